@@ -88,12 +88,26 @@ faults: build kube ## faults on real processes, each once; HACTL_FAULT_REPEATS=5
 	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/...
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.
-.PHONY: faults-random
-faults-random: build kube ## two faults at a time, drawn from a printed seed, under clients whose history is judged (root); FOR=1h SEED= FIRST=
+RANDOM_FAULTS = unshare --net --pid --mount-proc --fork --kill-child sh -c 'ip link set lo up && "$$@"; exit $$?' sh bin/faults-random
+
+.PHONY: bin/faults-random
+bin/faults-random: build kube
 	@deploy/vagrant/lxc/packages nftables strace e2fsprogs
-	$(GO) build -o bin/faults-random ./test/faults/random
-	@unshare --net --pid --mount-proc --fork --kill-child sh -c 'ip link set lo up && "$$@"; exit $$?' sh \
-		bin/faults-random -for $(or $(FOR),1h) $(if $(SEED),-seed $(SEED)) $(if $(FIRST),-first $(FIRST))
+	$(GO) build -o $@ ./test/faults/random
+
+.PHONY: faults-random
+faults-random: bin/faults-random ## two faults at a time, drawn from a printed seed, under clients whose history is judged (root); FOR=1h SEED= FIRST=
+	@$(RANDOM_FAULTS) -for $(or $(FOR),1h) $(if $(SEED),-seed $(SEED)) $(if $(FIRST),-first $(FIRST))
+
+.PHONY: faults-mutants
+faults-mutants: bin/faults-random ## versions of hactl that lose writes or answer from old data, which the judges must catch in a real cluster (root); MUTANT=
+	@for m in $(or $(MUTANT),$$(bin/faults-random -mutant list)); do $(RANDOM_FAULTS) -mutant "$$m"; done
+
+.PHONY: faults-full
+faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
+	@deploy/vagrant/lxc/packages nftables
+	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) test -tags faults,lab -count=1 -timeout 90m -p $(or $(PARALLEL),1) ./test/faults/...
 
 # By one command, which runs several at once: each waits most of the time.
 .PHONY: waiting
@@ -125,7 +139,7 @@ fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
 	test -z "$$failed" || { echo "these fail on what is now in their testdata/fuzz:$$failed" >&2; exit 1; }
 
 .PHONY: nightly
-nightly: upgrade rotate year alerts fuzz ## more faults than CI has time for: podmaster's 50 times each, on hosts 25 times, the model 20,000 times; the balancer's long ones; every fuzz target (a night; root)
+nightly: upgrade rotate year alerts fuzz faults-mutants ## more faults than CI has time for: podmaster's 50 times each, on hosts 25 times, the model 20,000 times; the balancer's long ones; every fuzz target (a night; root)
 	@$(KUBEBIN) peers >/dev/null
 	@$(KUBEBIN) node >/dev/null
 	HACTL_MODEL_RUNS=20000 $(GO) test -count=1 -timeout 4h -run TestModel ./internal/lease

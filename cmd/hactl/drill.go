@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/signal"
@@ -35,6 +33,8 @@ const (
 	// margin is how much longer than asked a failure lasts if this command cannot end it: then the
 	// master repairs itself.
 	margin = 10 * time.Second
+	// judgeWithin is how long the clients may take to read everything once more.
+	judgeWithin = 30 * time.Second
 	// atRandom is the name that stands for one failure after another.
 	atRandom = "random"
 )
@@ -69,6 +69,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 					&cli.StringFlag{Name: "on", EnvVars: []string{"HACTL_ON"}, Usage: "the `MASTER` on which to cause it; default: the last suitable one"},
 					&cli.StringFlag{Name: "singleton", EnvVars: []string{"HACTL_SINGLETON"}, Usage: "the singleton whose program or podmaster alone is to fail, by its `NAME` in cluster.yaml; default: " + config.KubeScheduler},
 					&cli.DurationFlag{Name: "for", Value: 15 * time.Second, EnvVars: []string{"HACTL_FOR"}, Usage: "how long the failure lasts; with random: how long to go on, by default 1h"},
+					&cli.StringFlag{Name: "at", EnvVars: []string{"HACTL_AT"}, Usage: "ask now, and begin at this `TIME`: 02:30 (the next one, local time), 2027-01-31T02:30:00Z, or 10m from now"},
 					&cli.Uint64Flag{Name: "seed", EnvVars: []string{"HACTL_SEED"}, Usage: "with random: the number that an earlier run printed, to repeat its failures in the same order"},
 					&cli.DurationFlag{Name: "max-gap", EnvVars: []string{"HACTL_MAX_GAP"}, Usage: "the longest time that a client may wait; 0: no limit"},
 					&cli.StringFlag{Name: "report", TakesFile: true, EnvVars: []string{"HACTL_REPORT"}, Usage: "`FILE` for the report, one HTML page; default: hactl-drill-NAME-TIME.html here"},
@@ -100,6 +101,10 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 	if err != nil {
 		return err
 	}
+	begins, err := drill.Moment(c.String("at"), time.Now())
+	if err != nil {
+		return exitcode.Errorf(exitcode.Usage, "--at: %w", err)
+	}
 	if s := c.String("singleton"); s != "" {
 		ok := false
 		if at >= 0 {
@@ -122,7 +127,7 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 	if err != nil {
 		return err
 	}
-	d := drillRun{env: e, options: o, report: col.Report, reason: c.String("reason"), maxGap: c.Duration("max-gap")}
+	d := drillRun{env: e, options: o, report: col.Report, reason: c.String("reason"), maxGap: c.Duration("max-gap"), begins: begins}
 	if !o.dev {
 		for name := range collect.Locals(o.cluster, o.layout) { // one, or none
 			d.here = name
@@ -161,23 +166,7 @@ type drillRun struct {
 	here    string // the master on which this command runs; empty: on none
 	reason  string
 	maxGap  time.Duration
-}
-
-// random causes one random failure after another, if the user agrees.
-func (d drillRun) random(c *cli.Context, lasts time.Duration, asJSON bool) error {
-	before := d.report(c.Context)
-	if _, _, _, err := drill.NewDraw(0).Next(before, d.here); err != nil {
-		return d.hint(exitcode.Errorf(exitcode.Refused, "no drill: %w", err))
-	}
-	yes, err := d.agreed(c, "For %v one failure after another, on any master of cluster %s: processes, networks, disks and power.", lasts, before.Cluster)
-	if err != nil || !yes {
-		return err
-	}
-	seed := c.Uint64("seed")
-	if !c.IsSet("seed") {
-		seed = uint64(rand.Uint32())
-	}
-	return d.series(c.Context, lasts, seed, c.String("report"), asJSON)
+	begins  time.Time // zero: at once
 }
 
 // single causes one failure, if the user agrees, and prints its report.
@@ -187,16 +176,28 @@ func (d drillRun) single(c *cli.Context, fault drill.Fault, lasts time.Duration,
 	if err != nil {
 		return d.hint(exitcode.Errorf(exitcode.Refused, "no drill: %w", err))
 	}
+	if !d.begins.IsZero() && c.String("on") == "" {
+		on = "a suitable master" // leaders and holders may change until then
+	}
 	yes, err := d.agreed(c, "%s, on %s of cluster %s, for %v.", fault.What, on, before.Cluster, lasts)
 	if err != nil || !yes {
 		return err
 	}
-	r, err := d.run(c.Context, fault, on, lasts, before)
-	if err != nil {
-		return err
+	if !d.begins.IsZero() {
+		if err := d.wait(c.Context); err != nil {
+			return err
+		}
+		before = d.report(c.Context)
+		if on, err = drill.Judge(before, fault, c.String("on"), d.here); err != nil {
+			return d.hint(exitcode.Errorf(exitcode.Refused, "no drill: %w", err))
+		}
+	}
+	r, failed := d.run(c.Context, fault, on, lasts, before)
+	if r == nil {
+		return failed
 	}
 	if err := d.tell([]*drill.Report{r}, r.Drill, c.String("report")); err != nil {
-		return err
+		return errors.Join(failed, err)
 	}
 	if asJSON {
 		err = writeJSON(d.env.stdout, r)
@@ -204,8 +205,8 @@ func (d drillRun) single(c *cli.Context, fault drill.Fault, lasts time.Duration,
 		err = r.Write(d.env.stdout)
 	}
 	switch {
-	case err != nil || r.Passed:
-		return err
+	case err != nil || failed != nil || r.Passed:
+		return errors.Join(failed, err)
 	case r.Well.IsZero():
 		return d.hint(exitcode.Errorf(exitcode.Failed, "%s", r.Verdict()))
 	default:
@@ -218,7 +219,35 @@ func (d drillRun) agreed(c *cli.Context, plan string, args ...any) (bool, error)
 	if c.Bool("yes") {
 		return true, nil
 	}
-	return confirm(d.env, fmt.Sprintf(plan, args...)+" Clients may notice. Continue?")
+	plan = fmt.Sprintf(plan, args...)
+	if !d.begins.IsZero() {
+		plan += " It begins at " + d.begins.Format(momentLayout) + "."
+	}
+	return confirm(d.env, plan+" Clients may notice. Continue?")
+}
+
+const (
+	momentLayout = "2006-01-02 15:04:05 MST"
+	// tooLate is how long after --at a drill may still begin.
+	tooLate = time.Minute
+)
+
+// wait returns when it is time to begin. It looks at the wall clock again and again, because that may be
+// set, and a timer stands still while the machine sleeps.
+func (d drillRun) wait(ctx context.Context) error {
+	if d.begins.IsZero() {
+		return nil
+	}
+	fmt.Fprintf(d.env.stderr, "waiting until %s; Ctrl-C cancels the drill\n", d.begins.Format(momentLayout))
+	for time.Now().Before(d.begins) {
+		if err := pauseFor(ctx, min(time.Second, time.Until(d.begins))); err != nil {
+			return err
+		}
+	}
+	if late := time.Since(d.begins); late > tooLate {
+		return exitcode.Errorf(exitcode.Refused, "no drill: its time has been over for %v", late.Round(time.Second))
+	}
+	return nil
 }
 
 // hint adds the command that shows what is wrong.
@@ -226,7 +255,8 @@ func (d drillRun) hint(err *exitcode.Error) error {
 	return devHints(d.options.layout, d.env, err.WithHint("hactl status"))
 }
 
-// run causes one failure while clients work, repairs it whatever happens, and reports.
+// run causes one failure while clients work, and repairs it whatever happens. If there was a failure, it returns
+// a report, even with an error.
 func (d drillRun) run(ctx context.Context, f drill.Fault, on string, lasts time.Duration, before *status.Report) (*drill.Report, error) {
 	k, err := pki.ReadKubeconfig(d.options.layout.Kubeconfig("admin"))
 	if err != nil {
@@ -278,96 +308,40 @@ func (d drillRun) run(ctx context.Context, f drill.Fault, on string, lasts time.
 		Heal: func(ctx context.Context) error { return d.heal(ctx, orders, within) },
 		Well: func(ctx context.Context) bool { return d.report(ctx).Verdict == status.Healthy },
 	}.Do(ctx, r)
-	if err == nil {
-		r.Writes = clients.Judge(ctx)
+	if !r.Harmed.IsZero() {
+		d.conclude(ctx, r, clients, err)
 	}
 	if cerr := clients.End(ctx); cerr != nil {
 		fmt.Fprintf(d.env.stderr, "the clients' namespace was not deleted: %v\n", cerr)
 	}
-	if err != nil {
+	if r.Harmed.IsZero() {
 		return nil, err
-	}
-	told, err := newEventGatherer(d.options.layout, r.Harmed.Add(-time.Second), "").gather(ctx)
-	r.Events = told.Events
-	r.Measure()
-	r.Judge()
-	if kerr := drill.Keep(drillLedger(d.options), *r); kerr != nil {
-		fmt.Fprintf(d.env.stderr, "hactl drill report will not show this one: %v\n", kerr)
 	}
 	return r, err
 }
 
-// series causes one failure after another, as long as the cluster is healthy again after each.
-func (d drillRun) series(ctx context.Context, lasts time.Duration, seed uint64, file string, asJSON bool) error {
-	command := "hactl"
-	if d.options.dev {
-		command = "hactl dev"
+// conclude completes and keeps the report of a drill that has ended with this error, even if ctx has ended: then
+// it matters most whether something is lost.
+func (d drillRun) conclude(ctx context.Context, r *drill.Report, clients *drill.Clients, failed error) {
+	if failed != nil {
+		r.Error = strings.ReplaceAll(failed.Error(), "\n", "; ")
 	}
-	fmt.Fprintf(d.env.stderr, "to repeat this series later: %s drill run random --seed %d\n", command, seed)
-	var all []*drill.Report
-	var failed error
-	draw := drill.NewDraw(seed)
-	for end := time.Now().Add(lasts); failed == nil && time.Now().Before(end); {
-		before := d.healthy(ctx)
-		f, on, lasts, err := draw.Next(before, d.here)
-		if err != nil {
-			failed = err
-			break
-		}
-		r, err := d.run(ctx, f, on, lasts, before)
-		var refused *api.Error
-		switch {
-		case errors.Is(err, drill.ErrUnderWay):
-			failed = err
-			continue
-		case errors.As(err, &refused), exitcode.Of(err) == exitcode.Refused: // by the agent, or because the cluster has changed
-			fmt.Fprintf(d.env.stderr, "no %s: %v\n", f.Name, err)
-			continue
-		case err != nil:
-			failed = err
-			continue
-		}
-		all = append(all, r)
-		fmt.Fprintf(d.env.stderr, "%s: %s\n", f.Name, r.Verdict())
-		if r.Well.IsZero() {
-			failed = errors.New(r.Verdict())
-		}
+	if ctx.Err() != nil {
+		fmt.Fprintf(d.env.stderr, "interrupted; checking the clients' writes, for at most %v\n", judgeWithin)
 	}
-	if len(all) == 0 {
-		return cmp.Or(failed, errors.New("no failure could be caused"))
-	}
-	if err := d.tell(all, atRandom, file); err != nil {
-		return err
-	}
-	var err error
-	if asJSON {
-		err = writeJSON(d.env.stdout, all)
-	} else {
-		err = drillTable(d.env, all)
-	}
-	bad := 0
-	for _, r := range all {
-		if !r.Passed {
-			bad++
-		}
-	}
-	switch {
-	case err != nil || failed != nil:
-		return errors.Join(err, failed)
-	case bad > 0:
-		return exitcode.Errorf(exitcode.Failed, "%d of %d drills failed", bad, len(all))
-	}
-	return nil
-}
-
-// healthy waits until the cluster is healthy: it may need a moment to settle after a failure.
-func (d drillRun) healthy(ctx context.Context) *status.Report {
-	ctx, cancel := context.WithTimeout(ctx, wellWithin)
+	ctx = context.WithoutCancel(ctx)
+	judging, cancel := context.WithTimeout(ctx, judgeWithin)
 	defer cancel()
-	for {
-		if r := d.report(ctx); r.Verdict == status.Healthy || pauseFor(ctx, time.Second) != nil {
-			return r
-		}
+	r.Writes = clients.Judge(judging)
+	told, err := newEventGatherer(d.options.layout, r.Harmed.Add(-time.Second), "").gather(ctx)
+	if err != nil {
+		fmt.Fprintf(d.env.stderr, "the report lacks the masters' events: %v\n", err)
+	}
+	r.Events = told.Events
+	r.Measure()
+	r.Judge()
+	if err := drill.Keep(drillLedger(d.options), *r); err != nil {
+		fmt.Fprintf(d.env.stderr, "hactl drill report will not show this one: %v\n", err)
 	}
 }
 

@@ -31,6 +31,8 @@ const (
 type Clients struct {
 	Server string // https://HOST:PORT, the front door
 	TLS    *tls.Config
+	// Others are more front doors. Each gets a client whose answers are compared.
+	Others []string
 
 	api       *kubeapi.Client
 	namespace string
@@ -63,6 +65,8 @@ const (
 	// label marks the namespaces of drills, and until, an annotation, says when a drill has certainly ended.
 	label = "hactl.dev/drill"
 	until = "hactl.dev/drill-until"
+	// podSecurity is Kubernetes' label for what pods in a namespace may do.
+	podSecurity = "pod-security.kubernetes.io/enforce"
 )
 
 // ErrUnderWay is returned by Begin while somebody else's drill is under way.
@@ -79,7 +83,7 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 	}
 	name := "hactl-drill-" + strings.ToLower(rand.Text()[:6])
 	if err := c.api.Do(ctx, http.MethodPost, namespaces, object{"metadata": object{
-		"name": name, "labels": object{label: ""}, "annotations": object{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
+		"name": name, "labels": object{label: "", podSecurity: "restricted"}, "annotations": object{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
 	}}, nil); err != nil {
 		return fmt.Errorf("create the namespace %s: %w", name, err)
 	}
@@ -102,11 +106,20 @@ func (c *Clients) furnish(ctx context.Context) error {
 	// Pods need the service account that the controller manager creates.
 	for began := time.Now(); ; {
 		err := c.api.Do(ctx, http.MethodGet, c.path+"/serviceaccounts/default", nil, nil)
-		if err == nil || time.Since(began) > settle || ctx.Err() != nil {
+		if err == nil {
+			break
+		}
+		if time.Since(began) > settle || ctx.Err() != nil {
 			return err
 		}
 		pause(ctx, beat)
 	}
+	// Otherwise the cluster's own rules for pods would look like an outage. The API server may need
+	// a moment until it knows the service account, and waits for that itself.
+	if err := c.api.Do(ctx, http.MethodPost, c.path+"/pods?dryRun=All", pod(0), nil); err != nil {
+		return fmt.Errorf("the cluster does not accept the drill's pods, which never run; exempt namespaces with the label %s from that rule: %w", label, err)
+	}
+	return nil
 }
 
 // alone returns ErrUnderWay if there is the namespace of another drill. If its command was killed, the
@@ -145,10 +158,8 @@ func (c *Clients) http() *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: c.TLS.Clone(), ForceAttemptHTTP2: true, HTTP2: load.Pings()}}
 }
 
-// Judge reads everything once more, after Run, and compares all answers.
+// Judge reads everything once more, after Run, and compares all answers. It tries until ctx ends.
 func (c *Clients) Judge(ctx context.Context) Writes {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	r, err := c.past.Judge(ctx)
 	w := Writes{Acknowledged: r.Acknowledged}
 	if err != nil {
@@ -180,7 +191,11 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 		{Name: "writer", Request: c.request(http.MethodPatch, "/configmaps/beat", func(i int) any { return object{"data": object{"beat": fmt.Sprint(i)}} }), KeepConnections: true},
 		{Name: "pods", Every: podBeat, Request: c.request(http.MethodPost, "/pods", pod), KeepConnections: true},
 	}
-	c.past = configmaps.Begin(ctx, configmaps.Store{HTTP: c.http(), Server: c.Server, Namespace: c.namespace})
+	var stores []configmaps.Store
+	for _, server := range append([]string{c.Server}, c.Others...) {
+		stores = append(stores, configmaps.Store{HTTP: c.http(), Server: server, Namespace: c.namespace})
+	}
+	c.past = configmaps.Begin(ctx, stores...)
 	results := make([][]load.Result, len(streams))
 	var news, placed []time.Time
 	var wg sync.WaitGroup
@@ -202,27 +217,31 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 		})
 	})
 	wg.Wait()
-	whats := []string{
-		"reads, each over a new connection", "reads over a kept connection", "writes over a kept connection",
+	pods := seen("new pods", "new pods that the scheduler has handled", podBeat, results[3])
+	pods.Good = placed
+	return []Seen{
+		seen(streams[0].Name, "reads, each over a new connection", beat, results[0]),
+		seen(streams[1].Name, "reads over a kept connection", beat, results[1]),
+		seen(streams[2].Name, "writes over a kept connection", beat, results[2]),
+		{Client: "watcher", What: "events of a watch, like a controller's", every: beat, Sent: len(news), Good: news},
+		pods,
 	}
-	var all []Seen
-	for i, what := range whats {
-		s := Seen{Client: streams[i].Name, What: what, every: beat, Sent: len(results[i])}
-		for _, r := range results[i] {
-			if r.Err == nil {
-				s.Good = append(s.Good, r.End)
-				continue
-			}
-			if s.Failed++; s.Why == "" {
-				s.Why = strings.ReplaceAll(r.Err.Error(), "\n", " ")
-			}
+}
+
+// seen sums up the requests of a client.
+func seen(client, what string, every time.Duration, results []load.Result) Seen {
+	s := Seen{Client: client, What: what, every: every, Sent: len(results)}
+	for _, r := range results {
+		if r.Err == nil {
+			s.Good = append(s.Good, r.End)
+			continue
 		}
-		slices.SortFunc(s.Good, time.Time.Compare)
-		all = append(all, s)
+		if s.Failed++; s.Why == "" {
+			s.Why = strings.ReplaceAll(r.Err.Error(), "\n", " ")
+		}
 	}
-	return append(all,
-		Seen{Client: "watcher", What: "events of a watch, like a controller's", every: beat, Sent: len(news), Good: news},
-		Seen{Client: "new pods", What: "new pods that the scheduler has handled", every: podBeat, Sent: len(placed), Good: placed})
+	slices.SortFunc(s.Good, time.Time.Compare)
+	return s
 }
 
 // request returns a function that makes the i-th request, with the i-th body unless body is nil.
@@ -246,13 +265,18 @@ func (c *Clients) request(method, path string, body func(i int) any) func(contex
 	}
 }
 
-// pod needs a node that does not exist, so the scheduler handles it, but no kubelet has to run it.
+// pod needs a node that does not exist, so the scheduler handles it, but no kubelet has to run it. It meets
+// the Pod Security Standard "restricted".
 func pod(i int) any {
 	return object{
 		"metadata": object{"name": fmt.Sprintf("p%d", i)},
 		"spec": object{
-			"nodeSelector": object{"hactl.dev/drill": "nowhere"},
-			"containers":   []object{{"name": "none", "image": "none.invalid/none"}},
+			"nodeSelector":    object{"hactl.dev/drill": "nowhere"},
+			"securityContext": object{"runAsNonRoot": true, "seccompProfile": object{"type": "RuntimeDefault"}},
+			"containers": []object{{
+				"name": "none", "image": "none.invalid/none",
+				"securityContext": object{"allowPrivilegeEscalation": false, "capabilities": object{"drop": []string{"ALL"}}},
+			}},
 		},
 	}
 }

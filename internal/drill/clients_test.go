@@ -37,3 +37,19 @@ func TestWhatIsLeftOfOtherDrills(t *testing.T) {
 		}
 	}
 }
+
+// A cluster that forbids the drill's pods gets no drill, instead of being blamed for an outage.
+func TestPodsAreForbidden(t *testing.T) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/pods") {
+			http.Error(w, `{"message":"images must come from our registry"}`, http.StatusForbidden)
+			return
+		}
+		fmt.Fprint(w, "{}")
+	}))
+	defer api.Close()
+	c := &Clients{api: kubeapi.Over(api.Client(), api.URL)}
+	if err := c.furnish(t.Context()); err == nil || !strings.Contains(err.Error(), "our registry") || !strings.Contains(err.Error(), label) {
+		t.Error(err)
+	}
+}

@@ -210,6 +210,34 @@ func TestHarmIsHealedWhenItsTimeIsOver(t *testing.T) {
 	})
 }
 
+// A drill ends if its process is gone. One that cannot be ended says so once, however often it is tried.
+func TestARepairThatFails(t *testing.T) {
+	for fail, want := range map[error]string{
+		workload.ErrNotRunning: "freeze ok, heal ok",
+		workload.ErrNoUnit:     "freeze ok, heal ok",
+		errors.New("no bus"):   "freeze ok, heal no bus, heal ok",
+	} {
+		u := &units{}
+		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
+		var told []string
+		x.Record = func(e event.Event) { told = append(told, e.Action+" "+e.Result) }
+		if err := x.Do(t.Context(), Order{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
+			t.Fatal(err)
+		}
+		u.fail = fail
+		for range 5 {
+			_ = x.Heal(t.Context())
+		}
+		u.fail = nil
+		if errors.Is(fail, workload.ErrNotRunning) || errors.Is(fail, workload.ErrNoUnit) {
+			u.fail = fail
+		}
+		if err := x.Heal(t.Context()); err != nil || strings.Join(told, ", ") != want {
+			t.Errorf("%v: %v, events %q, want %q", fail, err, told, want)
+		}
+	}
+}
+
 func TestOrdersThatAreRefused(t *testing.T) {
 	for what, o := range map[string]Order{
 		"no time": {Action: Kill, Unit: "a"}, "too long": {Action: Kill, Unit: "a", Seconds: 1e9}, "no action": {Action: "burn", Unit: "a", Seconds: 1},

@@ -54,7 +54,8 @@ func (m *Machine) Harm(ctx context.Context, a Action, atMost time.Duration) erro
 		if err != nil {
 			return err
 		}
-		// Twice --force: at once, without stopping any process.
+		// Twice --force: without stopping any process. It syncs the disks first, on purpose: a drill
+		// must not cost other programs their data.
 		return m.Systemd.StartHelper(ctx, systemd.Helper{Unit: unit, Text: "hactl drill: power", Exec: []string{command, "reboot", "--force", "--force"}})
 	default:
 		return fmt.Errorf("there is no drill %q", a)

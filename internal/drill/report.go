@@ -29,6 +29,7 @@ type Report struct {
 	Well    time.Time     `json:"well,omitzero"` // when the cluster was healthy again; zero: it was not
 	MaxGap  float64       `json:"maxGapSeconds,omitempty"`
 	Passed  bool          `json:"passed"`
+	Error   string        `json:"error,omitempty"` // why the drill did not go as planned
 	Clients []Seen        `json:"clients"`
 	Writes  Writes        `json:"writes,omitzero"`
 	Events  []event.Event `json:"events"` // since the failure
@@ -36,10 +37,18 @@ type Report struct {
 	ended time.Time // when the clients ended
 }
 
-// Judge sets Passed: the cluster was healthy again, no acknowledged write is lost, and no client waited longer
-// than MaxGap, if that is set.
+// Sound reports whether the drill went as planned, the cluster was healthy again, and no acknowledged write is
+// lost. Only then may another failure follow.
+func (r *Report) Sound() bool { return r.Error == "" && !r.Well.IsZero() && r.Writes.Wrong == "" }
+
+// Judge sets Passed: the result is sound, and no client waited longer than MaxGap, if that is set.
 func (r *Report) Judge() {
-	r.Passed = !r.Well.IsZero() && r.Writes.Wrong == ""
+	for _, e := range r.Events { // an agent causes some failures only after it has answered
+		if r.Error == "" && e.Source == eventSource && e.Reason == r.Drill && e.Action != healAction && e.Result != resultOK {
+			r.Error = fmt.Sprintf("%s could not cause the failure: %s", e.Master, e.Result)
+		}
+	}
+	r.Passed = r.Sound()
 	for _, c := range r.Clients {
 		r.Passed = r.Passed && (r.MaxGap == 0 || c.Gap <= r.MaxGap)
 	}
@@ -61,6 +70,8 @@ func (r *Report) Write(w io.Writer) error {
 // Verdict is the result in a sentence.
 func (r *Report) Verdict() string {
 	switch {
+	case r.Error != "":
+		return "failed: " + r.Error
 	case r.Well.IsZero():
 		return "failed: the cluster did not become healthy again"
 	case r.Writes.Wrong != "":

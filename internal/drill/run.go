@@ -28,7 +28,7 @@ type Run struct {
 }
 
 // Do runs the drill, and sets r's times and clients. It calls Heal even if ctx ends. If ctx ends before the
-// failure, there is none.
+// failure, there is none. r.Harmed stays zero if there was none, or it could not be caused and nothing is left of it.
 func (x Run) Do(ctx context.Context, r *Report) error {
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -42,13 +42,17 @@ func (x Run) Do(ctx context.Context, r *Report) error {
 	}
 	if ctx.Err() == nil && err == nil {
 		r.Harmed = time.Now()
-		if err = x.Harm(ctx); err == nil {
+		harmErr := x.Harm(ctx)
+		if harmErr == nil {
 			pause(ctx, x.Lasts)
 		}
-		err = errors.Join(err, x.Heal(context.WithoutCancel(ctx)))
+		healErr := x.Heal(context.WithoutCancel(ctx))
 		r.Healed = time.Now()
-		if err == nil {
+		switch err = errors.Join(harmErr, healErr); {
+		case err == nil:
 			r.Well = x.recovered(ctx)
+		case healErr == nil:
+			r.Harmed = time.Time{}
 		}
 	}
 	r.ended = time.Now()

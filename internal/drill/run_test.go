@@ -139,3 +139,51 @@ func TestTheSameSeedDrawsTheSame(t *testing.T) {
 		t.Error("two masters are harmed")
 	}
 }
+
+// There is something to report if a failure may have happened, above all if it could not be repaired.
+func TestWhenThereWasAFailure(t *testing.T) {
+	no := errors.New("no")
+	for _, k := range []struct {
+		harm, heal error
+		harmed     bool
+	}{{nil, nil, true}, {no, nil, false}, {nil, no, true}, {no, no, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &Report{}
+			err := Run{
+				Work:  func(ctx context.Context) []Seen { <-ctx.Done(); return nil },
+				Check: func(context.Context) error { return nil },
+				Harm:  func(context.Context) error { return k.harm },
+				Heal:  func(context.Context) error { return k.heal },
+				Well:  func(context.Context) bool { return true }, Within: time.Minute,
+			}.Do(t.Context(), r)
+			if r.Harmed.IsZero() == k.harmed || (err == nil) != (k.harm == nil && k.heal == nil) {
+				t.Errorf("%+v: %v, harmed at %v", k, err, r.Harmed)
+			}
+		})
+	}
+}
+
+// Another failure may follow one that clients noticed for too long, but nothing worse.
+func TestWhatIsSound(t *testing.T) {
+	told := func(action, result string) []event.Event {
+		return []event.Event{{Master: "m2", Source: eventSource, Reason: "cut-power", Action: action, Result: result}}
+	}
+	for want, k := range map[string]struct {
+		change        func(*Report)
+		sound, passed bool
+	}{
+		"healthy again":                  {func(r *Report) { r.Events = told("cut-power", resultOK) }, true, true},
+		"after the failure":              {func(r *Report) { r.Events = told(healAction, "the agent starts") }, true, true},
+		"a client waited":                {func(r *Report) { r.MaxGap, r.Clients = 1, []Seen{{Gap: 2}} }, true, false},
+		"writes are lost":                {func(r *Report) { r.Writes.Wrong = "lost" }, false, false},
+		"did not become healthy":         {func(r *Report) { r.Well = time.Time{} }, false, false},
+		"failed: interrupted":            {func(r *Report) { r.Error = "interrupted" }, false, false},
+		"m2 could not cause the failure": {func(r *Report) { r.Events = told("cut-power", "no systemctl") }, false, false},
+	} {
+		r := &Report{Drill: "cut-power", Well: time.Now()}
+		k.change(r)
+		if r.Judge(); r.Sound() != k.sound || r.Passed != k.passed || !strings.Contains(r.Verdict(), want) {
+			t.Errorf("%s: sound %v, passed %v, %s", want, r.Sound(), r.Passed, r.Verdict())
+		}
+	}
+}

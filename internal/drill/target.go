@@ -89,8 +89,9 @@ type Host struct {
 // Target causes and ends failures on its master.
 type Target struct {
 	Host
-	mu      sync.Mutex
-	ordered chan struct{}
+	mu       sync.Mutex
+	ordered  chan struct{}
+	unhealed bool // the last attempt to end the failure has failed
 }
 
 // NewTarget starts nothing: Run does.
@@ -191,9 +192,12 @@ func (h Host) signalFrom(ctx context.Context, unit string, send func(pid int, si
 func (h Host) Heal(ctx context.Context, o Order) error {
 	switch o.Action {
 	case Freeze, FreezeProgram, FreezePodmaster:
-		return h.Units.Signal(ctx, o.Unit, syscall.SIGCONT)
+		return unlessGone(h.Units.Signal(ctx, o.Unit, syscall.SIGCONT))
 	case Stop:
-		return h.Units.Start(ctx, o.Unit)
+		if err := h.Units.Start(ctx, o.Unit); !errors.Is(err, workload.ErrNoUnit) {
+			return err
+		}
+		return nil
 	case Drain:
 		return h.Balancer.Undrain(ctx, o.Unit)
 	case CutNetwork, SlowNetwork, FillDisk, CutPower:
@@ -201,6 +205,14 @@ func (h Host) Heal(ctx context.Context, o Order) error {
 	default: // the supervisor starts what was killed
 		return nil
 	}
+}
+
+// unlessGone returns err, unless it says that there is no process to repair any more.
+func unlessGone(err error) error {
+	if errors.Is(err, workload.ErrNotRunning) || errors.Is(err, workload.ErrNoUnit) {
+		return nil
+	}
+	return err
 }
 
 // Heal ends the failure, if there is one.
@@ -212,7 +224,14 @@ func (t *Target) Heal(ctx context.Context) error {
 		return err
 	}
 	err = t.heal(ctx, *o)
-	t.tell(*o, "heal", err)
+	// It is tried again each second, which must not displace all other events.
+	if err == nil || !t.unhealed {
+		t.tell(*o, healAction, err)
+	}
+	if err != nil && !t.unhealed {
+		t.Logger.Error("a drill cannot be ended yet", "unit", o.Unit, "err", err)
+	}
+	t.unhealed = err != nil
 	return err
 }
 
@@ -242,9 +261,7 @@ func (t *Target) Run(ctx context.Context) error {
 			return nil
 		case <-t.ordered:
 		case <-due:
-			if err := t.Heal(ctx); err != nil {
-				t.Logger.Error("a drill cannot be ended yet", "unit", o.Unit, "err", err)
-			}
+			_ = t.Heal(ctx) // it has said why, and the order stays for the next round
 		}
 	}
 }
@@ -262,8 +279,15 @@ func (t *Target) read() (*Order, error) {
 	return &o, err
 }
 
+// The words in a drill's events. The action of the first one is that of the order.
+const (
+	eventSource = "drill"
+	healAction  = "heal"
+	resultOK    = "ok"
+)
+
 func (t *Target) tell(o Order, action string, err error) {
-	e := event.Event{Source: "drill", Unit: o.Unit, Action: action, Reason: o.Drill, Detail: o.Reason, By: o.By, Result: "ok"}
+	e := event.Event{Source: eventSource, Unit: o.Unit, Action: action, Reason: o.Drill, Detail: o.Reason, By: o.By, Result: resultOK}
 	if err != nil {
 		e.Result = err.Error()
 	}

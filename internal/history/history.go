@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 )
@@ -144,24 +143,6 @@ func (h *History) Acknowledged() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.answered
-}
-
-// Gap returns the longest time without an acknowledged write, from the first call until the last one of them.
-func (h *History) Gap() time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	ends := []time.Duration{0}
-	for _, w := range h.writes {
-		if w.revision != 0 {
-			ends = append(ends, w.end)
-		}
-	}
-	slices.Sort(ends)
-	longest := time.Duration(0)
-	for i := 1; i < len(ends); i++ {
-		longest = max(longest, ends[i]-ends[i-1])
-	}
-	return longest
 }
 
 // Backup is when a backup was made.

@@ -25,7 +25,7 @@ func (c *cluster) drills(t *testing.T) {
 	}
 	begun("hactl-drill-killed", time.Now().Add(-time.Minute))
 	page := filepath.Join(t.TempDir(), "report.html")
-	r := c.must(t, "dev", "drill", "run", "freeze-etcd-leader", "--yes", "--for", "3s", "--max-gap", "1m", "--reason", "to see it", "--report", page, "-o", "json")
+	r := c.must(t, "dev", "drill", "run", "freeze-etcd-leader", "--yes", "--at", "1s", "--for", "3s", "--max-gap", "1m", "--reason", "to see it", "--report", page, "-o", "json")
 	var result struct {
 		Master  string
 		Passed  bool
@@ -33,6 +33,7 @@ func (c *cluster) drills(t *testing.T) {
 			Client     string
 			GapSeconds float64
 			Sent       int
+			Failed     int
 		}
 		Writes struct {
 			Acknowledged int
@@ -44,7 +45,7 @@ func (c *cluster) drills(t *testing.T) {
 		t.Fatalf("%v: %v", err, r)
 	}
 	for _, client := range result.Clients {
-		if client.Sent == 0 || client.GapSeconds <= 0 {
+		if client.Sent == client.Failed || client.GapSeconds <= 0 {
 			t.Errorf("%s did nothing: %+v", client.Client, client)
 		}
 	}

@@ -123,9 +123,6 @@ func TestClientsNoticeMistakes(t *testing.T) {
 			if r.Acknowledged < 50 || (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %+v, %v; want %q", mistake, r, err, want)
 			}
-			if gap := c.Gap(); gap < every || gap > 3*every {
-				t.Errorf("%v without a write", gap)
-			}
 		})
 	}
 }

@@ -102,7 +102,7 @@ func (c *cluster) up(ctx context.Context) error {
 	if err := c.start(ctx, hosts...); err != nil {
 		return err
 	}
-	_, _, err = c.healthy(ctx)
+	_, err = c.healthy(ctx)
 	return err
 }
 
@@ -262,20 +262,19 @@ func (c *cluster) seats(ctx context.Context) (map[seat][]string, error) {
 // machine needs minutes instead of seconds.
 const wellWithin = 10 * time.Minute
 
-// healthy waits until the cluster is healthy, and returns its seats then, and how long that took. One
-// answer says little: on a busy machine a healthy cluster can miss a time limit.
-func (c *cluster) healthy(ctx context.Context) (map[seat][]string, time.Duration, error) {
-	began := time.Now()
+// healthy waits until the cluster is healthy, and returns its seats then. One answer says little: on a
+// busy machine a healthy cluster can miss a time limit.
+func (c *cluster) healthy(ctx context.Context) (map[seat][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, wellWithin)
 	defer cancel()
 	for {
 		seats, err := c.seats(ctx)
 		if err == nil {
-			return seats, time.Since(began), nil
+			return seats, nil
 		}
 		select {
 		case <-ctx.Done():
-			return nil, 0, fmt.Errorf("not healthy within %v: %.3000s", wellWithin, err.Error())
+			return nil, fmt.Errorf("not healthy within %v: %.3000s", wellWithin, err.Error())
 		case <-time.After(500 * time.Millisecond):
 		}
 	}

@@ -219,6 +219,11 @@ func cutLink(ctx context.Context, c *cluster, masters []string) (func(context.Co
 		fmt.Sprintf("ct mark %d ct original ip daddr %s drop", c.group(b), c.address(a)))
 }
 
+// cutPeers cuts a master's etcd member from the other members, and nothing else.
+func cutPeers(ctx context.Context, c *cluster, masters []string) (func(context.Context) error, error) {
+	return cut("meta l4proto tcp ct original proto-dst 2380 drop")(ctx, c, masters)
+}
+
 func flap(ctx context.Context, c *cluster, masters []string) (func(context.Context) error, error) {
 	return again(ctx, func(ctx context.Context) error {
 		heal, err := cut("drop")(context.WithoutCancel(ctx), c, masters)

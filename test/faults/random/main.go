@@ -45,8 +45,24 @@ func main() {
 // trial is a cluster, and the results so far.
 type trial struct {
 	*cluster
+	dir  string // has everything
 	seed uint64
 	last terms.Term // the newest term of the earlier pairs
+}
+
+// newTrial makes a folder for a cluster of these programs.
+func newTrial(programs string, seed uint64) (*trial, error) {
+	dir, err := os.MkdirTemp("", "hactl-faults-")
+	if err != nil {
+		return nil, err
+	}
+	t := &trial{dir: dir, seed: seed, cluster: &cluster{disk: map[string]*drill.Machine{}, logs: filepath.Join(dir, "terms"), disks: filepath.Join(dir, "disks"), Cluster: devcluster.Cluster{
+		Bin: programs, Dir: filepath.Join(dir, "dev"), Network: network, FrontDoor: frontDoor, DropIn: filepath.Join(dir, "settings.yaml"),
+	}}}
+	for _, m := range masterNames {
+		t.disk[m] = &drill.Machine{Dir: filepath.Join(t.Dir, m)}
+	}
+	return t, nil
 }
 
 func run(ctx context.Context) error {
@@ -54,38 +70,41 @@ func run(ctx context.Context) error {
 	first := flag.Uint64("first", 1, "the pair to begin with")
 	long := flag.Duration("for", time.Hour, "how long to go on; the last pair is finished")
 	bin := flag.String("bin", "bin", "folder of hactl, podmaster and kube/")
+	mutant := flag.String("mutant", "", "instead, check that the judges catch this broken version of hactl; list: print their names")
 	flag.Parse()
-	if err := private(); err != nil {
-		return err
+	if *mutant == "list" {
+		fmt.Println(strings.Join(slices.Sorted(maps.Keys(mutants)), "\n"))
+		return nil
 	}
-	dir, err := os.MkdirTemp("", "hactl-faults-")
-	if err != nil {
+	if err := private(); err != nil {
 		return err
 	}
 	programs, err := filepath.Abs(*bin)
 	if err != nil {
 		return err
 	}
-	t := trial{seed: *seed, cluster: &cluster{disk: map[string]*drill.Machine{}, logs: filepath.Join(dir, "terms"), disks: filepath.Join(dir, "disks"), Cluster: devcluster.Cluster{
-		Bin: programs, Dir: filepath.Join(dir, "dev"), Network: network, FrontDoor: frontDoor, DropIn: filepath.Join(dir, "settings.yaml"),
-	}}}
-	for _, m := range masterNames {
-		t.disk[m] = &drill.Machine{Dir: filepath.Join(t.Dir, m)}
+	if *mutant != "" {
+		return tryMutant(ctx, programs, *mutant)
+	}
+	t, err := newTrial(programs, *seed)
+	if err != nil {
+		return err
 	}
 	fmt.Printf("seed %d; the same again: make faults-random SEED=%[1]d\n", t.seed)
 	n, failed := *first, t.up(ctx)
 	for end := time.Now().Add(*long); failed == nil && ctx.Err() == nil && time.Now().Before(end); n++ {
-		failed = t.suffer(ctx, n)
+		failed = t.suffer(ctx, n, choose(t.seed, n, quorumStands))
 	}
+	interrupted := ctx.Err() != nil // and not only while the cluster ends after a failure
 	failed = errors.Join(failed, t.end(context.WithoutCancel(ctx)))
 	switch {
-	case ctx.Err() != nil:
-		return errors.Join(errors.New("interrupted; until then no rule was broken"), os.RemoveAll(dir))
+	case interrupted:
+		return errors.Join(errors.New("interrupted; until then no rule was broken"), os.RemoveAll(t.dir))
 	case failed != nil:
-		return fmt.Errorf("%w\nlogs and disks: %s\nthe same pair again: make faults-random SEED=%d FIRST=%d", failed, dir, t.seed, max(n-1, *first))
+		return fmt.Errorf("%w\nlogs and disks: %s\nthe same pair again: make faults-random SEED=%d FIRST=%d", failed, t.dir, t.seed, max(n-1, *first))
 	}
 	fmt.Printf("verdict: %d pairs; one order in each history, no acknowledged write lost, no news missed, never two holders, tokens only grew, healthy after each\n", n-*first)
-	return os.RemoveAll(dir)
+	return os.RemoveAll(t.dir)
 }
 
 // private returns an error unless this process has its own network, because the faults affect all
@@ -102,39 +121,49 @@ func private() error {
 	return err
 }
 
-// suffer causes the n-th pair of faults, and checks the results.
-func (t *trial) suffer(ctx context.Context, n uint64) error {
-	seats, _, err := t.healthy(ctx)
-	if err != nil {
+// errBroken is returned if a judge has found a broken rule.
+var errBroken = errors.New("breaks a rule")
+
+// suffer causes the n-th pair of faults like a drill, and checks the results.
+func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
+	if _, err := t.healthy(ctx); err != nil {
 		return err
 	}
 	t.say("pair %d", n)
-	clients, remove, err := begin(ctx, t.cluster, fmt.Sprintf("pair-%d-%d", n, time.Now().Unix()))
+	clients, err := t.clients(ctx)
 	if err != nil {
 		return err
 	}
-	defer clients.End()
-	late, err := t.strike(ctx, choose(t.seed, n, quorumStands), seats)
-	if err != nil {
-		return err
-	}
-	if err := t.mend(ctx, late); err != nil {
-		return err
-	}
-	_, took, err := t.healthy(ctx)
-	if err != nil {
+	defer func() { _ = clients.End(ctx) }() // the next pair deletes what is left
+	var (
+		r     drill.Report
+		seats map[seat][]string
+		late  []func(context.Context) error
+		sick  error
+	)
+	err = drill.Run{
+		Work: clients.Run, Within: wellWithin,
+		Check: func(ctx context.Context) (err error) { seats, err = t.healthy(ctx); return err },
+		Harm:  func(ctx context.Context) (err error) { late, err = t.strike(ctx, p, seats); return err },
+		Heal:  func(ctx context.Context) error { return t.mend(ctx, late) },
+		Well:  func(ctx context.Context) bool { _, sick = t.healthy(ctx); return sick == nil },
+	}.Do(ctx, &r)
+	if err = errors.Join(err, sick); err != nil {
 		return err
 	}
 	last, cancel := context.WithTimeout(ctx, answersWithin)
 	defer cancel()
-	report, err := clients.Judge(last)
-	terms, twice := t.judgeTerms()
-	if err = errors.Join(err, twice); err != nil {
-		return fmt.Errorf("pair %d breaks a rule: %w", n, err)
+	writes := clients.Judge(last)
+	terms, err := t.judgeTerms()
+	if writes.Wrong != "" {
+		err = errors.Join(errors.New(writes.String()), err)
 	}
-	t.say("  healthy after %.1fs; %d writes acknowledged, none lost, %d reads; longest time without a write %.1fs; %d terms, never two",
-		took.Seconds(), report.Acknowledged, report.Reads, clients.Gap().Seconds(), terms)
-	_ = remove(ctx) // the next pair uses another namespace
+	if err != nil {
+		return fmt.Errorf("pair %d %w: %w", n, errBroken, err)
+	}
+	r.Measure()
+	t.say("  healthy after %.1fs; %s; longest gap %.1fs (%s); %d terms, never two",
+		r.Well.Sub(r.Healed).Seconds(), writes, r.Worst().Gap, r.Worst().Client, terms)
 	return nil
 }
 

@@ -81,3 +81,12 @@ func TestAQuorumStands(t *testing.T) {
 		}
 	}
 }
+
+// A mutant must still fit the source that it changes.
+func TestMutantsFitTheSource(t *testing.T) {
+	for name, m := range mutants {
+		if _, err := m.source("../../.."); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
