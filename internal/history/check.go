@@ -84,6 +84,7 @@ type step struct {
 	revision int64   // the write's; or the store's when it was read, or when the cluster continued
 	seen     []int64 // the revisions of all writes in the store, sorted
 	kept     int64   // see interruption
+	after    int64   // the revision of the change before this one; not for reads
 }
 
 func (s step) String() string {
@@ -152,7 +153,24 @@ func (h *History) steps() ([]step, error) {
 			steps = append(steps, step{kind: reads, span: *b.saved, revision: last(restored), seen: restored})
 		}
 	}
+	chain(steps)
 	return steps, nil
+}
+
+// chain tells each change which one it follows. Revisions only grow, so there is no choice. Otherwise the
+// search would try each subset of the writes that are open at the same time, and never end if many
+// had no answer.
+func chain(steps []step) {
+	var changes []*step
+	for i := range steps {
+		if steps[i].kind != reads {
+			changes = append(changes, &steps[i])
+		}
+	}
+	slices.SortFunc(changes, func(a, b *step) int { return cmp.Compare(a.revision, b.revision) })
+	for i := 1; i < len(changes); i++ {
+		changes[i].after = changes[i-1].revision
+	}
 }
 
 // state is the state of the store in the model.
@@ -167,16 +185,16 @@ func (s state) equal(o state) bool {
 
 // step executes a call, and reports whether its answer is possible in this state.
 func (s state) step(do step) (bool, state) {
-	newer := do.revision > s.newest
+	next := do.after == s.newest && do.revision > s.newest
 	switch do.kind {
 	case writes:
-		return newer, state{append(slices.Clip(s.written), do.revision), do.revision}
+		return next, state{append(slices.Clip(s.written), do.revision), do.revision}
 	case reads:
 		return do.revision >= last(s.written) && slices.Equal(do.seen, s.written), s
 	default:
 		n := len(do.seen)
 		kept := n <= len(s.written) && slices.Equal(do.seen, s.written[:n]) && (n == len(s.written) || s.written[n] > do.kept)
-		return newer && kept, state{do.seen, do.revision}
+		return next && kept, state{do.seen, do.revision}
 	}
 }
 

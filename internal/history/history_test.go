@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"sync"
@@ -105,6 +106,25 @@ func TestEachRuleDecides(t *testing.T) {
 		if _, err := c.breaks.Check(); err == nil {
 			t.Errorf("not noticed: %s", rule)
 		}
+	}
+}
+
+// In an overloaded cluster many writes get no answer, and take effect in any order. The judge must still
+// come to a verdict.
+func TestManyWritesWithoutAnAnswer(t *testing.T) {
+	s, all := &story{}, seen{}
+	for i := range int64(200) {
+		name := fmt.Sprint("w", i)
+		s.wrote(name, 0)
+		all[name] = 1 + i*37%200
+	}
+	if _, err := s.saw(200, all).Check(); err != nil {
+		t.Error(err)
+	}
+	fewer := maps.Clone(all)
+	delete(fewer, "w7")
+	if _, err := s.saw(200, fewer).Check(); err == nil || !strings.Contains(err.Error(), "is consistent") {
+		t.Errorf("one is lost: %v", err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/test/hosts"
 )
 
 // hostFaults affect a podmaster that runs a command under systemd, its host, or the etcd member
@@ -79,6 +80,18 @@ func hostFaults() []labFault {
 				heal(w, h)
 				w.wait(time.Second)
 			}
+		}},
+		{name: "packets come late, twice and out of order", mend: heal, hit: func(w *labWorld, h *labHost) {
+			bad := hosts.Slowness{Delay: 300 * time.Millisecond, Jitter: 200 * time.Millisecond, Duplicate: 0.2, Reorder: 0.25}
+			for _, other := range w.hosts {
+				if other == h {
+					continue
+				}
+				if err := w.lab.Slow(w.t.Context(), h.Name(), other.Name(), bad); err != nil {
+					w.t.Fatal(err)
+				}
+			}
+			w.wait(2 * ttl)
 		}},
 		{name: "host without power", moves: true, hit: powerOff, mend: powerOn},
 		{name: "host without power, etcd's leader on it", moves: true, mend: powerOn, hit: func(w *labWorld, h *labHost) {

@@ -139,16 +139,19 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 		r     drill.Report
 		seats map[seat][]string
 		late  []func(context.Context) error
-		sick  error
 	)
 	err = drill.Run{
-		Work: clients.Run, Within: wellWithin,
+		Work: clients.Run, Within: loadedFor,
 		Check: func(ctx context.Context) (err error) { seats, err = t.healthy(ctx); return err },
 		Harm:  func(ctx context.Context) (err error) { late, err = t.strike(ctx, p, seats); return err },
 		Heal:  func(ctx context.Context) error { return t.mend(ctx, late) },
-		Well:  func(ctx context.Context) bool { _, sick = t.healthy(ctx); return sick == nil },
+		Well:  func(ctx context.Context) bool { _, err := t.seats(ctx); return err == nil },
 	}.Do(ctx, &r)
-	if err = errors.Join(err, sick); err != nil {
+	if err == nil && r.Well.IsZero() {
+		_, err = t.healthy(ctx)
+		r.Well = time.Now()
+	}
+	if err != nil {
 		return err
 	}
 	last, cancel := context.WithTimeout(ctx, answersWithin)
@@ -167,8 +170,13 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 	return nil
 }
 
-// answersWithin is how long a healthy cluster may take to give all clients their last answers.
-const answersWithin = 2 * time.Minute
+const (
+	// loadedFor is how long the clients go on after the faults, at most. They never slow down, and their pods pile
+	// up, so a machine that is too busy for them would never recover.
+	loadedFor = 30 * time.Second
+	// answersWithin is how long a healthy cluster may take to give all clients their last answers.
+	answersWithin = 2 * time.Minute
+)
 
 func (t *trial) say(format string, args ...any) {
 	fmt.Printf(time.Now().Format(time.TimeOnly)+" "+format+"\n", args...)
