@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/event"
@@ -11,6 +12,7 @@ import (
 
 const (
 	sourceBalancer = "balancer"
+	backendUnit    = "backend:" // before the backend's name
 	// backendsEvery is the pause between two looks at what this master's balancer thinks of its backends.
 	backendsEvery = time.Second
 )
@@ -19,14 +21,16 @@ const (
 // there again.
 func (a *Agent) followBackends(ctx context.Context) error {
 	balancer := lb.NewClient(a.cfg.Layout.LBAdminSocket())
-	var ejected map[string]bool
+	before, _ := event.Read(a.cfg.Layout.EventsFile(), event.Query{}) // without them, none is known to be ejected
+	ejected, first := stillEjected(before), true
 	for {
 		asked, cancel := context.WithTimeout(ctx, backendsEvery)
 		s, err := balancer.Status(asked)
 		cancel()
 		if err == nil {
 			var events []event.Event
-			ejected, events = ejections(ejected, s.Backends)
+			ejected, events = ejections(ejected, s.Backends, first)
+			first = false
 			for _, e := range events {
 				a.events.Record(e)
 			}
@@ -39,8 +43,20 @@ func (a *Agent) followBackends(ctx context.Context) error {
 	}
 }
 
-// ejections compares the backends with those known before; nil: none were. It is pure.
-func ejections(known map[string]bool, backends []lb.BackendStatus) (map[string]bool, []event.Event) {
+// stillEjected returns the backends whose last event says that they are ejected.
+func stillEjected(events []event.Event) map[string]bool {
+	ejected := map[string]bool{}
+	for _, e := range events {
+		if name, is := strings.CutPrefix(e.Unit, backendUnit); is && e.Source == sourceBalancer {
+			ejected[name] = e.Action == "eject"
+		}
+	}
+	return ejected
+}
+
+// ejections compares the backends with what was known before. At the first look, one that is out is
+// no news: it is probably starting, too. It is pure.
+func ejections(known map[string]bool, backends []lb.BackendStatus, first bool) (map[string]bool, []event.Event) {
 	now := make(map[string]bool, len(backends))
 	var events []event.Event
 	for _, b := range backends {
@@ -49,9 +65,9 @@ func ejections(known map[string]bool, backends []lb.BackendStatus) (map[string]b
 		}
 		out := b.State == pool.Ejected || b.State == pool.Draining || b.Distrusted
 		now[b.Name] = out || known[b.Name] && b.State != pool.Ready // one that starts is not back yet
-		e := event.Event{Time: b.Since, Source: sourceBalancer, Unit: "backend:" + b.Name, Reason: b.Why, Result: "ok"}
+		e := event.Event{Time: b.Since, Source: sourceBalancer, Unit: backendUnit + b.Name, Reason: b.Why, Result: "ok"}
 		switch {
-		case known == nil || known[b.Name] == now[b.Name]:
+		case first && out || known[b.Name] == now[b.Name]:
 			continue
 		case out:
 			e.Action = "eject"

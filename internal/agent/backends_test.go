@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
@@ -17,7 +18,7 @@ func TestEjections(t *testing.T) {
 	for _, b := range []lb.BackendStatus{
 		is(pool.Ejected), is(pool.Ready), is(pool.Ready), is(pool.Ejected), is(pool.Ejected), is(pool.Starting), is(pool.Ready), drained, is(pool.Ready), distrusted,
 	} {
-		now, events := ejections(known, []lb.BackendStatus{b})
+		now, events := ejections(known, []lb.BackendStatus{b}, known == nil)
 		known = now
 		for _, e := range events {
 			got = append(got, e.Action+" "+e.Unit)
@@ -26,5 +27,17 @@ func TestEjections(t *testing.T) {
 	want := "admit backend:m2, eject backend:m2, admit backend:m2, eject backend:m2"
 	if text := strings.Join(got, ", "); text != want {
 		t.Errorf(" got %s\nwant %s", text, want)
+	}
+}
+
+// An ejection ends in the events, also if the agent did not run when it ended.
+func TestAnEjectionEndsAfterARestart(t *testing.T) {
+	told := func(action, name string) event.Event {
+		return event.Event{Source: sourceBalancer, Unit: backendUnit + name, Action: action}
+	}
+	known := stillEjected([]event.Event{told("eject", "m1"), told("eject", "m2"), told("admit", "m1"), told("eject", "m3")})
+	_, events := ejections(known, []lb.BackendStatus{{Name: "m1", State: pool.Ready}, {Name: "m2", State: pool.Ready}, {Name: "m3", State: pool.Ejected}}, true)
+	if len(events) != 1 || events[0].Action != "admit" || events[0].Unit != "backend:m2" {
+		t.Errorf("%+v", events)
 	}
 }

@@ -5,6 +5,7 @@ package dashboard
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -53,7 +54,9 @@ func open(chromium context.Context, t *testing.T, url string, width int64, schem
 		case *runtime.EventExceptionThrown:
 			t.Errorf("the page's script failed: %v", e.ExceptionDetails)
 		case *log.EventEntryAdded:
-			t.Errorf("the browser complains: %s", e.Entry.Text)
+			if !strings.Contains(e.Entry.Text, "status of 502") { // which a test answers on purpose
+				t.Errorf("the browser complains: %s", e.Entry.Text)
+			}
 		}
 	}); err != nil {
 		t.Fatal(err)
@@ -237,12 +240,21 @@ func TestPageIsLive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(d.Handler())
+	var all atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if all.Load() {
+			http.Error(w, "No master answers.", http.StatusBadGateway)
+			return
+		}
+		d.Handler().ServeHTTP(w, r)
+	}))
 	defer server.Close()
 	b := open(start(t), t, server.URL, 1600, "light")
 	b.until(`document.querySelector("h1").textContent == "prod is healthy"`)
 	lost.Store(true)
 	b.until(`document.querySelector("h1").textContent == "prod is degraded" && document.title == "prod · degraded" && document.body.textContent.includes("nothing answers on m2")`)
+	all.Store(true)
+	b.until(`document.getElementById("lost").innerText.endsWith("is from then. No master answers.")`)
 }
 
 // The connections flow for a moment, also if the page is updated then, and not for people who want no

@@ -59,13 +59,19 @@ function update(fresh) {
 
 async function look() {
   const lost = document.getElementById("lost");
+  let why = ""; // as the server says it
   try {
     const answer = await fetch(location.href, { signal: AbortSignal.timeout(10000) });
-    if (!answer.ok) throw new Error(answer.statusText);
+    if (!answer.ok) {
+      why = (await answer.text()).trim();
+      throw new Error(why);
+    }
     update(new DOMParser().parseFromString(await answer.text(), "text/html"));
     lost.hidden = true;
   } catch {
     if (lost.hidden) lost.querySelector("time").textContent = document.getElementById("asof").textContent;
+    lost.querySelector(".here").hidden = why !== "";
+    if (lost.querySelector(".why").textContent !== why) lost.querySelector(".why").textContent = why;
     lost.hidden = false;
   }
   document.body.classList.toggle("stale", !lost.hidden);

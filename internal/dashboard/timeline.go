@@ -16,7 +16,8 @@ type drawing struct {
 	Lanes []lane
 	Ticks []tick
 	Told  []told // newest first
-	More  int    // how many older ones are left out of Told
+	Older []told // those before, which are folded away
+	More  int    // how many are left out of these, too
 
 	from, to time.Time
 }
@@ -60,8 +61,9 @@ type told struct {
 const (
 	// near is the distance, in percent, below which marks of one lane are merged.
 	near = 2
-	// rows is the most that Told has.
-	rows = 60
+	// rows is the most that Told has, and olderRows the most that Older has.
+	rows      = 60
+	olderRows = 940
 	// handOver is how soon another master takes over in an orderly hand-over.
 	handOver = 10 * time.Second
 	// seen is the least width with which a bar can be seen.
@@ -112,12 +114,9 @@ func timeline(events []event.Event, masters []string, from, to time.Time) drawin
 		l.add(mark{At: d.place(e.Time), Sign: sign, Tone: tone, Title: e.Time.Format("15:04:05 ") + text})
 	}
 	slices.Reverse(d.Told)
-	d.Told = once(d.Told)
-	if d.More = len(d.Told) - rows; d.More > 0 {
-		d.Told = d.Told[:rows]
-	} else {
-		d.More = 0
-	}
+	all := once(d.Told)
+	shown, kept := min(len(all), rows), min(len(all), rows+olderRows)
+	d.Told, d.Older, d.More = all[:shown], all[shown:kept], len(all)-kept
 	d.Ticks = ticks(from, to)
 	return d
 }
@@ -192,6 +191,10 @@ func (d *drawing) darken(silent []string, events []event.Event, open map[string]
 			}
 		}
 		l.Known = min(99, d.place(since)) // short ones must be visible, too
+		for j := range l.Bars {           // nobody knows whether it still leads, or is still down
+			b := &l.Bars[j]
+			b.Width = min(b.Width, max(seen, l.Known-b.At))
+		}
 	}
 }
 

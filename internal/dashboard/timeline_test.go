@@ -121,7 +121,7 @@ func TestBusyNight(t *testing.T) {
 			event.Event{Time: now.Add(time.Duration(i-5000) * time.Second), Master: "m1", Source: "command", By: "ada", Action: "lb drain"})
 	}
 	d := timeline(events, []string{"m1"}, now.Add(-6*time.Hour), now)
-	if len(d.Told) != rows || d.More != 5001-rows || !strings.Contains(d.Told[1].Often, "4999 before") || float64(len(d.Lanes[0].Marks)) > 100/near+1 || len(d.Lanes[0].Bars) != 1 {
+	if len(d.Told) != rows || len(d.Older) != olderRows || d.More != 5001-rows-olderRows || !strings.Contains(d.Told[1].Often, "4999 before") || float64(len(d.Lanes[0].Marks)) > 100/near+1 || len(d.Lanes[0].Bars) != 1 {
 		t.Errorf("%d rows, %d more, %d marks, %d bars", len(d.Told), d.More, len(d.Lanes[0].Marks), len(d.Lanes[0].Bars))
 	}
 }
@@ -181,5 +181,19 @@ func TestDarkSinceItFellSilent(t *testing.T) {
 		if d.Lanes[0].Known != 100 || d.Lanes[1].Known != want {
 			t.Errorf("%d events: known until %v, want %v", len(known), d.Lanes[1].Known, want)
 		}
+	}
+}
+
+// A master that fell silent while it led etcd is not shown as leading until now.
+func TestASilentLeaderIsUnknown(t *testing.T) {
+	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
+	events := []event.Event{
+		{Time: now.Add(-45 * time.Minute), Master: "m2", Unit: "hactl-etcd", Action: "leads"},
+		{Time: now.Add(-15 * time.Minute), Master: "m1", Unit: "backend:m2", Action: "eject"},
+	}
+	d := timeline(events, []string{"m1", "m2"}, now.Add(-time.Hour), now)
+	d.darken([]string{"m2"}, events, ongoing(events))
+	if bars := d.Lanes[1].Bars; len(bars) != 1 || bars[0].At != 25 || bars[0].Width != 50 {
+		t.Errorf("%+v", bars)
 	}
 }
