@@ -24,7 +24,7 @@ type mutant struct {
 var mutants = map[string]mutant{
 	// An acknowledged write is not lost.
 	"no-sync": {
-		"internal/etcdcluster/embed.go", "e := embed.NewConfig()", "e := embed.NewConfig(); e.UnsafeNoFsync = true",
+		"internal/etcdcluster/embed.go", "e.UnsafeNoFsync = c.NoFsync", "e.UnsafeNoFsync = true",
 		alone("take everybody's power", all),
 	},
 	"lost-write-succeeds": {
