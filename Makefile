@@ -107,7 +107,7 @@ faults-mutants: bin/faults-random ## versions of hactl that lose writes or answe
 faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
 	@deploy/vagrant/lxc/packages nftables
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags faults,lab -count=1 -timeout 90m -p $(or $(PARALLEL),1) ./test/faults/...
+	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 ./test/faults/... # most of them wait
 
 # By one command, which runs several at once: each waits most of the time.
 .PHONY: waiting

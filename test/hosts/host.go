@@ -159,9 +159,26 @@ func (h *Host) Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 		"bash", "-c", enter, "enter", procs, strconv.Itoa(status.Leader),
 	}, args...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.Cancel = func() error {
+		defer func() { go reapGroup(cmd.Process.Pid) }()
+		return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+	}
 	cmd.WaitDelay = 2 * time.Second // do not wait for a daemon that keeps the streams open
 	return cmd, nil
+}
+
+// reapGroup waits for what is left of a process group that was killed, once its leader has been waited for. If
+// this process is a subreaper, these are its children now, and the lab's namespace cannot end while one of them
+// is a zombie.
+func reapGroup(leader int) {
+	for syscall.Kill(leader, 0) == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	for {
+		if _, err := syscall.Wait4(-leader, nil, 0, nil); err != nil && !errors.Is(err, syscall.EINTR) {
+			return
+		}
+	}
 }
 
 // WriteFile writes a file in the host, and creates the folders above it. An existing file is

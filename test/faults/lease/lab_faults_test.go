@@ -204,11 +204,13 @@ func (w *labWorld) deaths() string {
 // These faults need real hosts: systemd's watchdog, frozen hosts, power cuts, network cuts and bad
 // disks.
 func TestLabHosts(t *testing.T) {
+	t.Parallel()
 	w := newLabWorld(t, false)
 	w.all(t, newTable(t), "lab: ", labMode{work: plain}, hostFaults())
 }
 
 func TestLabDisks(t *testing.T) {
+	t.Parallel()
 	w := newLabWorld(t, true)
 	for _, h := range w.hosts { // podmaster's log is on a separate small disk
 		w.write(h, "/etc/systemd/system/logs.mount", "[Mount]\nWhat=tmpfs\nWhere=/logs\nType=tmpfs\nOptions=size=256K\n")
@@ -216,4 +218,30 @@ func TestLabDisks(t *testing.T) {
 	}
 	own := "StandardOutput=append:/logs/podmaster\nStandardError=append:/logs/podmaster\n"
 	w.all(t, newTable(t), "lab: ", labMode{work: plain, own: own}, diskFaults())
+}
+
+// This process is a subreaper, so it inherits what a canceled command leaves in a lab.
+func TestLabEndsAfterACanceledCommand(t *testing.T) {
+	lab, err := hosts.Up(t.Context(), hosts.Config{Hosts: 1, Packages: []string{"strace"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	running, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cmd, err := lab.Host(1).Command(running, "sleep", "600")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := start(t, cmd)
+	testwait.For(t, "the command to run", time.Minute, func() error {
+		_, err := lab.Host(1).Exec(t.Context(), "pgrep", "-x", "sleep")
+		return err
+	})
+	cancel()
+	<-ended
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	if err := lab.Down(ctx); err != nil {
+		t.Error(err)
+	}
 }

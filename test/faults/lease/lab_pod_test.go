@@ -332,6 +332,7 @@ func unconfirmedFaults() []podFault {
 // A static pod of real kubelets runs once on two hosts. The lock is not released before kubelet
 // confirms that the pod has stopped or, without kubelet, before the lock delay is over.
 func TestLabPod(t *testing.T) {
+	t.Parallel()
 	w := newPodWorld(t)
 	table := newTable(t)
 	t.Run("confirmed", func(t *testing.T) {

@@ -136,6 +136,7 @@ func thaw(w *labWorld, h *labHost) {
 
 // A unit runs once on three hosts, whatever happens to podmaster, the unit or the host.
 func TestLabUnit(t *testing.T) {
+	t.Parallel()
 	w := newLabWorld(t, false)
 	table := newTable(t)
 	t.Run("unit", func(t *testing.T) { w.all(t, table, "unit: ", labMode{unit: true, work: plain}, unitFaults()) })
