@@ -327,7 +327,7 @@ func (d drillRun) conclude(ctx context.Context, r *drill.Report, clients *drill.
 		r.Error = strings.ReplaceAll(failed.Error(), "\n", "; ")
 	}
 	if ctx.Err() != nil {
-		fmt.Fprintf(d.env.stderr, "interrupted; checking the clients' writes, for at most %v\n", judgeWithin)
+		fmt.Fprintln(d.env.stderr, "interrupted; checking that no write is lost")
 	}
 	ctx = context.WithoutCancel(ctx)
 	judging, cancel := context.WithTimeout(ctx, judgeWithin)

@@ -48,14 +48,16 @@ type Writes struct {
 
 // Seen is what one client noticed.
 type Seen struct {
-	Client string      `json:"client"`
-	What   string      `json:"what"`
-	Gap    float64     `json:"gapSeconds"` // the longest time without a success, or without an event of the watch
-	Sent   int         `json:"sent"`
-	Failed int         `json:"failed"`
-	Why    string      `json:"why,omitempty"` // the first failure
-	Split  Split       `json:"gapSplit,omitzero"`
-	Good   []time.Time `json:"-"` // when something succeeded, oldest first
+	Client string  `json:"client"`
+	What   string  `json:"what"`
+	Gap    float64 `json:"gapSeconds"` // the longest time without a success, or without an event of the watch
+	Sent   int     `json:"sent"`
+	// Succeeded counts answers, events of the watch, or pods that the scheduler has handled.
+	Succeeded int         `json:"succeeded"`
+	Failed    int         `json:"failed"`
+	Why       string      `json:"why,omitempty"` // the first failure
+	Split     Split       `json:"gapSplit,omitzero"`
+	Good      []time.Time `json:"-"` // when something succeeded, oldest first
 
 	every time.Duration // from one request to the next
 }
@@ -65,8 +67,6 @@ const (
 	// label marks the namespaces of drills, and until, an annotation, says when a drill has certainly ended.
 	label = "hactl.dev/drill"
 	until = "hactl.dev/drill-until"
-	// podSecurity is Kubernetes' label for what pods in a namespace may do.
-	podSecurity = "pod-security.kubernetes.io/enforce"
 )
 
 // ErrUnderWay is returned by Begin while somebody else's drill is under way.
@@ -83,7 +83,7 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 	}
 	name := "hactl-drill-" + strings.ToLower(rand.Text()[:6])
 	if err := c.api.Do(ctx, http.MethodPost, namespaces, object{"metadata": object{
-		"name": name, "labels": object{label: "", podSecurity: "restricted"}, "annotations": object{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
+		"name": name, "labels": object{label: ""}, "annotations": object{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
 	}}, nil); err != nil {
 		return fmt.Errorf("create the namespace %s: %w", name, err)
 	}
@@ -116,10 +116,11 @@ func (c *Clients) furnish(ctx context.Context) error {
 	}
 	// Otherwise the cluster's own rules for pods would look like an outage. The API server may need
 	// a moment until it knows the service account, and waits for that itself.
-	if err := c.api.Do(ctx, http.MethodPost, c.path+"/pods?dryRun=All", pod(0), nil); err != nil {
+	err := c.api.Do(ctx, http.MethodPost, c.path+"/pods?dryRun=All", pod(0), nil)
+	if kubeapi.Is(err, http.StatusBadRequest) || kubeapi.Is(err, http.StatusForbidden) || kubeapi.Is(err, http.StatusUnprocessableEntity) {
 		return fmt.Errorf("the cluster does not accept the drill's pods, which never run; exempt namespaces with the label %s from that rule: %w", label, err)
 	}
-	return nil
+	return err
 }
 
 // alone returns ErrUnderWay if there is the namespace of another drill. If its command was killed, the

@@ -35,7 +35,7 @@ func (r *Report) Measure() {
 	for i := range r.Clients {
 		c := &r.Clients[i]
 		since, until := load.Longest(c.Good, r.Harmed, r.ended)
-		c.Gap = until.Sub(since).Seconds()
+		c.Succeeded, c.Gap = len(c.Good), until.Sub(since).Seconds()
 		if until.Sub(since) > 2*c.every { // a shorter one is only the time between two requests
 			c.Split = split(r.Events, since, until)
 		}

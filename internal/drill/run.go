@@ -51,7 +51,7 @@ func (x Run) Do(ctx context.Context, r *Report) error {
 		switch err = errors.Join(harmErr, healErr); {
 		case err == nil:
 			r.Well = x.recovered(ctx)
-		case healErr == nil:
+		case healErr == nil && ctx.Err() == nil && !errors.Is(harmErr, context.DeadlineExceeded): // an agent finishes what it has begun
 			r.Harmed = time.Time{}
 		}
 	}

@@ -146,7 +146,7 @@ func TestWhenThereWasAFailure(t *testing.T) {
 	for _, k := range []struct {
 		harm, heal error
 		harmed     bool
-	}{{nil, nil, true}, {no, nil, false}, {nil, no, true}, {no, no, true}} {
+	}{{nil, nil, true}, {no, nil, false}, {nil, no, true}, {no, no, true}, {context.DeadlineExceeded, nil, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &Report{}
 			err := Run{

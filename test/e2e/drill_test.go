@@ -32,8 +32,7 @@ func (c *cluster) drills(t *testing.T) {
 		Clients []struct {
 			Client     string
 			GapSeconds float64
-			Sent       int
-			Failed     int
+			Succeeded  int
 		}
 		Writes struct {
 			Acknowledged int
@@ -45,7 +44,7 @@ func (c *cluster) drills(t *testing.T) {
 		t.Fatalf("%v: %v", err, r)
 	}
 	for _, client := range result.Clients {
-		if client.Sent == client.Failed || client.GapSeconds <= 0 {
+		if client.Succeeded == 0 || client.GapSeconds <= 0 {
 			t.Errorf("%s did nothing: %+v", client.Client, client)
 		}
 	}

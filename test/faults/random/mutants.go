@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -62,6 +63,9 @@ func alone(name string, on seat) pair {
 // mutantTries is how often a mutant suffers its faults at most: not each time is a write under way.
 const mutantTries = 5
 
+// contradiction matches what the judge says of a wrong history, and not of one that it cannot judge.
+var contradiction = regexp.MustCompile(`no order of \d+ calls is consistent|was written at revision|was told of at|and has not told of`)
+
 // tryMutant returns an error unless a judge finds that the mutant breaks a rule.
 func tryMutant(ctx context.Context, programs, name string) error {
 	m, known := mutants[name]
@@ -80,7 +84,7 @@ func tryMutant(ctx context.Context, programs, name string) error {
 	for n := uint64(1); failed == nil && n <= mutantTries; n++ {
 		failed = t.suffer(ctx, n, m.pair)
 	}
-	caught := errors.Is(failed, errBroken) && ctx.Err() == nil
+	caught := errors.Is(failed, errBroken) && contradiction.MatchString(failed.Error())
 	if err := t.end(context.WithoutCancel(ctx)); err != nil || !caught {
 		return errors.Join(fmt.Errorf("the mutant %s was not caught; logs and disks: %s", name, t.dir), failed, err)
 	}
