@@ -229,7 +229,8 @@ func background(name string, args ...string) (func(context.Context) error, error
 		return nil, err
 	}
 	return func(context.Context) error {
-		_ = cmd.Process.Signal(os.Interrupt)
+		// After SIGINT, strace would wait for ever for a process that was killed during a delay.
+		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it may have ended with the process on which it worked
 		fmt.Print(complaints.String())
 		return nil
