@@ -290,6 +290,7 @@ func (d drillRun) run(ctx context.Context, f drill.Fault, on string, lasts time.
 	r := &drill.Report{
 		Cluster: before.Cluster, Drill: f.Name, What: f.What, Master: on, By: person(d.env.getenv), Reason: d.reason, MaxGap: d.maxGap.Seconds(),
 	}
+	caused := false
 	err = drill.Run{
 		Work: clients.Run, Lasts: lasts, Within: within,
 		Check: func(ctx context.Context) error {
@@ -300,12 +301,18 @@ func (d drillRun) run(ctx context.Context, f drill.Fault, on string, lasts time.
 		},
 		Harm: func(ctx context.Context) error {
 			err := d.order(ctx, orders, r, lasts)
-			if err == nil {
+			if caused = err == nil; caused {
 				fmt.Fprintf(d.env.stderr, "%s: %s. This will be repaired in %v\n", on, f.What, lasts)
 			}
 			return err
 		},
-		Heal: func(ctx context.Context) error { return d.heal(ctx, orders, within) },
+		Heal: func(ctx context.Context) error {
+			err := d.heal(ctx, orders, within)
+			if err == nil && caused {
+				fmt.Fprintf(d.env.stderr, "%s: repaired; the cluster may need a moment to be healthy again\n", on)
+			}
+			return err
+		},
 		Well: func(ctx context.Context) bool { return d.report(ctx).Verdict == status.Healthy },
 	}.Do(ctx, r)
 	if !r.Harmed.IsZero() {
