@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -22,6 +23,8 @@ const (
 	// answer is how long a client waits for an answer: a second more than HAProxy takes to try the
 	// next server.
 	answer = 6 * time.Second
+	// podPatience is the least that is waited for a pod's node: twice kube-scheduler's own lease.
+	podPatience = 30 * time.Second
 )
 
 // watch runs the clients while do causes a failure, and until they are served again. The returned
@@ -67,7 +70,11 @@ func watch(ctx context.Context, c *client, o options, do func() error) (func() (
 	}
 	s := sample{Time: at}
 	var podErr error
-	wg.Go(func() { s.Bound, podErr = c.bindPod(ctx) })
+	wg.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, max(o.patience, podPatience))
+		defer cancel()
+		s.Bound, podErr = c.bindPod(ctx)
+	})
 	pause(ctx, time.Until(at.Add(after)))
 	for (!reader.now() || !writer.now() || !watcher.now()) && time.Since(at) < o.patience && ctx.Err() == nil {
 		pause(ctx, lately/5)
@@ -80,6 +87,9 @@ func watch(ctx context.Context, c *client, o options, do func() error) (func() (
 	to := time.Now()
 	return func() (sample, error) {
 		wg.Wait()
+		if errors.Is(podErr, context.DeadlineExceeded) { // some failures last until they are repaired
+			s.Bound, s.Unserved, podErr = max(o.patience, podPatience), append(s.Unserved, "pod"), nil
+		}
 		since, until := load.Longest(events, at, to)
 		s.Read, s.Write, s.Event = load.Gap(reads, at, to), load.Gap(writing, at, to), until.Sub(since)
 		s.count(append(reads, writing...))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -24,6 +25,9 @@ const (
 	silent    event = "silent"    // no power: connections stay open, but nothing answers
 	stopped   event = "stopped"   // shut down properly
 	restarted event = "restarted" // restarted properly
+	cutOff    event = "cut off"   // from the other masters; clients still reach it
+	lossy     event = "lossy"     // a fifth of its packets are lost
+	stalled   event = "stalled"   // its disk hangs: no sync returns
 )
 
 // failure is an event in one master.
@@ -50,6 +54,9 @@ func failures() []failure {
 		{name: "scheduler's podmaster killed", what: killed, part: podmasterPart, at: schedulerPart},
 		{name: "scheduler's host without power", what: silent, at: schedulerPart, readme: "the scheduler's host (no power): until a new pod has a node"},
 		{name: "host of etcd's leader without power", what: silent, at: etcdPart, readme: "the host of etcd's leader (no power)"},
+		{name: "host of etcd's leader cut off from the others", what: cutOff, at: etcdPart},
+		{name: "host of etcd's leader loses a fifth of its packets", what: lossy, at: etcdPart},
+		{name: "disk of etcd's leader hangs", what: stalled, part: etcdPart, at: etcdPart},
 		{name: "host of etcd's leader shut down in order", what: stopped, at: etcdPart},
 		{name: "API server restarted in order", what: restarted, part: apiServerPart},
 	}
@@ -57,7 +64,7 @@ func failures() []failure {
 
 // sparesData reports whether etcd and the API servers run on.
 func (f failure) sparesData() bool {
-	return f.what == "" || f.part != "" && f.part != etcdPart && f.part != apiServerPart
+	return slices.Contains([]event{"", cutOff, lossy, stalled}, f.what) || f.part != "" && f.part != etcdPart && f.part != apiServerPart
 }
 
 // takesTerm reports whether the result is the time until another scheduler works.

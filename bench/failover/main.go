@@ -158,7 +158,7 @@ func (p *plane) rounds(ctx context.Context, o options, turn *sync.Mutex) error {
 // rest is the time between a repair and the next failure. API servers use their own etcd member
 // again by then, and it has told quiet watches the current revision, as it does every 5 s. Without
 // that, these would read longer histories after each failure, which happens to nobody whose masters
-// fail less than once in ten seconds. If neither etcd nor an API server has failed, shortRest is enough.
+// fail less than once in ten seconds. If etcd and the API servers have run on, shortRest is enough.
 const (
 	rest      = 8 * time.Second
 	shortRest = 2 * time.Second

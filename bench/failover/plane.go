@@ -24,7 +24,8 @@ type stack interface {
 	settle(ctx context.Context) error
 	// ready returns nil if everything works.
 	ready(ctx context.Context) error
-	// resumed is called after a host was frozen and continues, to make it like one that has booted.
+	// resumed is called after a host was frozen or could not reach the others, to make it like one that
+	// has booted.
 	resumed(ctx context.Context, host string) error
 }
 
@@ -57,11 +58,11 @@ var names = []string{"m1", "m2", "m3"}
 // up starts a control plane. It returns the plane with an error if it has to be
 // shut down.
 func up(ctx context.Context, name string, o options) (*plane, error) {
-	cfg := hosts.Config{Names: names}
+	cfg := hosts.Config{Names: names, Packages: []string{"strace"}}
 	if name == ours {
 		cfg.Names = append(cfg.Names, worker)
 	} else {
-		cfg.Packages = []string{"curl", "haproxy", "keepalived", "socat"}
+		cfg.Packages = append(cfg.Packages, "curl", "haproxy", "keepalived", "socat")
 	}
 	for _, b := range []hosts.Bind{{Source: o.bin, Target: binDir}, {Source: filepath.Join(o.bin, "kube"), Target: kubeDir}, {Source: o.peers, Target: peersDir}} {
 		var err error
@@ -187,75 +188,4 @@ func (m *masters) etcdctl(ctx context.Context, args ...string) (string, error) {
 		peersDir + "/etcdctl", "--endpoints=" + strings.Join(m.config.EtcdClientURLs(), ","), "--command-timeout=3s",
 		"--cacert=" + keys + "ca.crt", "--cert=" + keys + "healthcheck-client.crt", "--key=" + keys + "healthcheck-client.key",
 	}, args...)...)
-}
-
-// hit causes the event for one part of a master, or for all if part is empty.
-func (p *plane) hit(ctx context.Context, what event, host, part string) error {
-	switch what {
-	case "":
-		return nil
-	case killed:
-		return p.signal(ctx, "KILL", host, part)
-	case frozen:
-		return p.signal(ctx, "STOP", host, part)
-	case restarted:
-		return p.do(ctx, host, "systemctl", "restart", "--no-block", part)
-	case stopped:
-		return p.do(ctx, host, "systemctl", "poweroff")
-	case silent:
-		return p.silence(ctx, host)
-	}
-	return fmt.Errorf("unknown event %q", what)
-}
-
-func (p *plane) signal(ctx context.Context, name, host, part string) error {
-	return p.do(ctx, host, "pkill", "-"+name, "-f", p.parts[part])
-}
-
-// silence makes a host as silent as one without power. Without its cable, not even its kernel answers
-// any more.
-func (m *masters) silence(ctx context.Context, host string) error {
-	h, err := m.Named(host)
-	if err != nil {
-		return err
-	}
-	return errors.Join(m.do(ctx, host, "ip", "link", "set", "host0", "down"), h.Freeze(ctx))
-}
-
-// repair undoes a failure, and returns when everything works.
-func (p *plane) repair(ctx context.Context, f failure, host string) error {
-	h, err := p.Named(host)
-	if err != nil {
-		return err
-	}
-	switch f.what {
-	case frozen:
-		_ = p.signal(ctx, "CONT", host, f.part) // fails if it was already replaced
-	case silent:
-		err = errors.Join(h.Thaw(ctx), p.do(ctx, host, "ip", "link", "set", "host0", "up"), p.resumed(ctx, host))
-	case stopped:
-		// All clients are served again. What still runs there may take minutes to end.
-		_ = h.PowerOff(ctx) // fails if it is off
-		if err = waitFor(ctx, host+" to be off", func() error { return off(ctx, h) }); err == nil {
-			err = h.PowerOn(ctx)
-		}
-	case restarted:
-		// A server without hactl's flags waits for a minute until all watches have ended.
-		err = p.do(ctx, host, "sh", "-c", `sleep 5; [ "$(systemctl is-active "$1")" != deactivating ] || systemctl kill -s KILL "$1"`, "sh", f.part)
-	}
-	if err == nil {
-		err = p.client.tidy(ctx)
-	}
-	if err == nil {
-		err = waitFor(ctx, p.name+" to work again", func() error { return p.ready(ctx) })
-	}
-	return err
-}
-
-func off(ctx context.Context, h *hosts.Host) error {
-	s, err := h.Status(ctx)
-	if err == nil && s.State != hosts.Off {
-		err = fmt.Errorf("it is %s", s.State)
-	}
-	return err
 }

@@ -104,7 +104,7 @@ type gap struct {
 func (s sample) reader() gap  { return gap{s.Read, slices.Contains(s.Unserved, "reader")} }
 func (s sample) writer() gap  { return gap{s.Write, slices.Contains(s.Unserved, "writer")} }
 func (s sample) watcher() gap { return gap{s.Event, slices.Contains(s.Unserved, "watcher")} }
-func (s sample) pod() gap     { return gap{Duration: s.Bound} }
+func (s sample) pod() gap     { return gap{s.Bound, slices.Contains(s.Unserved, "pod")} }
 func (s sample) slowest() gap { return gap{Duration: s.Slow} }
 
 // wholeTable returns the table for docs/failover.md.
