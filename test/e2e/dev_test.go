@@ -23,7 +23,7 @@ import (
 // not notice or that status reports, and the workload in docs/acceptance.md. All of this uses the
 // same cluster, because starting API servers takes most of the time.
 func TestThreeMasters(t *testing.T) {
-	t.Parallel()
+	share(t)
 	c := newCluster(t, "127.0.22.0")
 
 	t.Run("an interrupted up leaves nothing running", func(t *testing.T) {
@@ -117,8 +117,6 @@ func TestThreeMasters(t *testing.T) {
 
 	t.Run("rights", func(t *testing.T) { c.rights(t) })
 
-	t.Run("nobody notices", func(t *testing.T) { c.nobodyNotices(t) })
-
 	t.Run("acceptance", func(t *testing.T) { acceptance.Run(t, c.acceptance(t)) })
 
 	t.Run("logs", func(t *testing.T) {
@@ -142,6 +140,12 @@ func TestThreeMasters(t *testing.T) {
 		c.up(t)
 		c.waitHealthy(t)
 		c.answer(t, admin, "get", "configmap", "kept")
+	})
+
+	// As late as possible, because it waits for the other tests.
+	t.Run("nobody notices", func(t *testing.T) {
+		alone(t)
+		c.nobodyNotices(t)
 	})
 
 	if t.Failed() {
