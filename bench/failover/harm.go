@@ -106,10 +106,10 @@ func (p *plane) repair(ctx context.Context, f failure, host string) error {
 		err = p.do(ctx, host, "sh", "-c", `sleep 5; [ "$(systemctl is-active "$1")" != deactivating ] || systemctl kill -s KILL "$1"`, "sh", f.part)
 	}
 	if err == nil {
-		err = p.client.tidy(ctx)
+		err = waitFor(ctx, p.name+" to work again", func() error { return p.ready(ctx) })
 	}
 	if err == nil {
-		err = waitFor(ctx, p.name+" to work again", func() error { return p.ready(ctx) })
+		err = p.client.tidy(ctx)
 	}
 	return err
 }
