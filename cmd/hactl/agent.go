@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -67,6 +68,10 @@ func runAgent(c *cli.Context, e *env) error {
 	defer manager.Close()
 	// The agent mostly waits: a second processor would only cost wake-ups.
 	runtime.GOMAXPROCS(1)
+	// Gossip takes 64 KiB for each packet, so a small heap would be collected all the time. While the
+	// agent stands in for etcd its heap can be large, and must stay within the unit's 1 GiB.
+	debug.SetGCPercent(300)
+	debug.SetMemoryLimit(512 << 20)
 	a, err := agent.New(agent.Config{
 		Cluster: cluster, Name: name, Layout: l,
 		Manager: manager,

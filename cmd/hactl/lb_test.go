@@ -132,7 +132,8 @@ func TestLBRunStatusDrain(t *testing.T) {
 // sampleLBStatus returns a status that uses every field.
 func sampleLBStatus(now time.Time) lb.Status {
 	return lb.Status{
-		Name: "m1", Started: now.Add(-50 * time.Hour), Listen: []string{"10.0.0.1:6443"}, Ready: true, Check: "https", ListFrom: "disk",
+		Name: "m1", Started: now.Add(-50 * time.Hour), Changed: now.Add(-50 * time.Hour),
+		Listen: []string{"10.0.0.1:6443"}, Ready: true, Check: "https", ListFrom: "disk",
 		Unresolved: []lb.UnresolvedBackend{
 			{Name: "m4", Address: "m4.example:6444", Err: "no such host"}, {Name: "m5", Address: "m5.example:6444", Addresses: 2, Err: "timeout"},
 		},

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/collect"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
@@ -304,8 +305,6 @@ func (a *Agent) notify(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	tick := time.NewTicker(a.cfg.WatchdogEvery)
-	defer tick.Stop()
 	for {
 		if a.watchdogTurns(ctx) == nil {
 			a.cfg.Notify("WATCHDOG=1")
@@ -314,7 +313,7 @@ func (a *Agent) notify(ctx context.Context) error {
 		case <-ctx.Done():
 			a.cfg.Notify("STOPPING=1")
 			return nil
-		case <-tick.C:
+		case <-beat.After(a.cfg.WatchdogEvery):
 		}
 	}
 }
@@ -412,8 +411,7 @@ func (a *Agent) hint(ctx context.Context) error {
 	balancer := lb.NewClient(a.cfg.Layout.LBAdminSocket())
 	ill := map[string]bool{}
 	said := a.meta(false)
-	tick := time.NewTicker(readyEvery)
-	defer tick.Stop()
+	due := beat.After(readyEvery)
 	for {
 		peers, changed := a.gossip.Peers()
 		for _, p := range peers {
@@ -429,7 +427,8 @@ func (a *Agent) hint(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-tick.C:
+		case <-due:
+			due = beat.After(readyEvery)
 			if now := a.meta(a.probes.apiServerReady(ctx) == nil); now != said {
 				said = now
 				if err := a.gossip.SetMeta(now); err != nil {

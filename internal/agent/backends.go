@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
@@ -13,7 +14,7 @@ import (
 const (
 	sourceBalancer = "balancer"
 	backendUnit    = "backend:" // before the backend's name
-	// backendsEvery is the pause between two looks at what this master's balancer thinks of its backends.
+	// backendsEvery is the shortest pause between two looks at what this master's balancer thinks of its backends.
 	backendsEvery = time.Second
 )
 
@@ -23,11 +24,10 @@ func (a *Agent) followBackends(ctx context.Context) error {
 	balancer := lb.NewClient(a.cfg.Layout.LBAdminSocket())
 	before, _ := event.Read(a.cfg.Layout.EventsFile(), event.Query{}) // without them, none is known to be ejected
 	ejected, first := stillEjected(before), true
+	var changed time.Time
 	for {
-		asked, cancel := context.WithTimeout(ctx, backendsEvery)
-		s, err := balancer.Status(asked)
-		cancel()
-		if err == nil {
+		if s, err := balancer.StatusAfter(ctx, changed); err == nil {
+			changed = s.Changed
 			var events []event.Event
 			ejected, events = ejections(ejected, s.Backends, first)
 			first = false
@@ -38,7 +38,7 @@ func (a *Agent) followBackends(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(backendsEvery):
+		case <-beat.After(backendsEvery):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/collect"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
@@ -58,7 +59,7 @@ func (a *Agent) compareClocks(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(clockEvery):
+		case <-beat.After(clockEvery):
 		}
 	}
 }

@@ -12,8 +12,10 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -43,6 +45,7 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 		return clientv3.New(clientv3.Config{
 			Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop(),
 			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
+			DialOptions: []grpc.DialOption{grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window)},
 		})
 	}
 	a := &etcdAccess{own: own, tls: tlsConfig}

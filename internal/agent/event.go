@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/watchdog"
@@ -80,7 +81,7 @@ func (a *Agent) followUnits(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-time.After(pause):
+		case <-beat.After(pause):
 		}
 	}
 }

@@ -3,19 +3,21 @@ package agent
 import (
 	"context"
 	"time"
+
+	"github.com/hactl/hactl/internal/beat"
 )
 
 // runEvery runs task after each pause until ctx ends. It calls warn with task's error if that
 // differs from the previous one.
 func runEvery(ctx context.Context, pause time.Duration, task func(context.Context) error, warn func(why string)) error {
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
+	due := beat.After(pause)
 	previous := ""
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-due:
+			due = beat.After(pause)
 		}
 		why := ""
 		if err := task(ctx); err != nil && ctx.Err() == nil {

@@ -12,7 +12,7 @@ import (
 func TestRunEveryReportsOnlyNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := []string{"a", "a", "b", "", "b"}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(len(answers))*time.Second+time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(len(answers))*time.Second+time.Second/2)
 		defer cancel()
 		runs, warnings := 0, []string{}
 		err := runEvery(ctx, time.Second, func(context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 )
@@ -21,14 +22,12 @@ func (a *Agent) followConfig(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tick := time.NewTicker(configEvery)
-	defer tick.Stop()
 	stamp := ""
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-beat.After(configEvery):
 		}
 		now := atomicfile.Stamp(a.cfg.Layout.ConfigFile(), a.cfg.Layout.ConfigDropIns())
 		if now == stamp {

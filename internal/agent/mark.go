@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -98,7 +99,7 @@ func (m *marker) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(markEvery):
+		case <-beat.After(markEvery):
 		}
 	}
 }

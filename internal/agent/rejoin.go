@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/event"
@@ -103,7 +104,7 @@ func (r *rejoiner) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(rejoinEvery):
+		case <-beat.After(rejoinEvery):
 		}
 	}
 }

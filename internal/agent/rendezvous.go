@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/event"
@@ -154,7 +155,7 @@ func (m *rendezvousHost) wait(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-m.news:
-	case <-time.After(recheckEvery):
+	case <-beat.After(recheckEvery):
 	}
 }
 
@@ -221,7 +222,7 @@ func (m *rendezvousHost) open(ctx context.Context, text string) error {
 		case err := <-done: // too early: the port is taken
 			return err
 		case <-m.news:
-		case <-time.After(recheckEvery):
+		case <-beat.After(recheckEvery):
 		}
 		now, err := m.token()
 		if ctx.Err() != nil || err != nil || now != text {

@@ -19,7 +19,7 @@ func TestTrends(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "trends.json")
 		member, silent := map[string]float64{}, false
 		run := func(looks int) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(looks)*trend.Every+time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(looks)*trend.Every+trend.Every/2)
 			defer cancel()
 			r := &trends{
 				file: file, logger: logging.Discard(),

@@ -134,10 +134,17 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 	}
 	e.ServerFeatureGate = gates
 
-	e.GRPCAdditionalServerOptions = []grpc.ServerOption{grpc.ChainStreamInterceptor(relay.EndWith(streams))}
+	e.GRPCAdditionalServerOptions = []grpc.ServerOption{
+		grpc.ChainStreamInterceptor(relay.EndWith(streams)), grpc.StaticConnWindowSize(Window), grpc.StaticStreamWindowSize(Window),
+	}
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(lg)
 	return e, nil
 }
+
+// Window is how many bytes may be under way on a gRPC connection, and on each of its streams. gRPC
+// would let it grow up to this size by itself. But for that it measures the connection with a ping
+// after nearly each call, which wakes up both sides once more.
+const Window = 16 << 20
 
 func (f TLSFiles) info() transport.TLSInfo {
 	if f.Cert == "" {

@@ -47,7 +47,7 @@ var floors = map[string]int{
 	"internal/plain": 0, "internal/health": 0, "internal/backoff": 0, "internal/atomicfile": 0,
 	"internal/logging": 0, "internal/layout": 0, "internal/exitcode": 0, "internal/testwait": 0,
 	"internal/version": 0, "internal/floors": 0, "internal/socketfile": 0,
-	"internal/load": 0, "internal/bounded": 0, "internal/pressure": 0, "internal/mounts": 0, "internal/latest": 0, "internal/backstop": 0, "internal/registry": 0,
+	"internal/load": 0, "internal/bounded": 0, "internal/pressure": 0, "internal/mounts": 0, "internal/latest": 0, "internal/beat": 0, "internal/backstop": 0, "internal/registry": 0,
 	"internal/etcdcluster/relay": 0,
 }
 

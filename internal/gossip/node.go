@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/latest"
 	"github.com/hactl/hactl/internal/mesh"
 )
@@ -126,8 +127,7 @@ func (n *Node) goodbye(ml *memberlist.Memberlist) {
 }
 
 func (n *Node) loop(ctx context.Context, ml *memberlist.Memberlist, joins *sync.WaitGroup) {
-	review := time.NewTicker(mesh.ProbeEvery)
-	defer review.Stop()
+	review := beat.After(mesh.ProbeEvery)
 	rejoin := time.NewTimer(0)
 	defer rejoin.Stop()
 	done := make(chan struct{}, 1)
@@ -139,7 +139,8 @@ func (n *Node) loop(ctx context.Context, ml *memberlist.Memberlist, joins *sync.
 			if err := ml.UpdateNode(time.Second); err != nil {
 				n.cfg.Logger.Debug("gossip: the change of this node was not sent", "master", n.cfg.Name, "err", err)
 			}
-		case <-review.C:
+		case <-review:
+			review = beat.After(mesh.ProbeEvery)
 			n.mu.Lock()
 			if n.view.review(time.Now()) {
 				n.publish()

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -72,9 +73,26 @@ func Handler(e Endpoints) http.Handler {
 	mux.HandleFunc("GET /livez", checksHandler(e.Live))
 	mux.HandleFunc("GET /readyz", checksHandler(e.Ready))
 	if e.Gatherer != nil {
-		mux.Handle("GET /metrics", promhttp.HandlerFor(e.Gatherer, promhttp.HandlerOpts{}))
+		mux.Handle("GET /metrics", metricsHandler(e.Gatherer))
 	}
 	return mux
+}
+
+// metricsHandler serves the metrics. The watchdog often asks for the number of goroutines alone.
+// That request skips gathering, which reads files and stops the world.
+func metricsHandler(g prometheus.Gatherer) http.HandlerFunc {
+	const goroutines = "go_goroutines"
+	few := prometheus.NewRegistry()
+	few.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: goroutines, Help: "Number of goroutines that currently exist."},
+		func() float64 { return float64(runtime.NumGoroutine()) }))
+	all, one := promhttp.HandlerFor(g, promhttp.HandlerOpts{}), promhttp.HandlerFor(few, promhttp.HandlerOpts{DisableCompression: true})
+	return func(w http.ResponseWriter, r *http.Request) {
+		if slices.Equal(r.URL.Query()["name[]"], []string{goroutines}) {
+			one.ServeHTTP(w, r)
+			return
+		}
+		all.ServeHTTP(w, r)
+	}
 }
 
 func checksHandler(checks map[string]Check) http.HandlerFunc {

@@ -47,6 +47,7 @@ func TestHandler(t *testing.T) {
 		{"/livez?verbose", "[+]loop ok", 200},
 		{"/readyz", "[-]etcd: etcd: no leader", 503},
 		{"/metrics", "", 200},
+		{"/metrics?name[]=go_goroutines", "\ngo_goroutines ", 200}, // although the gatherer has none
 		{"/other", "", 404},
 	}
 	for _, c := range cases {

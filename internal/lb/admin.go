@@ -135,7 +135,17 @@ func (b *Balancer) serveAdmin(ctx context.Context, ln net.Listener) error {
 
 func (b *Balancer) adminHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, b.Status(), nil) })
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
+		if query := r.URL.Query(); query.Has("after") {
+			known, err := time.Parse(time.RFC3339Nano, query.Get("after"))
+			if err != nil {
+				reply(w, nil, fmt.Errorf(`after: want the time in "changed" of an earlier status: %w`, err))
+				return
+			}
+			b.awaitNews(r.Context(), known)
+		}
+		reply(w, b.Status(), nil)
+	})
 	onBackend := func(do func(string) error) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			reply(w, struct{}{}, do(r.URL.Query().Get("backend")))

@@ -32,6 +32,7 @@ func TestAdminRequests(t *testing.T) {
 		want               string
 	}{
 		{"GET", "/v1/status", "", 200, `"state": "ready"`},
+		{"GET", "/v1/status?after=soon", "", 400, "of an earlier status"},
 		{"POST", "/v1/status", "", 405, ""},
 		{"GET", "/v1/drain?backend=a", "", 405, ""},
 		{"POST", "/v1/drain?backend=x", "", 404, "no such backend: x"},

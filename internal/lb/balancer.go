@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/latest"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
@@ -37,6 +38,9 @@ type Balancer struct {
 	patient  time.Time        // until then no backend is judged early; see hang.go
 	serving  bool             // at least one backend is usable
 	override Source           // from the admin API
+
+	standings map[string]standing // by member.key; guarded by mu; see news.go
+	changed   latest.Value[time.Time]
 
 	probers    errgroup.Group
 	runProbers context.Context // set by Run; nil before

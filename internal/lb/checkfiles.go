@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hactl/hactl/internal/beat"
 )
 
 // filesEvery is how often to check the files for changes.
@@ -40,8 +42,6 @@ func (c *CheckFiles) Watch(ctx context.Context) {
 	if c == nil {
 		return
 	}
-	tick := time.NewTicker(tickEvery)
-	defer tick.Stop()
 	for {
 		for _, f := range c.files {
 			f.look()
@@ -49,7 +49,7 @@ func (c *CheckFiles) Watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.After(tickEvery):
 		}
 	}
 }

@@ -37,6 +37,14 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
+// StatusAfter is like Status, but waits until Status.Changed differs from known, at most for
+// NewsPatience. The balancer of an older release does not wait.
+func (c *Client) StatusAfter(ctx context.Context, known time.Time) (s Status, err error) {
+	patient := Client{path: c.path, http: &http.Client{Timeout: c.http.Timeout + NewsPatience, Transport: c.http.Transport}}
+	err = patient.call(ctx, http.MethodGet, "/v1/status?after="+url.QueryEscape(known.Format(time.RFC3339Nano)), &s)
+	return s, err
+}
+
 // Drain stops new connections to a backend, given by name or address. It returns ErrNoBackend
 // if there is none.
 func (c *Client) Drain(ctx context.Context, backend string) error {

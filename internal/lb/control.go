@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
@@ -22,8 +23,7 @@ const (
 // control is the control loop. It reacts to changes of the source, failed connections, Reload
 // and the time.
 func (b *Balancer) control(ctx context.Context) error {
-	tick := time.NewTicker(tickEvery)
-	defer tick.Stop()
+	tick := beat.After(tickEvery)
 	last := time.Now()
 	var (
 		owed  time.Duration    // the time whose share of connections is still to be closed
@@ -41,7 +41,8 @@ func (b *Balancer) control(ctx context.Context) error {
 			b.askNames()
 		case <-b.troubled:
 			b.review(time.Now())
-		case now := <-tick.C:
+		case now := <-tick:
+			tick = beat.After(tickEvery)
 			b.follow(ctx, false)
 			b.age(now)
 			owed = b.rebalance(now, owed+now.Sub(last))
@@ -157,6 +158,7 @@ func (b *Balancer) refresh(now time.Time) {
 	b.cutHanging(now)
 	b.tellServing(now)
 	b.doubtNames(now)
+	b.noteNews(now)
 }
 
 // tellServing logs when the last usable backend is lost, and when there is one again.

@@ -17,6 +17,7 @@ type Status struct {
 	Version  string    `json:"version"`
 	PID      int       `json:"pid"`
 	Started  time.Time `json:"started"`
+	Changed  time.Time `json:"changed,omitzero"` // when a backend last came, went or changed its state, or Stopping was set
 	Listen   []string  `json:"listen"`
 	Ready    bool      `json:"ready"`                     // at least one backend is ready
 	Why      string    `json:"why,omitempty"`             // why it is not ready
@@ -88,6 +89,7 @@ func (b *Balancer) Status() Status {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	s.Changed, _ = b.changed.Get()
 	if b.kept {
 		s.ListFrom = "disk"
 	}

@@ -20,6 +20,7 @@ func (b *Balancer) finish(ctx context.Context) {
 	}
 	b.engine.StopAccepting()
 	b.stopping.Store(true)
+	b.changed.Set(time.Now().UTC()) // ends the requests that wait for news, so that they ask the next balancer
 	b.log.Info("load balancer stops", "connections", b.engine.Open())
 	began := time.Now()
 	deadline := time.NewTimer(patience)

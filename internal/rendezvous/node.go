@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/mesh"
 
 	"github.com/hactl/hactl/internal/latest"
@@ -187,13 +188,11 @@ func (n *Node) sendCards(ctx context.Context, lib *memberlist.Memberlist) {
 
 // watchConflicts looks for conflicts, and forgets old ones.
 func (n *Node) watchConflicts(ctx context.Context) {
-	tick := time.NewTicker(mesh.ProbeEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.After(mesh.ProbeEvery):
 			n.mu.Lock()
 			if n.review() {
 				n.publish()
@@ -282,8 +281,10 @@ func (n *Node) Unmet() []Unmet {
 // seek keeps trying to reach a seed while no node takes part from there.
 func (n *Node) seek(ctx context.Context, lib *memberlist.Memberlist, seed string) {
 	for {
+		pause := mesh.Jitter(joinEvery)
 		if n.met(seed) {
 			n.note(seed, nil)
+			pause = beat.Pause(joinEvery)
 		} else {
 			_, err := lib.Join([]string{seed})
 			n.note(seed, err)
@@ -291,7 +292,7 @@ func (n *Node) seek(ctx context.Context, lib *memberlist.Memberlist, seed string
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(mesh.Jitter(joinEvery)):
+		case <-time.After(pause):
 		}
 	}
 }

@@ -3,6 +3,7 @@ package watchdog
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -130,6 +131,9 @@ func Gauges(ctx context.Context, client *http.Client, url string, names ...strin
 
 // Handshake returns a probe that makes a TLS handshake with address.
 func Handshake(conf *tls.Config, address string) health.Check {
+	// Nothing is sent, so the key exchange need not resist quantum computers, which costs both sides much.
+	conf = cmp.Or(conf.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+	conf.CurvePreferences = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
 	return func(ctx context.Context) error {
 		d := tls.Dialer{Config: conf}
 		conn, err := d.DialContext(ctx, "tcp", address)

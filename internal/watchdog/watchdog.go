@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/latest"
 	"github.com/hactl/hactl/internal/logging"
@@ -193,14 +193,13 @@ func (w *Watchdog) Run(ctx context.Context) error {
 	slack := 2*p.Every + p.Timeout // a round takes Every or Timeout, whichever is longer
 	var before time.Time
 	for ctx.Err() == nil {
-		began := time.Now()
+		began, period := time.Now(), beat.Pause(p.Every)
 		late := !before.IsZero() && began.Sub(before) > slack
 		for _, t := range w.round(ctx, late) {
 			restarts.Go(func() { w.restart(ctx, t) })
 		}
 		before = began
-		period := float64(p.Every) * (0.95 + 0.1*rand.Float64()) // the masters must not all probe at the same time
-		w.tick(ctx, time.Duration(period)-time.Since(began))
+		w.tick(ctx, period-time.Since(began))
 	}
 	return nil
 }

@@ -103,6 +103,8 @@ func dialEndpoint(raw string, tlsConfig *tls.Config) (*endpoint, error) {
 		// TCP_USER_TIMEOUT, so that a connection on which packets vanish fails soon after the
 		// next call.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
+		// With a fixed window, gRPC does not send a ping after each answer to measure the connection.
+		grpc.WithStaticConnWindowSize(1<<20), grpc.WithStaticStreamWindowSize(1<<20),
 		grpc.WithIdleTimeout(0),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
