@@ -398,7 +398,10 @@ func TestRestart(t *testing.T) {
 	meet(ms...)
 	ms[2].stop() // leaves properly
 	ms[0].waitCard("m3", "gone", func(s Seen) bool { return !s.Alive })
+	// memberlist may still be answering a connection from before the stop.
+	ms[2].mu.Lock()
 	ms[2].card.Serving = true // the agent, after the bootstrap
+	ms[2].mu.Unlock()
 	ms[2].start()
 	meet(ms...)
 	for _, m := range ms[:2] {
