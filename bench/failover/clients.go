@@ -18,7 +18,6 @@ import (
 
 const (
 	before = 500 * time.Millisecond // how long the clients run before the failure
-	after  = 2 * time.Second        // how long they run after it, at least
 	lately = 500 * time.Millisecond // a client counts as served if its last success is no older
 	// answer is how long a client waits for an answer: a second more than HAProxy takes to try the
 	// next server.
@@ -27,10 +26,10 @@ const (
 	podPatience = 30 * time.Second
 )
 
-// watch runs the clients while do causes a failure, and until they are served again. The returned
-// function waits for requests that still have no answer and for the pod, and returns what the clients
-// noticed.
-func watch(ctx context.Context, c *client, o options, do func() error) (func() (sample, error), error) {
+// watch runs the clients while do causes a failure, while that lasts, and until they are served again.
+// The returned function waits for requests that still have no answer and for the pod, and returns what
+// the clients noticed.
+func watch(ctx context.Context, c *client, o options, lasts time.Duration, do func() error) (func() (sample, error), error) {
 	loadCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	run := fmt.Sprint(time.Now().UnixNano())
@@ -75,8 +74,8 @@ func watch(ctx context.Context, c *client, o options, do func() error) (func() (
 		defer cancel()
 		s.Bound, podErr = c.bindPod(ctx)
 	})
-	pause(ctx, time.Until(at.Add(after)))
-	for (!reader.now() || !writer.now() || !watcher.now()) && time.Since(at) < o.patience && ctx.Err() == nil {
+	pause(ctx, time.Until(at.Add(lasts)))
+	for (!reader.now() || !writer.now() || !watcher.now()) && time.Since(at) < max(o.patience, lasts) && ctx.Err() == nil {
 		pause(ctx, lately/5)
 	}
 	for name, client := range map[string]*served{"reader": &reader, "writer": &writer, "watcher": &watcher} {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -60,6 +61,15 @@ func failures() []failure {
 		{name: "host of etcd's leader shut down in order", what: stopped, at: etcdPart},
 		{name: "API server restarted in order", what: restarted, part: apiServerPart},
 	}
+}
+
+// lasts returns how long the clients run after the failure has begun, at least. When hactl's API
+// server is told to stop, it serves for four more seconds, and its etcd member stops after it.
+func (f failure) lasts() time.Duration {
+	if f.what == stopped || f.what == restarted {
+		return 8 * time.Second
+	}
+	return 2 * time.Second
 }
 
 // sparesData reports whether etcd and the API servers run on.

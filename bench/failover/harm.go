@@ -103,7 +103,7 @@ func (p *plane) repair(ctx context.Context, f failure, host string) error {
 		}
 	case restarted:
 		// A server without hactl's flags waits for a minute until all watches have ended.
-		err = p.do(ctx, host, "sh", "-c", `sleep 5; [ "$(systemctl is-active "$1")" != deactivating ] || systemctl kill -s KILL "$1"`, "sh", f.part)
+		err = p.do(ctx, host, "sh", "-c", `[ "$(systemctl is-active "$1")" != deactivating ] || systemctl kill -s KILL "$1"`, "sh", f.part)
 	}
 	if err == nil {
 		err = waitFor(ctx, p.name+" to work again", func() error { return p.ready(ctx) })

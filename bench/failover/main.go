@@ -182,7 +182,7 @@ func (p *plane) measure(ctx context.Context, f failure, o options, turn *sync.Mu
 		if host, err = f.host(ctx, p); err != nil {
 			return nil, err
 		}
-		return watch(ctx, p.client, o, func() error { return p.hit(ctx, f.what, host, f.part) })
+		return watch(ctx, p.client, o, f.lasts(), func() error { return p.hit(ctx, f.what, host, f.part) })
 	}()
 	if err != nil {
 		return err
