@@ -11,8 +11,8 @@ import (
 // Whoever follows the backends' states need not ask again and again: a request for the status can
 // wait until they have changed.
 
-// NewsPatience is how long such a request waits at most.
-const NewsPatience = 30 * time.Second
+// newsPatience is how long such a request waits at most.
+const newsPatience = 30 * time.Second
 
 // standing is the part of a member's state whose changes are news.
 type standing struct {
@@ -32,13 +32,13 @@ func (b *Balancer) noteNews(now time.Time) {
 	}
 }
 
-// awaitNews returns once Status.Changed differs from known, or after NewsPatience.
+// awaitNews returns once Status.Changed differs from known, or after newsPatience.
 func (b *Balancer) awaitNews(ctx context.Context, known time.Time) {
 	if at, next := b.changed.Get(); at.Equal(known) {
 		select {
 		case <-next:
 		case <-ctx.Done():
-		case <-time.After(NewsPatience):
+		case <-time.After(newsPatience):
 		}
 	}
 }
