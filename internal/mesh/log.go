@@ -4,6 +4,7 @@ import (
 	"log"
 	"log/slog"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,9 +44,16 @@ type deduplicator struct {
 
 var severe = regexp.MustCompile(`^\[(ERR|ERROR|WARN)\] `)
 
+// knock is what memberlist logs when a connection ends before its first byte. That is how masters
+// find out whether a firewall closes each other's ports.
+const knock = `[ERR] memberlist: discarding stream with unacceptable label "":`
+
 // Write passes one line on, or counts it as left out.
 func (d *deduplicator) Write(p []byte) (int, error) {
 	text := string(p)
+	if strings.HasPrefix(text, knock) {
+		text = "[DEBUG]" + strings.TrimPrefix(text, "[ERR]")
+	}
 	if !severe.MatchString(text) {
 		if i := len("[INFO] "); len(text) > i && text[:i] == "[INFO] " {
 			text = "[DEBUG] " + text[i:] // this program logs the same events itself

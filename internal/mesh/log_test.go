@@ -2,8 +2,11 @@ package mesh
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -31,5 +34,28 @@ func TestLibraryLog(t *testing.T) {
 	l.Print("[ERR] memberlist: Decrypt packet failed: no key from=10.0.0.7:7946")
 	if count() != 2 {
 		t.Errorf("after a minute the line is not logged again:\n%s", out)
+	}
+}
+
+// The checks of hactl bootstrap connect to each port of the other masters, and say nothing.
+func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
+	const bind = "127.77.18.3:7946"
+	var troubles atomic.Int32
+	nodeWith(t, Config{Name: "m1", Bind: bind, Trouble: func() { troubles.Add(1) }})
+	for _, c := range []struct {
+		says string
+		want int32
+	}{{"", 0}, {"\xf4\x04test", 1}} { // the second is another cluster's label
+		conn, err := net.Dial("tcp", bind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.WriteString(conn, c.says)
+		_ = conn.(*net.TCPConn).CloseWrite()
+		_, _ = io.Copy(io.Discard, conn) // memberlist logs before it closes
+		_ = conn.Close()
+		if got := troubles.Load(); got != c.want {
+			t.Errorf("%d troubles after %q, want %d", got, c.says, c.want)
+		}
 	}
 }
