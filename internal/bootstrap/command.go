@@ -105,7 +105,10 @@ func (c *command) runStep(ctx context.Context, s step) error {
 	}
 	note, err := s.do(ctx)
 	if err != nil {
-		return fmt.Errorf("%s: %s: %w", c.self.Name, s.name, err)
+		if !strings.HasPrefix(err.Error(), s.name+": ") {
+			err = fmt.Errorf("%s: %w", s.name, err)
+		}
+		return fmt.Errorf("%s: %w", c.self.Name, err)
 	}
 	if err := c.journal.done(note); err != nil {
 		return err

@@ -43,7 +43,7 @@ func TestBadMachines(t *testing.T) {
 	})
 	m.refuseAll(t, []ill{
 		{"m1", listening("10.245.1.11:7947"), "systemctl stop other.socket", 4, []string{"Port-7947", "is taken by systemd (pid 1, other.socket)"}},
-		{"m2", "mount -t tmpfs -o size=100M tmpfs /var/lib/hactl", "umount /var/lib/hactl", 4, []string{"DiskSpace", "make room"}},
+		{"m2", "mount -t tmpfs -o size=100M tmpfs /var/lib/hactl", "umount /var/lib/hactl", 4, []string{"hactl: m2: preflight: 1 error", "DiskSpace", "free some space"}},
 	})
 
 	// A wrong clock shows only when the machines meet; then all of them report it.
