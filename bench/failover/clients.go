@@ -101,6 +101,7 @@ func (s *sample) count(all []load.Result) {
 	for _, r := range all {
 		s.Sent++
 		s.Slow = max(s.Slow, r.End.Sub(r.Due))
+		s.Asked += min(r.Asked, 1)
 		if r.Err == nil {
 			continue
 		}

@@ -63,10 +63,13 @@ func failures() []failure {
 	}
 }
 
+// planned reports whether it is an orderly stop, in which no request should fail.
+func (f failure) planned() bool { return f.what == stopped || f.what == restarted }
+
 // lasts returns how long the clients run after the failure has begun, at least. When hactl's API
 // server is told to stop, it serves for four more seconds, and its etcd member stops after it.
 func (f failure) lasts() time.Duration {
-	if f.what == stopped || f.what == restarted {
+	if f.planned() {
 		return 8 * time.Second
 	}
 	return 2 * time.Second

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -110,4 +111,12 @@ func (h hactl) ready(ctx context.Context) error {
 // resumed restarts the podmasters: one that has lost a quick term avoids them for a day.
 func (h hactl) resumed(ctx context.Context, host string) error {
 	return h.do(ctx, host, "systemctl", "restart", "podmaster@*")
+}
+
+// tellWhy prints what hactl's programs have logged since a failure began, on each host that is on.
+func (m *masters) tellWhy(ctx context.Context, since time.Time) {
+	for _, h := range m.Hosts() {
+		text, err := h.Exec(ctx, "journalctl", "--no-pager", "-o", "short-precise", "-u", "hactl*", fmt.Sprintf("--since=@%d", since.Unix()))
+		fmt.Fprintf(os.Stderr, "=== %s, %v (%v)\n%s", h.Name(), since.Format(time.StampMilli), err, text)
+	}
 }

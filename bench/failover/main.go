@@ -196,6 +196,9 @@ func (p *plane) measure(ctx context.Context, f failure, o options, turn *sync.Mu
 	}
 	s.Plane, s.Failure, s.Watches = p.name, f.name, o.watches
 	fmt.Fprintf(os.Stderr, "%s, %s on %s: %s\n", p.name, f.name, host, s)
+	if p.name == ours && f.planned() && s.Failed > 0 {
+		p.tellWhy(ctx, s.Time)
+	}
 	turn.Lock()
 	err = errors.Join(s.keep(o.results), p.repair(ctx, f, host))
 	turn.Unlock()

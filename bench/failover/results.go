@@ -30,6 +30,7 @@ type sample struct {
 	Bound              time.Duration // time until a new pod had a node
 	Slow               time.Duration // the request that took longest, from when it was due
 	Failed, Sent       int           // requests
+	Asked              int           `json:",omitempty"` // requests that were repeated because a server said Retry-After
 	Why                []string      `json:",omitempty"` // some of the errors
 	Unserved           []string      `json:",omitempty"` // clients whose gap had not ended when nobody waited any longer
 }
@@ -37,6 +38,9 @@ type sample struct {
 func (s sample) String() string {
 	text := fmt.Sprintf("reader %d, writer %d, watcher %d, pod %d, slowest %d ms, %d of %d failed", s.Read.Milliseconds(), s.Write.Milliseconds(),
 		s.Event.Milliseconds(), s.Bound.Milliseconds(), s.Slow.Milliseconds(), s.Failed, s.Sent)
+	if s.Asked > 0 {
+		text += fmt.Sprintf(", %d repeated after Retry-After", s.Asked)
+	}
 	for _, why := range s.Why {
 		text += "\n  " + why
 	}

@@ -266,6 +266,7 @@ func (a *Agent) ownServices() []supervise.Service {
 		return []supervise.Service{{Name: "standby", Run: a.standby.Run}}
 	}
 	services := []supervise.Service{
+		{Name: "voters", Run: a.etcd.followVoters},
 		{Name: "stand-in for etcd", Run: a.standIn},
 		{Name: "hints", Run: a.hint},
 		{Name: "backends", Run: a.followBackends},

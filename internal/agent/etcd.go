@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/layout"
@@ -25,8 +26,9 @@ import (
 type etcdAccess struct {
 	members []*clientv3.Client // one for each member
 	own     int                // the index of this master's among them
-	// cluster uses any member but our own, if there are others: etcd's client sends a member that
+	// cluster uses any voter but our own, if there are others: etcd's client sends a member that
 	// hangs its share of the requests for ten seconds, and ours may have to be restarted meanwhile.
+	// It begins with the masters of the configuration; followVoters corrects that.
 	cluster *clientv3.Client
 	tls     *tls.Config
 }
@@ -68,6 +70,55 @@ func elsewhere(endpoints []string, own int) []string {
 		return endpoints
 	}
 	return slices.Concat(endpoints[:own], endpoints[own+1:])
+}
+
+// votersEvery is the pause between two looks at etcd's voters.
+const votersEvery = 2 * time.Second
+
+// followVoters keeps the client of the cluster at those who vote, until ctx ends. Not all masters of
+// the configuration do: this one may be alone, before the others have joined or after a recovery.
+func (a *etcdAccess) followVoters(ctx context.Context) error {
+	for {
+		a.useVoters(ctx)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-beat.After(votersEvery):
+		}
+	}
+}
+
+// useVoters asks our own member who votes. If it does not say, the client stays where it is.
+func (a *etcdAccess) useVoters(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, votersEvery)
+	defer cancel()
+	list, err := a.members[a.own].MemberList(ctx, clientv3.WithSerializable())
+	if err != nil {
+		return
+	}
+	if want := otherVoters(list.Members, list.Header.GetMemberId()); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
+		a.cluster.SetEndpoints(want...)
+	}
+}
+
+// otherVoters returns the sorted endpoints of all voters but own, or those of own if it votes alone.
+// Of two or more voters, every quorum has one that is not own.
+func otherVoters(members []*etcdserverpb.Member, own uint64) []string {
+	var ours, others []string
+	for _, m := range members {
+		switch {
+		case m.IsLearner:
+		case m.ID == own:
+			ours = m.ClientURLs
+		default:
+			others = append(others, m.ClientURLs...)
+		}
+	}
+	if len(others) == 0 {
+		return ours
+	}
+	slices.Sort(others)
+	return others
 }
 
 // statusOf asks one member for its status over the client's open connection. The client's own

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
 // store is a fake member for its reader.
@@ -77,5 +81,44 @@ func TestElsewhere(t *testing.T) {
 	}
 	if got := elsewhere([]string{"a"}, 0); len(got) != 1 {
 		t.Errorf("a single master: %v", got)
+	}
+}
+
+func TestOtherVoters(t *testing.T) {
+	voter := func(id uint64, url string) *etcdserverpb.Member {
+		return &etcdserverpb.Member{ID: id, ClientURLs: []string{url}}
+	}
+	learner := func(id uint64, url string) *etcdserverpb.Member {
+		return &etcdserverpb.Member{ID: id, ClientURLs: []string{url}, IsLearner: true}
+	}
+	for name, c := range map[string]struct {
+		members []*etcdserverpb.Member // our own has the ID 1
+		want    string
+	}{
+		"three voters":           {[]*etcdserverpb.Member{voter(3, "c"), voter(1, "a"), voter(2, "b")}, "b c"},
+		"alone":                  {[]*etcdserverpb.Member{voter(1, "a")}, "a"},
+		"alone with a learner":   {[]*etcdserverpb.Member{voter(1, "a"), learner(2, "b")}, "a"},
+		"two and a learner":      {[]*etcdserverpb.Member{voter(1, "a"), voter(2, "b"), learner(3, "c")}, "b"},
+		"our own is the learner": {[]*etcdserverpb.Member{learner(1, "a"), voter(2, "b")}, "b"},
+	} {
+		if got := strings.Join(otherVoters(c.members, 1), " "); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// The configuration has three masters, but the others have not joined yet, or are lost. The agent
+// needs etcd all the same: to give them the keys, and for backups.
+func TestTheOnlyVoterIsAskedItself(t *testing.T) {
+	etcd, absent := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
+	a := &etcdAccess{members: []*clientv3.Client{etcd.Client()}, cluster: absent.Client()}
+	absent.Members[0].Stop()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() { _ = a.followVoters(ctx) })
+	if _, err := a.cluster.Get(ctx, probeKey); err != nil {
+		t.Fatal(err)
 	}
 }
