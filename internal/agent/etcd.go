@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 
 	"github.com/hactl/hactl/internal/beat"
 	"github.com/hactl/hactl/internal/config"
@@ -31,6 +33,7 @@ type etcdAccess struct {
 	// It begins with the masters of the configuration; followVoters corrects that.
 	cluster *clientv3.Client
 	tls     *tls.Config
+	voters  atomic.Int32 // as our own member last said; 0: it never did
 }
 
 func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, error) {
@@ -47,7 +50,14 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 		return clientv3.New(clientv3.Config{
 			Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop(),
 			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
-			DialOptions: []grpc.DialOption{grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window)},
+			DialOptions: []grpc.DialOption{
+				grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window),
+				// By itself, gRPC would wait for up to two minutes before it tries a member again.
+				grpc.WithConnectParams(grpc.ConnectParams{
+					Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second},
+					MinConnectTimeout: 20 * time.Second,
+				}),
+			},
 		})
 	}
 	a := &etcdAccess{own: own, tls: tlsConfig}
@@ -96,29 +106,32 @@ func (a *etcdAccess) useVoters(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if want := otherVoters(list.Members, list.Header.GetMemberId()); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
+	voters := slices.DeleteFunc(list.Members, (*etcdserverpb.Member).GetIsLearner)
+	a.voters.Store(int32(len(voters)))
+	if want := othersOf(voters, list.Header.GetMemberId()); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
 		a.cluster.SetEndpoints(want...)
 	}
 }
 
-// otherVoters returns the sorted endpoints of all voters but own, or those of own if it votes alone.
-// Of two or more voters, every quorum has one that is not own.
-func otherVoters(members []*etcdserverpb.Member, own uint64) []string {
-	var ours, others []string
-	for _, m := range members {
-		switch {
-		case m.IsLearner:
-		case m.ID == own:
-			ours = m.ClientURLs
-		default:
-			others = append(others, m.ClientURLs...)
+// present returns how many of the configured masters there really are: no more than etcd has voters.
+func (a *etcdAccess) present(configured int) int {
+	if n := int(a.voters.Load()); n > 0 {
+		return min(n, configured)
+	}
+	return configured
+}
+
+// othersOf returns the sorted endpoints of all voters but own, or those of own if it votes alone. Of
+// two or more voters, every quorum has one that is not own.
+func othersOf(voters []*etcdserverpb.Member, own uint64) []string {
+	var endpoints []string
+	for _, m := range voters {
+		if m.ID != own || len(voters) == 1 {
+			endpoints = append(endpoints, m.ClientURLs...)
 		}
 	}
-	if len(others) == 0 {
-		return ours
-	}
-	slices.Sort(others)
-	return others
+	slices.Sort(endpoints)
+	return endpoints
 }
 
 // statusOf asks one member for its status over the client's open connection. The client's own

@@ -84,25 +84,12 @@ func TestElsewhere(t *testing.T) {
 	}
 }
 
-func TestOtherVoters(t *testing.T) {
-	voter := func(id uint64, url string) *etcdserverpb.Member {
-		return &etcdserverpb.Member{ID: id, ClientURLs: []string{url}}
-	}
-	learner := func(id uint64, url string) *etcdserverpb.Member {
-		return &etcdserverpb.Member{ID: id, ClientURLs: []string{url}, IsLearner: true}
-	}
-	for name, c := range map[string]struct {
-		members []*etcdserverpb.Member // our own has the ID 1
-		want    string
-	}{
-		"three voters":           {[]*etcdserverpb.Member{voter(3, "c"), voter(1, "a"), voter(2, "b")}, "b c"},
-		"alone":                  {[]*etcdserverpb.Member{voter(1, "a")}, "a"},
-		"alone with a learner":   {[]*etcdserverpb.Member{voter(1, "a"), learner(2, "b")}, "a"},
-		"two and a learner":      {[]*etcdserverpb.Member{voter(1, "a"), voter(2, "b"), learner(3, "c")}, "b"},
-		"our own is the learner": {[]*etcdserverpb.Member{learner(1, "a"), voter(2, "b")}, "b"},
-	} {
-		if got := strings.Join(otherVoters(c.members, 1), " "); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
+func TestOthersOf(t *testing.T) {
+	var voters []*etcdserverpb.Member // our own has the ID 1
+	for i, want := range []string{"c", "b", "a b"} {
+		voters = append(voters, &etcdserverpb.Member{ID: uint64(i + 1), ClientURLs: []string{"cba"[i : i+1]}})
+		if got := strings.Join(othersOf(voters, 1), " "); got != want {
+			t.Errorf("of %d voters: %s, want %s", len(voters), got, want)
 		}
 	}
 }
@@ -113,6 +100,12 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	etcd, absent := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
 	a := &etcdAccess{members: []*clientv3.Client{etcd.Client()}, cluster: absent.Client()}
 	absent.Members[0].Stop()
+	if _, err := etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}); err != nil {
+		t.Fatal(err)
+	}
+	if n := a.present(3); n != 3 {
+		t.Errorf("%d of 3 masters are present while nothing is known", n)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -120,5 +113,8 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	wg.Go(func() { _ = a.followVoters(ctx) })
 	if _, err := a.cluster.Get(ctx, probeKey); err != nil {
 		t.Fatal(err)
+	}
+	if n := a.present(3); n != 1 {
+		t.Errorf("%d of 3 masters are present, want 1", n)
 	}
 }

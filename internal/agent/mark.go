@@ -58,7 +58,7 @@ type drainer interface {
 type marker struct {
 	client     *clientv3.Client
 	self       string
-	masters    int
+	masters    func() int // how many there are now
 	singletons []string
 	file       string // stores what must survive the agent
 	policy     watchdog.MarkPolicy
@@ -171,7 +171,7 @@ func (m *marker) put(ctx context.Context) error {
 			others++
 		}
 	}
-	if others >= (m.masters-1)/2 {
+	if others >= (m.masters()-1)/2 {
 		return errTooMany
 	}
 	lease, err := m.client.Grant(ctx, int64(markTTL.Seconds()))

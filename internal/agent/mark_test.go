@@ -119,7 +119,7 @@ func newHost(t *testing.T, client *clientv3.Client, name string) (*host, *marker
 	h := &host{units: map[string]bool{"podmaster@kube-scheduler": true, "podmaster@other": true}, drained: map[string]bool{}}
 	dir := t.TempDir()
 	return h, &marker{
-		client: client, self: name, masters: 3, singletons: []string{"kube-scheduler", "other"}, file: filepath.Join(dir, "mark.json"),
+		client: client, self: name, masters: func() int { return 3 }, singletons: []string{"kube-scheduler", "other"}, file: filepath.Join(dir, "mark.json"),
 		units: h.targets, manager: h, balancer: h, events: event.NewRecorder(filepath.Join(dir, "events.jsonl"), name, nil),
 	}
 }
@@ -283,7 +283,7 @@ func TestMostMastersStayUnmarked(t *testing.T) {
 func TestASingleMasterIsNotMarked(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	h, m := newHost(t, etcd.Client(), "m1")
-	m.masters, h.ill = 1, true
+	m.masters, h.ill = func() int { return 1 }, true
 	now := time.Now()
 	for range 125 {
 		now = now.Add(time.Second)

@@ -32,6 +32,7 @@ type permits struct {
 	client *clientv3.Client
 	self   string
 	turns  watchdog.Turns // for when etcd does not answer
+	lone   func() bool    // reports whether our member is the only voter; nil: it never is
 	shared map[string]bool
 
 	window time.Duration // the time to which the budget applies
@@ -73,7 +74,7 @@ func (p *permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) 
 // withoutEtcd is the rule while etcd does not answer: the clock says whose turn it is, and each
 // master has a share of the budget.
 func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), error) {
-	release, err := p.turns.Permit(ctx, ask)
+	release, err := p.takers().Permit(ctx, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -84,9 +85,17 @@ func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), er
 	return release, nil
 }
 
+// takers returns the turns. The only voter does not wait for masters that have not joined, or are lost.
+func (p *permits) takers() watchdog.Turns {
+	if p.lone != nil && p.lone() {
+		return watchdog.Turns{Masters: 1}
+	}
+	return p.turns
+}
+
 // spendAlone counts a restart that cannot be recorded in etcd now.
 func (p *permits) spendAlone() error {
-	return p.alone.spend(time.Now(), p.window, max(1, p.budget/max(1, p.turns.Masters)))
+	return p.alone.spend(time.Now(), p.window, max(1, p.budget/max(1, p.takers().Masters)))
 }
 
 // lock takes the lock and counts the restart.

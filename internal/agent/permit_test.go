@@ -121,6 +121,19 @@ func TestTurnsWithoutEtcd(t *testing.T) {
 	}
 }
 
+// The masters of the configuration have their turns one after the other, unless they have no members.
+func TestTheOnlyVoterWaitsForNoTurn(t *testing.T) {
+	for i := range 3 {
+		p := permitsOf(nil, 3, i, 3, filepath.Join(t.TempDir(), "alone.json"))
+		p.lone = func() bool { return true }
+		for n := range 3 { // the whole budget
+			if _, err := p.withoutEtcd(t.Context(), hungAPIServer); err != nil {
+				t.Errorf("restart %d of m%d: %v", n+1, i+1, err)
+			}
+		}
+	}
+}
+
 // While etcd is unavailable, each master has its share of the budget. Restarting the agent does
 // not renew it, and etcd learns of it later.
 func TestBudgetWithoutEtcd(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 func (a *Agent) newMarker() *marker {
 	m := &marker{
 		marks:  &news{client: a.etcd.cluster, prefix: markPrefix},
-		client: a.etcd.cluster, self: a.self.Name, masters: a.cfg.Cluster.Seats(),
+		client: a.etcd.cluster, self: a.self.Name, masters: func() int { return a.etcd.present(a.cfg.Cluster.Seats()) },
 		file: a.cfg.Layout.Under("/var/lib/hactl/mark.json"), manager: a.cfg.Manager,
 		balancer: lb.NewClient(a.cfg.Layout.LBAdminSocket()), events: a.events,
 		units: func() []watchdog.TargetStatus {

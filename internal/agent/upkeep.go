@@ -218,7 +218,7 @@ func (k *keeper) defragment(ctx context.Context, v upkeep.View, other string) (s
 	if i := slices.IndexFunc(v.Members, func(m etcdcluster.MemberStatus) bool { return m.Endpoint == other }); i >= 0 {
 		which = v.Members[i]
 	}
-	if which.Role == etcdcluster.Leader && len(v.Members) > 1 {
+	if _, voters := etcdcluster.Voters(v.Members); which.Role == etcdcluster.Leader && voters > 1 {
 		if _, err := k.admin.MoveLeader(ctx, ""); err != nil {
 			return "", err
 		}

@@ -23,13 +23,15 @@ import (
 	"github.com/hactl/hactl/internal/testwait"
 )
 
-// keepers returns those of all members, and their recorded events.
+// keepers returns those of all members, and their recorded events. Their configuration also has a
+// spare, which has no member.
 func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*keeper, events *[]event.Event) {
 	t.Helper()
 	events = &[]event.Event{}
+	endpoints := append(c.Endpoints(), "http://"+etcdtest.Address(t)+":2379")
 	for _, m := range c.Members {
 		ks = append(ks, &keeper{
-			admin:  etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: c.Endpoints()}),
+			admin:  etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: endpoints}),
 			client: c.Client(), self: m.Endpoint(), share: 50, data: t.TempDir(),
 			metrics: func(context.Context) (map[string]float64, error) {
 				return map[string]float64{etcdcluster.DetourMetric: 0}, nil

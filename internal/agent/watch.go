@@ -108,6 +108,7 @@ func (a *Agent) newWatchdog() (*watchdog.Watchdog, error) {
 	p := &permits{
 		client: a.etcd.cluster, self: a.self.Name,
 		turns:  watchdog.Turns{Index: a.index(), Masters: len(c.Masters)},
+		lone:   func() bool { return a.etcd.present(len(c.Masters)) == 1 },
 		shared: sharedUnits(),
 		window: c.Watchdog.Window, budget: c.Watchdog.ClusterBudget,
 		alone:          aloneBudget{file: filepath.Join(a.cfg.Layout.State(), "restarts-alone.json")},

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -152,7 +154,7 @@ func whyAPIServerNeeded(report *status.Report, self string) string {
 	for _, a := range report.APIServers {
 		serving[a.Master] = a.Ready == status.Yes
 	}
-	if !isLast(serving, self) {
+	if !isLast(expected(serving, report.Etcd), self) {
 		return ""
 	}
 	return "no other API server is ready"
@@ -164,10 +166,21 @@ func whyFrontDoorNeeded(report *status.Report, self string) string {
 	for _, b := range report.Balancers {
 		serving[b.Name] = b.Serving == status.Yes
 	}
-	if !isLast(serving, self) {
+	if !isLast(expected(serving, report.Etcd), self) {
 		return ""
 	}
 	return "no other front door serves"
+}
+
+// expected returns serving without the machines for which nobody should wait: those that do not serve
+// and have no member, such as spares, and masters that are lost or have not joined.
+func expected(serving map[string]bool, etcd status.Etcd) map[string]bool {
+	if etcd.Membership == status.Yes {
+		maps.DeleteFunc(serving, func(name string, serves bool) bool {
+			return !serves && !slices.ContainsFunc(etcd.Members, func(m status.Member) bool { return m.Name == name })
+		})
+	}
+	return serving
 }
 
 // isLast reports whether self serves and, of several machines, is the only one that does.

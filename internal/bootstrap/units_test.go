@@ -186,6 +186,29 @@ func TestTheLastAPIServerIsNotRestarted(t *testing.T) {
 	}
 }
 
+func TestNobodyWaitsForAMachineWithoutAMember(t *testing.T) {
+	for _, c := range []struct {
+		what string
+		etcd status.Etcd
+		may  bool
+	}{
+		{"m2 is a spare", status.Etcd{Membership: status.Yes, Members: []status.Member{{Name: m1}}}, true},
+		{"m2 is down", status.Etcd{Membership: status.Yes, Members: []status.Member{{Name: m1}, {Name: m2}}}, false},
+		{"it is not known", status.Etcd{Membership: status.No, Members: []status.Member{{Name: m1}}}, false},
+	} {
+		report := &status.Report{
+			Etcd:       c.etcd,
+			APIServers: []status.APIServer{{Master: m1, Ready: status.Yes}, {Master: m2, Ready: status.No}},
+			Balancers:  []status.Balancer{{Name: m1, Serving: status.Yes}, {Name: m2, Serving: status.No}},
+		}
+		for _, why := range []string{whyAPIServerNeeded(report, m1), whyFrontDoorNeeded(report, m1)} {
+			if (why == "") != c.may {
+				t.Errorf("%s: %q, want may = %v", c.what, why, c.may)
+			}
+		}
+	}
+}
+
 // Files that Kubernetes' programs read only at the start affect their unit: those that their
 // command line names, except files that they read again or write.
 func TestAUnitChangesWithTheFilesThatItReads(t *testing.T) {

@@ -235,6 +235,19 @@ func TestDefrag(t *testing.T) {
 	}
 }
 
+// A spare is in the configuration, but has no member. Nobody waits for it, or wants it to lead.
+func TestUpkeepBesideASpare(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 1, calm)
+	admin := NewAdmin(AdminConfig{Endpoints: append(c.Endpoints(), "http://"+etcdtest.Address(t)+":2379")})
+	for name, do := range map[string]func(context.Context, func(Defragmented)) error{"defrag": admin.Defrag, "repair": admin.RepairSpace} {
+		n := 0
+		if err := do(within(t), func(Defragmented) { n++ }); err != nil || n != 1 {
+			t.Errorf("%s: %d members, %v; want one", name, n, err)
+		}
+	}
+}
+
 func TestSpaceAlarm(t *testing.T) {
 	t.Parallel()
 	const quota = 2 << 20

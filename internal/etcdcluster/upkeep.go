@@ -31,6 +31,7 @@ func DefragOrder(ms []MemberStatus) ([]MemberStatus, error) {
 	refused := func(why, safe string) error {
 		return &RefusedError{Step: Step{Kind: "defrag", Peer: Peer{Name: "the cluster"}}, Why: why, Safe: safe}
 	}
+	ms = withoutUnlisted(ms)
 	for _, m := range ms {
 		switch {
 		case len(m.Alarms) > 0:
@@ -91,7 +92,7 @@ func (a *Admin) Defrag(ctx context.Context, done func(Defragmented)) error {
 	if err != nil {
 		return err
 	}
-	if _, err := DefragOrder(ms); err != nil {
+	if ms, err = DefragOrder(ms); err != nil {
 		return err
 	}
 	return a.defragAll(ctx, ms, done)
@@ -112,7 +113,7 @@ func (a *Admin) defragAll(ctx context.Context, ms []MemberStatus, done func(Defr
 		if !some {
 			return nil // the membership has changed
 		}
-		if m.Role == Leader && len(ms) > 1 {
+		if _, voters := Voters(ms); m.Role == Leader && voters > 1 {
 			if _, err := a.MoveLeader(ctx, ""); err != nil {
 				return fmt.Errorf("defragment the leader: %w", err)
 			}
@@ -165,7 +166,7 @@ func (a *Admin) waitHealthy(ctx context.Context, which map[uint64]bool) ([]Membe
 	until := time.Now().Add(settleTime)
 	for {
 		ms, err := a.Members(ctx)
-		ms = slices.DeleteFunc(ms, func(m MemberStatus) bool { return m.ID != 0 && !which[m.ID] })
+		ms = slices.DeleteFunc(withoutUnlisted(ms), func(m MemberStatus) bool { return m.ID != 0 && !which[m.ID] })
 		if err == nil {
 			err = allHealthy(ms)
 		}
@@ -220,7 +221,7 @@ func (a *Admin) Disarm(ctx context.Context) error {
 }
 
 func mayDisarm(ms []MemberStatus) error {
-	for _, m := range ms {
+	for _, m := range withoutUnlisted(ms) {
 		refused := func(why, safe string) error {
 			return &RefusedError{Step: Step{Kind: "disarm", Peer: Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
 		}
@@ -244,6 +245,7 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if err != nil {
 		return err
 	}
+	ms = withoutUnlisted(ms)
 	for _, m := range ms {
 		if slices.Contains(m.Alarms, "CORRUPT") {
 			return mayDisarm(ms)

@@ -1,5 +1,12 @@
 package etcdcluster
 
+import "slices"
+
+// withoutUnlisted drops the endpoints that have no member, such as those of spares.
+func withoutUnlisted(members []MemberStatus) []MemberStatus {
+	return slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool { return m.Unlisted })
+}
+
 // Voters returns the number of healthy voters, and of all voters, on which a quorum depends. A
 // healthy voter answers and follows a leader. An endpoint without a member does not count, such
 // as a master's new address, or a master that has not joined. If no member answers with a list

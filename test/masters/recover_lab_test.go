@@ -63,3 +63,31 @@ func TestRecoverAfterLosingMostMasters(t *testing.T) {
 		t.Errorf("its old data are not kept: %v", o)
 	}
 }
+
+// Two of three masters lose their disks. Until they have joined again, the third is etcd's only voter,
+// and can be looked after like a single master.
+func TestTheSurvivorWorksAlone(t *testing.T) {
+	all := []string{"m1", "m2", "m3"}
+	m := up(t, 3)
+	m.configure(t, all...)
+	m.bootstrap(t, all)
+	m.healthy(t, all...)
+	m.wipe(t, "m1")
+	m.wipe(t, "m2")
+	m.must(t, "m3", "recover", "--yes", "--lost", "m1,m2")
+	m.frontDoors(t, "m3")
+
+	m.must(t, "m3", "etcd", "defrag")
+	before := m.mainPID(t, "m3", "kube-apiserver")
+	for _, n := range all {
+		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+"apiServer: {extraArgs: {v: \"1\"}}\n", 0o644)
+	}
+	m.must(t, "m3", "bootstrap", "--timeout", "2m")
+	if m.mainPID(t, "m3", "kube-apiserver") == before {
+		t.Error("the API server was not restarted with its new flag")
+	}
+
+	m.must(t, "m1", "join", "--timeout", "2m")
+	m.must(t, "m2", "join", "--timeout", "2m")
+	m.healthy(t, all...)
+}

@@ -148,13 +148,14 @@ func (v View) tidy(self etcdcluster.MemberStatus) Action {
 	if v.Share <= 0 {
 		return nothing("it is switched off")
 	}
-	if well, all := etcdcluster.Voters(v.Members); well < all {
+	well, all := etcdcluster.Voters(v.Members)
+	if well < all {
 		return nothing("only %d of %d voters are healthy", well, all)
 	}
 	if !v.wasteful(self) {
 		return nothing("it is not worth it")
 	}
-	if len(v.Members) == 1 || !v.Quiet {
+	if all == 1 || !v.Quiet {
 		// The clients would have to wait. That is justified only if the alarm is near.
 		if self.DBQuota == 0 || self.DBSize*100 < self.DBQuota*MaxDataShare {
 			return nothing("its clients would have to wait")

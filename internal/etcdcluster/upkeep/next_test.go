@@ -27,6 +27,8 @@ func member(t *testing.T, text string) etcdcluster.MemberStatus {
 		switch word {
 		case "down":
 			m.Reachable, m.LeaderID = false, ""
+		case "spare":
+			m.Reachable, m.LeaderID, m.Unlisted = false, "", true
 		case "lost": // cut off: it answers, but has no leader
 			m.LeaderID = ""
 		default:
@@ -59,6 +61,7 @@ var situations = []struct {
 	{"beside a damaged one", "m1 leader 1000/400, m2 voter 1000/400, m3 voter 1000/400 CORRUPT", "m2", nil, Nothing},
 	{"no room for the copy", "m1 leader 1000/400, m2 voter 1000/400, m3 voter 1000/400", "m2", func(v *View) { v.Free = 300 * mib }, Nothing},
 	{"alone, clients would wait", "m1 leader 1000/400", "m1", nil, Nothing},
+	{"alone beside a spare", "m1 leader 1000/400, m2 voter 0/0 spare", "m1", nil, Nothing},
 	{"alone, before it is full", "m1 leader 1700/400", "m1", nil, Defragment},
 	{"an older member, whose clients would wait", "m1 leader 1000/400, m2 voter 1000/400, m3 voter 1000/400", "m2", func(v *View) { v.Quiet = false }, Nothing},
 	{"no member of its own", "m1 leader 1000/400, m2 voter 1000/400, m3 voter 1000/400", "m4", nil, Nothing},
