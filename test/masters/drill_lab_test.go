@@ -41,7 +41,7 @@ func TestDrills(t *testing.T) {
 				return
 			}
 			for _, c := range r.Clients {
-				t.Logf("measure: %s on %s: %s: longest gap %.2fs (%s), %d of %d failed", f.Name, r.Master, c.Client, c.Gap, c.Split, c.Failed, c.Sent)
+				t.Logf("measure: %s on %s: %s: longest gap %.2fs (%s), %d of %d failed %s", f.Name, r.Master, c.Client, c.Gap, c.Split, c.Failed, c.Sent, c.Why)
 			}
 			t.Logf("measure: %s: healthy %.1fs after the failure", f.Name, r.Well.Sub(r.Harmed).Seconds())
 		})
@@ -92,4 +92,8 @@ func (m *masters) abandon(t *testing.T, name, on, well string) {
 	}
 	is(true)
 	t.Logf("measure: %s healed %.0fs after the drill was killed", name, time.Since(began).Seconds())
+	// Its namespace would keep the next drill from beginning.
+	if o := m.admin(t, "m1", "delete", "namespace", "--selector=hactl.dev/drill", "--wait=false"); o.code != 0 {
+		t.Error(o)
+	}
 }
