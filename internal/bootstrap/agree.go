@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -24,7 +25,7 @@ const differGrace = 10 * time.Second
 func (r *run) agree(ctx context.Context) (Next, error) {
 	var differs time.Time
 	for {
-		seen, changed, err := r.participants()
+		seen, changed, err := r.participants(ctx)
 		if err != nil {
 			return Next{}, err
 		}
@@ -115,18 +116,31 @@ func answeringPort(ctx context.Context, c *config.Cluster, m config.Master) (con
 	return ports[i], true
 }
 
+// replacedGrace is how long to wait for a machine to be forgotten whose address another one has.
+const replacedGrace = 45 * time.Second
+
 // participants returns the other machines at the rendezvous. It refuses while two machines have the
-// same name or address.
-func (r *run) participants() ([]rendezvous.Seen, <-chan struct{}, error) {
+// same name or address. If one may just have replaced the other, it first waits for that to pass.
+func (r *run) participants(ctx context.Context) ([]rendezvous.Seen, <-chan struct{}, error) {
 	if r.rendezvous == nil {
 		return nil, nil, nil
 	}
-	if err := r.rendezvous.Conflicts(); err != nil {
+	for began := time.Now(); ; {
+		err := r.rendezvous.Conflicts()
+		if err == nil {
+			seen, changed := r.rendezvous.Cards()
+			return seen, changed, nil
+		}
+		if c := (rendezvous.Conflict{}); errors.As(err, &c) && c.MayPass && time.Since(began) < replacedGrace {
+			r.sayWaiting(c.Error() + "; one of them may be gone")
+			if pause(ctx) {
+				continue
+			}
+			return nil, nil, timedOut(ctx, c.Error(), "")
+		}
 		return nil, nil, exitcode.Errorf(exitcode.Refused, "%w", err).
 			WithHint("each machine is one master, with its own name and address: --name, and the addresses in cluster.yaml")
 	}
-	seen, changed := r.rendezvous.Cards()
-	return seen, changed, nil
 }
 
 // whyMissing says why masters were not found: they have another token, or cannot be reached. The

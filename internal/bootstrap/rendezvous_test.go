@@ -1,7 +1,11 @@
 package bootstrap
 
 import (
+	"errors"
+	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/rendezvous"
@@ -35,6 +39,42 @@ func TestWhichMastersAreMissingAndWhy(t *testing.T) {
 		if why, hint := r.whyMissing(); why != c.why || (hint != "") != c.hint {
 			t.Errorf("%+v: %q, hint %q", c.unmet, why, hint)
 		}
+	}
+}
+
+// conflictUntil is a rendezvous at which there is a conflict for some time.
+type conflictUntil struct {
+	cards
+	conflict rendezvous.Conflict
+	end      time.Time
+}
+
+func (c conflictUntil) Conflicts() error {
+	if time.Now().Before(c.end) {
+		return errors.Join(c.conflict)
+	}
+	return nil
+}
+
+// A machine that has lost its disk can be back before the others have noticed that it was gone.
+func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
+	for _, c := range []struct {
+		what    string
+		mayPass bool
+		lasts   time.Duration
+		refused bool
+	}{
+		{"it is forgotten", true, 20 * time.Second, false},
+		{"it stays", true, time.Hour, true},
+		{"it has another address", false, time.Second, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, end := newRun(Config{Progress: io.Discard}), time.Now().Add(c.lasts)
+			r.rendezvous = conflictUntil{conflict: rendezvous.Conflict{MayPass: c.mayPass}, end: end}
+			if _, _, err := r.participants(t.Context()); (err != nil) != c.refused || time.Now().Before(end) != c.refused {
+				t.Errorf("%s: %v, %v before it had passed", c.what, err, time.Until(end))
+			}
+		})
 	}
 }
 

@@ -206,6 +206,10 @@ func (n *Node) watchConflicts(ctx context.Context) {
 func (n *Node) review() (changed bool) {
 	fresh, changed := n.picture.review(time.Now())
 	for _, c := range fresh {
+		if c.MayPass {
+			n.cfg.Logger.Warn("two machines have the same address, unless one has just replaced the other", "master", n.cfg.Name, "err", c)
+			continue
+		}
 		n.cfg.Logger.Error("two machines have the same name or address", "master", n.cfg.Name, "err", c)
 	}
 	return changed

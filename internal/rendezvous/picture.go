@@ -52,6 +52,9 @@ const (
 type Conflict struct {
 	What     string // "the name m2", "the address 10.0.0.2"
 	One, Two string // IP:PORT of their rendezvous, and the first characters of their machine ids
+	// MayPass says that both have the same IP:PORT. Then one may have replaced the other, whose death
+	// has not been noticed yet.
+	MayPass bool
 }
 
 func (c Conflict) Error() string {
@@ -218,7 +221,7 @@ func conflictOf(a, b *entry) (Conflict, bool) {
 	if two < one {
 		one, two = two, one
 	}
-	return Conflict{what, one, two}, true
+	return Conflict{what, one, two, a.from == b.from}, true
 }
 
 func (e *entry) where() string {

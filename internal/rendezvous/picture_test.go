@@ -39,7 +39,7 @@ func TestConflicts(t *testing.T) {
 			}
 			continue
 		}
-		if len(fresh) != 1 || fresh[0].What != c.want || !changed {
+		if len(fresh) != 1 || fresh[0].What != c.want || fresh[0].MayPass != (c.from == "10.0.0.1:7947") || !changed {
 			t.Errorf("%s: %v, want %s", name, fresh, c.want)
 		}
 		if again, changed := p.review(now.Add(time.Second)); len(again) > 0 || changed || len(p.conflicts()) != 1 {
