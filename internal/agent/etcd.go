@@ -33,7 +33,7 @@ type etcdAccess struct {
 	// It begins with the masters of the configuration; followVoters corrects that.
 	cluster *clientv3.Client
 	tls     *tls.Config
-	voters  atomic.Int32 // as our own member last said; 0: it never did
+	voters  atomic.Int32 // how many there are, at most; 0: unknown
 }
 
 func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, error) {
@@ -52,6 +52,7 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
 			DialOptions: []grpc.DialOption{
 				grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window),
+				grpc.WithIdleTimeout(0),
 				// By itself, gRPC would wait for up to two minutes before it tries a member again.
 				grpc.WithConnectParams(grpc.ConnectParams{
 					Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second},
@@ -71,6 +72,8 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 	if a.cluster, err = dial(elsewhere(c.EtcdClientURLs(), own)...); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
+	// Otherwise the first call reads the endpoints, without a lock, while followVoters may change them.
+	a.cluster.ActiveConnection().Connect()
 	return a, nil
 }
 
@@ -85,11 +88,21 @@ func elsewhere(endpoints []string, own int) []string {
 // votersEvery is the pause between two looks at etcd's voters.
 const votersEvery = 2 * time.Second
 
-// followVoters keeps the client of the cluster at those who vote, until ctx ends. Not all masters of
-// the configuration do: this one may be alone, before the others have joined or after a recovery.
+// followVoters keeps the cluster client pointed at the voters, until ctx ends. Not all masters of the
+// configuration vote: this one may be alone, before the others have joined or after a recovery.
 func (a *etcdAccess) followVoters(ctx context.Context) error {
+	var last *clientv3.MemberListResponse
 	for {
-		a.useVoters(ctx)
+		asked, cancel := context.WithTimeout(ctx, votersEvery)
+		list, err := a.members[a.own].MemberList(asked, clientv3.WithSerializable())
+		cancel()
+		switch {
+		case err == nil:
+			last = list
+			a.use(slices.DeleteFunc(slices.Clone(list.Members), (*etcdserverpb.Member).GetIsLearner), list.Header.GetMemberId())
+		case last != nil: // a learner may have become a voter since
+			a.use(last.Members, last.Header.GetMemberId())
+		}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -98,17 +111,10 @@ func (a *etcdAccess) followVoters(ctx context.Context) error {
 	}
 }
 
-// useVoters asks our own member who votes. If it does not say, the client stays where it is.
-func (a *etcdAccess) useVoters(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, votersEvery)
-	defer cancel()
-	list, err := a.members[a.own].MemberList(ctx, clientv3.WithSerializable())
-	if err != nil {
-		return
-	}
-	voters := slices.DeleteFunc(list.Members, (*etcdserverpb.Member).GetIsLearner)
+// use records who votes. own is the ID of this master's member.
+func (a *etcdAccess) use(voters []*etcdserverpb.Member, own uint64) {
 	a.voters.Store(int32(len(voters)))
-	if want := othersOf(voters, list.Header.GetMemberId()); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
+	if want := othersOf(voters, own); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
 		a.cluster.SetEndpoints(want...)
 	}
 }

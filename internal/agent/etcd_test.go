@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/testwait"
 )
 
 // store is a fake member for its reader.
@@ -99,6 +101,7 @@ func TestOthersOf(t *testing.T) {
 func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	etcd, absent := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
 	a := &etcdAccess{members: []*clientv3.Client{etcd.Client()}, cluster: absent.Client()}
+	a.cluster.ActiveConnection().Connect()
 	absent.Members[0].Stop()
 	if _, err := etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}); err != nil {
 		t.Fatal(err)
@@ -117,4 +120,11 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	if n := a.present(3); n != 1 {
 		t.Errorf("%d of 3 masters are present, want 1", n)
 	}
+	etcd.Members[0].Stop()
+	testwait.For(t, "the learner to count, of which nothing is known any more", time.Minute, func() error {
+		if n := a.present(3); n != 2 {
+			return fmt.Errorf("%d masters are present", n)
+		}
+		return nil
+	})
 }

@@ -74,7 +74,7 @@ func (p *permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) 
 // withoutEtcd is the rule while etcd does not answer: the clock says whose turn it is, and each
 // master has a share of the budget.
 func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), error) {
-	release, err := p.takers().Permit(ctx, ask)
+	release, err := p.currentTurns().Permit(ctx, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), er
 	return release, nil
 }
 
-// takers returns the turns. The only voter does not wait for masters that have not joined, or are lost.
-func (p *permits) takers() watchdog.Turns {
+// currentTurns returns the turns. The only voter does not wait for masters that have not joined, or are lost.
+func (p *permits) currentTurns() watchdog.Turns {
 	if p.lone != nil && p.lone() {
 		return watchdog.Turns{Masters: 1}
 	}
@@ -95,7 +95,7 @@ func (p *permits) takers() watchdog.Turns {
 
 // spendAlone counts a restart that cannot be recorded in etcd now.
 func (p *permits) spendAlone() error {
-	return p.alone.spend(time.Now(), p.window, max(1, p.budget/max(1, p.takers().Masters)))
+	return p.alone.spend(time.Now(), p.window, max(1, p.budget/max(1, p.currentTurns().Masters)))
 }
 
 // lock takes the lock and counts the restart.

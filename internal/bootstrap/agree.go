@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -116,7 +115,7 @@ func answeringPort(ctx context.Context, c *config.Cluster, m config.Master) (con
 	return ports[i], true
 }
 
-// replacedGrace is how long to wait for a machine to be forgotten whose address another one has.
+// replacedGrace is how long to wait for a replaced machine to be forgotten.
 const replacedGrace = 45 * time.Second
 
 // participants returns the other machines at the rendezvous. It refuses while two machines have the
@@ -131,12 +130,12 @@ func (r *run) participants(ctx context.Context) ([]rendezvous.Seen, <-chan struc
 			seen, changed := r.rendezvous.Cards()
 			return seen, changed, nil
 		}
-		if c := (rendezvous.Conflict{}); errors.As(err, &c) && c.MayPass && time.Since(began) < replacedGrace {
-			r.sayWaiting(c.Error() + "; one of them may be gone")
+		if rendezvous.MayPass(err) && time.Since(began) < replacedGrace {
+			r.sayWaiting(err.Error() + "; one of them may be gone")
 			if pause(ctx) {
 				continue
 			}
-			return nil, nil, timedOut(ctx, c.Error(), "")
+			return nil, nil, timedOut(ctx, err.Error(), "")
 		}
 		return nil, nil, exitcode.Errorf(exitcode.Refused, "%w", err).
 			WithHint("each machine is one master, with its own name and address: --name, and the addresses in cluster.yaml")

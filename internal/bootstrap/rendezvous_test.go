@@ -51,7 +51,7 @@ type conflictUntil struct {
 
 func (c conflictUntil) Conflicts() error {
 	if time.Now().Before(c.end) {
-		return errors.Join(c.conflict)
+		return errors.Join(rendezvous.Conflict{MayPass: true}, c.conflict)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
 	}{
 		{"it is forgotten", true, 20 * time.Second, false},
 		{"it stays", true, time.Hour, true},
-		{"it has another address", false, time.Second, true},
+		{"another one has another address", false, time.Second, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, end := newRun(Config{Progress: io.Discard}), time.Now().Add(c.lasts)

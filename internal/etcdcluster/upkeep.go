@@ -31,7 +31,7 @@ func DefragOrder(ms []MemberStatus) ([]MemberStatus, error) {
 	refused := func(why, safe string) error {
 		return &RefusedError{Step: Step{Kind: "defrag", Peer: Peer{Name: "the cluster"}}, Why: why, Safe: safe}
 	}
-	ms = withoutUnlisted(ms)
+	ms = WithoutUnlisted(ms)
 	for _, m := range ms {
 		switch {
 		case len(m.Alarms) > 0:
@@ -166,7 +166,7 @@ func (a *Admin) waitHealthy(ctx context.Context, which map[uint64]bool) ([]Membe
 	until := time.Now().Add(settleTime)
 	for {
 		ms, err := a.Members(ctx)
-		ms = slices.DeleteFunc(withoutUnlisted(ms), func(m MemberStatus) bool { return m.ID != 0 && !which[m.ID] })
+		ms = slices.DeleteFunc(WithoutUnlisted(ms), func(m MemberStatus) bool { return m.ID != 0 && !which[m.ID] })
 		if err == nil {
 			err = allHealthy(ms)
 		}
@@ -221,7 +221,7 @@ func (a *Admin) Disarm(ctx context.Context) error {
 }
 
 func mayDisarm(ms []MemberStatus) error {
-	for _, m := range withoutUnlisted(ms) {
+	for _, m := range WithoutUnlisted(ms) {
 		refused := func(why, safe string) error {
 			return &RefusedError{Step: Step{Kind: "disarm", Peer: Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
 		}
@@ -245,7 +245,7 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if err != nil {
 		return err
 	}
-	ms = withoutUnlisted(ms)
+	ms = WithoutUnlisted(ms)
 	for _, m := range ms {
 		if slices.Contains(m.Alarms, "CORRUPT") {
 			return mayDisarm(ms)

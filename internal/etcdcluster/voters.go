@@ -2,8 +2,8 @@ package etcdcluster
 
 import "slices"
 
-// withoutUnlisted drops the endpoints that have no member, such as those of spares.
-func withoutUnlisted(members []MemberStatus) []MemberStatus {
+// WithoutUnlisted drops the endpoints that have no member, such as those of spares.
+func WithoutUnlisted(members []MemberStatus) []MemberStatus {
 	return slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool { return m.Unlisted })
 }
 

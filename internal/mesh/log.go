@@ -44,8 +44,8 @@ type deduplicator struct {
 
 var severe = regexp.MustCompile(`^\[(ERR|ERROR|WARN)\] `)
 
-// knock is what memberlist logs when a connection ends before its first byte. That is how masters
-// find out whether a firewall closes each other's ports.
+// knock is what memberlist logs for a connection without a label. Masters open such connections, and
+// send nothing, to find out whether a firewall closes each other's ports.
 const knock = `[ERR] memberlist: discarding stream with unacceptable label "":`
 
 // Write passes one line on, or counts it as left out.

@@ -2,6 +2,7 @@ package rendezvous
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -59,6 +60,15 @@ type Conflict struct {
 
 func (c Conflict) Error() string {
 	return fmt.Sprintf("%s is claimed by two machines, %s and %s", c.What, c.One, c.Two)
+}
+
+// MayPass reports whether that is true of all conflicts in err, which Node.Conflicts has returned.
+func MayPass(err error) bool {
+	var joined interface{ Unwrap() []error }
+	return errors.As(err, &joined) && !slices.ContainsFunc(joined.Unwrap(), func(err error) bool {
+		var c Conflict
+		return !errors.As(err, &c) || !c.MayPass
+	})
 }
 
 // picture is what this node knows about the others. The node's lock protects it.

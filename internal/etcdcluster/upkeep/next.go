@@ -73,8 +73,9 @@ func (v View) Own() *etcdcluster.MemberStatus {
 // Next returns what this master should do now. If something is wrong with the cluster, this is
 // nothing, except to end the alarm NOSPACE.
 func Next(v View) Action {
+	v.Members = etcdcluster.WithoutUnlisted(v.Members)
 	own := v.Own()
-	if own == nil || !own.Healthy() || own.Unlisted {
+	if own == nil || !own.Healthy() {
 		return nothing("this master's member is not well")
 	}
 	self := *own

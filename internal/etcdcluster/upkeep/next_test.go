@@ -29,6 +29,8 @@ func member(t *testing.T, text string) etcdcluster.MemberStatus {
 			m.Reachable, m.LeaderID = false, ""
 		case "spare":
 			m.Reachable, m.LeaderID, m.Unlisted = false, "", true
+		case "stranger": // of the cluster from before a recovery
+			m.Unlisted = true
 		case "lost": // cut off: it answers, but has no leader
 			m.LeaderID = ""
 		default:
@@ -73,6 +75,7 @@ var situations = []struct {
 	{"full: then the leader", "m1 leader 2000/400, m2 voter 400/400 NOSPACE, m3 voter 400/400", "m1", func(v *View) { v.Compacted = true }, Defragment},
 	{"full: the leader waits", "m1 leader 2000/400, m2 voter 2000/400 NOSPACE, m3 voter 400/400", "m1", func(v *View) { v.Compacted = true }, Nothing},
 	{"full: with a voter lost", "m1 leader 2000/400, m2 voter 2000/400 NOSPACE, m3 voter 0/0 down", "m2", nil, Defragment},
+	{"full: beside another cluster", "m1 leader 2000/400 NOSPACE, m2 voter 2000/400 stranger", "m1", func(v *View) { v.Compacted = true }, Defragment},
 	{"full: and damaged", "m1 leader 2000/400, m2 voter 2000/400 NOSPACE, m3 voter 2000/400 CORRUPT", "m2", nil, Nothing},
 	{"full of data", "m1 leader 2000/1900, m2 voter 2000/1900 NOSPACE, m3 voter 2000/1900", "m1", func(v *View) { v.Compacted = true }, Nothing},
 	{"space again", "m1 leader 400/400, m2 voter 400/400 NOSPACE, m3 voter 400/400", "m1", func(v *View) { v.Compacted = true }, Disarm},
