@@ -148,16 +148,17 @@ nightly: upgrade rotate year alerts fuzz faults-mutants ## more faults than CI h
 	HACTL_FAULT_REPEATS=50 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
 	HACTL_FAULT_QUICK=1 HACTL_FAULT_REPEATS=25 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
 	HACTL_FAULT_REPEATS=25 $(GO) test -tags lab -count=1 -timeout 16h ./test/faults/lease
+	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
 
 .PHONY: lab
-lab: build kube rotate year ## everything that CI has no time for: new keys and CAs, a year, and the tests on systemd hosts (root, Debian packages)
+lab: build kube rotate year ## everything that CI has no time for: new keys and CAs, a year, and the tests on systemd hosts (three hours on two cores; root, Debian packages)
 	@$(KUBEBIN) peers >/dev/null
 	@$(KUBEBIN) kwok >/dev/null
 	@$(KUBEBIN) node >/dev/null
 	@$(KUBEBIN) s3 >/dev/null
 	@$(KUBEBIN) before >/dev/null
 	@$(KUBEBIN) between >/dev/null
-	$(GO) test -tags lab -count=1 -timeout 90m -p 1 ./test/hosts/... ./test/faults/... ./test/masters/...
+	$(GO) test -tags lab -count=1 -timeout 4h -p 1 ./test/hosts/... ./test/faults/... ./test/masters/...
 
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)
