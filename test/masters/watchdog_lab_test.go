@@ -216,7 +216,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 		m.shell(t, "m1", "systemctl restart hactl-agent")
 		testwait.For(t, "the pause after the agent's restart", patience, func() error {
 			o := m.run(t.Context(), "m1", "watchdog", "status")
-			if !strings.Contains(o.stdout, "paused by hactl on m1 until") {
+			if !strings.Contains(o.stdout, "paused by root on m1 until") {
 				return fmt.Errorf("%v", o)
 			}
 			return nil

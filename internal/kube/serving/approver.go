@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -95,7 +96,7 @@ func (a *Approver) Run(ctx context.Context) error {
 }
 
 // round handles requests for some time, starting with the existing ones, and reports whether any
-// were left.
+// were left. It ends soon after it has left a new one, so that this is judged again.
 func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool, err error) {
 	api, err := kube.API(a.cfg.Kubeconfig)
 	if err != nil {
@@ -109,6 +110,7 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	query := url.Values{"watch": {"true"}, "fieldSelector": {"spec.signerName=" + signer}, "timeoutSeconds": {fmt.Sprint(seconds)}}
 	said := map[string]string{}
 	a.asked = time.Time{}
+	var early *time.Timer
 	err = api.Watch(ctx, requests+"?"+query.Encode(), func(kind string, object json.RawMessage) error {
 		var r Request
 		if err := json.Unmarshal(object, &r); err != nil {
@@ -127,10 +129,17 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 		}
 		said[r.Metadata.Name] = why.Error()
 		if a.said[r.Metadata.Name] != why.Error() {
+			if early == nil {
+				early = time.AfterFunc(again, cancel)
+			}
 			a.cfg.Logger.Info("a kubelet's serving certificate is not approved here", "request", r.Metadata.Name, "from", r.Spec.Username, "reason", why)
 		}
 		return nil
 	})
+	if early != nil && !early.Stop() {
+		maps.Copy(a.said, said) // the round may not have come to all of them
+		return true, nil
+	}
 	a.said = said
 	return len(said) > 0, err
 }

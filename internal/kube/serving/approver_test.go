@@ -31,7 +31,19 @@ type cluster struct {
 	lists    int // of all nodes
 }
 
+// ServeHTTP keeps a watch open for as long as it was asked to, like a real server.
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.answer(w, r)
+	if lasting, err := time.ParseDuration(r.URL.Query().Get("timeoutSeconds") + "s"); err == nil {
+		_ = http.NewResponseController(w).Flush()
+		select {
+		case <-r.Context().Done():
+		case <-time.After(lasting):
+		}
+	}
+}
+
+func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch path := r.URL.Path; {
