@@ -151,7 +151,7 @@ nightly: upgrade rotate year alerts fuzz faults-mutants ## more faults than CI h
 	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
 
 .PHONY: lab
-lab: build kube rotate year ## everything that CI has no time for: new keys and CAs, a year, and the tests on systemd hosts (three hours on two cores; root, Debian packages)
+lab: build kube rotate year ## everything that CI has no time for: new keys and CAs, a year, and the tests on systemd hosts (hours; root, Debian packages)
 	@$(KUBEBIN) peers >/dev/null
 	@$(KUBEBIN) kwok >/dev/null
 	@$(KUBEBIN) node >/dev/null
