@@ -153,10 +153,9 @@ func (f TLSFiles) info() transport.TLSInfo {
 	return transport.TLSInfo{CertFile: f.Cert, KeyFile: f.Key, TrustedCAFile: f.CA, ClientCertAuth: true}
 }
 
-// zapLogger makes etcd log through cfg.Logger. onError is called with the errors that etcd logs
-// as the reason for its end.
-func (c Config) zapLogger(onError func(string)) *zap.Logger {
-	core := &zapCore{handler: c.Logger.Handler(), onServerError: onError}
+// zapLogger makes etcd log through cfg.Logger.
+func (c Config) zapLogger(on logHooks) *zap.Logger {
+	core := &zapCore{handler: c.Logger.Handler(), on: on}
 	return zap.New(core, zap.WithFatalHook(fatalHook{c.Notify}))
 }
 

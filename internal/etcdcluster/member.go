@@ -139,7 +139,7 @@ func (m *Member) mayContinue(ctx context.Context, plan startPlan) error {
 // start starts the server. If ctx ends meanwhile, it returns nil and no error. etcd's own start
 // takes no context, and may wait for other members.
 func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etcd, error) {
-	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(m.noteStopReason))
+	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{m.noteStopReason, m.forgetRefusedChange}))
 	if err != nil {
 		return nil, fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	}
@@ -323,6 +323,16 @@ func (m *Member) noteStopReason(why string) {
 	m.stopReason.Store(&why)
 	if strings.Contains(why, "permanently removed from the cluster") {
 		m.removed.Store(true)
+	}
+}
+
+// forgetRefusedChange makes etcd write a snapshot, so that a restart does not read the change again.
+// It would not be checked then (applyConfChange in etcd's server.go): this member would call a learner that
+// was never added, twenty times a second, for as long as it runs. Changes are refused whenever two masters
+// join at the same time.
+func (m *Member) forgetRefusedChange() {
+	if s := m.server.Load(); s != nil {
+		s.ForceSnapshot()
 	}
 }
 

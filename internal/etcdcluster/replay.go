@@ -58,7 +58,7 @@ func StartReplay(ctx context.Context, cfg Config, dir string) (*Replay, error) {
 	defer unlock() // the rest uses only the copy
 	// Log only what ends the process, because etcd logs even the closing of a server as an
 	// error.
-	lg := cfg.zapLogger(func(string) {}).WithOptions(zap.IncreaseLevel(zapcore.PanicLevel))
+	lg := cfg.zapLogger(logHooks{}).WithOptions(zap.IncreaseLevel(zapcore.PanicLevel))
 	if err := copyMember(lg, cfg, dir); err != nil {
 		return fail(err)
 	}

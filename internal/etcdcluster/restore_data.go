@@ -41,7 +41,7 @@ const firstTerm, firstIndex uint64 = 1, 1
 // makeData writes the data of a new cluster's only member to dir, as they are after the first
 // entry, with the contents of database.
 func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
-	lg := p.cfg.zapLogger(func(string) {})
+	lg := p.cfg.zapLogger(logHooks{})
 	urls, err := types.NewURLsMap(p.intent.initialCluster())
 	if err != nil {
 		return err

@@ -12,8 +12,16 @@ import (
 
 // zapCore passes etcd's log lines to a slog.Handler.
 type zapCore struct {
-	handler       slog.Handler
-	onServerError func(msg string) // nil: not called
+	handler slog.Handler
+	on      logHooks
+}
+
+// logHooks are called for things that etcd tells only its log. Each may be nil.
+type logHooks struct {
+	serverError func(why string) // the server stops
+	// refusedChange is called for a change of the members that is in Raft's log, but has no effect. It
+	// runs in the goroutine that applies the log.
+	refusedChange func()
 }
 
 // Enabled reports whether lines of this level are needed: those that are logged, and all
@@ -26,12 +34,12 @@ func (c *zapCore) logs(l zapcore.Level) bool {
 
 // With returns a core that adds fields to every line.
 func (c *zapCore) With(fields []zapcore.Field) zapcore.Core {
-	return &zapCore{handler: c.handler.WithAttrs(attrs(fields)), onServerError: c.onServerError}
+	return &zapCore{handler: c.handler.WithAttrs(attrs(fields)), on: c.on}
 }
 
 // Check adds the core to the line's writers if the line is needed.
 func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.logs(e.Level) || e.Message == serverErrorLine || e.Message == unannouncedLine {
+	if c.logs(e.Level) || e.Message == serverErrorLine || e.Message == refusedChangeLine || e.Message == unannouncedLine {
 		return ce.AddCore(e, c)
 	}
 	return ce
@@ -40,6 +48,8 @@ func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.Chec
 const (
 	// serverErrorLine is the message with which etcd's server logs why it stops.
 	serverErrorLine = "server error"
+	// refusedChangeLine is its message for logHooks.refusedChange.
+	refusedChangeLine = "Validation on configuration change failed"
 	// unannouncedLine is its message when it could not tell the others that it is there. While a member
 	// that has just started applies its log, etcd refuses that at once, and tries again without a pause:
 	// thousands of times in a moment, in which the processor has better things to do. So this line waits.
@@ -50,12 +60,15 @@ const (
 // Write passes one line on.
 func (c *zapCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	as := attrs(fields)
-	if e.Message == serverErrorLine && c.onServerError != nil {
+	if e.Message == serverErrorLine && c.on.serverError != nil {
 		for _, a := range as {
 			if a.Key == "err" {
-				c.onServerError(a.Value.String())
+				c.on.serverError(a.Value.String())
 			}
 		}
+	}
+	if e.Message == refusedChangeLine && c.on.refusedChange != nil {
+		c.on.refusedChange()
 	}
 	if e.Message == unannouncedLine {
 		time.Sleep(announcePause)

@@ -19,7 +19,7 @@ func TestOneLog(t *testing.T) {
 		Notify: func(string) {},
 	}
 	var ended string
-	lg := cfg.zapLogger(func(why string) { ended = why }).With(zap.String("member", "m1"))
+	lg := cfg.zapLogger(logHooks{serverError: func(why string) { ended = why }}).With(zap.String("member", "m1"))
 	lg.Debug("hidden")
 	lg.Info("an election", zap.Uint64("term", 4), zap.Duration("took", time.Second), zap.Strings("urls", []string{"a", "b"}))
 	lg.Named("raft").Warn("slow", zap.Error(errors.New("disk")))
