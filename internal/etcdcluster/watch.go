@@ -33,10 +33,16 @@ func (m *Member) watch(ctx context.Context, s *etcdserver.EtcdServer) {
 func (m *Member) reportRole(ctx context.Context, s *etcdserver.EtcdServer) {
 	ticker := time.NewTicker(roleEvery)
 	defer ticker.Stop()
-	last := ""
+	last, led := "", types.ID(0)
 	for {
 		changed := s.LeaderChangedNotify()
 		role := describeRole(s)
+		if lead := s.Leader(); lead != led {
+			if led = lead; lead != 0 {
+				awaitTerm(ctx, s)
+			}
+			continue
+		}
 		if role != last {
 			m.status("%s", role)
 			m.cfg.Logger.Info("role of the etcd member", "member", m.cfg.Name, "role", role)
@@ -49,6 +55,14 @@ func (m *Member) reportRole(ctx context.Context, s *etcdserver.EtcdServer) {
 		case <-ticker.C:
 		}
 	}
+}
+
+// awaitTerm waits until the member has applied the first entry of a new leader. Until then, etcd
+// names the new leader, but the old one's term.
+func awaitTerm(ctx context.Context, s *etcdserver.EtcdServer) {
+	ctx, cancel := context.WithTimeout(ctx, roleEvery)
+	defer cancel()
+	_ = s.LinearizableReadNotify(ctx)
 }
 
 // describeRole returns the role for people, such as "leader, 3 members, term 4".
