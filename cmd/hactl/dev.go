@@ -39,12 +39,10 @@ func devCommand(e *env) *cli.Command {
 			devSignal(e, "kill", "kill a process (SIGKILL); its supervisor starts it again", syscall.SIGKILL),
 			devSignal(e, "pause", "freeze a process (SIGSTOP), as if it hung; the watchdog may restart it", syscall.SIGSTOP),
 			devSignal(e, "resume", "continue a paused process (SIGCONT)", syscall.SIGCONT),
-			drillCommand(e, dirFlag(e), func(c *cli.Context) (statusOptions, error) {
-				f, err := openDev(c)
-				if err != nil {
-					return statusOptions{}, err
-				}
-				return devStatusOptions(e, f)
+			drillCommand(e, dirFlag(e), func(c *cli.Context) (statusOptions, error) { return openDevStatus(c, e) }),
+			eventsCommand(e, dirFlag(e), func(c *cli.Context) (layout.Layout, error) {
+				o, err := openDevStatus(c, e)
+				return o.layout, err
 			}),
 			devLogs(e), devRecover(e), devSupervise(e),
 		},
@@ -233,17 +231,22 @@ func devDashboard(e *env) *cli.Command {
 		Usage: "serve the status as a web page on this machine, like `hactl dashboard`",
 		Flags: []cli.Flag{dirFlag(e), dashboardListenFlag()},
 		Action: func(c *cli.Context) error {
-			f, err := openDev(c)
-			if err != nil {
-				return err
-			}
-			o, err := devStatusOptions(e, f)
+			o, err := openDevStatus(c, e)
 			if err != nil {
 				return err
 			}
 			return runDashboard(c, e, o)
 		},
 	}
+}
+
+// openDevStatus returns devStatusOptions for the folder that --dir names.
+func openDevStatus(c *cli.Context, e *env) (statusOptions, error) {
+	f, err := openDev(c)
+	if err != nil {
+		return statusOptions{}, err
+	}
+	return devStatusOptions(e, f)
 }
 
 // devStatusOptions selects all masters of a dev folder, to be asked with the certificates of the

@@ -95,7 +95,7 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 	name, all := c.Args().First(), drill.Faults()
 	at := slices.IndexFunc(all, func(f drill.Fault) bool { return f.Name == name })
 	if at < 0 && name != atRandom || c.NArg() != 1 {
-		return exitcode.Errorf(exitcode.Usage, "want the name of one failure, got %q", strings.Join(c.Args().Slice(), " ")).WithHint("hactl drill list")
+		return unknownFault(c, all)
 	}
 	lasts, err := drillTime(c, name == atRandom)
 	if err != nil {
@@ -139,6 +139,19 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 	return d.single(c, all[at], lasts, asJSON)
 }
 
+// unknownFault is the error for arguments that are not the name of one failure.
+func unknownFault(c *cli.Context, all []drill.Fault) error {
+	names := []string{atRandom}
+	for _, f := range all {
+		names = append(names, f.Name)
+	}
+	typed := strings.Join(c.Args().Slice(), " ")
+	if meant := nearest(names, typed); meant != "" {
+		return exitcode.Errorf(exitcode.Usage, "no failure %q, but there is %q", typed, meant).WithHint("%s %s", c.Command.HelpName, meant)
+	}
+	return exitcode.Errorf(exitcode.Usage, "want the name of one failure, got %q", typed).WithHint("%slist", strings.TrimSuffix(c.Command.HelpName, "run"))
+}
+
 // drillTime returns --for, after checking the flags that depend on whether the failures are random.
 func drillTime(c *cli.Context, random bool) (time.Duration, error) {
 	lasts, least, most := c.Duration("for"), time.Second, 5*time.Minute
@@ -150,7 +163,7 @@ func drillTime(c *cli.Context, random bool) (time.Duration, error) {
 			return 0, exitcode.Errorf(exitcode.Usage, "--on cannot be used with random, which chooses the masters itself")
 		}
 	} else if c.IsSet("seed") {
-		return 0, exitcode.Errorf(exitcode.Usage, "--seed is for random").WithHint("hactl drill run random --seed %d", c.Uint64("seed"))
+		return 0, exitcode.Errorf(exitcode.Usage, "--seed is for random").WithHint("%s random --seed %d", c.Command.HelpName, c.Uint64("seed"))
 	}
 	if lasts < least || lasts > most {
 		return 0, exitcode.Errorf(exitcode.Usage, "--for %v: want %v to %v", lasts, least, most)

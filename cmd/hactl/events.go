@@ -21,7 +21,9 @@ import (
 	"github.com/hactl/hactl/internal/plain"
 )
 
-func eventsCommand(e *env) *cli.Command {
+// eventsCommand is for masters or, below `hactl dev`, for a dev cluster. open returns the files of the
+// master whose certificates are used.
+func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (layout.Layout, error)) *cli.Command {
 	return &cli.Command{
 		Name:  "events",
 		Usage: "show what happened on the masters, and why",
@@ -31,11 +33,11 @@ func eventsCommand(e *env) *cli.Command {
 			"on stderr; this machine's own events are read even without its agent.\n\n" +
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{
-			rootFlag(), jsonFlag("table"), unitFlag("only of this `UNIT` (backup, hactl-etcd, …); a trailing * matches any ending"),
+			where, jsonFlag("table"), unitFlag("only of this `UNIT` (backup, hactl-etcd, …); a trailing * matches any ending"),
 			&cli.StringFlag{Name: "since", Value: "24h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time (RFC 3339), or all"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new events until Ctrl-C; with -o json, one on each line"},
 		},
-		Action: func(c *cli.Context) error { return runEvents(c, e) },
+		Action: func(c *cli.Context) error { return runEvents(c, e, open) },
 	}
 }
 
@@ -60,9 +62,9 @@ type eventReport struct {
 	Unreachable []event.Silent `json:"unreachable"`
 }
 
-func runEvents(c *cli.Context, e *env) error {
+func runEvents(c *cli.Context, e *env, open func(*cli.Context) (layout.Layout, error)) error {
 	if c.Args().Present() {
-		return exitcode.Errorf(exitcode.Usage, "events takes no argument, got %q", c.Args().First()).WithHint("hactl events --help")
+		return exitcode.Errorf(exitcode.Usage, "events takes no argument, got %q", c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}
 	asJSON, err := wantsJSON(c, "table")
 	if err != nil {
@@ -72,7 +74,11 @@ func runEvents(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	g := newEventGatherer(layoutOf(c), since, c.String("unit"))
+	l, err := open(c)
+	if err != nil {
+		return err
+	}
+	g := newEventGatherer(l, since, c.String("unit"))
 	r, err := g.gather(c.Context)
 	if err != nil {
 		return err
@@ -92,14 +98,14 @@ func runEvents(c *cli.Context, e *env) error {
 		return enc.Encode(r)
 	}
 	if unit := c.String("unit"); unit != "" && len(r.Events) == 0 {
-		fmt.Fprintf(e.stderr, "no events of %s; %s\n", unit, unitsWithEvents(c, since))
+		fmt.Fprintf(e.stderr, "no events of %s; %s\n", unit, unitsWithEvents(c.Context, l, since))
 	}
 	return printEvents(e.stdout, r.Events, true)
 }
 
 // unitsWithEvents says which units have events, for a user who may have mistyped one.
-func unitsWithEvents(c *cli.Context, since time.Time) string {
-	r, err := newEventGatherer(layoutOf(c), since, "").gather(c.Context)
+func unitsWithEvents(ctx context.Context, l layout.Layout, since time.Time) string {
+	r, err := newEventGatherer(l, since, "").gather(ctx)
 	if err != nil || len(r.Events) == 0 {
 		return "nor of any other unit"
 	}

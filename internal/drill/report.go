@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/event"
@@ -58,12 +59,18 @@ func (r *Report) Judge() {
 func (r *Report) Write(w io.Writer) error {
 	rows := plain.Rows{{"CLIENT", "LONGEST GAP", "SPENT ON", "REQUESTS", "FAILED", ""}}
 	for _, c := range r.Clients {
-		rows.Add(c.Client, seconds(c.Gap), cmp.Or(c.Split.String(), "-"), c.Sent, c.Failed, c.What)
+		rows.Add(c.Client, seconds(c.Gap), cmp.Or(c.Split.String(), "no gap"), c.Sent, c.Failed, c.What)
 	}
 	if err := plain.Table(w, rows); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n%s\n", r.Writes, r.Verdict())
+	var failures strings.Builder
+	for _, c := range r.Clients {
+		if c.Why != "" {
+			fmt.Fprintf(&failures, "%s: the first request that failed: %s\n", c.Client, plain.Text(c.Why))
+		}
+	}
+	_, err := fmt.Fprintf(w, "\n%s%s\n%s\n", &failures, r.Writes, r.Verdict())
 	return err
 }
 
@@ -81,7 +88,7 @@ func (r *Report) Verdict() string {
 	case r.MaxGap > 0:
 		return "passed: no client waited longer than " + seconds(r.MaxGap)
 	default:
-		return "healthy again " + seconds(r.Well.Sub(r.Harmed).Seconds()) + " after the failure"
+		return fmt.Sprintf("healthy again %s after the failure, %s after its repair", seconds(r.Well.Sub(r.Harmed).Seconds()), seconds(r.Well.Sub(r.Healed).Seconds()))
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *cluster) drills(t *testing.T) {
 		t.Errorf("the page: %v", err)
 	}
 	c.waitHealthy(t)
-	if r := c.must(t, "events", "--root", filepath.Join(c.dir, "m1"), "--unit", "hactl"); !strings.Contains(r.stdout, "dev drill run") || !strings.Contains(r.stdout, "to see it") {
+	if r := c.must(t, "dev", "events", "--unit", "hactl"); !strings.Contains(r.stdout, "dev drill run") || !strings.Contains(r.stdout, "to see it") {
 		t.Errorf("who made a drill, and why, is not told: %v", r)
 	}
 	if r := c.must(t, "dev", "drill", "report"); !strings.Contains(r.stdout, "freeze-etcd-leader") {
