@@ -13,9 +13,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+// busyEnv says how many other processes want a whole processor. Beside them, the members have the
+// priority that their unit gives them, which needs root.
+const busyEnv = "HACTL_BUSY"
+
 // BenchmarkLostLeader kills, freezes or stops the leader, writes through another member at once, and
-// measures how long that takes. docs/adr/0017 has the figures. HACTL_BUSY=20 runs so many other
-// processes that want a whole processor.
+// measures how long that takes. docs/adr/0017 has the figures.
 //
 //	go test -run - -bench LostLeader -benchtime 200x ./internal/etcdcluster
 func BenchmarkLostLeader(b *testing.B) {
@@ -34,12 +37,7 @@ func BenchmarkLostLeader(b *testing.B) {
 					m.waitServing()
 				}
 				leader := leaderOfProcesses(b, ms)
-				var cl *clientv3.Client
-				for _, m := range ms {
-					if m != leader {
-						cl = m.client()
-					}
-				}
+				cl := ms[(slices.Index(ms, leader)+1)%len(ms)].client()
 				key := fmt.Sprint(fault, b.N, len(took))
 				if _, err := cl.Put(b.Context(), "warm", "up"); err != nil {
 					b.Fatal(err)
@@ -53,6 +51,7 @@ func BenchmarkLostLeader(b *testing.B) {
 					b.Fatal(resp, err)
 				}
 				took = append(took, time.Since(began))
+				_ = cl.Close() // hundreds of old clients would connect again after each kill, and keep the next one waiting
 				if fault == syscall.SIGSTOP {
 					_ = procs[leader].cmd.Process.Signal(syscall.SIGCONT)
 					continue
@@ -100,7 +99,10 @@ func BenchmarkFalseElections(b *testing.B) {
 // keepBusy starts the processes of HACTL_BUSY.
 func keepBusy(b *testing.B) {
 	b.Helper()
-	n, _ := strconv.Atoi(os.Getenv("HACTL_BUSY"))
+	n, _ := strconv.Atoi(os.Getenv(busyEnv))
+	if n > 0 && os.Geteuid() != 0 {
+		b.Fatal(busyEnv, "needs root, to give the members their priority")
+	}
 	for range n {
 		cmd := exec.CommandContext(b.Context(), "sh", "-c", "while :; do :; done")
 		if err := cmd.Start(); err != nil {

@@ -180,7 +180,9 @@ func leaderOf(tb testing.TB, ms []*master) *master {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-			st, err := m.client().Status(ctx, m.cfg.ClientURL)
+			cl := m.client()
+			st, err := cl.Status(ctx, m.cfg.ClientURL)
+			_ = cl.Close()
 			cancel()
 			if err == nil && st.Leader == st.Header.MemberId {
 				leader = m

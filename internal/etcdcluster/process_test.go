@@ -99,6 +99,9 @@ func runMemberProcess(tb testing.TB, m *master) *memberProcess {
 	}
 	p := &memberProcess{tb: tb, done: make(chan struct{})}
 	p.cmd = exec.Command(exe)
+	if os.Getenv(busyEnv) != "" {
+		p.cmd = exec.Command("nice", "-n", "-10", exe)
+	}
 	p.cmd.Env = append(os.Environ(), memberProcessEnv+"="+string(text))
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.out
 	if err := p.cmd.Start(); err != nil {
@@ -143,6 +146,7 @@ func (p *memberProcess) log() string { return p.out.String() }
 func (m *master) waitServing() {
 	m.tb.Helper()
 	cl := m.client()
+	defer cl.Close()
 	testwait.For(m.tb, m.cfg.Name+" to serve", patience, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
