@@ -111,7 +111,7 @@ func New(cfg Config) (*Agent, error) {
 	if a.etcd, err = newEtcdAccess(cfg.Cluster, a.index(), cfg.Layout); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
-	if a.learners, err = newLearners(cfg.Cluster, cfg.Layout, a.etcd.members[a.etcd.own], cfg.Logger); err != nil {
+	if a.learners, err = newLearners(cfg.Cluster, cfg.Layout, a.etcd, cfg.Logger); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
 	if a.rejoiner, err = a.newRejoiner(); err != nil {

@@ -34,6 +34,7 @@ type etcdAccess struct {
 	cluster *clientv3.Client
 	tls     *tls.Config
 	voters  atomic.Int32 // how many there are, at most; 0: unknown
+	learner atomic.Bool  // this master's member knew of one at its last answer
 }
 
 func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, error) {
@@ -99,6 +100,7 @@ func (a *etcdAccess) followVoters(ctx context.Context) error {
 		switch {
 		case err == nil:
 			last = list
+			a.learner.Store(slices.ContainsFunc(list.Members, (*etcdserverpb.Member).GetIsLearner))
 			a.use(slices.DeleteFunc(slices.Clone(list.Members), (*etcdserverpb.Member).GetIsLearner), list.Header.GetMemberId())
 		case last != nil: // a learner may have become a voter since
 			a.use(last.Members, last.Header.GetMemberId())

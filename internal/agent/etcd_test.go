@@ -120,6 +120,10 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	if n := a.present(3); n != 1 {
 		t.Errorf("%d of 3 masters are present, want 1", n)
 	}
+	l := &learners{self: etcd.Client(), exist: a.learner.Load}
+	if mine, err := l.isMine(ctx); !mine {
+		t.Errorf("nobody looks after the learner: %v", err)
+	}
 	etcd.Members[0].Stop()
 	testwait.For(t, "the learner to count, of which nothing is known any more", time.Minute, func() error {
 		if n := a.present(3); n != 2 {

@@ -35,20 +35,21 @@ const (
 // joining leaves nothing behind.
 type learners struct {
 	self   *clientv3.Client // connected to this master's member
+	exist  func() bool      // reports whether that knows of a learner
 	admin  *etcdcluster.Admin
 	tls    *tls.Config
 	logger *slog.Logger
 	learnerRules
 }
 
-func newLearners(c *config.Cluster, l layout.Layout, self *clientv3.Client, logger *slog.Logger) (*learners, error) {
+func newLearners(c *config.Cluster, l layout.Layout, etcd *etcdAccess, logger *slog.Logger) (*learners, error) {
 	files := etcdcluster.ClientFiles(l)
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return nil, err
 	}
 	admin := etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: logger})
-	return &learners{self: self, admin: admin, tls: tlsConfig, logger: logger}, nil
+	return &learners{self: etcd.members[etcd.own], exist: etcd.learner.Load, admin: admin, tls: tlsConfig, logger: logger}, nil
 }
 
 // Run checks until ctx ends.
@@ -98,21 +99,10 @@ func (l *learners) check(ctx context.Context) error {
 // isMine reports whether there is a learner, and this master has to look after it because its
 // member leads.
 func (l *learners) isMine(ctx context.Context) (bool, error) {
-	if leads, err := l.leads(ctx); err != nil || !leads {
-		return false, err
+	if !l.exist() {
+		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	list, err := l.self.MemberList(ctx, clientv3.WithSerializable()) // the leader's list is current
-	if err != nil {
-		return false, err
-	}
-	for _, m := range list.Members {
-		if m.IsLearner {
-			return true, nil
-		}
-	}
-	return false, nil
+	return l.leads(ctx)
 }
 
 // leads reports whether this master's member leads.
