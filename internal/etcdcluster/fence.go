@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/pkg/v3/traceutil"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 )
@@ -17,6 +18,9 @@ const fences = "/hactl/v1/etcd/fences/"
 
 // maxCompares is how many comparisons etcd allows in a transaction.
 const maxCompares = 128
+
+// maxLookBack is how many revisions are searched for a key that may have been created.
+const maxLookBack = 10_000
 
 // fence is a key of this member's own. A write can be proposed on the condition that the key
 // still has its present revision. After the key has been written again, the proposal has no
@@ -29,6 +33,11 @@ type fence interface {
 	move(ctx context.Context, from int64) error
 	// moved reports whether the key no longer has the revision from.
 	moved(from int64) bool
+	// applied returns how many entries of Raft's log the member has applied.
+	applied() uint64
+	// existed reports whether a key that txn wants to create may have existed at any time since
+	// applied returned since.
+	existed(txn *pb.TxnRequest, since uint64) bool
 }
 
 // memberFence is the fence in the member's own store.
@@ -77,4 +86,28 @@ func (f *memberFence) moved(from int64) bool {
 		f.at.Store(r.KVs[0].ModRevision)
 	}
 	return f.at.Load() != from
+}
+
+func (f *memberFence) applied() uint64 { return f.server.AppliedIndex() }
+
+// existed looks at the last revisions. An entry of the log makes at most one, which can be read just
+// before the entry counts as applied. (To ask for the revision before each write would cost a lock.)
+func (f *memberFence) existed(txn *pb.TxnRequest, since uint64) bool {
+	read := f.server.KV().Read(mvcc.ConcurrentReadTxMode, traceutil.TODO())
+	defer read.End()
+	back := f.applied() - since + 1
+	if back > maxLookBack {
+		return true
+	}
+	for _, c := range txn.Compare {
+		if c.Target != pb.Compare_MOD || c.GetModRevision() != 0 {
+			continue
+		}
+		for rev := read.Rev(); rev > max(0, read.Rev()-int64(back)); rev-- {
+			if r, err := read.Range(context.Background(), c.Key, nil, mvcc.RangeOptions{Rev: rev, CountOnly: true}); err != nil || r.Count > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -76,20 +76,22 @@ func isWrite(method string) bool {
 func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &pending{repeater: r, kind: kindOf(req), answers: make(chan reply, maxTries)}
+	w := &pending{repeater: r, kind: kindOf(req), since: r.fence.applied(), answers: make(chan reply, maxTries)}
 	for began := time.Now(); ; {
 		w.propose(ctx, req, handler)
 		a, lost := w.fate(ctx)
-		switch {
-		case lost && w.kind != kindOther && w.tries < maxTries:
-			continue
-		case lost:
+		if lost {
+			if w.mayRepeat(req) {
+				continue
+			}
 			a = w.late()
+		}
+		switch {
 		case dropped(a.err) && time.Since(began) < maxDropTime:
 			w.tries--
 			w.pause(ctx)
 			continue
-		case w.fencedOut(a) && w.tries < maxTries:
+		case w.fencedOut(a) && w.mayRepeat(req):
 			continue
 		case w.fencedOut(a):
 			a = reply{err: errFateUnknown}
@@ -122,6 +124,7 @@ func dropped(err error) bool {
 type pending struct {
 	*repeater
 	kind    kind
+	since   uint64 // what the member had applied before the first attempt
 	answers chan reply
 	tries   int
 	open    int  // attempts without an answer
@@ -153,6 +156,15 @@ func (w *pending) propose(ctx context.Context, req any, handler grpc.UnaryHandle
 	}()
 }
 
+// mayRepeat reports whether req can be proposed again, now that its last attempt is lost or refused
+// by the fence. An attempt without an answer may have created its key, which may already be deleted again.
+func (w *pending) mayRepeat(req any) bool {
+	if w.kind == kindOther || w.tries >= maxTries {
+		return false
+	}
+	return w.kind != kindCreate || w.open == 0 || !w.fence.existed(req.(*pb.TxnRequest), w.since)
+}
+
 func (w *pending) noteLeader() { w.changed, w.leader = w.raft.LeaderChangedNotify(), w.raft.Lead() }
 
 // fate waits for an answer, or until the leader has changed and this member has applied
@@ -179,15 +191,12 @@ func (w *pending) fate(ctx context.Context) (a reply, lost bool) {
 			w.open--
 			return a, false
 		case err := <-applied:
-			if err == nil && w.kind != kindCreate {
+			if err == nil && (w.kind != kindCreate || w.fence.move(ctx, w.behind) == nil) {
 				return reply{}, true
 			}
-			lost = err == nil && w.fence.move(ctx, w.behind) == nil
 		}
-		// If the write took effect before the fence was moved, its answer is on its way through
-		// this process.
-		if a, here := w.within(pollPause); here || lost {
-			return a, !here
+		if a, here := w.within(pollPause); here {
+			return a, false
 		}
 	}
 }

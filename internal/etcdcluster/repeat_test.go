@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -100,6 +101,7 @@ type store struct {
 	mu               sync.Mutex
 	chance           *rand.Rand
 	key, fence, last int64 // revisions; 0: there is no such key
+	written          int64 // the last revision at which the key was written
 	done             int   // how often our write took effect
 }
 
@@ -114,8 +116,8 @@ func (s *store) others() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last++
-	if s.key = s.last; s.chance.IntN(2) == 0 {
-		s.key = 0
+	if s.key = 0; s.chance.IntN(2) == 0 {
+		s.key, s.written = s.last, s.last
 	}
 }
 
@@ -126,7 +128,7 @@ func (s *store) apply(txn *pb.TxnRequest) bool {
 		return false
 	}
 	s.last++
-	s.key = s.last
+	s.key, s.written = s.last, s.last
 	s.done++
 	return true
 }
@@ -147,6 +149,18 @@ func (s *store) moved(from int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.fence != from
+}
+
+func (s *store) applied() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return uint64(s.last)
+}
+
+func (s *store) existed(_ *pb.TxnRequest, since uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return uint64(s.written) > since
 }
 
 func (s *store) move(_ context.Context, from int64) error {
@@ -209,7 +223,9 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 		}
 		time.Sleep(delay) // it takes effect whether or not somebody is still waiting
 		done := s.apply(req.(*pb.TxnRequest))
-		time.Sleep(s.draw(5)) // until its answer arrives
+		if time.Sleep(s.draw(5)); s.draw(3) == 0 { // until its answer arrives, on a quiet machine or a busy one
+			time.Sleep(s.draw(700))
+		}
 		return &pb.TxnResponse{Succeeded: done}, ctx.Err()
 	}
 	g := newRepeater(r, s, func(time.Duration) {})
@@ -237,6 +253,11 @@ type openFence struct{ fence }
 
 func (openFence) move(context.Context, int64) error { return nil }
 
+// forgetfulFence does not know that a key was created and deleted again.
+type forgetfulFence struct{ fence }
+
+func (forgetfulFence) existed(*pb.TxnRequest, uint64) bool { return false }
+
 func TestALostWriteIsDoneOnce(t *testing.T) {
 	if wrong := lostWrites(t, 2000, func(*repeater) {}); wrong != "" {
 		t.Error(wrong)
@@ -244,10 +265,43 @@ func TestALostWriteIsDoneOnce(t *testing.T) {
 	for name, mutate := range map[string]func(*repeater){
 		"a refusal is certain although it was proposed twice": func(g *repeater) { g.certain = func(_ *pending, a reply) reply { return a } },
 		"what is late is not kept out":                        func(g *repeater) { g.fence = openFence{g.fence} },
+		"a key that is gone was never created":                func(g *repeater) { g.fence = forgetfulFence{g.fence} },
 	} {
 		if lostWrites(t, 2000, mutate) == "" {
 			t.Errorf("a mutant is not noticed: %s", name)
 		}
+	}
+}
+
+func TestAKeyIsKnownToHaveExisted(t *testing.T) {
+	t.Parallel()
+	ms := newMasters(t, 1)
+	startAll(ms)
+	cl, f := ms[0].client(), newFence(ms[0].member.server.Load())
+	do := func(ops ...clientv3.Op) {
+		t.Helper()
+		for _, op := range ops {
+			if _, err := cl.Do(t.Context(), op); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	other := clientv3.OpPut("other", "")
+	do(clientv3.OpPut("before", ""), clientv3.OpDelete("before"))
+	do(slices.Repeat([]clientv3.Op{other}, 10)...)
+	since := f.applied()
+	do(clientv3.OpPut("gone", ""), clientv3.OpDelete("gone"), other, clientv3.OpPut("there", ""))
+	for key, want := range map[string]bool{"before": false, "never": false, "gone": true, "there": true} {
+		if got := f.existed(put(key, 0), since); got != want {
+			t.Errorf("%s: existed is %v", key, got)
+		}
+	}
+	now, err := cl.Get(t.Context(), "there")
+	if err == nil {
+		_, err = cl.Compact(t.Context(), now.Header.Revision)
+	}
+	if err != nil || !f.existed(put("gone", 0), since) {
+		t.Errorf("after a compaction, a key is known not to have existed (%v)", err)
 	}
 }
 

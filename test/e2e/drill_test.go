@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 )
 
-// drills causes one failure, and checks that a drill for a master that does not exist is refused, and one
+// drills causes two failures, and checks that a drill for a master that does not exist is refused, and one
 // beside another drill.
 func (c *cluster) drills(t *testing.T) {
 	c.waitHealthy(t) // otherwise it would be refused, and earlier tests may have restarted something
@@ -60,6 +61,10 @@ func (c *cluster) drills(t *testing.T) {
 	}
 	if text, err := os.ReadFile(page); err != nil || !bytes.Contains(text, []byte("freeze-etcd-leader")) {
 		t.Errorf("the page: %v", err)
+	}
+	c.waitHealthy(t)
+	if r := c.must(t, "dev", "drill", "run", "kill-etcd-leader", "--yes", "--for", "1s", "--report", page); !regexp.MustCompile(`[1-9]\d* writes were acknowledged, and none is lost`).MatchString(r.stdout) {
+		t.Errorf("the history of a killed leader: %v", r)
 	}
 	c.waitHealthy(t)
 	if r := c.must(t, "dev", "events", "--unit", "hactl"); !strings.Contains(r.stdout, "dev drill run") || !strings.Contains(r.stdout, "to see it") {
