@@ -139,7 +139,8 @@ func (m *Member) mayContinue(ctx context.Context, plan startPlan) error {
 // start starts the server. If ctx ends meanwhile, it returns nil and no error. etcd's own start
 // takes no context, and may wait for other members.
 func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etcd, error) {
-	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{m.noteStopReason, m.forgetRefusedChange}))
+	started := make(chan struct{})
+	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{m.noteStopReason, func() { m.forgetRefusedChange(started) }}))
 	if err != nil {
 		return nil, fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	}
@@ -155,6 +156,7 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 		e, err := embed.StartEtcd(cfg)
 		if err == nil {
 			m.server.Store(e.Server)
+			close(started)
 		}
 		done <- result{e, err}
 	}()
@@ -329,10 +331,12 @@ func (m *Member) noteStopReason(why string) {
 // forgetRefusedChange makes etcd write a snapshot, so that a restart does not read the change again.
 // It would not be checked then (applyConfChange in etcd's server.go): this member would call a learner that
 // was never added, twenty times a second, for as long as it runs. Changes are refused whenever two masters
-// join at the same time.
-func (m *Member) forgetRefusedChange() {
-	if s := m.server.Load(); s != nil {
-		s.ForceSnapshot()
+// join at the same time. etcd begins to apply its log just before it has started.
+func (m *Member) forgetRefusedChange(started <-chan struct{}) {
+	select {
+	case <-started:
+		m.server.Load().ForceSnapshot()
+	case <-time.After(time.Second): // the start has failed, and waits for this goroutine
 	}
 }
 

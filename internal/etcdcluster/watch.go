@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,17 +34,16 @@ func (m *Member) watch(ctx context.Context, s *etcdserver.EtcdServer) {
 func (m *Member) reportRole(ctx context.Context, s *etcdserver.EtcdServer) {
 	ticker := time.NewTicker(roleEvery)
 	defer ticker.Stop()
-	last, led := "", types.ID(0)
+	last := ""
+	var known <-chan struct{} // the value of changed for whose leader the term is known
 	for {
 		changed := s.LeaderChangedNotify()
-		role := describeRole(s)
-		if lead := s.Leader(); lead != led {
-			if led = lead; lead != 0 {
-				awaitTerm(ctx, s)
-			}
-			continue
+		if known != changed && s.Leader() != 0 && awaitTerm(ctx, s) == nil {
+			known = changed
 		}
-		if role != last {
+		role := describeRole(s)
+		sure := known == s.LeaderChangedNotify() || !strings.HasPrefix(role, "leader") // each term of a leader is an event
+		if role != last && sure {
 			m.status("%s", role)
 			m.cfg.Logger.Info("role of the etcd member", "member", m.cfg.Name, "role", role)
 			last = role
@@ -59,10 +59,10 @@ func (m *Member) reportRole(ctx context.Context, s *etcdserver.EtcdServer) {
 
 // awaitTerm waits until the member has applied the first entry of a new leader. Until then, etcd
 // names the new leader, but the old one's term.
-func awaitTerm(ctx context.Context, s *etcdserver.EtcdServer) {
+func awaitTerm(ctx context.Context, s *etcdserver.EtcdServer) error {
 	ctx, cancel := context.WithTimeout(ctx, roleEvery)
 	defer cancel()
-	_ = s.LinearizableReadNotify(ctx)
+	return s.LinearizableReadNotify(ctx)
 }
 
 // describeRole returns the role for people, such as "leader, 3 members, term 4".
