@@ -31,6 +31,13 @@ type options struct {
 	readme, write                   bool
 }
 
+func (o options) setting() setting {
+	if o.writes == usualWrites {
+		return setting{Watches: o.watches}
+	}
+	return setting{Watches: o.watches, Writes: o.writes}
+}
+
 func main() {
 	var o options
 	flag.IntVar(&o.repeats, "repeats", 50, "how often each failure is repeated")
@@ -39,7 +46,7 @@ func main() {
 	flag.DurationVar(&o.patience, "patience", time.Minute, "how long to wait for a client that is not served")
 	flag.StringVar(&o.bin, "bin", "bin", "folder of hactl, podmaster and kube/")
 	flag.StringVar(&o.peers, "peers", "", "folder of stock etcd and etcdctl")
-	flag.IntVar(&o.writes, "writes", 100, "writes a second")
+	flag.IntVar(&o.writes, "writes", usualWrites, "writes a second")
 	flag.IntVar(&o.watches, "watches", 0, "watches that are open besides, as those of kubelets, and beside hactl a real informer")
 	only := flag.String("only", "", "only failures whose name this regular expression matches")
 	plane := flag.String("plane", "", "only control planes whose name ("+ours+" or "+theirs+") this regular expression matches")
@@ -133,7 +140,7 @@ func (p *plane) rounds(ctx context.Context, o options, turn *sync.Mutex) error {
 	}
 	times := map[string]int{} // by failure
 	for _, s := range had {
-		if s.Plane == p.name && s.Watches == o.watches {
+		if s.Plane == p.name && s.setting == o.setting() {
 			times[s.Failure]++
 		}
 	}
@@ -194,7 +201,7 @@ func (p *plane) measure(ctx context.Context, f failure, o options, turn *sync.Mu
 	if ctx.Err() != nil { // then the clients were stopped, and not by the failure
 		return context.Cause(ctx)
 	}
-	s.Plane, s.Failure, s.Watches = p.name, f.name, o.watches
+	s.Plane, s.Failure, s.setting = p.name, f.name, o.setting()
 	fmt.Fprintf(os.Stderr, "%s, %s on %s: %s\n", p.name, f.name, host, s)
 	if p.name == ours && f.planned() && s.Failed > 0 {
 		p.tellWhy(ctx, s.Time)

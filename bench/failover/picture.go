@@ -55,7 +55,7 @@ func picture(all []sample) []byte {
 	for _, f := range failures() {
 		name := f.name
 		for _, plane := range []string{ours, theirs} {
-			some := of(all, plane, f.name, 0)
+			some := of(all, plane, f.name, setting{})
 			if len(some) == 0 {
 				continue
 			}

@@ -23,8 +23,8 @@ const (
 // sample is one failure and its effect on clients.
 type sample struct {
 	Plane, Failure string
-	Watches        int `json:",omitempty"` // further watches that were open
-	Time           time.Time
+	setting
+	Time time.Time
 
 	Read, Write, Event time.Duration // the longest gap
 	Bound              time.Duration // time until a new pod had a node
@@ -33,6 +33,27 @@ type sample struct {
 	Asked              int           `json:",omitempty"` // requests that were repeated because a server said Retry-After
 	Why                []string      `json:",omitempty"` // some of the errors
 	Unserved           []string      `json:",omitempty"` // clients whose gap had not ended when nobody waited any longer
+}
+
+// usualWrites is how many writes a second the clients send, unless a setting says otherwise.
+const usualWrites = 100
+
+// setting is how the clients differed from the usual ones. Each has its own rows.
+type setting struct {
+	Watches int `json:",omitempty"` // further watches that were open
+	Writes  int `json:",omitempty"` // a second; 0: usualWrites
+}
+
+// suffix returns what follows the name of a failure in the table.
+func (s setting) suffix() string {
+	text := ""
+	if s.Watches > 0 {
+		text += fmt.Sprintf(", %d watches open", s.Watches)
+	}
+	if s.Writes > 0 {
+		text += fmt.Sprintf(", %d writes a second", s.Writes)
+	}
+	return text
 }
 
 func (s sample) String() string {
@@ -83,20 +104,20 @@ func readSamples(file string) ([]sample, error) {
 }
 
 // of returns the samples of one failure on one control plane.
-func of(all []sample, plane, failure string, watches int) []sample {
+func of(all []sample, plane, failure string, with setting) []sample {
 	return slices.DeleteFunc(slices.Clone(all), func(s sample) bool {
-		return s.Plane != plane || s.Failure != failure || s.Watches != watches
+		return s.Plane != plane || s.Failure != failure || s.setting != with
 	})
 }
 
-// watchesIn returns the different numbers of watches in the samples.
-func watchesIn(all []sample) []int {
-	var ns []int
+// settingsIn returns the different settings of the samples.
+func settingsIn(all []sample) []setting {
+	var found []setting
 	for _, s := range all {
-		ns = append(ns, s.Watches)
+		found = append(found, s.setting)
 	}
-	slices.Sort(ns)
-	return slices.Compact(ns)
+	slices.SortFunc(found, func(a, b setting) int { return cmp.Or(a.Watches-b.Watches, a.Writes-b.Writes) })
+	return slices.Compact(found)
 }
 
 // gap is how long a client was not served.
@@ -115,14 +136,11 @@ func (s sample) slowest() gap { return gap{Duration: s.Slow} }
 func wholeTable(all []sample) string {
 	var t strings.Builder
 	t.WriteString("| failure | | times | reader | writer | watcher | new pod | slowest request | failed requests |\n|" + strings.Repeat("---|", 9) + "\n")
-	for _, watches := range watchesIn(all) {
+	for _, with := range settingsIn(all) {
 		for _, f := range failures() {
-			name := f.name
-			if watches > 0 {
-				name += fmt.Sprintf(", %d watches open", watches)
-			}
+			name := f.name + with.suffix()
 			for _, plane := range []string{ours, theirs} {
-				some := of(all, plane, f.name, watches)
+				some := of(all, plane, f.name, with)
 				if len(some) == 0 {
 					continue
 				}
@@ -149,7 +167,7 @@ func readmeTable(all []sample) string {
 		}
 		fmt.Fprintf(&t, "| %s |", f.readme)
 		for _, plane := range []string{ours, theirs} {
-			fmt.Fprintf(&t, " %s |", inShort(of(all, plane, f.name, 0), f))
+			fmt.Fprintf(&t, " %s |", inShort(of(all, plane, f.name, setting{}), f))
 		}
 		t.WriteString("\n")
 	}

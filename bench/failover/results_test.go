@@ -43,3 +43,15 @@ func TestPictureIsXML(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherClientsHaveRowsOfTheirOwn(t *testing.T) {
+	f := failures()[1]
+	usual := sample{Plane: ours, Failure: f.name, setting: options{writes: usualWrites}.setting(), Sent: 100}
+	more := sample{Plane: ours, Failure: f.name, setting: options{writes: 500}.setting(), Sent: 500}
+	if got, want := readmeTable([]sample{usual, more}), readmeTable([]sample{usual}); got != want || !strings.Contains(got, "0 of 100") {
+		t.Errorf("README.md gets\n%s\nwant\n%s", got, want)
+	}
+	if got := wholeTable([]sample{usual, more}); !strings.Contains(got, f.name+", 500 writes a second") || !strings.Contains(got, "0 of 100") {
+		t.Errorf("got\n%s", got)
+	}
+}
