@@ -103,6 +103,8 @@ func TestThreeMasters(t *testing.T) {
 		}
 	})
 
+	t.Run("an idle master reads no keys", func(t *testing.T) { c.rests(t) })
+
 	t.Run("every daemon tells of itself", func(t *testing.T) { c.daemonsTell(t) })
 
 	t.Run("Prometheus sees", func(t *testing.T) { c.prometheusSees(t) })
