@@ -36,8 +36,10 @@ func (g *goals) print() {
 func (g *goals) judge(workload string, all map[string]*series) {
 	if ours := all["hactl"]; ours != nil {
 		g.judgeOne(workload, "", ours)
-		if splice := all["haproxy-splice"]; splice != nil && workload == "bulk" {
-			g.atLeast("bulk, to HAProxy with forced splice", median(ours.rate)/median(splice.rate), 1.1)
+		for _, other := range []struct{ name, with string }{{"haproxy-splice", "forced splice"}, {"haproxy-auto", "splice-auto"}} {
+			if theirs := all[other.name]; theirs != nil && workload == "bulk" {
+				g.atLeast("bulk, to HAProxy with "+other.with, median(ours.rate)/median(theirs.rate), 1.1)
+			}
 		}
 	}
 	if ours := all["hactl-hello"]; ours != nil {

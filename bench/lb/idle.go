@@ -48,7 +48,7 @@ func measureIdle(ctx context.Context, o options, b *backends) error {
 		fmt.Printf("\n## idle: %d connections, each after one request\n\n", n)
 		fmt.Printf("| balancer | user memory a connection | in all | fds a connection | kernel slab a connection (client and backend included) | CPU s in 3 s |\n|---|---|---|---|---|---|\n")
 		for _, name := range append([]string{"haproxy"}, o.proxies...) {
-			if name == "haproxy-splice" || name == "hactl-hello" || n != 4000 && name == "naive" {
+			if strings.HasPrefix(name, "haproxy-") || name == "hactl-hello" || n != 4000 && name == "naive" {
 				continue
 			}
 			if err := idleOf(ctx, o, b, name, n); err != nil {

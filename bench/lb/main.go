@@ -48,7 +48,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 6, "rounds of each workload; the other balancers are only measured in every second round")
 	flag.DurationVar(&o.slice, "time", 2*time.Second, "length of one slice")
 	flag.StringVar(&only, "only", "small,conn,bulk,latency,idle,slow,probes", "workloads")
-	flag.StringVar(&proxies, "proxies", "hactl,hactl-hello,haproxy-splice,nginx,naive", "balancers to compare with haproxy; also: haproxy-auto, with option splice-auto")
+	flag.StringVar(&proxies, "proxies", "hactl,hactl-hello,haproxy-splice,haproxy-auto,nginx,naive", "balancers to compare with haproxy; haproxy-auto has option splice-auto")
 	flag.IntVar(&o.idle, "idle", 50000, "number of idle connections, if the limit of open files allows it")
 	flag.StringVar(&control, "congestion", "", "TCP congestion control for all, such as cubic, the kernel's default; uses a separate network namespace (needs root); empty: the machine's")
 	flag.Parse()

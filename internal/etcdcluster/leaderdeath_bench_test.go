@@ -13,12 +13,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// busyEnv says how many other processes want a whole processor. Beside them, the members have the
-// priority that their unit gives them, which needs root.
-const busyEnv = "HACTL_BUSY"
-
 // BenchmarkLostLeader kills, freezes or stops the leader, writes through another member at once, and
-// measures how long that takes. docs/adr/0017 has the figures.
+// measures how long that takes; after a SIGTERM, the longest of all writes until the leader is gone.
+// docs/adr/0017 has the figures. HACTL_BUSY=20 runs so many other processes that want a whole
+// processor. HACTL_NICE=-10 gives the members the priority of their unit, which needs root.
 //
 //	go test -run - -bench LostLeader -benchtime 200x ./internal/etcdcluster
 func BenchmarkLostLeader(b *testing.B) {
@@ -38,7 +36,6 @@ func BenchmarkLostLeader(b *testing.B) {
 				}
 				leader := leaderOfProcesses(b, ms)
 				cl := ms[(slices.Index(ms, leader)+1)%len(ms)].client()
-				key := fmt.Sprint(fault, b.N, len(took))
 				if _, err := cl.Put(b.Context(), "warm", "up"); err != nil {
 					b.Fatal(err)
 				}
@@ -46,11 +43,16 @@ func BenchmarkLostLeader(b *testing.B) {
 				if err := procs[leader].cmd.Process.Signal(fault); err != nil {
 					b.Fatal(err)
 				}
-				resp, err := cl.Txn(b.Context()).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).Then(clientv3.OpPut(key, "v")).Commit()
-				if err != nil || !resp.Succeeded {
-					b.Fatal(resp, err)
+				var longest time.Duration
+				for n := 0; n == 0 || fault == syscall.SIGTERM && !procs[leader].ended(); n++ {
+					key := fmt.Sprint(fault, b.N, len(took), n)
+					resp, err := cl.Txn(b.Context()).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).Then(clientv3.OpPut(key, "v")).Commit()
+					if err != nil || !resp.Succeeded {
+						b.Fatal(resp, err)
+					}
+					longest, began = max(longest, time.Since(began)), time.Now()
 				}
-				took = append(took, time.Since(began))
+				took = append(took, longest)
 				_ = cl.Close() // hundreds of old clients would connect again after each kill, and keep the next one waiting
 				if fault == syscall.SIGSTOP {
 					_ = procs[leader].cmd.Process.Signal(syscall.SIGCONT)
@@ -99,10 +101,7 @@ func BenchmarkFalseElections(b *testing.B) {
 // keepBusy starts the processes of HACTL_BUSY.
 func keepBusy(b *testing.B) {
 	b.Helper()
-	n, _ := strconv.Atoi(os.Getenv(busyEnv))
-	if n > 0 && os.Geteuid() != 0 {
-		b.Fatal(busyEnv, "needs root, to give the members their priority")
-	}
+	n, _ := strconv.Atoi(os.Getenv("HACTL_BUSY"))
 	for range n {
 		cmd := exec.CommandContext(b.Context(), "sh", "-c", "while :; do :; done")
 		if err := cmd.Start(); err != nil {

@@ -99,8 +99,8 @@ func runMemberProcess(tb testing.TB, m *master) *memberProcess {
 	}
 	p := &memberProcess{tb: tb, done: make(chan struct{})}
 	p.cmd = exec.Command(exe)
-	if os.Getenv(busyEnv) != "" {
-		p.cmd = exec.Command("nice", "-n", "-10", exe)
+	if nice := os.Getenv("HACTL_NICE"); nice != "" {
+		p.cmd = exec.Command("nice", "-n", nice, exe)
 	}
 	p.cmd.Env = append(os.Environ(), memberProcessEnv+"="+string(text))
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.out
