@@ -2,6 +2,7 @@ package etcdcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -33,11 +34,11 @@ type fence interface {
 	move(ctx context.Context, from int64) error
 	// moved reports whether the key no longer has the revision from.
 	moved(from int64) bool
-	// applied returns how many entries of Raft's log the member has applied.
-	applied() uint64
-	// existed reports whether a key that txn wants to create may have existed at any time since
-	// applied returned since.
-	existed(txn *pb.TxnRequest, since uint64) bool
+	// revision returns the revision of the member's store.
+	revision() int64
+	// existed reports whether a key that txn wants to create may have existed at any revision after
+	// since.
+	existed(txn *pb.TxnRequest, since int64) bool
 }
 
 // memberFence is the fence in the member's own store.
@@ -46,6 +47,7 @@ type memberFence struct {
 	key    []byte
 	at     atomic.Int64 // the revision; the store may have a newer one
 	moving sync.Mutex
+	asking sync.Mutex // so that an older answer of the store does not replace a newer one
 }
 
 func newFence(s *etcdserver.EtcdServer) *memberFence {
@@ -73,37 +75,45 @@ func (f *memberFence) move(ctx context.Context, from int64) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lateAnswer) // this write may be lost, too
 	defer cancel()
-	r, err := f.server.Put(ctx, &pb.PutRequest{Key: f.key})
-	if err != nil {
+	if _, err := f.server.Put(ctx, &pb.PutRequest{Key: f.key}); err != nil {
 		return fmt.Errorf("move the fence of lost writes: %w", err)
 	}
-	f.at.Store(r.Header.Revision)
+	if !f.moved(from) {
+		return errors.New("somebody has deleted the fence of lost writes")
+	}
 	return nil
 }
 
 func (f *memberFence) moved(from int64) bool {
-	if r, err := f.server.KV().Range(context.Background(), f.key, nil, mvcc.RangeOptions{}); err == nil && len(r.KVs) > 0 {
-		f.at.Store(r.KVs[0].ModRevision)
+	f.asking.Lock()
+	defer f.asking.Unlock()
+	if r, err := f.server.KV().Range(context.Background(), f.key, nil, mvcc.RangeOptions{}); err == nil {
+		at := int64(0) // it was never written, or somebody has deleted it
+		if len(r.KVs) > 0 {
+			at = r.KVs[0].ModRevision
+		}
+		f.at.Store(at)
 	}
 	return f.at.Load() != from
 }
 
-func (f *memberFence) applied() uint64 { return f.server.AppliedIndex() }
+func (f *memberFence) revision() int64 {
+	read := f.server.KV().Read(mvcc.SharedBufReadTxMode, traceutil.TODO()) // the other mode copies what was last written
+	defer read.End()
+	return read.Rev()
+}
 
-// existed looks at the last revisions. An entry of the log makes at most one, which can be read just
-// before the entry counts as applied. (To ask for the revision before each write would cost a lock.)
-func (f *memberFence) existed(txn *pb.TxnRequest, since uint64) bool {
+func (f *memberFence) existed(txn *pb.TxnRequest, since int64) bool {
 	read := f.server.KV().Read(mvcc.ConcurrentReadTxMode, traceutil.TODO())
 	defer read.End()
-	back := f.applied() - since + 1
-	if back > maxLookBack {
+	if read.Rev()-since > maxLookBack {
 		return true
 	}
 	for _, c := range txn.Compare {
-		if c.Target != pb.Compare_MOD || c.GetModRevision() != 0 {
+		if !asksRevision(c) || c.GetModRevision() != 0 {
 			continue
 		}
-		for rev := read.Rev(); rev > max(0, read.Rev()-int64(back)); rev-- {
+		for rev := read.Rev(); rev > since; rev-- {
 			if r, err := read.Range(context.Background(), c.Key, nil, mvcc.RangeOptions{Rev: rev, CountOnly: true}); err != nil || r.Count > 0 {
 				return true
 			}

@@ -76,7 +76,7 @@ func isWrite(method string) bool {
 func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &pending{repeater: r, kind: kindOf(req), since: r.fence.applied(), answers: make(chan reply, maxTries)}
+	w := &pending{repeater: r, kind: kindOf(req), answers: make(chan reply, maxTries)}
 	for began := time.Now(); ; {
 		w.propose(ctx, req, handler)
 		a, lost := w.fate(ctx)
@@ -124,7 +124,6 @@ func dropped(err error) bool {
 type pending struct {
 	*repeater
 	kind    kind
-	since   uint64 // what the member had applied before the first attempt
 	answers chan reply
 	tries   int
 	open    int  // attempts without an answer
@@ -134,26 +133,30 @@ type pending struct {
 	leader  uint64          // the leader that got it; 0: there is none, and Raft waits for the next one
 	changed <-chan struct{} // closed when there is another leader
 	behind  int64           // the fence's revision in the proposal
+	since   int64           // the store's revision before it, if it creates a key
 }
 
 func (w *pending) propose(ctx context.Context, req any, handler grpc.UnaryHandler) {
-	w.tries++
-	w.open++
-	w.noteLeader()
 	switch w.kind {
 	case kindCreate:
+		// Earlier attempts have had no effect, and never will (mayRepeat). Their answers would be
+		// taken for this one's.
+		w.answers, w.open = make(chan reply, 1), 0
 		if fenced, at := w.fence.behind(req.(*pb.TxnRequest)); fenced != nil {
-			req, w.behind = fenced, at
+			req, w.behind, w.since = fenced, at, w.fence.revision()
 		} else {
 			w.kind = kindOther
 		}
 	case kindGrant:
 		req = &pb.LeaseGrantRequest{TTL: req.(*pb.LeaseGrantRequest).TTL} // use a copy, because etcd writes an ID into it
 	}
-	go func() {
+	w.tries++
+	w.open++
+	w.noteLeader()
+	go func(answers chan<- reply) {
 		resp, err := handler(ctx, req)
-		w.answers <- reply{resp, err}
-	}()
+		answers <- reply{resp, err}
+	}(w.answers)
 }
 
 // mayRepeat reports whether req can be proposed again, now that its last attempt is lost or refused
@@ -303,13 +306,14 @@ func kindOfTxn(r *pb.TxnRequest) kind {
 		default:
 			return kindOther
 		}
-		i := slices.IndexFunc(r.Compare, func(c *pb.Compare) bool {
-			return c.Target == pb.Compare_MOD && c.Result == pb.Compare_EQUAL && len(c.RangeEnd) == 0 && string(c.Key) == string(key)
-		})
-		if i < 0 {
+		i := slices.IndexFunc(r.Compare, func(c *pb.Compare) bool { return asksRevision(c) && string(c.Key) == string(key) })
+		switch {
+		case i < 0:
 			return kindOther
-		}
-		if r.Compare[i].GetModRevision() == 0 {
+		case r.Compare[i].GetModRevision() != 0:
+		case op.GetRequestPut() == nil:
+			return kindOther // it deletes what does not exist, which leaves no trace
+		default:
 			k = kindCreate
 		}
 	}
@@ -317,4 +321,9 @@ func kindOfTxn(r *pb.TxnRequest) kind {
 		return kindOther
 	}
 	return k
+}
+
+// asksRevision reports whether c requires that one key has a certain revision.
+func asksRevision(c *pb.Compare) bool {
+	return c.Target == pb.Compare_MOD && c.Result == pb.Compare_EQUAL && len(c.RangeEnd) == 0
 }

@@ -39,6 +39,8 @@ func TestWhatIsWrittenAgain(t *testing.T) {
 	area.Success[0].Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("b")}}
 	newer := put("a", 7)
 	newer.Compare[0].Result = pb.Compare_GREATER
+	absent := put("a", 0)
+	absent.Success[0].Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}}
 	for name, c := range map[string]struct {
 		req  any
 		want kind
@@ -49,6 +51,7 @@ func TestWhatIsWrittenAgain(t *testing.T) {
 		"a lease of a given name":            {&pb.LeaseGrantRequest{TTL: 60, ID: 5}, kindOther},
 		"another key than the one compared":  {elsewhere, kindOther},
 		"something to do when it is refused": {unless, kindOther},
+		"the end of what is not there":       {absent, kindOther},
 		"a range":                            {area, kindOther},
 		"any later revision":                 {newer, kindOther},
 		"whatever is there":                  {&pb.PutRequest{Key: []byte("a")}, kindOther},
@@ -151,16 +154,16 @@ func (s *store) moved(from int64) bool {
 	return s.fence != from
 }
 
-func (s *store) applied() uint64 {
+func (s *store) revision() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return uint64(s.last)
+	return s.last
 }
 
-func (s *store) existed(_ *pb.TxnRequest, since uint64) bool {
+func (s *store) existed(_ *pb.TxnRequest, since int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return uint64(s.written) > since
+	return s.written > since
 }
 
 func (s *store) move(_ context.Context, from int64) error {
@@ -203,8 +206,8 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 		return nil
 	}}
 	time.AfterFunc(elected, func() { r.elect(next) })
-	if s.draw(3) == 0 {
-		time.AfterFunc(s.draw(300), s.others)
+	for range s.draw(4) / time.Millisecond {
+		time.AfterFunc(s.draw(150), s.others)
 	}
 	var first sync.Once
 	handler := func(ctx context.Context, req any) (any, error) {
@@ -215,6 +218,7 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 			time.Sleep(7 * time.Second)
 			return nil, errFateUnknown
 		case fate == 1:
+			time.Sleep(s.draw(100)) // perhaps until after the next attempt
 			return nil, status.Error(codes.Unknown, raft.ErrProposalDropped.Error())
 		case fate == 2 && !dies: // it is delayed in the old leader
 			delay = elected + settled + s.draw(300)
@@ -256,7 +260,7 @@ func (openFence) move(context.Context, int64) error { return nil }
 // forgetfulFence does not know that a key was created and deleted again.
 type forgetfulFence struct{ fence }
 
-func (forgetfulFence) existed(*pb.TxnRequest, uint64) bool { return false }
+func (forgetfulFence) existed(*pb.TxnRequest, int64) bool { return false }
 
 func TestALostWriteIsDoneOnce(t *testing.T) {
 	if wrong := lostWrites(t, 2000, func(*repeater) {}); wrong != "" {
@@ -286,11 +290,9 @@ func TestAKeyIsKnownToHaveExisted(t *testing.T) {
 			}
 		}
 	}
-	other := clientv3.OpPut("other", "")
 	do(clientv3.OpPut("before", ""), clientv3.OpDelete("before"))
-	do(slices.Repeat([]clientv3.Op{other}, 10)...)
-	since := f.applied()
-	do(clientv3.OpPut("gone", ""), clientv3.OpDelete("gone"), other, clientv3.OpPut("there", ""))
+	since := f.revision()
+	do(clientv3.OpPut("gone", ""), clientv3.OpDelete("gone"), clientv3.OpPut("there", ""))
 	for key, want := range map[string]bool{"before": false, "never": false, "gone": true, "there": true} {
 		if got := f.existed(put(key, 0), since); got != want {
 			t.Errorf("%s: existed is %v", key, got)
@@ -302,6 +304,22 @@ func TestAKeyIsKnownToHaveExisted(t *testing.T) {
 	}
 	if err != nil || !f.existed(put("gone", 0), since) {
 		t.Errorf("after a compaction, a key is known not to have existed (%v)", err)
+	}
+}
+
+func TestKeysAreCreatedAlthoughTheFenceWasDeleted(t *testing.T) {
+	t.Parallel()
+	ms := newMasters(t, 1)
+	startAll(ms)
+	cl := ms[0].client()
+	if err := ms[0].member.repeater.Load().fence.move(t.Context(), 0); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := cl.Delete(t.Context(), fences, clientv3.WithPrefix()); err != nil || r.Deleted != 1 {
+		t.Fatal(r, err)
+	}
+	if r, err := pb.NewKVClient(cl.ActiveConnection()).Txn(t.Context(), put("new", 0)); err != nil || !r.Succeeded {
+		t.Errorf("a new key: %v, %v", r, err)
 	}
 }
 

@@ -4,7 +4,7 @@ package e2e
 
 import (
 	"encoding/binary"
-	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -36,9 +36,14 @@ func (c *cluster) rests(t *testing.T) {
 		files[uint32(watch)] = file
 	}
 	<-time.After(watchFor)
+	for _, file := range files { // to see that it is noticed
+		if _, err := os.ReadFile(file); err != nil {
+			t.Fatal(err)
+		}
+	}
 	events := make([]byte, 1<<16)
 	n, err := unix.Read(fd, events)
-	if err != nil && !errors.Is(err, unix.EAGAIN) {
+	if err != nil {
 		t.Fatal(err)
 	}
 	opened := map[string]int{}
@@ -47,9 +52,9 @@ func (c *cluster) rests(t *testing.T) {
 			opened[files[watch]]++
 		}
 	}
-	for file, times := range opened {
-		if times > most {
-			t.Errorf("%s was opened %d times", file, times)
+	for _, file := range files {
+		if others := opened[file] - 1; others < 0 || others > most {
+			t.Errorf("%s was opened %d times, once by this test", file, opened[file])
 		}
 	}
 }
