@@ -185,7 +185,8 @@ func (p *Prober) Run(ctx context.Context) error {
 }
 
 // settle reports the result of a probe. If it is silent, settle also reports later probes that
-// have been silent for long enough.
+// have been silent for long enough. They get its result, including its duration: a backend that has
+// served clients in that time is slow, and they must not make it seem to hang.
 func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 	p.cfg.Report(r)
 	if p.good++; r.Answer != pool.OK {
@@ -201,10 +202,10 @@ func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 		return
 	}
 	for a := range underWay {
-		if age := now.Sub(a.start); age >= min(p.cfg.Every, p.cfg.Timeout)*9/20 {
+		if now.Sub(a.start) >= min(p.cfg.Every, p.cfg.Timeout)*9/20 {
 			a.cancel()
 			delete(underWay, a)
-			p.cfg.Report(Result{Answer: pool.Silent, Why: r.Why, Took: age})
+			p.cfg.Report(r)
 		}
 	}
 }

@@ -244,3 +244,25 @@ func TestOwnStallIsNoSilence(t *testing.T) {
 		}
 	})
 }
+
+// The balancer asks whether a backend has sent anything during a silent probe. For the later ones
+// that must not be a shorter time.
+func TestLaterProbesShareTheFirstOnesSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3100*time.Millisecond)
+		defer cancel()
+		reports := 0
+		_ = New(Config{
+			Timeout: 3 * time.Second,
+			Check:   func(context.Context, bool) Result { <-ctx.Done(); return Result{} },
+			Report: func(r Result) {
+				if reports++; r.Answer != pool.Silent || r.Took != 3*time.Second {
+					t.Errorf("report %d: %+v", reports, r)
+				}
+			},
+		}).Run(ctx)
+		if reports < 5 {
+			t.Errorf("%d reports", reports)
+		}
+	})
+}
