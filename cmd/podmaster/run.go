@@ -175,13 +175,11 @@ func (p *podmaster) supervise() {
 		// kill it if that fails.
 		n.Margin = p.elector.Config().StopTime / 4
 	}
-	if os.Getenv("NOTIFY_SOCKET") == "" {
+	address := os.Getenv("NOTIFY_SOCKET")
+	if address == "" {
 		return
 	}
-	n.Send = func(state string) error {
-		_, err := daemon.SdNotify(false, state)
-		return err
-	}
+	n.Send = notifySocket(address)
 	if d, err := daemon.SdWatchdogEnabled(false); err == nil {
 		n.Watchdog = d
 	}

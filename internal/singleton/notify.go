@@ -48,6 +48,8 @@ func (n *Notifier) Run(ctx context.Context) {
 		case <-changed:
 		case <-tick:
 		case <-ctx.Done():
+			n.mu.Lock()
+			defer n.mu.Unlock()
 			_ = n.Send("STOPPING=1")
 			return
 		}
