@@ -303,7 +303,11 @@ func frozen(ctx context.Context, s *scene, t *table) error {
 
 func hostLost(ctx context.Context, s *scene, t *table) error {
 	const name = "host lost (holder, guard and work killed at once)"
-	r, peer := newResult(name, ours, "p99 ≤ 3500"), newResult(name, lockPeer, "")
+	goal := "p99 ≤ 3500"
+	if s.o.quick {
+		goal = "p50 ≤ 1200, p99 ≤ 1500"
+	}
+	r, peer := newResult(name, ours, goal), newResult(name, lockPeer, "")
 	if err := s.both(ctx, 4, lose, r, peer); err != nil {
 		return err
 	}
@@ -315,8 +319,8 @@ const turns = 4
 
 func planned(ctx context.Context, s *scene, t *table) error {
 	const name = "planned hand-over, with the start"
-	lock := newResult("planned hand-over, lock part", ours, "p99 ≤ 100")
-	r, peer, kube := newResult(name, ours, "p99 ≤ 100 + start"), newResult(name, lockPeer, ""), newResult(name, kubePeer, "")
+	lock := newResult("planned hand-over, lock part", ours, "p99 ≤ 50")
+	r, peer, kube := newResult(name, ours, "p99 ≤ 50 + start"), newResult(name, lockPeer, ""), newResult(name, kubePeer, "")
 	mine, err := s.some(ctx, ours, 1)
 	if err != nil {
 		return err
