@@ -128,9 +128,21 @@ func memory(_ context.Context, c *devcluster.Cluster, _ int) error {
 // idleFor is how long the CPU time of an idle cluster is measured.
 const idleFor = time.Minute
 
-// idle prints the CPU time of each kind of process in an idle cluster, and the writes to etcd.
+// idle measures a new cluster, which makes its first backup and lets machines join, and then the same
+// as it is from its second day on, when its token has expired.
 func idle(ctx context.Context, c *devcluster.Cluster, _ int) error {
-	fmt.Println("\nCPU time of an idle master, in percent of one core")
+	if err := idleNow(ctx, c, "in its first minutes"); err != nil {
+		return err
+	}
+	if _, err := c.Hactl(ctx, "token", "revoke", "--yes", "--root", filepath.Join(c.Dir, "m1")); err != nil {
+		return err
+	}
+	return idleNow(ctx, c, "without a valid token")
+}
+
+// idleNow prints the CPU time of each kind of process in an idle cluster, and the writes to etcd.
+func idleNow(ctx context.Context, c *devcluster.Cluster, when string) error {
+	fmt.Printf("\nCPU time of an idle master %s, in percent of one core\n", when)
 	if err := c.Healthy(ctx); err != nil {
 		return err
 	}
