@@ -50,7 +50,7 @@ func newApp(e *env) *cli.App {
 			devCommand(e),
 			drillCommand(e, rootFlag(), statusOptionsAt),
 			etcdCommand(e),
-			eventsCommand(e, rootFlag(), func(c *cli.Context) (layout.Layout, error) { return layoutOf(c), nil }),
+			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptions{layout: layoutOf(c)}, nil }),
 			joinCommand(e),
 			kubeCommand(e),
 			kubeconfigCommand(e),

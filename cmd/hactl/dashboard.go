@@ -104,7 +104,7 @@ func runDashboard(c *cli.Context, e *env, o statusOptions) error {
 	if err != nil {
 		return err
 	}
-	g := newEventGatherer(o.layout, time.Now().Add(-dashboard.Memory), "")
+	g := newEventGatherer(statusOptions{layout: o.layout}, time.Now().Add(-dashboard.Memory), "")
 	d, err := dashboard.New(dashboard.Config{
 		Report: col.Report,
 		Events: func(ctx context.Context) (events []event.Event, silent []string, err error) {

@@ -29,6 +29,7 @@ import (
 )
 
 func devCommand(e *env) *cli.Command {
+	open := func(c *cli.Context) (statusOptions, error) { return openDevStatus(c, e) }
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a whole control plane on this machine, each master on its own loopback address",
@@ -39,12 +40,7 @@ func devCommand(e *env) *cli.Command {
 			devSignal(e, "kill", "kill a process (SIGKILL); its supervisor starts it again", syscall.SIGKILL),
 			devSignal(e, "pause", "freeze a process (SIGSTOP), as if it hung; the watchdog may restart it", syscall.SIGSTOP),
 			devSignal(e, "resume", "continue a paused process (SIGCONT)", syscall.SIGCONT),
-			drillCommand(e, dirFlag(e), func(c *cli.Context) (statusOptions, error) { return openDevStatus(c, e) }),
-			eventsCommand(e, dirFlag(e), func(c *cli.Context) (layout.Layout, error) {
-				o, err := openDevStatus(c, e)
-				return o.layout, err
-			}),
-			devLogs(e), devRecover(e), devSupervise(e),
+			drillCommand(e, dirFlag(e), open), eventsCommand(e, dirFlag(e), open), devLogs(e), devRecover(e), devSupervise(e),
 		},
 	}
 }

@@ -353,7 +353,7 @@ func (d drillRun) conclude(ctx context.Context, r *drill.Report, clients *drill.
 	judging, cancel := context.WithTimeout(ctx, judgeWithin)
 	defer cancel()
 	r.Writes = clients.Judge(judging)
-	told, err := newEventGatherer(d.options.layout, r.Harmed.Add(-time.Second), "").gather(ctx)
+	told, err := newEventGatherer(d.options, r.Harmed.Add(-time.Second), "").gather(ctx)
 	if err != nil {
 		fmt.Fprintf(d.env.stderr, "the report lacks the masters' events: %v\n", err)
 	}

@@ -21,15 +21,14 @@ import (
 	"github.com/hactl/hactl/internal/plain"
 )
 
-// eventsCommand is for masters or, below `hactl dev`, for a dev cluster. open returns the files of the
-// master whose certificates are used.
-func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (layout.Layout, error)) *cli.Command {
+// eventsCommand is for masters or, below `hactl dev`, for a dev cluster.
+func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions, error)) *cli.Command {
 	return &cli.Command{
 		Name:  "events",
 		Usage: "show what happened on the masters, and why",
 		Description: "Asks the agents of all masters and prints their events in order of time: decisions of the watchdog and\n" +
 			"their results, processes that ended or started, and who typed which command, with its --reason. Each master\n" +
-			"keeps its own last 4000 to 8000 events in /var/lib/hactl/events.jsonl. Masters that did not answer are named\n" +
+			"keeps its own last 4000 to 8000 events in its /var/lib/hactl/events.jsonl. Masters that did not answer are named\n" +
 			"on stderr; this machine's own events are read even without its agent.\n\n" +
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{
@@ -62,7 +61,7 @@ type eventReport struct {
 	Unreachable []event.Silent `json:"unreachable"`
 }
 
-func runEvents(c *cli.Context, e *env, open func(*cli.Context) (layout.Layout, error)) error {
+func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
 	if c.Args().Present() {
 		return exitcode.Errorf(exitcode.Usage, "events takes no argument, got %q", c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}
@@ -74,11 +73,11 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (layout.Layout, e
 	if err != nil {
 		return err
 	}
-	l, err := open(c)
+	o, err := open(c)
 	if err != nil {
 		return err
 	}
-	g := newEventGatherer(l, since, c.String("unit"))
+	g := newEventGatherer(o, since, c.String("unit"))
 	r, err := g.gather(c.Context)
 	if err != nil {
 		return err
@@ -98,14 +97,14 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (layout.Layout, e
 		return enc.Encode(r)
 	}
 	if unit := c.String("unit"); unit != "" && len(r.Events) == 0 {
-		fmt.Fprintf(e.stderr, "no events of %s; %s\n", unit, unitsWithEvents(c.Context, l, since))
+		fmt.Fprintf(e.stderr, "no events of %s; %s\n", unit, unitsWithEvents(c.Context, o, since))
 	}
 	return printEvents(e.stdout, r.Events, true)
 }
 
 // unitsWithEvents says which units have events, for a user who may have mistyped one.
-func unitsWithEvents(ctx context.Context, l layout.Layout, since time.Time) string {
-	r, err := newEventGatherer(l, since, "").gather(ctx)
+func unitsWithEvents(ctx context.Context, o statusOptions, since time.Time) string {
+	r, err := newEventGatherer(o, since, "").gather(ctx)
 	if err != nil || len(r.Events) == 0 {
 		return "nor of any other unit"
 	}
@@ -121,11 +120,12 @@ func unitsWithEvents(ctx context.Context, l layout.Layout, since time.Time) stri
 // machine's masters even without their agents.
 type eventGatherer struct {
 	layout layout.Layout
+	locals map[string]layout.Layout // all masters of hactl dev; nil: the one of layout
 	event.Gatherer
 }
 
-func newEventGatherer(l layout.Layout, since time.Time, unit string) *eventGatherer {
-	return &eventGatherer{l, event.Gatherer{Since: since, Unit: unit}}
+func newEventGatherer(o statusOptions, since time.Time, unit string) *eventGatherer {
+	return &eventGatherer{o.layout, o.locals, event.Gatherer{Since: since, Unit: unit}}
 }
 
 func (g *eventGatherer) gather(ctx context.Context) (eventReport, error) {
@@ -141,7 +141,10 @@ func (g *eventGatherer) gather(ctx context.Context) (eventReport, error) {
 	for _, a := range agents {
 		at[a.master], names = a, append(names, a.master)
 	}
-	locals := collect.Locals(cluster, g.layout)
+	locals := g.locals
+	if locals == nil {
+		locals = collect.Locals(cluster, g.layout)
+	}
 	g.Ask = func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
 		events, errs := askAgents(ctx, []agentAt{at[name]}, func(ctx context.Context, a agentAt) ([]event.Event, error) { return a.client.Events(ctx, q) })
 		if local, here := locals[name]; errs[0] != nil && here {

@@ -139,6 +139,9 @@ func TestThreeMasters(t *testing.T) {
 		if rep, r := c.status(t); rep.Verdict != "down" || r.code != 5 || !rep.tells("nothing-answers", "") {
 			t.Errorf("status of what is down: %v", r)
 		}
+		if r := c.must(t, "dev", "events"); !strings.Contains(r.stdout, "Z  m3 ") || r.stderr != "" {
+			t.Errorf("the events of masters that are down: %v", r)
+		}
 		c.up(t)
 		c.waitHealthy(t)
 		c.answer(t, admin, "get", "configmap", "kept")
