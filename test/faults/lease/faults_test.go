@@ -6,7 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
+	"slices"
 	"syscall"
 	"time"
 
@@ -41,25 +41,25 @@ func faults() []fault {
 	return []fault{
 		{name: "kill child", renews: true, hit: func(_ *world, h *host) { _ = syscall.Kill(h.workPID(), syscall.SIGKILL) }},
 		{name: "kill podmaster", moves: true, hit: func(_ *world, h *host) { h.signal(syscall.SIGKILL) }, mend: restart},
-		{name: "kill guard", renews: true, hit: func(_ *world, h *host) { _ = syscall.Kill(parentOf(h.workPID()), syscall.SIGKILL) }},
+		{name: "kill guard", renews: true, hit: func(_ *world, h *host) { _ = syscall.Kill(h.guardPID(), syscall.SIGKILL) }},
 		{name: "freeze podmaster", moves: true,
 			hit:  func(w *world, h *host) { h.signal(syscall.SIGSTOP); w.wait(ttl + time.Second) },
 			mend: func(_ *world, h *host) { h.signal(syscall.SIGCONT) }},
 		{name: "freeze guard", hit: func(w *world, h *host) {
-			pid := parentOf(h.workPID())
+			pid := h.guardPID()
 			_ = syscall.Kill(pid, syscall.SIGSTOP)
 			w.wait(ttl)
 			_ = syscall.Kill(pid, syscall.SIGCONT)
 		}},
 		{name: "freeze podmaster and guard, then kill podmaster", moves: true, hit: func(w *world, h *host) {
-			_ = syscall.Kill(parentOf(h.workPID()), syscall.SIGSTOP)
+			_ = syscall.Kill(h.guardPID(), syscall.SIGSTOP)
 			h.signal(syscall.SIGSTOP)
 			w.wait(time.Second)
 			h.signal(syscall.SIGKILL)
 		}, mend: restart},
 		{name: "freeze podmaster and guard", moves: true,
 			hit: func(w *world, h *host) {
-				_ = syscall.Kill(parentOf(h.workPID()), syscall.SIGSTOP)
+				_ = syscall.Kill(h.guardPID(), syscall.SIGSTOP)
 				h.signal(syscall.SIGSTOP)
 				w.wait(ttl + time.Second)
 			},
@@ -129,52 +129,39 @@ func faults() []fault {
 	}
 }
 
-// parentOf returns the parent of a process, which is the guard for a command.
-func parentOf(pid int) int {
-	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	if err != nil {
-		return 0
-	}
-	var ppid int
-	for line := range splitLines(string(data)) {
-		if n, _ := fmt.Sscanf(line, "PPid: %d", &ppid); n == 1 {
-			break
-		}
-	}
-	return ppid
-}
-
-func splitLines(s string) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for len(s) > 0 {
-			i := 0
-			for i < len(s) && s[i] != '\n' {
-				i++
-			}
-			if !yield(s[:i]) {
-				return
-			}
-			s = s[min(i+1, len(s)):]
-		}
-	}
-}
-
 // suffer restores the normal state, causes the fault, and checks the result.
 func (w *world) suffer(f fault, row *row) {
 	mode := f.mode
 	if mode == "" {
 		mode = plain
 	}
-	for _, h := range w.hosts {
-		if h.mode != mode || quick() { // after a lost quick term, a podmaster begins no other for a day
-			h.kill()
-			h.start(mode)
-		}
+	// After a lost quick term, a podmaster begins no other for a day.
+	if quick() || slices.ContainsFunc(w.hosts, func(h *host) bool { return h.mode != mode }) {
+		w.restart(mode)
 	}
 	if quick() {
 		awaitQuickTerm(w.t, w.client)
 	}
 	w.happen(f, row)
+}
+
+// restart replaces all podmasters, and returns when one of the new ones works. Until then the lock
+// may still name one that is dead, whose work has written a moment ago.
+func (w *world) restart(mode string) {
+	for _, h := range w.hosts {
+		h.kill()
+	}
+	dead := lease.Boottime{}.Now()
+	for _, h := range w.hosts {
+		h.start(mode)
+	}
+	testwait.For(w.t, "a new holder", 60*time.Second, func() error {
+		h := w.holder()
+		if recs := terms.Read(h.log); recs[len(recs)-1].At < dead {
+			return fmt.Errorf("the lock still names the old podmaster of %s", h.name)
+		}
+		return nil
+	})
 }
 
 // happen lets the fault happen to the holder, and judges.

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -154,6 +156,21 @@ func (h *host) signalAll(sig syscall.Signal) {
 func (h *host) workPID() int {
 	recs := terms.Read(h.log)
 	return recs[len(recs)-1].PID
+}
+
+// guardPID returns the parent of workPID. It is never 0, with which a signal would go to the test's
+// own process group.
+func (h *host) guardPID() int {
+	h.w.t.Helper()
+	p, err := procfs.NewProc(h.workPID())
+	var stat procfs.ProcStat
+	if err == nil {
+		stat, err = p.Stat()
+	}
+	if err != nil || !slices.Contains(h.tree(), stat.PPID) {
+		h.w.t.Fatalf("the work of %s has no guard: its parent is %d (%v)", h.name, stat.PPID, err)
+	}
+	return stat.PPID
 }
 
 // link interrupts or restores the host's connection to etcd.
