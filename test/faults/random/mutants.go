@@ -29,9 +29,8 @@ var mutants = map[string]mutant{
 		alone("take everybody's power", all),
 	},
 	"lost-write-succeeds": {
-		"internal/etcdcluster/repeat.go", "case lost && w.kind != kindOther && w.tries < maxTries:",
-		"case lost && w.kind == kindCreate:\nreturn &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 1}, Succeeded: true}, nil\n" +
-			"case lost && w.kind != kindOther && w.tries < maxTries:",
+		"internal/etcdcluster/repeat.go", "a, lost := w.fate(ctx)",
+		"a, lost := w.fate(ctx)\nif lost && w.kind == kindCreate {\nreturn &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 1}, Succeeded: true}, nil\n}",
 		alone("freeze-etcd-leader", leader),
 	},
 	// All answers fit into one order, and a watch misses nothing.
