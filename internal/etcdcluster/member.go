@@ -330,7 +330,7 @@ func (m *Member) noteStopReason(why string) {
 
 // forgetRefusedChange makes etcd write a snapshot, so that a restart does not read the change again.
 // It would not be checked then (applyConfChange in etcd's server.go): this member would call a learner that
-// was never added, twenty times a second, for as long as it runs. Changes are refused whenever two masters
+// was never added, for as long as it runs. A change can be refused when two masters
 // join at the same time. etcd begins to apply its log just before it has started.
 func (m *Member) forgetRefusedChange(started <-chan struct{}) {
 	select {
