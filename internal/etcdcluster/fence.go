@@ -68,13 +68,16 @@ func (f *memberFence) behind(txn *pb.TxnRequest) (*pb.TxnRequest, int64) {
 }
 
 func (f *memberFence) move(ctx context.Context, from int64) error {
-	f.moving.Lock() // one write is enough for all lost proposals
-	defer f.moving.Unlock()
-	if f.at.Load() != from {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, lateAnswer) // this write may be lost, too
 	defer cancel()
+	f.moving.Lock() // one write is enough for all lost proposals
+	defer f.moving.Unlock()
+	if f.moved(from) { // perhaps by a write that was not answered in time
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("wait to move the fence of lost writes: %w", err)
+	}
 	if _, err := f.server.Put(ctx, &pb.PutRequest{Key: f.key}); err != nil {
 		return fmt.Errorf("move the fence of lost writes: %w", err)
 	}

@@ -115,6 +115,8 @@ func (a reply) refused() bool {
 	return a.err == nil && is && !txn.Succeeded
 }
 
+func (a reply) succeeded() bool { return a.err == nil && !a.refused() }
+
 // dropped reports whether Raft refused the proposal because the leader is just changing.
 func dropped(err error) bool {
 	return err != nil && status.Convert(err).Message() == raft.ErrProposalDropped.Error()
@@ -126,8 +128,7 @@ type pending struct {
 	kind    kind
 	answers chan reply
 	tries   int
-	open    int  // attempts without an answer
-	unknown bool // at least one attempt had an unknown result
+	open    int // attempts without an answer
 
 	// Of the last attempt:
 	leader  uint64          // the leader that got it; 0: there is none, and Raft waits for the next one
@@ -142,7 +143,7 @@ func (w *pending) propose(ctx context.Context, req any, handler grpc.UnaryHandle
 		// Earlier attempts have had no effect, and never will (mayRepeat). Their answers would be
 		// taken for this one's.
 		w.answers, w.open = make(chan reply, 1), 0
-		if fenced, at := w.fence.behind(req.(*pb.TxnRequest)); fenced != nil {
+		if fenced, at := w.fenced(ctx, req.(*pb.TxnRequest)); at != 0 {
 			req, w.behind, w.since = fenced, at, w.fence.revision()
 		} else {
 			w.kind = kindOther
@@ -157,6 +158,16 @@ func (w *pending) propose(ctx context.Context, req any, handler grpc.UnaryHandle
 		resp, err := handler(ctx, req)
 		answers <- reply{resp, err}
 	}(w.answers)
+}
+
+// fenced returns txn behind the fence, and the fence's revision; 0: it cannot be fenced. A fence that
+// does not exist is written first, because its absence would come back if somebody deleted it.
+func (w *pending) fenced(ctx context.Context, txn *pb.TxnRequest) (*pb.TxnRequest, int64) {
+	fenced, at := w.fence.behind(txn)
+	if fenced != nil && at == 0 && w.fence.move(ctx, 0) == nil {
+		return w.fence.behind(txn)
+	}
+	return fenced, at
 }
 
 // mayRepeat reports whether req can be proposed again, now that its last attempt is lost or refused
@@ -244,24 +255,19 @@ func (w *pending) pause(ctx context.Context) {
 	}
 }
 
-// certain returns the result of the write, given the first answer a. A success is certain. A
-// refusal is certain only if all attempts were refused. Otherwise a key may have a different
-// revision because another attempt succeeded, whose own answer will say so.
+// certain returns the result of the write, given the first answer a. A success is certain. Any
+// other answer is certain only if all attempts before it were refused. Otherwise one of them may
+// have succeeded, which its own answer will say.
 func (w *pending) certain(a reply) reply {
-	for {
-		if a.err == nil && !a.refused() {
-			return a
-		}
-		w.unknown = w.unknown || a.err != nil
-		if w.open == 0 {
-			break
-		}
+	unknown := false
+	for !a.succeeded() && w.open > 0 {
+		unknown = unknown || a.err != nil
 		var here bool
 		if a, here = w.within(lateAnswer); !here {
 			return reply{err: errFateUnknown}
 		}
 	}
-	if a.refused() && w.unknown {
+	if unknown && !a.succeeded() {
 		return reply{err: errFateUnknown}
 	}
 	return a

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3"
 	"google.golang.org/grpc/codes"
@@ -124,6 +125,16 @@ func (s *store) others() {
 	}
 }
 
+// disturb makes another lost write move the fence, or somebody delete it together with the key.
+func (s *store) disturb() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last++
+	if s.fence = s.last; s.chance.IntN(2) == 0 {
+		s.fence, s.key = 0, 0
+	}
+}
+
 func (s *store) apply(txn *pb.TxnRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,8 +189,8 @@ func (s *store) move(_ context.Context, from int64) error {
 
 // lostWrites simulates, many times, what may happen to a write while the leader changes. The
 // first proposal is lost, or takes effect before the next leader's first entry or, if the old
-// leader is alive, at any later time. Others write and delete the same key. It returns the
-// first wrong answer.
+// leader is alive, at any later time. Others write and delete the same key, and the
+// fence. It returns the first wrong answer.
 func lostWrites(t *testing.T, runs uint64, mutate func(*repeater)) string {
 	for seed := range runs {
 		wrong := ""
@@ -208,6 +219,9 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 	time.AfterFunc(elected, func() { r.elect(next) })
 	for range s.draw(4) / time.Millisecond {
 		time.AfterFunc(s.draw(150), s.others)
+	}
+	for range s.draw(3) / time.Millisecond {
+		time.AfterFunc(s.draw(200), s.disturb)
 	}
 	var first sync.Once
 	handler := func(ctx context.Context, req any) (any, error) {
@@ -252,15 +266,25 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 	return ""
 }
 
-// openFence is a fence that pretends to have been moved.
+// openFence is a fence that, once it exists, only pretends to have been moved.
 type openFence struct{ fence }
 
-func (openFence) move(context.Context, int64) error { return nil }
+func (f openFence) move(ctx context.Context, _ int64) error { return f.fence.move(ctx, 0) }
 
 // forgetfulFence does not know that a key was created and deleted again.
 type forgetfulFence struct{ fence }
 
 func (forgetfulFence) existed(*pb.TxnRequest, int64) bool { return false }
+
+// absentFence pretends that its absence is a revision like any other.
+type absentFence struct{ fence }
+
+func (f absentFence) behind(txn *pb.TxnRequest) (*pb.TxnRequest, int64) {
+	fenced, at := f.fence.behind(txn)
+	return fenced, at + 1
+}
+func (f absentFence) move(ctx context.Context, from int64) error { return f.fence.move(ctx, from-1) }
+func (f absentFence) moved(from int64) bool                      { return f.fence.moved(from - 1) }
 
 func TestALostWriteIsDoneOnce(t *testing.T) {
 	if wrong := lostWrites(t, 2000, func(*repeater) {}); wrong != "" {
@@ -270,10 +294,58 @@ func TestALostWriteIsDoneOnce(t *testing.T) {
 		"a refusal is certain although it was proposed twice": func(g *repeater) { g.certain = func(_ *pending, a reply) reply { return a } },
 		"what is late is not kept out":                        func(g *repeater) { g.fence = openFence{g.fence} },
 		"a key that is gone was never created":                func(g *repeater) { g.fence = forgetfulFence{g.fence} },
+		"a fence that does not exist is trusted":              func(g *repeater) { g.fence = absentFence{g.fence} },
 	} {
 		if lostWrites(t, 2000, mutate) == "" {
 			t.Errorf("a mutant is not noticed: %s", name)
 		}
+	}
+}
+
+// An error such as "lease not found" says that nothing was written, which may be wrong after an
+// attempt with an unknown result.
+func TestNoAnswerHidesAnUnknownResult(t *testing.T) {
+	t.Parallel()
+	var (
+		done     = reply{resp: &pb.TxnResponse{Succeeded: true}}
+		refused  = reply{resp: &pb.TxnResponse{}}
+		rejected = reply{err: rpctypes.ErrGRPCLeaseNotFound}
+		timeout  = reply{err: rpctypes.ErrGRPCTimeout}
+		unknown  = reply{err: errFateUnknown}
+	)
+	for i, c := range []struct {
+		answers []reply
+		want    reply
+	}{
+		{[]reply{rejected}, rejected},
+		{[]reply{refused, rejected}, rejected},
+		{[]reply{refused, refused}, refused},
+		{[]reply{timeout, done}, done},
+		{[]reply{timeout, rejected}, unknown},
+		{[]reply{timeout, refused}, unknown},
+		{[]reply{timeout, refused, refused}, unknown},
+	} {
+		w := &pending{answers: make(chan reply, maxTries), open: len(c.answers) - 1}
+		for _, a := range c.answers[1:] {
+			w.answers <- a
+		}
+		if got := w.certain(c.answers[0]); got != c.want {
+			t.Errorf("case %d: %v, want %v", i, got, c.want)
+		}
+	}
+}
+
+func TestAFenceThatHasMovedUnnoticedIsNotWrittenAgain(t *testing.T) {
+	t.Parallel()
+	ms := newMasters(t, 1)
+	startAll(ms)
+	f := newFence(ms[0].member.server.Load())
+	late, err := ms[0].client().Put(t.Context(), string(f.key), "")
+	if err == nil {
+		err = f.move(t.Context(), 0)
+	}
+	if _, at := f.behind(put("new", 0)); err != nil || at != late.Header.Revision {
+		t.Errorf("the fence is at %d after %v (%v)", at, late, err)
 	}
 }
 
