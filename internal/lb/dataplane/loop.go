@@ -12,8 +12,6 @@ import (
 
 const (
 	bufSize   = 64 << 10
-	spinMS    = 2    // longest wait that occupies a P of the Go scheduler
-	restMS    = 500  // longest wait at all, so that the loop's heartbeat continues
 	tickMS    = 100  // unit of conn.born and flow.last
 	sweepMS   = 1000 // between two sweeps
 	maxEvents = 256
@@ -43,7 +41,7 @@ type loop struct {
 	mostHeld int     // limit of held
 	tokens   float64 // replays that the budget now allows
 	paused   int64   // when to accept connections again; 0: not paused
-	idle     bool    // the last wait ended without an event
+	streak   streak  // see wait
 	reserve  int32   // a file descriptor to give up when no other is left
 
 	helloQ queue // clients that have not sent their whole ClientHello
@@ -155,7 +153,8 @@ func (l *loop) run() error {
 		if err != nil {
 			return err
 		}
-		l.now = time.Since(l.eng.birth).Milliseconds()
+		now := time.Since(l.eng.birth).Milliseconds()
+		l.now, l.streak = now, l.streak.after(n, now-l.now)
 		l.crowd.note(n, l.tick())
 		l.beats.Add(1)
 		l.dispatch(l.events[:n])
@@ -176,49 +175,6 @@ func (l *loop) finish() {
 		}
 	}
 	l.calls.do()
-}
-
-// wait waits for events and returns their number. It first waits briefly without telling the Go
-// scheduler, because that costs a tenth of the throughput. If nothing happens for spinMS, it
-// gives up its P and waits longer. An idle loop does so at once, because an occupied P keeps
-// the scheduler's monitor thread awake.
-func (l *loop) wait() (int, error) {
-	limit := l.untilNext()
-	if !l.idle {
-		n, errno := rawEpollWait(l.ep, l.events, min(limit, spinMS))
-		switch {
-		case errno == unix.EINTR:
-			return 0, nil
-		case errno != 0:
-			return 0, fmt.Errorf("epoll wait: %w", errno)
-		case n > 0 || limit <= spinMS:
-			return n, nil
-		}
-		limit -= spinMS
-	}
-	n, err := unix.EpollWait(l.ep, l.events, limit)
-	l.idle = n <= 0
-	if err != nil && !errors.Is(err, unix.EINTR) {
-		return 0, fmt.Errorf("epoll wait: %w", err)
-	}
-	return max(n, 0), nil
-}
-
-// untilNext returns the milliseconds until something is due.
-func (l *loop) untilNext() int {
-	if len(l.due) > 0 {
-		return 0
-	}
-	next := l.now + restMS
-	for _, q := range [...]*queue{&l.helloQ, &l.tryQ, &l.lastQ} {
-		if q.head != nil {
-			next = min(next, q.head.deadline)
-		}
-	}
-	if l.paused != 0 {
-		next = min(next, l.paused)
-	}
-	return int(max(0, next-l.now))
 }
 
 // dispatch first serves the connections that have events, and only then accepts new ones and
