@@ -1,5 +1,5 @@
 // Package health serves /livez, /readyz and /metrics for a daemon, and runs health checks: one
-// that hangs has failed.
+// that hangs has failed. Transport is the client's side.
 package health
 
 import (

@@ -3,13 +3,18 @@ package health
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestProbesOpenAConnectionNowAndThen(t *testing.T) {
@@ -18,7 +23,7 @@ func TestProbesOpenAConnectionNowAndThen(t *testing.T) {
 			opened atomic.Int32
 			deaf   atomic.Bool // the server accepts no more connections
 		)
-		transport := &Transport{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		transport := &Transport{FreshEvery: FreshEvery, Dial: func(context.Context, string, string) (net.Conn, error) {
 			if deaf.Load() {
 				return nil, errors.New("refused")
 			}
@@ -26,7 +31,7 @@ func TestProbesOpenAConnectionNowAndThen(t *testing.T) {
 			client, server := net.Pipe()
 			go answer(server)
 			return client, nil
-		}}}
+		}}
 		defer transport.CloseIdleConnections()
 		probe := &http.Client{Transport: transport}
 		failures := func(probes int) (n int) {
@@ -40,12 +45,12 @@ func TestProbesOpenAConnectionNowAndThen(t *testing.T) {
 			}
 			return n
 		}
-		if n := failures(3 * freshEvery); n != 0 || opened.Load() != 4 {
-			t.Errorf("%d failures and %d connections of %d probes, want 0 and 4", n, opened.Load(), 3*freshEvery)
+		if n := failures(3 * FreshEvery); n != 0 || opened.Load() != 4 {
+			t.Errorf("%d failures and %d connections of %d probes, want 0 and 4", n, opened.Load(), 3*FreshEvery)
 		}
 		deaf.Store(true)
-		if n := failures(freshEvery + 2); n != 3 {
-			t.Errorf("%d of %d probes failed at a server that accepts no connections, want the last 3", n, freshEvery+2)
+		if n := failures(FreshEvery + 2); n != 3 {
+			t.Errorf("%d of %d probes failed at a server that accepts no connections, want the last 3", n, FreshEvery+2)
 		}
 	})
 }
@@ -61,5 +66,120 @@ func answer(c net.Conn) {
 		if _, err := io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"); err != nil {
 			return
 		}
+	}
+}
+
+// scripted returns a transport to a server that replies to each request on a connection with the next
+// of answers, and closes it after the last; "": it hangs.
+func scripted(answers ...string) (*Transport, *atomic.Int32) {
+	opened := new(atomic.Int32)
+	return &Transport{Dial: func(context.Context, string, string) (net.Conn, error) {
+		opened.Add(1)
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			in := bufio.NewReader(server)
+			for _, a := range answers {
+				if _, err := http.ReadRequest(in); err != nil {
+					return
+				}
+				if a == "" {
+					_, _ = io.Copy(io.Discard, in)
+				}
+				_, _ = io.WriteString(server, a)
+			}
+		}()
+		return client, nil
+	}}, opened
+}
+
+// get returns the first 8 bytes of an answer, or what went wrong within a minute.
+func get(ctx context.Context, t *Transport, url string) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err.Error()
+	}
+	resp, err := t.RoundTrip(req)
+	if err != nil {
+		return err.Error()
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, 8))
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
+}
+
+func TestTwoProbesInARow(t *testing.T) {
+	const (
+		head    = "HTTP/1.1 200 OK\r\n"
+		one     = head + "Content-Length: 3\r\n\r\none"
+		two     = head + "Content-Length: 3\r\n\r\ntwo"
+		timeout = "context deadline exceeded"
+	)
+	for name, c := range map[string]struct {
+		answers       []string
+		first, second string
+		connections   int32
+	}{
+		"kept":                 {[]string{one, two}, "one", "two", 1},
+		"closed in between":    {[]string{one}, "one", "one", 2},
+		"not to be kept":       {[]string{head + "Connection: close\r\nContent-Length: 3\r\n\r\none", two}, "one", "one", 2},
+		"until the end":        {[]string{"HTTP/1.0 200 OK\r\n\r\none"}, "one", "one", 2},
+		"in chunks":            {[]string{head + "Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n0\r\n\r\n", two}, "one", "two", 1},
+		"a hint first":         {[]string{"HTTP/1.1 103 Early Hints\r\n\r\n" + one, two}, "one", "two", 1},
+		"one answer too many":  {[]string{one + two, two}, "one", "one", 2},
+		"longer than is read":  {[]string{head + "Content-Length: 99\r\n\r\n12345678", two}, "12345678", "12345678", 2},
+		"hangs":                {[]string{""}, timeout, timeout, 2},
+		"hangs later":          {[]string{one, ""}, "one", timeout, 1},
+		"hangs in the body":    {[]string{head + "Content-Length: 9\r\n\r\none", two}, timeout, timeout, 2},
+		"a header without end": {[]string{head + "A: " + strings.Repeat("a", 2*maxHeader)}, errLongHeader.Error(), errLongHeader.Error(), 2},
+	} {
+		synctest.Test(t, func(t *testing.T) { // which also fails if a connection stays open
+			transport, opened := scripted(c.answers...)
+			defer transport.CloseIdleConnections()
+			first, second := get(t.Context(), transport, "http://program/"), get(t.Context(), transport, "http://program/")
+			if first != c.first || second != c.second || opened.Load() != c.connections {
+				t.Errorf("%s: %q and %q over %d connections", name, first, second, opened.Load())
+			}
+		})
+	}
+}
+
+func TestEachProbeGetsItsOwnAnswer(t *testing.T) {
+	t.Parallel()
+	var (
+		transport Transport
+		urls      = map[string]string{}
+	)
+	defer transport.CloseIdleConnections()
+	for _, name := range []string{"a", "b"} {
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.WriteString(w, name+strings.Trim(r.URL.Path, "/."))
+		}))
+		s.EnableHTTP2 = true
+		s.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+		s.StartTLS()
+		defer s.Close()
+		urls[name], transport.TLS = s.URL, s.Client().Transport.(*http.Transport).TLSClientConfig
+	}
+	var wg sync.WaitGroup
+	for name, url := range urls {
+		for _, path := range []string{"1", "2", "3", "4"} {
+			wg.Go(func() {
+				for range 50 {
+					if got := get(t.Context(), &transport, url+"/"+path); got != name+path {
+						t.Errorf("%s%s got %q", name, path, got)
+					}
+				}
+			})
+		}
+	}
+	wg.Wait()
+	if got := get(t.Context(), &Transport{}, urls["a"]); !strings.Contains(got, "unknown authority") {
+		t.Errorf("without its CA: %q", got)
 	}
 }

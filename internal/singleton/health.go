@@ -63,7 +63,7 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 		return nil, errors.New("health: negative times or counts")
 	}
 	return &Health{cfg: cfg, client: &http.Client{
-		Transport:     &health.Transport{Transport: &http.Transport{TLSClientConfig: tlsConfig, Proxy: nil}},
+		Transport:     &health.Transport{TLS: tlsConfig, FreshEvery: health.FreshEvery},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }

@@ -44,9 +44,7 @@ func TestASlowAnswerIsNotAHang(t *testing.T) {
 				defer cancel()
 				began := time.Now()
 				asked := false
-				got := twice(ctx,
-					func() Result { return c.ready(ctx) },
-					func() Result { asked = true; return c.alive(ctx) })
+				got := twice(ctx, c.ready, func(ctx context.Context) Result { asked = true; return c.alive(ctx) })
 				if got.Answer != c.want {
 					t.Errorf("answer %v (%s), want %v", got.Answer, got.Why, c.want)
 				}

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -41,24 +42,24 @@ type HTTPSConfig struct {
 // the old ones are kept.
 func HTTPS(cfg HTTPSConfig) (Check, func()) {
 	cfg = cfg.withDefaults()
-	kept, fresh := cfg.transport(false), cfg.transport(true)
-	return func(ctx context.Context, newConn bool) Result {
-		t := kept
-		if newConn {
-			t = fresh
-			kept.CloseIdleConnections()
+	t := cfg.transport()
+	return func(ctx context.Context, fresh bool) Result {
+		if fresh {
+			t.CloseIdleConnections()
 		}
-		return twice(ctx,
-			func() Result { return cfg.get(ctx, t, cfg.Path) },
-			func() Result { return cfg.get(ctx, fresh, cfg.Alive) })
-	}, kept.CloseIdleConnections
+		return twice(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path, false) }, cfg.alive(t))
+	}, t.CloseIdleConnections
 }
 
 // Alive returns a check that requests only cfg.Alive, each time over a new connection.
 func Alive(cfg HTTPSConfig) Check {
 	cfg = cfg.withDefaults()
-	t := cfg.transport(true)
-	return func(ctx context.Context, _ bool) Result { return cfg.get(ctx, t, cfg.Alive) }
+	alive := cfg.alive(cfg.transport())
+	return func(ctx context.Context, _ bool) Result { return alive(ctx) }
+}
+
+func (cfg HTTPSConfig) alive(t *health.Transport) func(context.Context) Result {
+	return func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Alive, true) }
 }
 
 func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
@@ -68,65 +69,48 @@ func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
 	return cfg
 }
 
+var errOnlyAlive = errors.New("lives, but does not say in time whether it is ready")
+
 // twice returns the result of ready. If that takes more than half of the time, it also calls
-// alive. If only alive answers, it returns Red shortly before the time is over.
-func twice(ctx context.Context, ready, alive func() Result) Result {
+// alive. If only alive answers, it ends ready shortly before the time is over, and returns Red.
+func twice(ctx context.Context, ready, alive func(context.Context) Result) Result {
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return ready()
+		return ready(ctx)
 	}
 	whole := time.Until(deadline)
-	first := make(chan Result, 1)
-	go func() { first <- ready() }()
-	half := time.NewTimer(whole / 2)
-	defer half.Stop()
-	select {
-	case r := <-first:
-		return r
-	case <-half.C:
-	}
-	second := make(chan Result, 1)
-	go func() { second <- alive() }()
-	almost := time.NewTimer(time.Until(deadline) - whole/20)
-	defer almost.Stop()
-	select {
-	case r := <-first:
-		return r
-	case <-almost.C:
-	}
-	select {
-	case r := <-second:
-		if r.Answer == pool.OK || r.Answer == pool.Red {
-			return Result{Answer: pool.Red, Why: "lives, but does not say in time whether it is ready"}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(whole/2, func() {
+		if r := alive(ctx); r.Answer == pool.OK || r.Answer == pool.Red {
+			time.AfterFunc(time.Until(deadline)-whole/20, func() { cancel(errOnlyAlive) })
 		}
-	default:
+	}).Stop()
+	r := ready(ctx)
+	if r.Answer != pool.OK && r.Answer != pool.Red && errors.Is(context.Cause(ctx), errOnlyAlive) {
+		return Result{Answer: pool.Red, Why: errOnlyAlive.Error()}
 	}
-	return <-first
+	return r
 }
 
-func (cfg HTTPSConfig) transport(once bool) *http.Transport {
+func (cfg HTTPSConfig) transport() *health.Transport {
 	d := dialer()
 	var who func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 	if cfg.Certificate != nil {
 		who = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cfg.Certificate(), nil }
 	}
-	return &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	return &health.Transport{
+		Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return d.DialContext(ctx, cfg.Network, cfg.Address)
 		},
-		TLSClientConfig: &tls.Config{
+		TLS: &tls.Config{
 			MinVersion: tls.VersionTLS12,
 			ServerName: cfg.Name,
-			NextProtos: []string{"http/1.1"},
 			// VerifyConnection verifies it with the present roots, which may change.
 			InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it
 			VerifyConnection:     func(cs tls.ConnectionState) error { return verify(cs, cfg.Roots(), cfg.Name) },
 			GetClientCertificate: who,
 		},
-		DisableKeepAlives:      once,
-		MaxIdleConnsPerHost:    1,
-		IdleConnTimeout:        time.Minute,
-		MaxResponseHeaderBytes: 16 << 10,
 	}
 }
 
@@ -147,11 +131,13 @@ type untrustedError struct{ err error }
 func (e *untrustedError) Error() string { return "certificate: " + e.err.Error() }
 func (e *untrustedError) Unwrap() error { return e.err }
 
-func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) Result {
+// get requests path; with once, over a new connection that is not kept.
+func (cfg HTTPSConfig) get(ctx context.Context, t *health.Transport, path string, once bool) Result {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+cfg.Name+path, nil)
 	if err != nil {
 		return Result{Answer: pool.Red, Why: err.Error()}
 	}
+	req.Close = once
 	req.Header.Set("User-Agent", "hactl-lb")
 	if cfg.Token != nil {
 		req.Header.Set("Authorization", "Bearer "+cfg.Token())

@@ -186,7 +186,7 @@ func TestKeptConnectionIsUsedAgain(t *testing.T) {
 			t.Fatalf("probe %d: %+v", i, r)
 		}
 	}
-	if n := len(opened); n != 3 {
-		t.Errorf("%d connections for five probes, one of them fresh; want 3", n)
+	if n := len(opened); n != 2 {
+		t.Errorf("%d connections for five probes, one of them fresh; want 2", n)
 	}
 }

@@ -212,24 +212,22 @@ func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 
 // probe makes an attempt, until ctx ends, and passes its outcome on, until run ends.
 func (p *Prober) probe(ctx, run context.Context, a *attempt, fresh bool, outcomes chan<- outcome) {
-	defer a.cancel()
 	start := time.Now()
-	done := make(chan Result, 1)
-	go func() { done <- p.cfg.Check(ctx, fresh) }()
+	end := func(r Result) {
+		r.Took = time.Since(start)
+		a.cancel() // ends doubt
+		select {
+		case outcomes <- outcome{a, r}:
+		case <-run.Done():
+		}
+	}
+	// Not in a further goroutine: each one wakes a thread, which costs more than the probe.
+	inTime := context.AfterFunc(ctx, func() { end(Result{Answer: pool.Silent, Why: "no answer within " + a.timeout.String()}) })
 	if a.patience > 0 {
 		defer time.AfterFunc(a.patience/2, func() { p.doubt(ctx, a) }).Stop()
 	}
-	ended := outcome{of: a}
-	select {
-	case ended.Result = <-done:
-	case <-ctx.Done():
-		ended.Result = Result{Answer: pool.Silent, Why: "no answer within " + a.timeout.String()}
-	}
-	ended.Took = time.Since(start)
-	a.cancel() // ends doubt
-	select {
-	case outcomes <- ended:
-	case <-run.Done():
+	if r := p.cfg.Check(ctx, fresh); inTime() {
+		end(r)
 	}
 }
 
