@@ -104,6 +104,7 @@ func runDashboard(c *cli.Context, e *env, o statusOptions) error {
 	if err != nil {
 		return err
 	}
+	// Without the files of hactl dev's other masters: a stopped one is shown as silent, like a lost machine.
 	g := newEventGatherer(statusOptions{layout: o.layout}, time.Now().Add(-dashboard.Memory), "")
 	d, err := dashboard.New(dashboard.Config{
 		Report: col.Report,
