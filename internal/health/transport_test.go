@@ -127,6 +127,7 @@ func TestTwoProbesInARow(t *testing.T) {
 	}{
 		"kept":                 {[]string{one, two}, "one", "two", 1},
 		"closed in between":    {[]string{one}, "one", "one", 2},
+		"closed with a word":   {[]string{one, "HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n"}, "one", "one", 2},
 		"not to be kept":       {[]string{head + "Connection: close\r\nContent-Length: 3\r\n\r\none", two}, "one", "one", 2},
 		"until the end":        {[]string{"HTTP/1.0 200 OK\r\n\r\none"}, "one", "one", 2},
 		"in chunks":            {[]string{head + "Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n0\r\n\r\n", two}, "one", "two", 1},
@@ -144,6 +145,32 @@ func TestTwoProbesInARow(t *testing.T) {
 			first, second := get(t.Context(), transport, "http://program/"), get(t.Context(), transport, "http://program/")
 			if first != c.first || second != c.second || opened.Load() != c.connections {
 				t.Errorf("%s: %q and %q over %d connections", name, first, second, opened.Load())
+			}
+		})
+	}
+}
+
+func TestAConnectionThatOpensTooLateServesTheNextProbe(t *testing.T) {
+	for _, closed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			transport, _ := scripted("HTTP/1.0 200 OK\r\n\r\none")
+			dial := transport.Dial
+			transport.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				select {
+				case <-time.After(time.Minute + time.Second):
+					return dial(ctx, network, address)
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}
+			defer transport.CloseIdleConnections()
+			first := get(t.Context(), transport, "http://program/")
+			if closed {
+				transport.CloseIdleConnections()
+			}
+			time.Sleep(2 * time.Second)
+			if second := get(t.Context(), transport, "http://program/"); first == "one" || (second == "one") == closed {
+				t.Errorf("closed in between: %v; got %q and %q", closed, first, second)
 			}
 		})
 	}

@@ -226,11 +226,11 @@ func failure(err error) Result {
 	var (
 		untrusted *untrustedError
 		record    tls.RecordHeaderError
-		alert     tls.AlertError
+		op        *net.OpError
 		netErr    net.Error
 	)
 	switch {
-	case errors.As(err, &untrusted), errors.As(err, &record), errors.As(err, &alert):
+	case errors.As(err, &untrusted), errors.As(err, &record), errors.As(err, &op) && op.Op == "remote error": // a TLS alert
 		return Result{Answer: pool.Red, Why: err.Error()}
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT):
 		return Result{Answer: pool.Gone, Why: "connection refused"}

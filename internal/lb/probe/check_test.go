@@ -145,6 +145,20 @@ func TestNotTLSAndMute(t *testing.T) {
 	}
 }
 
+func TestAServerThatRefusesTheHandshakeIsNotGone(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.NotFoundHandler())
+	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
+	s.StartTLS()
+	defer s.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Certificate())
+	check, end := HTTPS(HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: func() *x509.CertPool { return roots }})
+	if r := ask(t, check, end); r.Answer != pool.Red || !strings.Contains(r.Why, "tls: ") {
+		t.Errorf("got %+v", r)
+	}
+}
+
 func TestFailure(t *testing.T) {
 	for _, tc := range []struct {
 		err  error
@@ -158,7 +172,6 @@ func TestFailure(t *testing.T) {
 		{syscall.ETIMEDOUT, pool.Silent},
 		{context.DeadlineExceeded, pool.Silent},
 		{syscall.EADDRNOTAVAIL, pool.Red}, // no source port left: existing connections work
-		{tls.AlertError(40), pool.Red},
 		{&untrustedError{errors.New("expired")}, pool.Red},
 	} {
 		if got := failure(&net.OpError{Op: "dial", Err: tc.err}); got.Answer != tc.want {
