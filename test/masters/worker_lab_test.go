@@ -55,20 +55,18 @@ func TestWorker(t *testing.T) {
 		t.Fatalf("it was not killed: %v", o)
 	}
 	done := make(chan outcome, 1)
-	go func() { done <- m.run(t.Context(), "w1", join...) }()
-	testwait.For(t, "a node without a network", patience, func() error {
-		err := m.node(t, "w1")
-		if err == nil {
-			return errors.New("it is ready")
+	go func() { // with a copy of stderr that can be read meanwhile
+		done <- m.command(t.Context(), "w1", append([]string{"bash", "-c", `set -o pipefail; "$@" 2>&1 | tee /root/join.log >&2`, "-", hactl}, join...)...)
+	}()
+	testwait.For(t, "join to say that the node lacks a network", patience, func() error {
+		if o := m.command(t.Context(), "w1", "cat", "/root/join.log"); !strings.Contains(o.stdout, "once the cluster has a network plugin") {
+			return errors.New(o.stdout + o.stderr)
 		}
-		if strings.Contains(err.Error(), "NetworkPluginNotReady") {
-			return nil
-		}
-		return err
+		return nil
 	})
 	m.shell(t, "w1", "cat /root/10-lab.conflist > "+network) // this containerd does not see a file that is moved there
 	o := <-done
-	if o.code != 0 || !strings.Contains(o.stderr, "once the cluster has a network plugin") || !strings.Contains(o.stderr, "node w1 is ready") {
+	if o.code != 0 || !strings.Contains(o.stderr, "node w1 is ready") {
 		t.Fatal(o)
 	}
 	t.Logf("measure: a worker, from its token to ready: %.1fs\n%s", time.Since(began).Seconds(), o.stderr)
