@@ -59,6 +59,29 @@ func fill(t *testing.T, cl *clientv3.Client, key func(i int) string) {
 	}
 }
 
+// fillWithData fills a database until at least so many of its bytes are in use. A full one can have
+// many free pages, depending on how its writes were batched.
+func fillWithData(t *testing.T, cl *clientv3.Client, least int64) {
+	t.Helper()
+	ctx, endpoint := t.Context(), cl.Endpoints()[0]
+	for round := 0; ; round++ {
+		fill(t, cl, func(i int) string { return fmt.Sprintf("/registry/events/default/%d-%d", round, i) })
+		s, err := cl.Status(ctx, endpoint)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.DbSizeInUse >= least {
+			return
+		}
+		if _, err = cl.Defragment(ctx, endpoint); err == nil {
+			_, err = cl.AlarmDisarm(ctx, &clientv3.AlarmMember{})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // If history fills a database, the agents free the space: they compact the history, defragment
 // the followers and then the leader, and clear the alarm.
 func TestAgentsFreeSpace(t *testing.T) {
@@ -119,9 +142,8 @@ func TestSpaceIsFreedAgain(t *testing.T) {
 // in vain, and the status shows what takes up the space.
 func TestFullOfData(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.Options{Quota: 28 << 20}) // any database has a few megabytes of free space
-	cl := c.Client()
-	fill(t, cl, func(i int) string { return fmt.Sprintf("/registry/events/default/%d", i) })
+	c := etcdtest.Start(t, 1, etcdtest.Options{Quota: 28 << 20})
+	fillWithData(t, c.Client(), 26<<20)
 	ks, events := keepers(t, c)
 	for range 3 {
 		if err := ks[0].check(t.Context()); err != nil {
