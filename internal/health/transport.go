@@ -23,8 +23,7 @@ const (
 
 // Transport is an http.RoundTripper for probes: requests over HTTP/1.1 that have no body, and may be
 // sent twice. It works in its caller's goroutine. http.Transport has two more for each connection,
-// and waking them costs an idle process more than the probe. A request with Close set gets a new
-// connection, which is not kept.
+// which each probe would wake. A request with Close set gets a new connection, which is not kept.
 type Transport struct {
 	TLS  *tls.Config // for https; may be nil
 	Dial DialFunc    // nil: that of net.Dialer

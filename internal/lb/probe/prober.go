@@ -221,7 +221,7 @@ func (p *Prober) probe(ctx, run context.Context, a *attempt, fresh bool, outcome
 		case <-run.Done():
 		}
 	}
-	// Not in a further goroutine: each one wakes a thread, which costs more than the probe.
+	// Not in a further goroutine: each one may wake a thread.
 	inTime := context.AfterFunc(ctx, func() { end(Result{Answer: pool.Silent, Why: "no answer within " + a.timeout.String()}) })
 	if a.patience > 0 {
 		defer time.AfterFunc(a.patience/2, func() { p.doubt(ctx, a) }).Stop()
