@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,49 +14,65 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/testwait"
 )
 
-// rests checks that no loop of an idle master reads the configuration, or a CA's key.
+// rests checks that no frequent loop of an idle master reads the configuration, or a CA's key.
+//
+// The check of the certificates reads them once a minute. So the test waits for a stretch in which
+// nobody does, wherever in that minute it begins. A frequent loop would leave none.
 func (c *cluster) rests(t *testing.T) {
-	const (
-		watchFor = 7 * time.Second // the agent's loops run three times or more
-		most     = 2               // certificates are checked once a minute
-	)
-	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(fd)
+	const stretch = 7 * time.Second // the agent's loops run three times or more
 	l := layout.Layout{Root: filepath.Join(c.dir, "m1")}
-	files := map[uint32]string{}
-	for _, file := range []string{l.ConfigFile(), filepath.Join(l.PKI(), "ca.key"), filepath.Join(l.PKI(), "etcd", "ca.key"), filepath.Join(l.PKI(), "front-proxy-ca.key")} {
-		// Without the closes between them, the kernel would merge the opens.
-		watch, err := unix.InotifyAddWatch(fd, file, unix.IN_OPEN|unix.IN_CLOSE_NOWRITE)
-		if err != nil {
-			t.Fatalf("%s: %v", file, err)
-		}
-		files[uint32(watch)] = file
-	}
-	<-time.After(watchFor)
-	for _, file := range files { // to see that it is noticed
+	files := []string{l.ConfigFile(), filepath.Join(l.PKI(), "ca.key"), filepath.Join(l.PKI(), "etcd", "ca.key"), filepath.Join(l.PKI(), "front-proxy-ca.key")}
+	opened := watchOpens(t, files)
+
+	for _, file := range files {
 		if _, err := os.ReadFile(file); err != nil {
 			t.Fatal(err)
 		}
 	}
-	events := make([]byte, 1<<16)
-	n, err := unix.Read(fd, events)
+	last := opened()
+	if len(last) != len(files) {
+		t.Fatalf("this test opened %q, and inotify saw %v", files, last)
+	}
+	since := time.Now()
+	testwait.For(t, fmt.Sprintf("%v in which none of the files is opened", stretch), 2*time.Minute, func() error {
+		if now := opened(); len(now) > 0 {
+			last, since = now, time.Now()
+		}
+		if quiet := time.Since(since); quiet < stretch {
+			return fmt.Errorf("%v ago: %v", quiet, last)
+		}
+		return nil
+	})
+}
+
+// watchOpens returns a function that says which of the files were opened since its last call.
+func watchOpens(t *testing.T, files []string) func() map[string]bool {
+	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened := map[string]int{}
-	for at := 0; at < n; at += unix.SizeofInotifyEvent { // events of files have no name
-		if watch, mask := binary.NativeEndian.Uint32(events[at:]), binary.NativeEndian.Uint32(events[at+4:]); mask&unix.IN_OPEN != 0 {
-			opened[files[watch]]++
-		}
-	}
+	t.Cleanup(func() { unix.Close(fd) })
+	watched := map[uint32]string{}
 	for _, file := range files {
-		if others := opened[file] - 1; others < 0 || others > most {
-			t.Errorf("%s was opened %d times, once by this test", file, opened[file])
+		watch, err := unix.InotifyAddWatch(fd, file, unix.IN_OPEN)
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
 		}
+		watched[uint32(watch)] = file
+	}
+	events := make([]byte, 1<<16)
+	return func() map[string]bool {
+		n, err := unix.Read(fd, events)
+		if err != nil && !errors.Is(err, unix.EAGAIN) {
+			t.Fatal(err)
+		}
+		opened := map[string]bool{}
+		for at := 0; at < n; at += unix.SizeofInotifyEvent { // events of files have no name
+			opened[watched[binary.NativeEndian.Uint32(events[at:])]] = true
+		}
+		return opened
 	}
 }
