@@ -41,6 +41,9 @@ func (h *Host) PowerOn(ctx context.Context) error { return h.do(ctx, wire.OpPowe
 // cut, data that was written but not synced is not lost.
 func (h *Host) PowerOff(ctx context.Context) error { return h.do(ctx, wire.OpPowerOff) }
 
+// Erase powers the host off and replaces its disk: it boots as it did the first time.
+func (h *Host) Erase(ctx context.Context) error { return h.do(ctx, wire.OpErase) }
+
 // Freeze stops every process of the host. The kernel, which is the machine's, still acknowledges TCP
 // segments. For a host that is completely silent, also call Lab.Isolate.
 func (h *Host) Freeze(ctx context.Context) error { return h.do(ctx, wire.OpFreeze) }

@@ -1,8 +1,10 @@
 package keeper
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -42,6 +44,25 @@ func (m *machine) makeDisk() error {
 		return fmt.Errorf("disk of %s: mount overlay: %w", m.Name, err)
 	}
 	return nil
+}
+
+// erase powers the host off, and gives it a new disk.
+func (m *machine) erase(ctx context.Context) error {
+	if err := m.powerOff(ctx); err != nil {
+		return err
+	}
+	m.power.Lock()
+	defer m.power.Unlock()
+	if m.current() != nil {
+		return fmt.Errorf("erase %s: it was powered on meanwhile", m.Name)
+	}
+	if err := unix.Unmount(m.root(), unix.MNT_DETACH); err != nil {
+		return fmt.Errorf("erase %s: unmount overlay: %w", m.Name, err)
+	}
+	if err := errors.Join(os.RemoveAll(filepath.Join(m.dir, "upper")), os.RemoveAll(filepath.Join(m.dir, "work"))); err != nil {
+		return fmt.Errorf("erase %s: %w", m.Name, err)
+	}
+	return m.makeDisk()
 }
 
 func (m *machine) root() string { return filepath.Join(m.dir, "root") }

@@ -157,6 +157,8 @@ func (k *keeper) do(ctx context.Context, req wire.Request) (*wire.Status, error)
 		return nil, m.powerOn(ctx)
 	case wire.OpPowerOff:
 		return nil, m.powerOff(ctx)
+	case wire.OpErase:
+		return nil, m.erase(ctx)
 	case wire.OpFreeze:
 		return nil, m.freeze(ctx, true)
 	case wire.OpThaw:

@@ -70,6 +70,7 @@ const (
 	OpStatus   = "status"
 	OpPowerOn  = "power-on" // answers when the host has booted
 	OpPowerOff = "power-off"
+	OpErase    = "erase" // powers off, too
 	OpFreeze   = "freeze"
 	OpThaw     = "thaw"
 	OpCut      = "cut"
