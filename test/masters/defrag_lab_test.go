@@ -15,10 +15,7 @@ import (
 // Every member is defragmented, as a unit in its sandbox, while clients write through every front
 // door: another member answers for it, and no client is refused.
 func TestDefragmentationUnderClients(t *testing.T) {
-	m, all := up(t, 3), []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all, "--ignore-preflight", "DiskFsync") // all hosts share one disk
-	m.healthy(t, all...)
+	m, all := shared(t), []string{"m1", "m2", "m3"}
 	w := m.writer(t, all...)
 	w.fill(t, 150)
 	w.progress(t, "before")
@@ -32,6 +29,7 @@ func TestDefragmentationUnderClients(t *testing.T) {
 		}
 	}
 	w.lost(t)
+	m.kubectlOn(t, "m1", "delete", "configmaps", "-n", "kube-public", "-l", "filler")
 	if len(w.faults) > 0 { // a request that the end of the test cut off does not count
 		t.Errorf("writes failed: %q", w.faults)
 	}
@@ -41,7 +39,7 @@ func TestDefragmentationUnderClients(t *testing.T) {
 func (w *writer) fill(t *testing.T, objects int) {
 	t.Helper()
 	for i := range objects {
-		body, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]string{"name": fmt.Sprintf("large-%d", i)},
+		body, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": fmt.Sprintf("large-%d", i), "labels": map[string]string{"filler": ""}},
 			"data": map[string]string{"text": strings.Repeat("0123456789abcdef", 900<<10/16)}})
 		if err != nil {
 			t.Fatal(err)

@@ -46,6 +46,15 @@ func up(t *testing.T, n int) *masters {
 // upWith is like up, but with the caller's configuration of the lab.
 func upWith(t *testing.T, cfg hosts.Config) *masters {
 	t.Helper()
+	m := start(t, cfg)
+	t.Cleanup(func() { m.end(t) })
+	m.giveToken(t)
+	return m
+}
+
+// start boots hosts that see hactl and Kubernetes' programs. The caller ends them.
+func start(t *testing.T, cfg hosts.Config) *masters {
+	t.Helper()
 	bin, err := filepath.Abs(filepath.Join("..", "..", "bin"))
 	if err != nil {
 		t.Fatal(err)
@@ -59,24 +68,25 @@ func upWith(t *testing.T, cfg hosts.Config) *masters {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &masters{lab}
-	t.Cleanup(func() {
-		ctx := context.WithoutCancel(t.Context())
-		if t.Failed() {
-			m.tellAll(t, ctx)
-		}
-		if err := lab.Down(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := lab.Sealed(); err != nil {
-		t.Fatal(err)
-	}
-	token := pki.NewToken(time.Now().Add(time.Hour))
-	for _, h := range lab.Hosts() {
+	return &masters{lab}
+}
+
+func (m *masters) giveToken(t *testing.T) {
+	t.Helper()
+	token := pki.NewToken(time.Now().Add(24 * time.Hour))
+	for _, h := range m.Hosts() {
 		m.write(t, h.Name(), "/etc/hactl/token", token+"\n", 0o600)
 	}
-	return m
+}
+
+func (m *masters) end(t *testing.T) {
+	ctx := context.WithoutCancel(t.Context())
+	if t.Failed() {
+		m.tellAll(t, ctx)
+	}
+	if err := m.Down(ctx); err != nil {
+		t.Error(err)
+	}
 }
 
 // tellAll logs the last messages of all units on all hosts.

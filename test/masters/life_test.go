@@ -90,11 +90,8 @@ func (m *masters) wipe(t *testing.T, host string) {
 // Masters are rebooted one by one, then one loses its power, then all at once; nothing that was
 // acknowledged is lost.
 func TestPower(t *testing.T) {
-	m := up(t, 3)
+	m := shared(t)
 	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
 	w := m.writer(t, all...)
 
 	for _, h := range m.Hosts() {

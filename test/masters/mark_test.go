@@ -37,10 +37,7 @@ const (
 // A member whose data are damaged is rebuilt by its master's agent, while clients write.
 func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3)
-	m.configure(t, names...)
-	m.bootstrap(t, names)
-	m.healthy(t, names...)
+	m := shared(t)
 	w := m.writer(t, "m1", "m2")
 	began := time.Now()
 	m.shell(t, "m3", damage)

@@ -16,10 +16,7 @@ import (
 // them.
 func TestRecoverAfterLosingMostMasters(t *testing.T) {
 	all := []string{"m1", "m2", "m3"}
-	m := up(t, 3)
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m := shared(t)
 	w := m.writer(t, "m3")
 	w.progress(t, "before")
 	w.stop()
