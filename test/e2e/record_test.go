@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/compat"
+	"github.com/hactl/hactl/test/programs"
 )
 
 var record = flag.Bool("record", false, "write down what the programs of the first release say")
@@ -32,7 +33,7 @@ var uses = []string{
 // TestRecordIsTrue compares the output of the first release's programs with the record, or writes
 // the record.
 func TestRecordIsTrue(t *testing.T) {
-	first := firstPrograms(t)
+	first := programsOf(t, programs.Releases()[0])
 	run := func(program string, args ...string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(first, program), args...)
 		cmd.Env = []string{"HOME=" + compat.Home}

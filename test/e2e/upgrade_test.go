@@ -25,17 +25,23 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
-// TestUpgrade starts a cluster with the programs of the first release, and replaces them while
+// TestUpgrade starts a cluster with the programs of each release, and replaces them while
 // clients read and write. Everything must still exist and have the same meaning.
 func TestUpgrade(t *testing.T) {
-	first, bin := firstPrograms(t), t.TempDir()
+	for _, r := range programs.Releases() {
+		t.Run("from the "+r.Name+" release", func(t *testing.T) { upgradeFrom(t, programsOf(t, r)) })
+	}
+}
+
+func upgradeFrom(t *testing.T, old string) {
+	bin := t.TempDir()
 	c := newCluster(t, "127.0.31.0")
 	today := filepath.Dir(c.hactl)
 	c.hactl = filepath.Join(bin, "hactl")
 	if err := os.Symlink(filepath.Join(today, "kube"), filepath.Join(bin, "kube")); err != nil {
 		t.Fatal(err)
 	}
-	install(t, first, bin)
+	install(t, old, bin)
 	c.up(t)
 	c.waitHealthy(t)
 	fields, metrics := c.fields(t), c.metrics(t)
@@ -68,7 +74,7 @@ func TestUpgrade(t *testing.T) {
 		do("stop "+m, "dev", "stop", m)
 		c.waitServedWithout(t, m)
 		if i == 0 {
-			do("start "+m, "dev", "start", m) // with the files that the first release wrote
+			do("start "+m, "dev", "start", m) // with the files that the release wrote
 		} else {
 			do("up with "+m, "dev", "up")
 		}
@@ -88,7 +94,7 @@ func TestUpgrade(t *testing.T) {
 	c.oldSecret(t)
 
 	t.Run("JSON and metrics", func(t *testing.T) {
-		testwait.For(t, "all that the first release told", time.Minute, func() error {
+		testwait.For(t, "all that the release told", time.Minute, func() error {
 			var lost []string
 			today := c.metrics(t)
 			for _, m := range metrics {
@@ -114,7 +120,7 @@ func TestUpgrade(t *testing.T) {
 	t.Run("every file and key is in the table", func(t *testing.T) { c.tableIsWhole(t) })
 	t.Run("from a stop, and back", func(t *testing.T) {
 		c.must(t, "dev", "down")
-		install(t, first, bin)
+		install(t, old, bin)
 		c.must(t, "dev", "up")
 		c.waitHealthy(t)
 		c.oldSecret(t)
@@ -126,10 +132,10 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-// firstPrograms returns the folder with the programs of the first release.
-func firstPrograms(t *testing.T) string {
+// programsOf returns the folder with a release's programs.
+func programsOf(t *testing.T, r programs.Release) string {
 	t.Helper()
-	dir, err := programs.First(t.Context())
+	dir, err := r.Programs(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +159,7 @@ func install(t *testing.T, from, to string) {
 
 func (c *cluster) oldSecret(t *testing.T) {
 	t.Helper()
-	testwait.For(t, "the Secret that the first release wrote", time.Minute, func() error {
+	testwait.For(t, "the Secret that the release wrote", time.Minute, func() error {
 		word, err := c.ask(t, admin, "", "get", "secret", "old", "-o", "go-template={{.data.word | base64decode}}")
 		if err == nil && word != "kept" {
 			t.Fatalf("the Secret says %q", word)

@@ -11,39 +11,50 @@ import (
 	"github.com/hactl/hactl/internal/kubebin"
 )
 
-// FirstRelease is the commit whose users were promised that what they have continues to work.
-const FirstRelease = "f6d3ebd7632568e623e0d6e36d90821b50b6ff43"
+// Release is a commit whose users were promised that what they have continues to work.
+type Release struct{ Name, Commit string }
 
-// First returns the folder with hactl and podmaster of the first release. It builds them from
-// this repository's history if they are not in the cache.
-func First(ctx context.Context) (dir string, err error) {
+// Releases returns all of them, the oldest first.
+func Releases() []Release {
+	return []Release{
+		{"first", "f6d3ebd7632568e623e0d6e36d90821b50b6ff43"},
+		{"second", "b117cb83a296b4d04308cb0cea20a60f7b66e2ed"},
+	}
+}
+
+// Programs returns the folder with the release's hactl and podmaster. It builds them from this
+// repository's history if they are not in the cache.
+func (r Release) Programs(ctx context.Context) (dir string, err error) {
 	store, err := kubebin.New(kubebin.Config{Stderr: os.Stderr})
 	if err != nil {
 		return "", err
 	}
-	set := kubebin.Set{Name: "first", Version: "v0.1.0"}
+	set := kubebin.Set{Name: r.Name, Version: "v0.1.0"} // what both report
 	for _, name := range []string{"hactl", "podmaster"} {
 		set.Programs = append(set.Programs, kubebin.Program{Name: name, Package: "./cmd/" + name, VersionArgs: []string{"--version"}})
 	}
-	if os.Getenv("HACTL_FIRST_BIN") == "" {
-		if set.Module, err = os.MkdirTemp("", "hactl-first-"); err != nil {
+	if os.Getenv(r.variable()) == "" {
+		if set.Module, err = os.MkdirTemp("", "hactl-release-"); err != nil {
 			return "", err
 		}
 		defer os.RemoveAll(set.Module)
-		if err := firstSource(ctx, set.Module); err != nil {
+		if err := r.source(ctx, set.Module); err != nil {
 			return "", err
 		}
 	}
 	return store.Find(ctx, set)
 }
 
-// firstSource writes the source of the first release to dir.
-func firstSource(ctx context.Context, dir string) error {
+// variable may name a folder with the release's programs.
+func (r Release) variable() string { return "HACTL_" + strings.ToUpper(r.Name) + "_BIN" }
+
+// source writes the release's source to dir.
+func (r Release) source(ctx context.Context, dir string) error {
 	root, err := kubebin.FindRoot(".")
 	if err != nil {
 		return err
 	}
-	archive := exec.CommandContext(ctx, "git", "-C", root, "archive", "--format=tar", FirstRelease)
+	archive := exec.CommandContext(ctx, "git", "-C", root, "archive", "--format=tar", r.Commit)
 	unpack := exec.CommandContext(ctx, "tar", "x", "-C", dir)
 	var stderr strings.Builder
 	archive.Stderr = &stderr
@@ -51,7 +62,7 @@ func firstSource(ctx context.Context, dir string) error {
 		return err
 	}
 	if err := errors.Join(unpack.Start(), archive.Run(), unpack.Wait()); err != nil {
-		return fmt.Errorf("the first release, commit %.7s, is not in this clone: %w: %s\ntry: git fetch --unshallow, or HACTL_FIRST_BIN=DIR with its programs", FirstRelease, err, stderr.String())
+		return fmt.Errorf("the %s release, commit %.7s, is not in this clone: %w: %s\ntry: git fetch --unshallow, or %s=DIR with its programs", r.Name, r.Commit, err, stderr.String(), r.variable())
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // quick terms, which the first release does not know. Each fault happens to a holder of each
 // release, while one of the others waits.
 func TestTwoReleasesShareALock(t *testing.T) {
-	dir, err := programs.First(t.Context())
+	dir, err := programs.Releases()[0].Programs(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
