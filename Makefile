@@ -1,4 +1,4 @@
-# The two that matter: `make up` and `make test`. What CI runs is `make test`.
+# The two that matter: `make up` and `make test`. CI runs `make test` and `make journey`.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -70,8 +70,8 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 	$(GO) test -tags e2e -count=1 -timeout 20m -parallel 3 ./test/e2e # three clusters at once, which wait half of their time; see machine_test.go
 
 .PHONY: upgrade
-upgrade: build kube ## from the first release's programs to these, under load (10 min)
-	$(GO) test -tags e2e,upgrade -count=1 -timeout 20m -run '^Test(Upgrade|RecordIsTrue)$$' ./test/e2e
+upgrade: build kube ## from each release's programs to these, under load
+	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^Test(Upgrade|RecordIsTrue)$$' ./test/e2e
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
 
 .PHONY: rotate
@@ -139,7 +139,7 @@ fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
 	test -z "$$failed" || { echo "these fail on what is now in their testdata/fuzz:$$failed" >&2; exit 1; }
 
 .PHONY: nightly
-nightly: upgrade rotate year alerts fuzz faults-mutants ## more faults than CI has time for: podmaster's 50 times each, on hosts 25 times, the model 20,000 times; the balancer's long ones; every fuzz target (a night; root)
+nightly: packages-lab upgrade rotate year alerts fuzz faults-mutants ## more faults than CI has time for: podmaster's 50 times each, on hosts 25 times, the model 20,000 times; the balancer's long ones; every fuzz target (a night; root)
 	@$(KUBEBIN) peers >/dev/null
 	@$(KUBEBIN) node >/dev/null
 	HACTL_MODEL_RUNS=20000 $(GO) test -count=1 -timeout 4h -run TestModel ./internal/lease
@@ -150,15 +150,15 @@ nightly: upgrade rotate year alerts fuzz faults-mutants ## more faults than CI h
 	HACTL_FAULT_REPEATS=25 $(GO) test -tags lab -count=1 -timeout 16h ./test/faults/lease
 	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
 
+.PHONY: journey
+journey: ## packages on systemd hosts, a cluster, a pod, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
+	@for set in kube node; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) test -tags lab -count=1 -timeout 25m -v -run '^TestJourney$$' ./test/packages
+
 .PHONY: lab
-lab: build kube rotate year ## everything that CI has no time for: new keys and CAs, a year, and the tests on systemd hosts (hours; root, Debian packages)
-	@$(KUBEBIN) peers >/dev/null
-	@$(KUBEBIN) kwok >/dev/null
-	@$(KUBEBIN) node >/dev/null
-	@$(KUBEBIN) s3 >/dev/null
-	@$(KUBEBIN) before >/dev/null
-	@$(KUBEBIN) between >/dev/null
-	$(GO) test -tags lab -count=1 -timeout 4h -p 1 ./test/hosts/... ./test/faults/... ./test/masters/...
+lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
+	@for set in peers kwok node s3 before between; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/...
 
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)
@@ -179,7 +179,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 	deploy/vagrant/validate
 
 .PHONY: test
-test: build kube check vagrant-validate waiting e2e ## everything that needs no systemd hosts: what CI runs (make lab has the rest)
+test: build kube check vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
 
 .PHONY: bench
 bench: build kube ## print the measures

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -53,9 +54,15 @@ func (s site) must(host, script string) string {
 // everywhere runs a script on all hosts at the same time.
 func (s site) everywhere(script string) {
 	s.t.Helper()
+	s.on(s.Hosts(), script)
+}
+
+// on runs a script on some hosts at the same time.
+func (s site) on(some []*hosts.Host, script string) {
+	s.t.Helper()
 	var wg sync.WaitGroup
-	errs := make([]error, len(s.Hosts()))
-	for i, h := range s.Hosts() {
+	errs := make([]error, len(some))
+	for i, h := range some {
 		wg.Go(func() {
 			if _, err := s.sh(h.Name(), script); err != nil {
 				errs[i] = fmt.Errorf("%s: %w", h.Name(), err)
@@ -154,18 +161,28 @@ func installed(t *testing.T, suite, now, next string) {
 // bootstrap makes masters of all hosts, which have hactl and Kubernetes' programs.
 func (s site) bootstrap(token string) {
 	s.t.Helper()
-	config := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n"
-	for _, h := range s.Hosts() {
-		config += fmt.Sprintf("  - {name: %s, address: %s}\n", h.Name(), h.Address())
+	s.write(s.Hosts(), "/etc/hactl/token", []byte(token+"\n"), 0o600)
+	s.write(s.Hosts(), "/etc/hactl/cluster.yaml", clusterOf(s.Hosts()), 0o644)
+	s.everywhere("hactl bootstrap")
+	s.healthy("m1")
+}
+
+// clusterOf returns a cluster.yaml with nothing but the masters.
+func clusterOf(masters []*hosts.Host) []byte {
+	config := []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n")
+	for _, h := range masters {
+		config = fmt.Appendf(config, "  - {name: %s, address: %s}\n", h.Name(), h.Address())
 	}
-	for _, h := range s.Hosts() {
-		if err := errors.Join(h.WriteFile(s.t.Context(), "/etc/hactl/token", []byte(token+"\n"), 0o600),
-			h.WriteFile(s.t.Context(), "/etc/hactl/cluster.yaml", []byte(config), 0o644)); err != nil {
+	return config
+}
+
+func (s site) write(some []*hosts.Host, name string, data []byte, perm fs.FileMode) {
+	s.t.Helper()
+	for _, h := range some {
+		if err := h.WriteFile(s.t.Context(), name, data, perm); err != nil {
 			s.t.Fatal(err)
 		}
 	}
-	s.everywhere("hactl bootstrap")
-	s.healthy("m1")
 }
 
 func (s site) in(f func(site)) func(*testing.T) {
