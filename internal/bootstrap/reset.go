@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/atomicfile"
@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mounts"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/rendezvous"
 )
@@ -87,7 +88,7 @@ func Reset(ctx context.Context, cfg ResetConfig) (*Result, error) {
 		return &r.result, err
 	}
 	// The journal is removed last: until then, running the command again continues.
-	return &r.result, removeAll([]string{JournalFile(cfg.Layout), filepath.Join(cfg.Layout.State(), "bootstrap.lock")})
+	return &r.result, r.removeAll([]string{JournalFile(cfg.Layout), filepath.Join(cfg.Layout.State(), "bootstrap.lock")})
 }
 
 func orNothing(names []string) string {
@@ -214,7 +215,7 @@ func (r *resetting) interruptedWrites() (left []string) {
 }
 
 func (r *resetting) removeKeys(context.Context) (string, error) {
-	return "keys are removed" + tokenWarning(r.tokenFile(), time.Now()), removeAll(append(keyPaths(r.cfg.Layout), r.interruptedWrites()...))
+	return "keys are removed" + tokenWarning(r.tokenFile(), time.Now()), r.removeAll(append(keyPaths(r.cfg.Layout), r.interruptedWrites()...))
 }
 
 // tokenWarning warns if the token, which is not removed, may still let machines join.
@@ -231,18 +232,36 @@ func tokenWarning(file string, now time.Time) string {
 	return fmt.Sprintf("; the token in %s stays: whoever has it may still get the cluster's keys%s (hactl token revoke, on a running master, ends that)", file, until)
 }
 
-func removeAll(paths []string) error {
+// removeAll removes paths, except backups and what is mounted in them; it reports those. Only
+// hactl's own directories are emptied if they are mount points.
+func (r *resetting) removeAll(paths []string) error {
+	l := r.cfg.Layout
 	var errs []error
 	for _, p := range paths {
-		err := os.RemoveAll(p)
-		if errors.Is(err, syscall.EBUSY) { // a disk is mounted there
-			if left, readErr := os.ReadDir(p); readErr == nil && len(left) == 0 {
-				continue
-			}
+		remove := mounts.RemoveAll
+		if slices.Contains([]string{l.EtcdData(), l.Rehearsal(), l.PKI(), l.Run()}, p) {
+			remove = mounts.Wipe
+		}
+		kept, err := remove(p, r.backupDirs()...)
+		for _, dir := range kept {
+			r.say("%s stays: it is a mount point, or has backups", dir)
 		}
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// backupDirs are the backups' destinations on this machine.
+func (r *resetting) backupDirs() (dirs []string) {
+	if r.cluster == nil {
+		return nil
+	}
+	for _, to := range r.cluster.Etcd.Backup.To {
+		if u, err := url.Parse(to); err == nil && u.Scheme == "dir" {
+			dirs = append(dirs, r.cfg.Layout.Under(u.Path))
+		}
+	}
+	return dirs
 }
 
 func (r *resetting) removeUnits(ctx context.Context) (string, error) {
@@ -271,5 +290,5 @@ func (r *resetting) removeState(context.Context) (string, error) {
 			paths = append(paths, p)
 		}
 	}
-	return "state is removed", removeAll(append(paths, l.Run()))
+	return "state is removed", r.removeAll(append(paths, l.Run()))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mounts"
 	"github.com/hactl/hactl/internal/workload"
 	"github.com/hactl/hactl/internal/workload/child"
 )
@@ -240,10 +241,14 @@ func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error
 	} else if err := stopUnknown(ctx, dir, progress); err != nil {
 		return err
 	}
-	if purge {
-		return os.RemoveAll(dir)
+	if !purge {
+		return nil
 	}
-	return nil
+	kept, err := mounts.Wipe(dir)
+	for _, m := range kept {
+		fmt.Fprintf(progress, "%s stays: it is a mount point\n", m)
+	}
+	return err
 }
 
 // stopUnknown stops the supervisors in a folder with an unusable dev.json: those of every

@@ -1,4 +1,5 @@
-// Package mounts reads the kernel's table of what is mounted where.
+// Package mounts reads the kernel's table of what is mounted where, and removes directories
+// without touching what is mounted in them.
 package mounts
 
 import "strings"

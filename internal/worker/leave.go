@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -11,14 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/hactl/hactl/internal/cri"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/mounts"
 )
 
 // Leave removes this node from its cluster: its pods are stopped, the masters delete the Node
@@ -150,7 +145,7 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 // are removed, running the command again continues.
 func (r *run) ownFiles() (paths []string) {
 	l := r.cfg.Layout
-	all := []string{dropInFile(l), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet"), l.Under("/var/lib/kubelet")}
+	all := append([]string{dropInFile(l), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
 	if !r.record.Master {
 		all = append(all, caFile(l))
 		if text, err := os.ReadFile(l.ConfigFile()); err == nil && strings.HasPrefix(string(text), joining.Mark) {
@@ -176,45 +171,8 @@ func (r *run) wipe(ctx context.Context, paths []string) error {
 			return err
 		}
 	}
-	if err := unmount(r.cfg.Layout); err != nil {
+	if err := removeFiles(r.cfg.Layout, paths); err != nil {
 		return err
-	}
-	for _, path := range paths {
-		err := os.RemoveAll(path)
-		if errors.Is(err, unix.EBUSY) { // a disk is mounted there
-			if left, rerr := os.ReadDir(path); rerr == nil && len(left) == 0 {
-				err = nil
-			}
-		}
-		if err != nil {
-			return err
-		}
 	}
 	return r.cfg.Systemd.Install(ctx, nil) // makes systemd forget the drop-in
-}
-
-// unmount unmounts the pods' volumes. It returns an error if one stays mounted: removing the
-// folders would delete its content.
-func unmount(l layout.Layout) error {
-	table, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		return err
-	}
-	for _, m := range mountsBelow(l.Under("/var/lib/kubelet"), string(table)) {
-		if err := unix.Unmount(m, 0); err != nil {
-			return exitcode.Errorf(exitcode.Failed, "unmount %s: %w", m, err).WithHint("fuser -vm %s shows who uses it; then run the same command again", m)
-		}
-	}
-	return nil
-}
-
-// mountsBelow lists the mounts in a folder, the innermost first.
-func mountsBelow(folder, table string) (below []string) {
-	for _, m := range mounts.Parse(table) {
-		if strings.HasPrefix(m.Dir, folder+"/") {
-			below = append(below, m.Dir)
-		}
-	}
-	slices.Reverse(below) // later mounts can be inside, or on top of, earlier ones
-	return below
 }
