@@ -38,6 +38,9 @@ const (
 	markTTL     = 30 * time.Second
 	markRenew   = 10 * time.Second
 	markTimeout = 2 * time.Second // for one request to etcd
+	// markConfirm is how long a host must go on failing once the cluster has room for its mark.
+	// Room comes when a quorum returns or another mark goes, which is when hosts recover.
+	markConfirm = 10 * time.Second
 	// rebootAfter is how long a host must have been marked before it may reboot.
 	rebootAfter = 5 * time.Minute
 	// rebootQuiet is how long no other host may reboot after that.
@@ -74,10 +77,11 @@ type marker struct {
 	outsider    *outsider // nil: there is none
 	marks       *news     // of all hosts' marks; nil: they are read in every round
 	state       markState
-	marked      atomic.Pointer[watchdog.Mark] // for the status
+	marked      atomic.Pointer[watchdog.Mark] // for the status; nil while etcd does not have it
 	drained     time.Time                     // when the balancer last got all marks
 	publishedAt time.Time                     // when the mark was last written to etcd
 	published   bool                          // etcd has the mark
+	roomSince   time.Time                     // since when the cluster has had room for the mark; zero: it has none
 	refused     string                        // why the mark was not written
 }
 
@@ -111,15 +115,21 @@ func (m *marker) step(ctx context.Context, now time.Time) {
 	before := m.state.Mark
 	m.state.Mark = before.Next(m.policy, map[string]bool{master.Etcd: true, master.APIServer: true}, m.units(), now)
 	mark := m.state.Mark
-	m.marked.Store(&mark)
 	if mark.On != before.On {
 		m.record("mark", "unmark", m.state.Mark.On, m.state.Mark.Reason+before.Reason, nil)
 		_ = m.save()
 	}
-	if m.state.Mark.On {
+	confirmed := m.confirm(ctx, now)
+	switch {
+	case mark.On && (m.published || confirmed):
 		m.publish(ctx, now)
-	} else if m.published || len(m.state.Stopped) > 0 {
+	case !mark.On && (m.published || len(m.state.Stopped) > 0):
 		m.withdraw(ctx)
+	}
+	if mark.On && m.published {
+		m.marked.Store(&mark)
+	} else {
+		m.marked.Store(nil)
 	}
 	m.drainMarked(ctx, now)
 	if m.published && m.reboot != nil && m.state.mayReboot(cmp.Or(m.rebootAfter, rebootAfter), now) {
@@ -133,16 +143,41 @@ func (s markState) mayReboot(after time.Duration, now time.Time) bool {
 	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= rebootAgain
 }
 
+// confirm reports whether an ill host that has no mark in etcd has gone on failing for markConfirm
+// while it could have had one.
+func (m *marker) confirm(ctx context.Context, now time.Time) bool {
+	if m.published || m.state.Mark.IllSince.IsZero() {
+		m.roomSince = time.Time{}
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	if _, err := m.room(ctx); err != nil {
+		m.roomSince = time.Time{}
+		m.refuse(err)
+		return false
+	}
+	if m.roomSince.IsZero() {
+		m.roomSince = now
+	}
+	return m.state.Mark.FailedAt.Sub(m.roomSince) >= markConfirm
+}
+
+// refuse records, once, why the mark is not in etcd.
+func (m *marker) refuse(err error) {
+	if m.state.Mark.On && !m.published && err.Error() != m.refused {
+		m.refused = err.Error()
+		m.record("hold", "", true, m.state.Mark.Reason, err)
+	}
+}
+
 // publish writes the mark to etcd, unless too many masters are marked, and makes the singletons
 // leave.
 func (m *marker) publish(ctx context.Context, now time.Time) {
 	if !m.published || now.Sub(m.publishedAt) >= markRenew {
 		err := m.put(ctx)
 		if err != nil {
-			if !m.published && err.Error() != m.refused {
-				m.refused = err.Error()
-				m.record("hold", "", true, m.state.Mark.Reason, err)
-			}
+			m.refuse(err)
 			m.published = m.published && now.Sub(m.publishedAt) < markTTL
 			return
 		}
@@ -157,13 +192,12 @@ func (m *marker) publish(ctx context.Context, now time.Time) {
 // errTooMany is the reason for which a mark is not published.
 var errTooMany = errors.New("too many masters are marked already: some must serve")
 
-// put writes the mark unless that would leave fewer than a majority without one.
-func (m *marker) put(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
+// room returns an error if this host's mark would leave fewer than a majority without one, and
+// else the revision at which it counted.
+func (m *marker) room(ctx context.Context) (revision int64, err error) {
 	marks, err := m.client.Get(ctx, markPrefix, clientv3.WithPrefix())
 	if err != nil {
-		return fmt.Errorf("mark this host: %w", err)
+		return 0, fmt.Errorf("mark this host: %w", err)
 	}
 	others := 0
 	for _, kv := range marks.Kvs {
@@ -172,7 +206,18 @@ func (m *marker) put(ctx context.Context) error {
 		}
 	}
 	if others >= (m.masters()-1)/2 {
-		return errTooMany
+		return 0, errTooMany
+	}
+	return marks.Header.Revision, nil
+}
+
+// put writes the mark if there is room for it.
+func (m *marker) put(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	counted, err := m.room(ctx)
+	if err != nil {
+		return err
 	}
 	lease, err := m.client.Grant(ctx, int64(markTTL.Seconds()))
 	if err != nil {
@@ -180,7 +225,7 @@ func (m *marker) put(ctx context.Context) error {
 	}
 	// Fail if another host has marked itself since we counted.
 	resp, err := m.client.Txn(ctx).
-		If(clientv3.Compare(clientv3.ModRevision(markPrefix).WithPrefix(), "<", marks.Header.Revision+1)).
+		If(clientv3.Compare(clientv3.ModRevision(markPrefix).WithPrefix(), "<", counted+1)).
 		Then(clientv3.OpPut(markPrefix+m.self, m.state.Mark.Reason, clientv3.WithLease(lease.ID))).Commit()
 	if err != nil {
 		return fmt.Errorf("mark this host: %w", err)

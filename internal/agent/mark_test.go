@@ -274,8 +274,47 @@ func TestMostMastersStayUnmarked(t *testing.T) {
 	if len(h1.drained) != 1 || len(h2.drained) != 1 {
 		t.Errorf("drained: %v and %v, want one", h1.drained, h2.drained)
 	}
+	if m1.marked.Load() == nil || m2.marked.Load() != nil {
+		t.Errorf("status shows %+v and %+v, want only the one that is drained", m1.marked.Load(), m2.marked.Load())
+	}
 	if m2.refused != errTooMany.Error() {
 		t.Errorf("the second was refused with %q", m2.refused)
+	}
+}
+
+// Two disks are full for so long that both hosts give up, which etcd, without a quorum, cannot be
+// told. When the quorum returns, they work again, or one does.
+func TestHostsThatWorkAgainAreNotQuarantined(t *testing.T) {
+	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	noQuorum, cancel := context.WithCancel(t.Context())
+	cancel()
+	h1, m1 := newHost(t, client, "m1")
+	_, m2 := newHost(t, client, "m2")
+	now, ended := time.Now(), map[*marker]time.Time{}
+	for _, m := range []*marker{m1, m2} {
+		m.units = func() []watchdog.TargetStatus {
+			return []watchdog.TargetStatus{{Unit: "hactl-etcd", Action: watchdog.Action{Kind: watchdog.Hold, Reason: watchdog.Crashing}, Ended: ended[m]}}
+		}
+	}
+	steps := func(ctx context.Context, seconds int, ending ...*marker) {
+		for range seconds {
+			now = now.Add(time.Second)
+			for _, m := range ending {
+				ended[m] = now
+			}
+			m1.step(ctx, now)
+			m2.step(ctx, now)
+		}
+	}
+	steps(noQuorum, 180, m1, m2)
+	steps(t.Context(), 3, m1, m2) // the watchdog learns of the last ends late
+	steps(t.Context(), 30)
+	if len(h1.drained) > 0 || m1.marked.Load() != nil || m2.marked.Load() != nil {
+		t.Errorf("both work: drained %v, status shows %+v and %+v", h1.drained, m1.marked.Load(), m2.marked.Load())
+	}
+	steps(t.Context(), 2, m2)
+	if !maps.Equal(h1.drained, map[string]bool{"m2": true}) {
+		t.Errorf("m2 fails again: drained %v", h1.drained)
 	}
 }
 

@@ -138,6 +138,14 @@ func (h History) ended(p Policy, o Observation) History {
 	return h
 }
 
+// lastEnd returns the last of Ends; zero: there is none.
+func (h History) lastEnd() time.Time {
+	if len(h.Ends) == 0 {
+		return time.Time{}
+	}
+	return h.Ends[len(h.Ends)-1]
+}
+
 // crashing reports whether the unit is in a crash loop: its processes have ended as often as
 // the budget allows restarts, and none has lived and answered for a grace since.
 func (h History) crashing(p Policy, now time.Time) bool {

@@ -14,6 +14,9 @@ type Mark struct {
 	// IllSince and WellSince are since when each check has had the same result.
 	IllSince  time.Time `json:"illSince,omitzero"`
 	WellSince time.Time `json:"wellSince,omitzero"`
+	// FailedAt is the latest sign that the host is ill; zero: it is not. That can be long ago: a
+	// crash loop is reported until a process has worked for Policy.Grace.
+	FailedAt time.Time `json:"-"`
 }
 
 // MarkPolicy says when a host is marked, and when the mark is removed. Zero fields get the
@@ -40,6 +43,7 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 		p.Until = markUntil
 	}
 	why, well := "", true
+	m.FailedAt = time.Time{}
 	for _, u := range units {
 		if !vital[u.Unit] {
 			continue
@@ -47,13 +51,13 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 		if u.Action.Reason != Healthy {
 			well = false
 		}
-		if beyondHelp(u.Action) && why == "" {
-			why = fmt.Sprintf("%s: %s", u.Unit, u.Action)
+		if at := u.failedAt(now); beyondHelp(u.Action) && (why == "" || at.After(m.FailedAt)) {
+			why, m.FailedAt = fmt.Sprintf("%s: %s", u.Unit, u.Action), at
 		}
 	}
 	m.IllSince, m.WellSince = since(m.IllSince, why != "", now), since(m.WellSince, well, now)
 	switch {
-	case !m.On && why != "" && now.Sub(m.IllSince) >= p.After:
+	case !m.On && why != "" && m.FailedAt.Sub(m.IllSince) >= p.After:
 		m.On, m.Reason, m.Since = true, why, now
 	case m.On && well && now.Sub(m.WellSince) >= p.Until:
 		m.On, m.Reason, m.Since = false, "", time.Time{}
@@ -64,6 +68,14 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 // beyondHelp reports whether the watchdog can do nothing more.
 func beyondHelp(a Action) bool {
 	return a.Kind == Hold && (a.Reason == BudgetUsed || a.Reason == Blind || a.Reason == Crashing)
+}
+
+// failedAt returns the latest sign of illness of a unit that is beyond help.
+func (u TargetStatus) failedAt(now time.Time) time.Time {
+	if u.Action.Reason == Crashing {
+		return u.Ended
+	}
+	return now
 }
 
 // since returns since when now has been true, given the last result t.

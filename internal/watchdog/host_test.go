@@ -27,7 +27,9 @@ func TestMark(t *testing.T) {
 	} {
 		var m Mark
 		for i := range 121 {
-			m = m.Next(MarkPolicy{}, vital, []TargetStatus{c.look, fine}, noon.Add(time.Duration(i)*time.Second))
+			now := noon.Add(time.Duration(i) * time.Second)
+			c.look.Ended = now
+			m = m.Next(MarkPolicy{}, vital, []TargetStatus{c.look, fine}, now)
 			if m.On && i < 120 {
 				t.Errorf("%s: marked after %d s already", name, i)
 				break
@@ -65,5 +67,40 @@ func TestMarkGoesOnlyWhenAllIsWellForAWhile(t *testing.T) {
 	}
 	if m.Reason != "" || !m.Since.IsZero() {
 		t.Errorf("a mark that went leaves %+v", m)
+	}
+}
+
+// markedAt returns the second at which a host is marked whose unit ends every so many seconds,
+// until its disk is freed; -1: never. see is how the mark's rule sees the unit.
+func markedAt(every, freed int, see func(*TargetStatus, time.Time)) int {
+	p := Policy{}.withDefaults()
+	var (
+		h History
+		m Mark
+	)
+	for s := range 600 {
+		now, ends := noon.Add(time.Duration(s)*time.Second), min(s, freed)/every
+		h = h.Observe(p, p.Grace, Observation{At: now, PID: 10 + ends, Again: ends})
+		u := TargetStatus{Unit: "etcd", Action: Decide(p, h, now), Ended: h.lastEnd()}
+		see(&u, now)
+		if m = m.Next(MarkPolicy{}, map[string]bool{"etcd": true}, []TargetStatus{u}, now); m.On {
+			return s
+		}
+	}
+	return -1
+}
+
+func TestOnlyACrashLoopThatGoesOnMarksAHost(t *testing.T) {
+	asItIs := func(*TargetStatus, time.Time) {}
+	for _, c := range []struct{ every, freed, want int }{
+		{1, 70, -1}, {1, 100, -1}, {1, 124, -1}, {1, 125, 125},
+		{50, 600, 400}, // it answers between its ends
+	} {
+		if got := markedAt(c.every, c.freed, asItIs); got != c.want {
+			t.Errorf("ends every %d s until %d s: marked at %d, want %d", c.every, c.freed, got, c.want)
+		}
+	}
+	if markedAt(1, 100, func(u *TargetStatus, now time.Time) { u.Ended = now }) < 0 {
+		t.Error("the mutant that takes the report of a crash loop for a failure is not caught")
 	}
 }

@@ -36,6 +36,7 @@ type TargetStatus struct {
 	LastError string      `json:"lastError,omitempty"` // of the last probe that failed
 	Restarts  []time.Time `json:"restarts,omitempty"`  // by the watchdog, within the window
 	Paused    bool        `json:"paused,omitempty"`
+	Ended     time.Time   `json:"-"` // when a process last ended by itself, within the window
 }
 
 // Status is the watchdog's status.
@@ -72,7 +73,7 @@ func (w *Watchdog) Status() (Status, <-chan struct{}) {
 		s.Units = append(s.Units, TargetStatus{
 			Unit: t.Unit, Action: t.action, Since: t.since, PID: t.history.PID,
 			Fails: max(t.history.Fails, t.history.Stops), LastError: t.lastErr,
-			Restarts: t.history.recent(w.cfg.Policy.Window, now), Paused: w.pausedNow(t.Unit, now),
+			Restarts: t.history.recent(w.cfg.Policy.Window, now), Paused: w.pausedNow(t.Unit, now), Ended: t.history.lastEnd(),
 		})
 	}
 	for _, n := range w.notices {
