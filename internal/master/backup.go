@@ -1,13 +1,13 @@
 package master
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/layout"
@@ -43,25 +43,63 @@ func BackupFiles(l layout.Layout, c *config.Cluster) (map[string][]byte, error) 
 			return nil, err
 		}
 	}
-	for _, path := range NamedFiles(c) {
-		if err := addFile(files, path, path); err != nil {
+	for _, r := range References(c, Disk{}) {
+		if leftOut(r) != "" {
+			continue
+		}
+		if err := addFile(files, r.Path, r.Path); err != nil {
 			return nil, err
 		}
 	}
 	return files, nil
 }
 
-// NamedFiles returns the files named in the configuration that Kubernetes' programs and the S3
-// client read.
-func NamedFiles(c *config.Cluster) []string {
-	named := []string{
-		c.APIServer.ABACPolicyFile, c.APIServer.TokenAuthFile, c.APIServer.AuthenticationFile, c.APIServer.AuthorizationFile,
-		c.Etcd.Backup.S3.CAFile, c.Etcd.Backup.S3.CredentialsFile,
+// largestOptional is the size of the largest file in a backup that no Kubernetes component needs.
+// Larger ones are a program's data, and must not make the backup fail.
+const largestOptional = 1 << 20
+
+// notAFile is the reason for leaving out a directory, a socket, or nothing at all.
+const notAFile = "there is no such file"
+
+// leftOut returns why a backup does not get the file; empty: it does.
+func leftOut(r Reference) string {
+	fi, err := os.Stat(r.Path)
+	switch {
+	case r.Needed && errors.Is(err, fs.ErrPermission):
+		return "" // reading it fails the backup
+	case err != nil || !fi.Mode().IsRegular():
+		return notAFile
+	case r.Needed:
+		return ""
+	case fi.Size() > largestOptional:
+		return fmt.Sprintf("it is larger than %d MiB", largestOptional>>20)
 	}
-	if c.APIServer.OIDC != nil {
-		named = append(named, c.APIServer.OIDC.CAFile)
+	switch data, ok := (Disk{}).Read(r.Path); {
+	case !ok:
+		return "it cannot be read"
+	case bytes.HasPrefix(data, []byte("\x7fELF")):
+		return "it is a binary"
 	}
-	return slices.DeleteFunc(named, func(path string) bool { return path == "" })
+	return ""
+}
+
+// NotBackedUp describes each file that the configuration names and BackupFiles leaves out.
+func NotBackedUp(c *config.Cluster) (lines []string) {
+	for _, r := range References(c, Disk{}) {
+		if why := leftOut(r); why != "" && (r.Needed || why != notAFile) {
+			lines = append(lines, fmt.Sprintf("%s (named by %s) is not in the backup: %s", r.Path, r.By, why))
+		}
+	}
+	return lines
+}
+
+// RestoredMode returns the mode for a file from a backup, which stores none: only its owner can
+// read it, and run it if it is a script.
+func RestoredMode(content []byte) fs.FileMode {
+	if bytes.HasPrefix(content, []byte("#!")) {
+		return 0o700
+	}
+	return 0o600
 }
 
 // addFile adds the file at path to files as name. It ignores a missing file, which is not needed: a
