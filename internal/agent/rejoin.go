@@ -166,6 +166,7 @@ func (r *rejoiner) noteLeader(serves bool) {
 
 // situation is everything that decides whether this master's member has to be replaced.
 type situation struct {
+	manual      bool   // the configuration has turned automatic rebuilds off
 	away        bool   // this machine does not have its master's configured address
 	interrupted string // the reason of an interrupted attempt; empty: there was none
 	serves      bool   // the member answers and has a leader
@@ -181,8 +182,18 @@ type situation struct {
 	canReturn      bool     // an attempt was started, but the member can still continue with its old data
 }
 
-// mustRejoin reports whether the member has to be replaced, and why.
+// mustRejoin reports whether the agent has to replace the member, and why. A reason without do means
+// that the user has to act.
 func (s situation) mustRejoin() (why string, do bool) {
+	why, do = s.needsRebuild()
+	if do && s.manual && s.interrupted == "" { // one that has begun is finished
+		return why + "; but autoRebuild is off in the configuration", false
+	}
+	return why, do
+}
+
+// needsRebuild is mustRejoin with automatic rebuilds on.
+func (s situation) needsRebuild() (why string, do bool) {
 	switch {
 	case s.away:
 		return "", false
@@ -210,7 +221,10 @@ func (s situation) mustRejoin() (why string, do bool) {
 
 // userAction returns what the user has to run on this master if its agent leaves the member out.
 func (s situation) userAction(master string) string {
+	_, needed := s.needsRebuild()
 	switch {
+	case needed:
+		return "hactl etcd member replace " + master
 	case s.unnamed != "":
 		return "hactl reset, then hactl join"
 	case s.hasLaterWrites:
@@ -222,6 +236,7 @@ func (s situation) userAction(master string) string {
 
 func (r *rejoiner) situation(ctx context.Context) situation {
 	s := situation{away: !etcdcluster.OwnsAddress(r.etcd), interrupted: etcdcluster.Rejoining(r.etcd.StateDir)}
+	s.manual = !r.etcd.Uses(config.AutoRebuild)
 	asked, cancel := context.WithTimeout(ctx, markTimeout)
 	st, err := statusOf(asked, r.self)
 	cancel()

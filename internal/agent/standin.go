@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/standin"
 	"github.com/hactl/hactl/internal/pki"
@@ -18,6 +19,10 @@ const standInRetry = 5 * time.Second
 
 // standIn answers this master's API server while its etcd member does not run.
 func (a *Agent) standIn(ctx context.Context) error {
+	if !a.cfg.Cluster.Etcd.Uses(config.StandIn) {
+		<-ctx.Done()
+		return nil
+	}
 	for {
 		s, err := a.newStandIn()
 		if err == nil {

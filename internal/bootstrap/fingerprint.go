@@ -31,6 +31,11 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u workl
 				parts = append(parts, flag, fmt.Sprint(value))
 			}
 		}
+		for _, a := range []config.Addition{config.EarlyElection, config.RepeatWrites, config.Detour} { // the others are the agent's
+			if !c.Etcd.Uses(a) {
+				parts = append(parts, "without "+string(a))
+			}
+		}
 	case u.Name == master.Balancer:
 		// It picks up changes of the list of masters. A worker's has its addresses on the command
 		// line.

@@ -172,6 +172,10 @@ type Etcd struct {
 	// ReplaceAfter is how long a master must be lost before a spare replaces it automatically;
 	// default 0: never. Marshal omits it then.
 	ReplaceAfter time.Duration `yaml:"replaceAfter,omitempty"`
+	// Disable turns some of hactl's additions to etcd off, and Stock all of them; see Uses. Marshal
+	// omits them if they are not set.
+	Disable []Addition `yaml:"disable,omitempty"`
+	Stock   bool       `yaml:"stock,omitempty"`
 }
 
 // DefragNever is the value of Etcd.Defrag that turns it off.

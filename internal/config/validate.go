@@ -119,6 +119,7 @@ func (k *checker) etcd(e Etcd) {
 		k.bad("etcd.defrag", e.Defrag, "%v", err)
 	}
 	k.replaceAfter(e)
+	k.disable(e)
 	b := e.Backup
 	if b.Every < time.Second {
 		k.bad("etcd.backup.every", formatDuration(b.Every), "must be at least 1s; etcd.backup.to: [] turns backups off")

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -63,6 +64,8 @@ type Config struct {
 
 	Kubernetes KubernetesKeys // the keys that only API servers may write
 
+	Disabled []config.Addition // the additions to upstream's etcd that are off
+
 	// Generations returns in which generation of the cluster the other masters are, as far as
 	// they answer at once. Nil: a member of an earlier generation does not notice, and
 	// continues.
@@ -116,9 +119,12 @@ func FromConfig(c *config.Cluster, l layout.Layout, name string) (Config, error)
 			CA:   filepath.Join(l.PKI(), "etcd", "ca.crt"),
 		},
 		Heartbeat: c.Etcd.Heartbeat, Election: c.Etcd.Election, Quota: int64(c.Etcd.Quota),
-		Kubernetes: KubernetesKeysOf(c), Others: len(c.Masters) - 1,
+		Kubernetes: KubernetesKeysOf(c), Others: len(c.Masters) - 1, Disabled: c.Etcd.Disabled(),
 	}, nil
 }
+
+// Uses reports whether an addition to upstream's etcd is on.
+func (c Config) Uses(a config.Addition) bool { return !slices.Contains(c.Disabled, a) }
 
 // ClientFiles returns the files of hactl's own etcd client on a master.
 func ClientFiles(l layout.Layout) TLSFiles {

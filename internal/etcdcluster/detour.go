@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
 
@@ -321,8 +322,11 @@ func catchUp(s *etcdserver.EtcdServer) {
 
 // helper connects to another healthy voter, preferably the leader.
 func (m *Member) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.ClientConn, error) {
+	if !m.cfg.Uses(config.Detour) {
+		return nil, errors.New("the detour is off in the configuration")
+	}
 	if s.AuthStore().IsAuthEnabled() {
-		return nil, errors.New("etcd's own users are on, and another member could not tell them apart")
+		return nil, errors.New("cannot proxy: etcd authentication is enabled")
 	}
 	creds := insecure.NewCredentials()
 	if m.cfg.ClientTLS.Cert != "" {

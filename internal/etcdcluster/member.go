@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/exitcode"
 )
 
@@ -31,7 +32,7 @@ type Member struct {
 	// admitted is set once clients may be answered.
 	admitted atomic.Bool
 	server   atomic.Pointer[etcdserver.EtcdServer] // nil until it was started
-	repeater atomic.Pointer[repeater]              // nil until the member serves
+	repeater atomic.Pointer[repeater]              // nil until the member serves, and if writes are not repeated
 	detour   *detour
 
 	answered     map[string]bool // masters that have reported their generation since the start
@@ -145,7 +146,7 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 		return nil, fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	}
 	cfg.GRPCAdditionalServerOptions = append(cfg.GRPCAdditionalServerOptions, m.interceptors()...)
-	m.cfg.Logger.Info("etcd member starts", "member", m.cfg.Name, "as", plan.describe(), "data", m.cfg.DataDir)
+	m.cfg.Logger.Info("etcd member starts", "member", m.cfg.Name, "as", plan.describe(), "data", m.cfg.DataDir, "disabled", m.cfg.Disabled)
 	m.status("starting: %s", plan.describe())
 	type result struct {
 		e   *embed.Etcd
@@ -287,14 +288,18 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			}
 		case <-ready:
 			ready = nil
-			m.repeater.Store(newRepeater(e.Server, newFence(e.Server), m.metrics.heldWrite))
+			if m.cfg.Uses(config.RepeatWrites) {
+				m.repeater.Store(newRepeater(e.Server, newFence(e.Server), m.metrics.heldWrite))
+			}
 			m.admitted.Store(true)
 			ticker.Stop()
 			m.cfg.Logger.Info("etcd member serves", "member", m.cfg.Name, "took", time.Since(began).Round(time.Millisecond))
 			m.cfg.Notify("READY=1")
 			m.metrics.ready.Set(1)
 			background.Go(func() { m.watch(ctx, e.Server) })
-			background.Go(func() { m.watchLeader(ctx, e.Server) })
+			if m.cfg.Uses(config.EarlyElection) {
+				background.Go(func() { m.watchLeader(ctx, e.Server) })
+			}
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
 			background.Go(func() { m.serveDatabase(ctx, e.Server) })
 			background.Go(func() { m.serveLocal(ctx, e) })
