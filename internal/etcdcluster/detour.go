@@ -47,6 +47,8 @@ type detour struct {
 const (
 	// detourMark is in the metadata of forwarded calls, which are not forwarded again.
 	detourMark = "hactl-detour"
+	// clusterMark is beside it, with the ID of the cluster that the call is for.
+	clusterMark = "hactl-cluster"
 	// detourTry is how long another member may take to show that it works, and how long to wait
 	// until other members no longer need this one.
 	detourTry = time.Second
@@ -141,6 +143,9 @@ func callKindOf(method string) callKind {
 // detourCall is an interceptor. It comes before the one that repeats lost writes, because the
 // member that answers does that.
 func (m *Member) detourCall(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if m.isForAnotherCluster(ctx) {
+		return nil, relay.ErrNotSent
+	}
 	switch info.FullMethod {
 	case etcdserverpb.Maintenance_Defragment_FullMethodName:
 		if server, ok := info.Server.(etcdserverpb.MaintenanceServer); ok && m.detour.current().to == nil {
@@ -160,7 +165,7 @@ func (m *Member) detourCall(ctx context.Context, req any, info *grpc.UnaryServer
 	if dest.to == nil {
 		return handler(ctx, req)
 	}
-	return relay.Call(marked(ctx), dest.to, info.FullMethod, req)
+	return relay.Call(m.marked(ctx), dest.to, info.FullMethod, req)
 }
 
 // isMarked reports whether a call was forwarded by a member that is being defragmented.
@@ -169,10 +174,22 @@ func isMarked(ctx context.Context) bool {
 }
 
 // marked returns the context for forwarding a call, which the other member does not forward again.
-func marked(ctx context.Context) context.Context { return relay.Context(ctx, detourMark, "1") }
+func (m *Member) marked(ctx context.Context) context.Context {
+	return relay.Context(ctx, detourMark, "1", clusterMark, m.server.Load().Cluster().ID().String())
+}
+
+// isForAnotherCluster reports whether a member of another cluster has forwarded a call. It still
+// knows this address if this master was recovered or restored without it.
+func (m *Member) isForAnotherCluster(ctx context.Context) bool {
+	ids, s := metadata.ValueFromIncomingContext(ctx, clusterMark), m.server.Load()
+	return len(ids) > 0 && (s == nil || ids[0] != s.Cluster().ID().String())
+}
 
 // detourStream is detourCall for streams.
 func (m *Member) detourStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if m.isForAnotherCluster(ss.Context()) {
+		return relay.ErrNotSent
+	}
 	d, kind := m.detour, callKindOf(info.FullMethod)
 	if kind == local {
 		return handler(srv, ss)
@@ -186,7 +203,7 @@ func (m *Member) detourStream(srv any, ss grpc.ServerStream, info *grpc.StreamSe
 		dest := d.current()
 		if dest.to != nil {
 			handler = func(_ any, ss grpc.ServerStream) error {
-				return relay.Stream(marked(ss.Context()), ss, dest.to, info.FullMethod)
+				return relay.Stream(m.marked(ss.Context()), ss, dest.to, info.FullMethod)
 			}
 		}
 		return relay.EndWith(dest.ctx)(srv, ss, info, handler)
@@ -194,7 +211,7 @@ func (m *Member) detourStream(srv any, ss grpc.ServerStream, info *grpc.StreamSe
 	dest := d.beginCall()
 	defer dest.calls.Done()
 	if dest.to != nil && !isMarked(ss.Context()) {
-		return relay.Stream(marked(ss.Context()), ss, dest.to, info.FullMethod)
+		return relay.Stream(m.marked(ss.Context()), ss, dest.to, info.FullMethod)
 	}
 	if info.FullMethod == etcdserverpb.Maintenance_Snapshot_FullMethodName {
 		d.snapshots.Add(1)
@@ -226,7 +243,7 @@ func (m *Member) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	if err != nil {
 		m.cfg.Logger.Warn("no other member answers this one's clients while it is defragmented: they wait", "member", m.cfg.Name, "err", err)
 	} else {
-		stop, err := holdHelper(to)
+		stop, err := m.holdHelper(to)
 		if err != nil {
 			_ = to.Close()
 			return nil, status.Errorf(codes.Unavailable, "hactl: the member that should answer meanwhile: %v", err)
@@ -295,8 +312,8 @@ func (d *detour) checkFree(ctx context.Context) error {
 
 // holdHelper opens an idle stream, which tells the other member that it is needed until stop is
 // called.
-func holdHelper(to *grpc.ClientConn) (stop func(), err error) {
-	ctx, cancel := context.WithCancel(marked(context.Background()))
+func (m *Member) holdHelper(to *grpc.ClientConn) (stop func(), err error) {
+	ctx, cancel := context.WithCancel(m.marked(context.Background()))
 	if _, err := etcdserverpb.NewWatchClient(to).Watch(ctx); err != nil {
 		cancel()
 		return nil, err
@@ -362,7 +379,7 @@ func (m *Member) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.Cl
 		}
 		// The linearizable read also ensures that the other member has everything that this one
 		// has answered.
-		if err = tryHelper(ctx, conn); err == nil {
+		if err = m.tryHelper(ctx, conn); err == nil {
 			return conn, nil
 		}
 		_ = conn.Close()
@@ -379,10 +396,13 @@ func connect(at []resolver.Address, creds credentials.TransportCredentials) (*gr
 	return grpc.NewClient("hactl:///members", append(relay.Options(creds), grpc.WithResolvers(names))...)
 }
 
-func tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
+func (m *Member) tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithTimeout(ctx, detourTry)
 	defer cancel()
-	_, err := etcdserverpb.NewKVClient(conn).Range(marked(ctx), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
+	resp, err := etcdserverpb.NewKVClient(conn).Range(m.marked(ctx), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
+	if err == nil && resp.GetHeader().GetClusterId() != uint64(m.server.Load().Cluster().ID()) { // older releases ignore clusterMark
+		return errors.New("the other member belongs to another cluster")
+	}
 	return err
 }
 

@@ -11,6 +11,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
+
+	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
 
 // A write on its way to a leader that dies, or hands over, is lost, and its client would get an
@@ -98,6 +100,7 @@ func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (
 		}
 		if a = r.certain(w, a); w.tries > 1 {
 			r.held(time.Since(began))
+			a.err = relay.AfterSending(a.err) // or the client would repeat it, too, and without our checks
 		}
 		return a.resp, a.err
 	}

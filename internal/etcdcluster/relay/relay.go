@@ -1,4 +1,5 @@
-// Package relay passes the calls of etcd's clients on to another member.
+// Package relay passes the calls of etcd's clients on to another member. No error leaves it that
+// would make a client repeat a write that the member may have applied (AfterSending).
 package relay
 
 import (
@@ -34,10 +35,6 @@ func Options(creds credentials.TransportCredentials) []grpc.DialOption {
 	}
 }
 
-// ErrNotSent says that a call was not passed on. etcd's client knows by exactly this text that it can
-// repeat even a write (isSafeRetryMutableRPC in retry.go).
-var ErrNotSent = status.Error(codes.Unavailable, "there is no connection available")
-
 // Context returns the context for passing on a call that has ctx, with the client's metadata.
 func Context(ctx context.Context, more ...string) context.Context {
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -52,7 +49,7 @@ func Call(ctx context.Context, to *grpc.ClientConn, method string, req any) (any
 	}
 	resp := answer.New().Interface()
 	if err := to.Invoke(ctx, method, linearizable(req), resp); err != nil {
-		return nil, err
+		return nil, AfterSending(err)
 	}
 	return resp, nil
 }
@@ -116,11 +113,8 @@ func stream(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, meth
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cs, err := to.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, options...)
-	if status.Code(err) == codes.Unavailable {
-		return ErrNotSent
-	}
 	if err != nil {
-		return err
+		return ErrNotSent // the request itself is only sent below
 	}
 	go func() { // this goroutine ends with ss
 		for {
@@ -140,10 +134,10 @@ func stream(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, meth
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return err
+			return AfterSending(err)
 		}
 		if err := ss.SendMsg(a); err != nil {
-			return err
+			return AfterSending(err)
 		}
 	}
 }

@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	patience    = 2 * time.Second        // for calls over a connection that is given up
 	tryWithin   = 2 * time.Second        // how long another member may take for its first answer; an election is shorter
 	searchPause = 100 * time.Millisecond // after a search that found nobody
 )
@@ -41,26 +40,53 @@ type other struct {
 	// cluster is the other member's.
 	cluster uint64
 	err     error
-	ended   time.Time // the search
+	ended   time.Time      // the search
+	calls   sync.WaitGroup // that wait for conn, or use it
 }
 
-// find returns a connection to another member. Calls at the same time share a search.
+// find returns a connection to another member. Calls at the same time share a search. At the end of its
+// call, the caller must call Done on the connection's calls.
 func (s *others) find(ctx context.Context) (*other, error) {
-	s.mu.Lock()
-	o := s.last
-	if o == nil || o.isLost() {
-		if o != nil && o.conn != nil {
-			time.AfterFunc(patience, func() { _ = o.conn.Close() }) // it may still answer old calls
-		}
-		o = s.begin()
-		s.last = o
-	}
-	s.mu.Unlock()
+	o := s.current()
+	var err error
 	select {
 	case <-o.done:
-		return o, o.err
+		err = o.err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		err = ctx.Err()
+	}
+	if err != nil {
+		o.calls.Done()
+		return nil, err
+	}
+	return o, nil
+}
+
+// current adds a call to the last search, or to a new one if that is lost.
+func (s *others) current() *other {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last != nil && s.last.isLost() {
+		go s.last.retire()
+		s.last = nil
+	}
+	if s.last == nil {
+		s.last = s.begin()
+	}
+	s.last.calls.Add(1)
+	return s.last
+}
+
+// retire closes the connection after its last call: a member that stops gracefully still answers those.
+func (o *other) retire() {
+	o.calls.Wait()
+	o.close()
+}
+
+func (o *other) close() {
+	<-o.done
+	if o.conn != nil {
+		_ = o.conn.Close()
 	}
 }
 
@@ -114,12 +140,8 @@ func (s *others) forget() {
 	o := s.last
 	s.last = nil
 	s.mu.Unlock()
-	if o == nil {
-		return
-	}
-	<-o.done
-	if o.conn != nil {
-		_ = o.conn.Close()
+	if o != nil {
+		o.close()
 	}
 }
 

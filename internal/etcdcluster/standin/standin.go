@@ -201,6 +201,7 @@ func (a *absence) pass(_ any, ss grpc.ServerStream) error {
 	if err != nil {
 		return relay.ErrNotSent
 	}
+	defer to.calls.Done()
 	if name := clientName(ctx); name != to.client {
 		return status.Errorf(codes.PermissionDenied, "hactl: this port is only for the master's API server, CN=%s, and this client has CN=%s", to.client, name)
 	}
