@@ -56,7 +56,6 @@ func (s succession) turn(n int) (time.Duration, bool) {
 func (w *leaderWatch) succeed(ctx context.Context) {
 	began, self := time.Now(), uint64(w.server.MemberID())
 	step := func(m *raftpb.Message) {
-		m.To = &self
 		if err := w.server.Process(ctx, m); err != nil && ctx.Err() == nil {
 			w.member.cfg.Logger.Warn("cannot stand for election", "member", w.member.cfg.Name, "err", err)
 		}
@@ -66,8 +65,8 @@ func (w *leaderWatch) succeed(ctx context.Context) {
 		if !stands {
 			return
 		}
-		if n == 0 { // forget the leader until it sends something
-			step(&raftpb.Message{Type: raftpb.MsgForgetLeader.Enum()})
+		if n == 0 {
+			step(forgetLeader(self))
 		}
 		select {
 		case <-ctx.Done():
@@ -78,10 +77,19 @@ func (w *leaderWatch) succeed(ctx context.Context) {
 			return
 		}
 		w.member.cfg.Logger.Info("stands for election", "member", w.member.cfg.Name)
-		// The same message as after Raft's own timeout. Raft accepts it only from one of its
-		// own threads.
-		step(&raftpb.Message{Type: raftpb.MsgHup.Enum(), From: new(raft.LocalAppendThread)})
+		step(campaign(self))
 	}
+}
+
+// forgetLeader is the message after which a member grants pre-votes, until its leader sends something.
+func forgetLeader(member uint64) *raftpb.Message {
+	return &raftpb.Message{Type: raftpb.MsgForgetLeader.Enum(), To: &member}
+}
+
+// campaign is the message that a member gets after Raft's own timeout. Raft accepts it only from one
+// of its own threads.
+func campaign(member uint64) *raftpb.Message {
+	return &raftpb.Message{Type: raftpb.MsgHup.Enum(), To: &member, From: new(raft.LocalAppendThread)}
 }
 
 func (w *leaderWatch) succession() succession {
