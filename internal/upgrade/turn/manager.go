@@ -19,14 +19,23 @@ type Manager struct {
 	file    []string // prints the name, version and architecture of a package's file
 	here    []string // prints the same for the installed hactl
 	install []string
+	// held prints "hactl" if the package is held, and hold holds it; nil: install ignores holds.
+	held, hold []string
 }
 
 var managers = []Manager{{
-	ending:  ".deb",
-	owner:   []string{"dpkg-query", "--search"},
-	file:    []string{"dpkg-deb", "--show", "--showformat=${Package} ${Version} ${Architecture}"},
-	here:    []string{"dpkg-query", "--show", "--showformat=${Package} ${Version} ${Architecture}", "hactl"},
-	install: []string{"apt-get", "--yes", "--no-install-recommends", "--allow-downgrades", "-o", "DPkg::Lock::Timeout=120", "-o", "APT::Sandbox::User=root", "install"},
+	ending: ".deb",
+	owner:  []string{"dpkg-query", "--search"},
+	file:   []string{"dpkg-deb", "--show", "--showformat=${Package} ${Version} ${Architecture}"},
+	here:   []string{"dpkg-query", "--show", "--showformat=${Package} ${Version} ${Architecture}", "hactl"},
+	install: []string{
+		"apt-get", "--yes", "--no-install-recommends", "--no-remove", "--allow-downgrades", "--allow-change-held-packages",
+		"-o", "DPkg::Lock::Timeout=120", "-o", "APT::Sandbox::User=root",
+		// dpkg would ask about a configuration file that the administrator has changed, and fail.
+		"-o", "DPkg::Options::=--force-confdef", "-o", "DPkg::Options::=--force-confold", "install",
+	},
+	held: []string{"apt-mark", "showhold", "hactl"},
+	hold: []string{"apt-mark", "hold", "hactl"},
 }, {
 	ending:  ".rpm",
 	owner:   []string{"rpm", "--query", "--file"},
@@ -78,12 +87,21 @@ func (m *Manager) Check(ctx context.Context, file string) error {
 	return nil
 }
 
-// Install installs a package's file.
+// Install installs a package's file. A hold is meant for unattended upgrades, so a held package is
+// replaced, and held again. Changed configuration files stay as they are.
 func (m *Manager) Install(ctx context.Context, file string) error {
 	if _, err := os.Stat(file); err != nil {
 		return errors.New("the package is missing")
 	}
+	held := ""
+	if m.held != nil {
+		held, _ = run(ctx, m.held) // without apt-mark, there is no way to hold it again either
+	}
 	_, err := run(ctx, m.install, file)
+	if held != "" { // dpkg forgets the hold when it unpacks the package, even if a later step fails
+		_, holdErr := run(context.WithoutCancel(ctx), m.hold)
+		err = errors.Join(err, holdErr)
+	}
 	return err
 }
 
