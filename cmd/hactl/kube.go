@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/bootstrap"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kubebin"
@@ -30,13 +31,13 @@ func kubeCommand(e *env) *cli.Command {
 				Usage:     "download kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, and verify them",
 				ArgsUsage: "[VERSION]",
 				Description: "VERSION defaults to that of cluster.yaml, or else to the one that this hactl was tested with. The official release comes\n" +
-					"from dl.k8s.io, and each program's checksum is verified. --from names a mirror instead, or a folder: one\n" +
-					"with the programs, an unpacked kubernetes-server-linux-*.tar.gz, or a copy of a mirror.\n\n" +
+					"from dl.k8s.io, and each program's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
+					"or a folder: one with the programs, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +
-					"~/.local/share/hactl/kube, for `hactl dev up`. With --root DIR they go below DIR. Running programs are not restarted: a\n" +
-					"master changes to another version when cluster.yaml names it and `hactl bootstrap` is run again. Prints the folder.",
+					"~/.local/share/hactl/kube, for `hactl dev up`. With --root DIR they go below DIR. On a master they go to\n" +
+					"binDir/VERSION, and it keeps its version until `hactl upgrade apply`. Prints the folder.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`FOLDER` or https address; default: https://dl.k8s.io/release"},
+					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`FOLDER`, archive or https address; default: https://dl.k8s.io/release"},
 					&cli.StringFlag{Name: "to", TakesFile: true, Usage: "put them into `FOLDER`"},
 					dryRunFlag(),
 					rootFlag(),
@@ -89,7 +90,8 @@ func ownKube(getenv func(string) string) string {
 // devKube is the folder from which `dev up` takes Kubernetes' programs. It is the first one that
 // has them: the folder kube beside hactl, then the user's own, then the masters'.
 func devKube(hactl string, getenv func(string) string) string {
-	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), config.Default().Kubernetes.BinDir}
+	masters := config.Default().Kubernetes
+	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), masters.BinDir, kubebin.Kept(masters.BinDir, masters.Version)}
 	for _, dir := range folders {
 		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
 			return dir
@@ -124,9 +126,14 @@ func kubeGet(c *cli.Context, e *env) error {
 	if err := o.Check(); err != nil {
 		return err
 	}
+	l := layoutOf(c)
+	o.ByVersion = there && sameDir(o.To, cluster.Kubernetes.BinDir) && (isMember(l) || bootstrap.ReadSpare(l) != nil)
 	if c.Bool("dry-run") {
+		if o.ByVersion {
+			o.To = kubebin.Kept(o.To, cmp.Or(o.Version, "VERSION"))
+		}
 		fmt.Fprintf(e.stderr, "would put %s for %s/%s from %s into %s\n",
-			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, o.From, o.To)
+			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, kubebin.Redacted(o.From), o.To)
 		return nil
 	}
 	store, err := kubebin.New(kubebin.Config{
@@ -139,15 +146,30 @@ func kubeGet(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
+	if o.ByVersion {
+		o.To = kubebin.Kept(o.To, version)
+	}
 	fmt.Fprintf(e.stderr, "Kubernetes %s is in %s\n", version, o.To)
-	if there && o.To == cluster.Kubernetes.BinDir && version != cluster.Kubernetes.Version {
+	switch {
+	case o.ByVersion && version == cluster.Kubernetes.Version:
+		fmt.Fprintln(e.stderr, "nothing was restarted; if this master lacked these binaries: hactl bootstrap")
+	case o.ByVersion:
+		fmt.Fprintf(e.stderr, "this master keeps %s; to upgrade the cluster: hactl upgrade plan --from %s\n", cluster.Kubernetes.Version, plain.Word(o.To))
+	case there && o.To == cluster.Kubernetes.BinDir && version != cluster.Kubernetes.Version:
 		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n", cluster.Kubernetes.Version, version)
 	}
-	if c.String("to") == "" && c.String("root") != "" && o.To != cluster.Kubernetes.BinDir {
+	if c.String("to") == "" && c.String("root") != "" && !o.ByVersion && o.To != cluster.Kubernetes.BinDir {
 		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this folder; hactl dev up takes it as --kube-bin")
 	}
 	_, err = fmt.Fprintln(e.stdout, o.To)
 	return err
+}
+
+// sameDir reports whether two paths name one directory, which need not exist.
+func sameDir(a, b string) bool {
+	fa, errA := os.Stat(a)
+	fb, errB := os.Stat(b)
+	return filepath.Clean(a) == filepath.Clean(b) || errA == nil && errB == nil && os.SameFile(fa, fb)
 }
 
 // kubeFolder is one folder of `kube ls -o json`: a contract.
@@ -180,6 +202,9 @@ func kubeLs(c *cli.Context, e *env) error {
 	folders := []string{masters, dev, filepath.Join(filepath.Dir(self), "kube"), ownKube(e.getenv)}
 	if there { // the master runs the programs that cluster.yaml names, even outside --root
 		folders = slices.Insert(folders, 0, cluster.Kubernetes.BinDir)
+	}
+	for _, version := range kubebin.Versions(folders[0]) {
+		folders = append(folders, kubebin.Kept(folders[0], version))
 	}
 	found := []kubeFolder{}
 	for i, dir := range folders {

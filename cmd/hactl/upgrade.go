@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/bootstrap"
@@ -17,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kubebin"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/preflight"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/upgrade/plan"
 	"github.com/hactl/hactl/internal/upgrade/turn"
@@ -76,9 +78,10 @@ func upgradeCommand(e *env) *cli.Command {
 				Name:  "rollback",
 				Usage: "undo the last upgrade, or the part of it that was done",
 				Description: "Each master has kept its old programs. First kube-controller-manager and kube-scheduler are rolled back, then the API\n" +
-					"servers. Kubernetes does not promise that an older minor release can read everything that a newer one wrote.",
+					"servers. Kubernetes does not promise that an older minor release can read everything that a newer one wrote.\n\n" +
+					"Exit code 4: a kubelet is newer than the old API servers; --ignore Kubelets rolls back anyway.",
 				Flags: []cli.Flag{
-					yesFlag(),
+					yesFlag(), ignoreCheckFlag(),
 					&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "only say what would be done"},
 					followFlag(), rootFlag(),
 				},
@@ -103,16 +106,19 @@ func planFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
 			Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true,
-			Usage: "`FOLDER` with Kubernetes' new programs, or kubernetes-server-linux-*.tar.gz; empty: those of the package hactl-kube",
+			Usage: "`FOLDER` with Kubernetes' new programs, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get",
 		},
 		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this program; with --from, before Kubernetes"},
 		&cli.StringFlag{
 			Name: "package", EnvVars: []string{"HACTL_PACKAGE"}, TakesFile: true,
 			Usage: "with --hactl: the .deb or .rpm `FILE` from which this program was installed; the other masters install it, too",
 		},
-		&cli.StringSliceFlag{Name: "ignore", EnvVars: []string{"HACTL_IGNORE"}, Usage: "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated"},
-		nameFlag(), rootFlag(),
+		ignoreCheckFlag(), nameFlag(), rootFlag(),
 	}
+}
+
+func ignoreCheckFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "ignore", EnvVars: []string{"HACTL_IGNORE"}, Usage: "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated"}
 }
 
 func upgradePlan(c *cli.Context, e *env) error {
@@ -187,38 +193,37 @@ func planOf(c *cli.Context, from string) (*plan.Plan, error) {
 	return plan.New(facts, c.StringSlice("ignore")), nil
 }
 
-// packaged is where the package hactl-kube installs its programs.
-const packaged = "/usr/libexec/hactl/kube"
-
 // withPrograms calls f with the folder of the new programs. Programs from an archive are
 // unpacked, and removed after f returns.
 func withPrograms(c *cli.Context, f func(dir string) error) error {
-	const hint = "hactl kube get VERSION --to FOLDER, then --from FOLDER"
+	const hint = "hactl kube get VERSION, then the same command with --from and the folder that it prints"
+	l := layoutOf(c)
+	cluster, _, err := clusterOrDefault(c)
+	if err != nil {
+		return err
+	}
+	bin, managed := preflight.KubeBin(l, cluster, true)
 	from := c.String("from")
 	if from == "" {
-		if _, err := os.Stat(packaged); err != nil {
+		if from = bin.Newest(c.Context); from == "" {
 			return exitcode.Errorf(exitcode.Usage, "--from is missing: where are Kubernetes' new programs?").WithHint(hint)
 		}
-		from = packaged
 	}
-	from, err := filepath.Abs(from)
+	if _, err := os.Stat(from); err != nil {
+		return exitcode.Errorf(exitcode.Usage, "--from: %s: %w", kubebin.Redacted(from), errors.Unwrap(err)).WithHint(hint)
+	}
+	if from, err = filepath.Abs(from); err != nil {
+		return err
+	}
+	scratch := bin.Dir // /tmp is often small or mounted noexec
+	if !managed || unix.Access(scratch, unix.W_OK) != nil {
+		scratch = os.TempDir()
+	}
+	dir, done, err := kubebin.Open(c.Context, from, scratch)
 	if err != nil {
 		return err
 	}
-	switch fi, err := os.Stat(from); {
-	case err != nil:
-		return exitcode.Errorf(exitcode.Usage, "--from: %w", err).WithHint(hint)
-	case fi.IsDir():
-		return f(kubebin.Unpacked(from))
-	}
-	dir, err := os.MkdirTemp("", "hactl-upgrade-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	if err := kubebin.Unpack(c.Context, from, dir); err != nil {
-		return exitcode.Errorf(exitcode.Failed, "--from: %w", err).WithHint("kubernetes-server-linux-*.tar.gz, or a folder with its programs")
-	}
+	defer done()
 	return f(dir)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -14,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/plain"
 	"github.com/hactl/hactl/internal/upgrade"
+	"github.com/hactl/hactl/internal/upgrade/plan"
 	"github.com/hactl/hactl/internal/upgrade/turn"
 )
 
@@ -233,8 +235,8 @@ func upgradeRollback(c *cli.Context, e *env) error {
 				WithHint("hactl restore FROM, with the programs of %s and a backup from before the upgrade", now.From)
 		}
 		fmt.Fprintf(e.stderr, "rolling back %s from %s to %s\n", now.Of(), now.To, now.From)
-		if c.Bool("dry-run") {
-			return nil
+		if err := t.checkRollback(ctx, now, c.StringSlice("ignore")); err != nil || c.Bool("dry-run") {
+			return err
 		}
 		if !c.Bool("yes") {
 			if yes, err := confirm(e, "Roll all masters back to "+now.From+"?"); err != nil || !yes {
@@ -246,6 +248,24 @@ func upgradeRollback(c *cli.Context, e *env) error {
 		}
 		return t.follow(ctx, c.Duration("timeout"))
 	})
+}
+
+// checkRollback prints what speaks against undoing the upgrade r, and returns an error if that
+// prevents it.
+func (t upgradeTool) checkRollback(ctx context.Context, r upgrade.Record, ignore []string) error {
+	if err := plan.CheckIgnore(ignore); err != nil {
+		return exitcode.Errorf(exitcode.Usage, "--ignore: %w", err).WithHint("hactl upgrade rollback --help")
+	}
+	if r.Program == upgrade.ProgramHactl {
+		return nil
+	}
+	found := plan.Rollback(ctx, t.layout, r.From, ignore)
+	fmt.Fprint(t.env.stderr, found.String())
+	if failed := found.Errors(); len(failed) > 0 {
+		return exitcode.Errorf(exitcode.Unhealthy, "%s should not be rolled back now", t.cluster.Name).
+			WithHint("follow the advice above, or insist with --ignore %s", strings.Join(failed, ","))
+	}
+	return nil
 }
 
 // turnBack starts the rollback once no master is in the middle of a part.

@@ -36,20 +36,25 @@ description: |-
   kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, in /opt/hactl/kube, where hactl looks for
   them by default (kubernetes.binDir). A folder with the programs of an official release does as well.
 scripts:
+  preinstall: files/hactl-kube.pin
   postinstall: files/hactl-kube.postinst
-  preremove: files/hactl-kube.prerm
+  preremove: files/hactl-kube.pin
 contents:
-  - {src: kube/kube-apiserver, dst: /usr/libexec/hactl/kube/kube-apiserver}
-  - {src: kube/kube-scheduler, dst: /usr/libexec/hactl/kube/kube-scheduler}
-  - {src: kube/kube-controller-manager, dst: /usr/libexec/hactl/kube/kube-controller-manager}
-  - {src: kube/kubectl, dst: /usr/libexec/hactl/kube/kubectl}
-  # Only the .tar.gz contains these links. dpkg and rpm would replace existing files, so there the package's
-  # scripts create the links.
+  - {src: kube/kube-apiserver, dst: /usr/libexec/hactl/kube/kube-apiserver, packager: deb}
+  - {src: kube/kube-scheduler, dst: /usr/libexec/hactl/kube/kube-scheduler, packager: deb}
+  - {src: kube/kube-controller-manager, dst: /usr/libexec/hactl/kube/kube-controller-manager, packager: deb}
+  - {src: kube/kubectl, dst: /usr/libexec/hactl/kube/kubectl, packager: deb}
+  - {src: kube/kube-apiserver, dst: /usr/libexec/hactl/kube/kube-apiserver, packager: rpm}
+  - {src: kube/kube-scheduler, dst: /usr/libexec/hactl/kube/kube-scheduler, packager: rpm}
+  - {src: kube/kube-controller-manager, dst: /usr/libexec/hactl/kube/kube-controller-manager, packager: rpm}
+  - {src: kube/kubectl, dst: /usr/libexec/hactl/kube/kubectl, packager: rpm}
+  # The scripts create the links in this directory, because dpkg and rpm would replace existing files.
   - {dst: /opt/hactl/kube, type: dir}
-  - {src: /usr/libexec/hactl/kube/kube-apiserver, dst: /opt/hactl/kube/kube-apiserver, type: symlink, packager: tar.gz}
-  - {src: /usr/libexec/hactl/kube/kube-scheduler, dst: /opt/hactl/kube/kube-scheduler, type: symlink, packager: tar.gz}
-  - {src: /usr/libexec/hactl/kube/kube-controller-manager, dst: /opt/hactl/kube/kube-controller-manager, type: symlink, packager: tar.gz}
-  - {src: /usr/libexec/hactl/kube/kubectl, dst: /opt/hactl/kube/kubectl, type: symlink, packager: tar.gz}
+  # A .tar.gz has no scripts that could protect a master, so it only adds a version. hactl bootstrap links to it.
+  - {src: kube/kube-apiserver, dst: "/opt/hactl/kube/v${KUBE_VERSION}/kube-apiserver", expand: true, packager: tar.gz}
+  - {src: kube/kube-scheduler, dst: "/opt/hactl/kube/v${KUBE_VERSION}/kube-scheduler", expand: true, packager: tar.gz}
+  - {src: kube/kube-controller-manager, dst: "/opt/hactl/kube/v${KUBE_VERSION}/kube-controller-manager", expand: true, packager: tar.gz}
+  - {src: kube/kubectl, dst: "/opt/hactl/kube/v${KUBE_VERSION}/kubectl", expand: true, packager: tar.gz}
   - {src: copyright/hactl-kube, dst: /usr/share/doc/hactl-kube/copyright}
 ---
 name: podmaster

@@ -185,8 +185,61 @@ func TestHactlKube(t *testing.T) {
 		}
 		check("installed", true)
 	}
-	m.run(t, "hactl-kube.prerm", "upgrade")
+	m.run(t, "hactl-kube.pin", "upgrade")
 	check("upgraded", true)
-	m.run(t, "hactl-kube.prerm", "remove")
+	m.run(t, "hactl-kube.pin", "remove")
 	check("removed", false)
+}
+
+// installKube installs or upgrades hactl-kube in the order of dpkg and rpm.
+func (m machine) installKube(t *testing.T, version string) {
+	t.Helper()
+	m.run(t, "hactl-kube.pin", "upgrade")
+	m.write(t, "/opt/hactl/kube/.keep", "")
+	for _, name := range []string{"kube-apiserver", "kubectl"} {
+		m.write(t, "/usr/libexec/hactl/kube/"+name, "#!/bin/sh\necho Kubernetes "+version+"\n")
+	}
+	m.run(t, "hactl-kube.postinst", "configure")
+}
+
+// A master that links to the package's binaries keeps its version when the package is upgraded or
+// removed, wherever its binDir is. After hactl reset, removing the package leaves nothing of it.
+func TestHactlKubeLeavesAMasterAlone(t *testing.T) {
+	const unit = "/etc/systemd/system/kube-apiserver.service"
+	for dir, start := range map[string]string{"/opt/hactl/kube": "/opt/hactl/kube/kube-apiserver", "/opt/our kube": `"/opt/our kube/kube-apiserver"`} {
+		m := newMachine(t)
+		runs := func(when, version string) {
+			t.Helper()
+			for _, name := range []string{"kube-apiserver", "kubectl"} {
+				if out, err := exec.CommandContext(t.Context(), filepath.Join(m.root, dir, name)).Output(); err != nil || string(out) != "Kubernetes "+version+"\n" {
+					t.Errorf("%s, %s: %s says %q, %v", dir, when, name, out, err)
+				}
+			}
+		}
+		m.installKube(t, "v1.34.0")
+		m.installKube(t, "v1.35.4")
+		m.write(t, dir+"/.keep", "")
+		for _, name := range []string{"kube-apiserver", "kubectl"} {
+			if link := filepath.Join(dir, name); !m.has(link) {
+				if err := os.Symlink(m.root+"/usr/libexec/hactl/kube/"+name, m.root+link); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		runs("before it is a master", "v1.35.4")
+		m.write(t, unit, "# Rendered by hactl\nExecStart="+start+" --secure-port=6444\n")
+		m.write(t, dir+"/v1.35.4/.pin-kubectl", "left by a power cut")
+		m.installKube(t, "v1.36.3")
+		runs("after an upgrade", "v1.35.4")
+		m.installKube(t, "v1.35.4")
+		m.run(t, "hactl-kube.pin", "remove")
+		runs("after its removal", "v1.35.4")
+		if err := os.Remove(m.root + unit); err != nil {
+			t.Fatal(err)
+		}
+		m.run(t, "hactl-kube.pin", "remove")
+		if m.has("/opt/hactl/kube/kubectl") || m.has("/opt/hactl/kube/v1.35.4") {
+			t.Errorf("%s: links or copies are left", dir)
+		}
+	}
 }

@@ -29,6 +29,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 		return "", err
 	}
 	programs := r.programs()
+	_, programs.KubeBin, _ = r.kubeSource(ctx)
 	if err := programs.Find(ctx); err != nil {
 		return "", err
 	}
@@ -65,6 +66,7 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 	if c.facts == nil {
 		f := preflight.Gather(ctx, preflight.Config{
 			Cluster: r.cluster, Name: r.self.Name, Layout: r.cfg.Layout, Hactl: r.cfg.Hactl, Podmaster: r.cfg.Podmaster,
+			Restoring: r.cfg.Restore != nil,
 		})
 		c.facts, c.ways, c.shown = &f, map[string][]preflight.Way{}, map[string]bool{}
 	}

@@ -70,6 +70,9 @@ func (r *run) units(ctx context.Context) (string, error) {
 		return "", err
 	}
 	r.order = order
+	if err := r.pinKubernetes(ctx); err != nil {
+		return "", err
+	}
 	changed, err := r.cfg.Systemd.Changed(want)
 	if err != nil {
 		return "", err

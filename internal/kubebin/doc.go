@@ -14,7 +14,7 @@
 // versions are checked, and the official release (KUBE=release), whose checksums are verified.
 //
 // Get and Look are for `hactl kube`: they install a release's programs on a machine without a
-// clone, and list what a folder contains.
+// clone, and list what a folder contains. Bin is the directory from which a master runs them.
 //
 // The package needs little besides the standard library, so that `go run` of its command starts
 // quickly in a fresh clone.

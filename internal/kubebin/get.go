@@ -25,10 +25,12 @@ import (
 type Order struct {
 	// Version is a version of Kubernetes, such as v1.36.3. Empty: that of kube-apiserver in From.
 	Version string
-	// From is a folder, or the https address of a mirror. The default is the official release.
+	// From is a folder, an archive, or the https address of a mirror. The default is the official release.
 	From string
 	// To is the folder for the programs, where they replace those of other versions.
 	To string
+	// ByVersion puts the programs into the subdirectory of their version instead: Kept(To, version).
+	ByVersion bool
 }
 
 var wholeVersion = regexp.MustCompile(`^v\d+\.\d+\.\d+(?:[-+][0-9A-Za-z.+-]+)?$`)
@@ -46,10 +48,14 @@ func (o *Order) Check() error {
 	}
 	if o.Remote() {
 		if !secure(o.From) {
-			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", o.From).WithHint("an https address, or a folder")
+			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(o.From)).
+				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a folder")
+		}
+		if strings.HasSuffix(o.From, ".tar.gz") {
+			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(o.From), officialRelease).WithHint("download it, and use --from FILE")
 		}
 		if o.Version == "" {
-			return exitcode.Errorf(exitcode.Usage, "which version from %s?", o.From)
+			return exitcode.Errorf(exitcode.Usage, "which version from %s?", Redacted(o.From))
 		}
 		o.From = strings.TrimRight(o.From, "/")
 	}
@@ -80,7 +86,7 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 	}
 	for _, d := range old {
 		if err := os.RemoveAll(d); err != nil {
-			return "", fmt.Errorf("remove what a command that was killed left: %w", err)
+			return "", fmt.Errorf("remove stale temporary files: %w", err)
 		}
 	}
 	tmp, err := os.MkdirTemp(o.To, ".new-")
@@ -103,24 +109,51 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 			return "", fmt.Errorf("%s: %w", p.Name, notHere(err, o.To))
 		}
 	}
-	for _, p := range set.Programs {
-		if err := place(filepath.Join(tmp, p.Name), filepath.Join(o.To, p.Name)); err != nil {
-			return "", err
+	return set.Version, o.install(tmp, set.Version)
+}
+
+// install moves the verified programs of a version from tmp to their place.
+func (o Order) install(tmp, version string) error {
+	to := o.To
+	if o.ByVersion {
+		if !wholeVersion.MatchString(version) {
+			return exitcode.Errorf(exitcode.Failed, "the programs report %q, which is not a version of Kubernetes", version)
+		}
+		to = Kept(to, version)
+	}
+	if named := filepath.Base(to); named != version && slices.Contains(linkedVersions(filepath.Dir(to)), named) {
+		return exitcode.Errorf(exitcode.Refused, "%s has the running version, and cannot take %s", to, version).WithHint("the same command without --to")
+	}
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
+	for _, name := range masterPrograms {
+		inheritLabel(filepath.Join(to, name), filepath.Join(tmp, name))
+		if err := place(filepath.Join(tmp, name), filepath.Join(to, name)); err != nil {
+			return err
 		}
 	}
-	return set.Version, nil
+	return nil
 }
 
 // gather fills dir with the programs.
 func (s *Store) gather(ctx context.Context, o Order, set Set, dir string) error {
 	if !o.Remote() {
+		isArchive, err := isFile(o.From)
+		if err != nil {
+			return err
+		}
+		if isArchive {
+			s.say("unpacking %s", o.From)
+			return unpack(ctx, o.From, dir)
+		}
 		return s.copyFrom(ctx, o.From, set, dir)
 	}
 	err := s.downloadFrom(ctx, o.From, set, dir)
 	switch {
 	case errors.Is(err, errNotFound):
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("check whether %s has %s for %s/%s, or use a folder or a mirror with --from", o.From, o.Version, runtime.GOOS, s.cfg.Arch)
+			WithHint("check whether %s has %s for %s/%s, or use a folder or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
 	case err != nil:
 		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a folder or a mirror; nothing was installed")
 	}
@@ -161,7 +194,10 @@ func place(from, to string) error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", to, err)
 	}
-	return os.Rename(from, to)
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
 // archivePlaces are where the programs can be in a folder: directly in it, or where an archive of
@@ -224,6 +260,14 @@ func copyChecked(from, to string) (how string, err error) {
 		return "", err
 	}
 	defer out.Close()
+	if how, err = copyVerified(from, atomicfile.NewPacedWriter(out), in); err != nil {
+		return "", err
+	}
+	return how, out.Close()
+}
+
+// copyVerified copies in, the content of the file from, and compares a checksum beside that file.
+func copyVerified(from string, out io.Writer, in io.Reader) (how string, err error) {
 	for _, sum := range []struct {
 		ext string
 		new func() hash.Hash
@@ -240,16 +284,14 @@ func copyChecked(from, to string) (how string, err error) {
 		if err != nil {
 			return "", err
 		}
-		if _, err := io.Copy(io.MultiWriter(atomicfile.NewPacedWriter(out), h), in); err != nil {
+		if _, err := io.Copy(io.MultiWriter(out, h), in); err != nil {
 			return "", err
 		}
 		if got := hexSum(h); got != want {
 			return "", fmt.Errorf("%s: its checksum is %s, but the file beside it says %s", from, got, want)
 		}
-		return "checksum right", out.Close()
+		return "checksum right", nil
 	}
-	if _, err := io.Copy(atomicfile.NewPacedWriter(out), in); err != nil {
-		return "", err
-	}
-	return "no checksum is beside it", out.Close()
+	_, err = io.Copy(out, in)
+	return "no checksum is beside it", err
 }

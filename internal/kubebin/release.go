@@ -37,7 +37,7 @@ func (s *Store) releaseURL() (string, error) {
 		return officialRelease, nil
 	}
 	if !secure(base) {
-		return "", exitcode.Errorf(exitcode.Usage, "HACTL_KUBE_RELEASE_URL=%s: want an https address", base).
+		return "", exitcode.Errorf(exitcode.Usage, "HACTL_KUBE_RELEASE_URL=%s: want an https address", Redacted(base)).
 			WithHint("unset it for %s", officialRelease)
 	}
 	return strings.TrimRight(base, "/"), nil
@@ -47,7 +47,11 @@ func (s *Store) releaseURL() (string, error) {
 // place, so only TLS protects them.
 func secure(address string) bool {
 	u, err := url.Parse(address)
-	return err == nil && u.Scheme == "https" && u.Host != ""
+	if err != nil || u.Scheme != "https" || u.Host == "" {
+		return false
+	}
+	// An unescaped / ? or # in a password would make its first part the host, and the rest a path.
+	return !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") || u.User == nil && !strings.Contains(u.Host, ":")
 }
 
 // download fills dir with the official release of set.
@@ -61,7 +65,7 @@ func (s *Store) download(ctx context.Context, set Set, dir string) error {
 		return nil
 	case errors.Is(err, errNotFound):
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("check whether %s has %s for %s/%s; KUBE=source builds it", base, set.Version, runtime.GOOS, s.cfg.Arch)
+			WithHint("check whether %s has %s for %s/%s; KUBE=source builds it", Redacted(base), set.Version, runtime.GOOS, s.cfg.Arch)
 	default:
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
 			WithHint("run the same command again, or use KUBE=source to build from source; nothing was installed")
@@ -71,7 +75,7 @@ func (s *Store) download(ctx context.Context, set Set, dir string) error {
 // downloadFrom fills dir with the release of set from base, after verifying each program's
 // checksum.
 func (s *Store) downloadFrom(ctx context.Context, base string, set Set, dir string) error {
-	s.say("downloading %s %s from %s: %s", set.Name, set.Version, base, strings.Join(names(set), ", "))
+	s.say("downloading %s %s from %s: %s", set.Name, set.Version, Redacted(base), strings.Join(names(set), ", "))
 	for i, p := range set.Programs {
 		path := strings.NewReplacer("VERSION", set.Version, "OS", runtime.GOOS, "ARCH", s.cfg.Arch, "PROGRAM", p.Name).Replace(set.ReleasePath)
 		bar := s.progress()
@@ -109,7 +113,7 @@ func (s *Store) fetchVerified(ctx context.Context, address, path string, tick fu
 		return err
 	}
 	if got := hexSum(h); got != want {
-		return fmt.Errorf("%s: its %s is %s, the release says %s", address, ext[1:], got, want)
+		return fmt.Errorf("%s: its %s is %s, the release says %s", Redacted(address), ext[1:], got, want)
 	}
 	return f.Close()
 }
@@ -120,7 +124,7 @@ func (s *Store) fetchSum(ctx context.Context, address string, size int) (string,
 	if err := s.fetch(ctx, address, 4096, &b); err != nil {
 		return "", err
 	}
-	return parseSum(address, b.String(), size)
+	return parseSum(Redacted(address), b.String(), size)
 }
 
 // parseSum returns the checksum in a file: either alone, or in the format of sha512sum.
@@ -144,12 +148,13 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	idle := time.AfterFunc(time.Minute, func() { cancel(errors.New("the server sent nothing for a minute")) })
 	defer idle.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	address = Redacted(address) // from here on it is only printed
 	if err != nil {
-		return err
+		return fmt.Errorf("get %s: %w", address, withoutAddress(err))
 	}
 	resp, err := s.cfg.HTTP.Do(req)
 	if err != nil {
-		return fmt.Errorf("get %s: %w", address, orCause(ctx, err))
+		return fmt.Errorf("get %s: %w", address, orCause(ctx, withoutAddress(err)))
 	}
 	defer resp.Body.Close()
 	switch {
@@ -158,7 +163,7 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Errorf("get %s: %s", address, resp.Status)
 	case resp.Request.URL.Scheme != "https":
-		return fmt.Errorf("get %s: it leads to %s, which is not https", address, resp.Request.URL)
+		return fmt.Errorf("get %s: it leads to %s, which is not https", address, Redacted(resp.Request.URL.String()))
 	}
 	n, err := io.Copy(w, &idleReader{r: io.LimitReader(resp.Body, limit+1), reset: func() { idle.Reset(time.Minute) }})
 	switch {

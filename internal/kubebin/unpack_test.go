@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,10 +18,10 @@ func archive(t *testing.T, names ...string) []byte {
 	z := gzip.NewWriter(&b)
 	w := tar.NewWriter(z)
 	for _, name := range names {
-		if err := w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(name))}); err != nil {
+		if err := w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len("#!" + name))}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Write([]byte(name)); err != nil {
+		if _, err := w.Write([]byte("#!" + name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -48,6 +49,9 @@ func TestUnpack(t *testing.T) {
 		{"spoilt", flipped, "checksum"},
 		{"of something else", archive(t, "README", at+"kube-apiserver"), "has no kube-scheduler, kube-controller-manager, kubectl"},
 		{"none", []byte("PK"), "is not a .tar.gz"},
+		{"decompressed", gunzipped(t, whole), ""},
+		{"huge", zeros(t, maxUnpacked+1), "no binary of Kubernetes has more than 256"},
+		{"filled with zeros", zeros(t, 1<<16), "kube-apiserver: it is not a Linux executable"},
 	} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "x.tar.gz")
@@ -55,16 +59,65 @@ func TestUnpack(t *testing.T) {
 			t.Fatal(err)
 		}
 		to := t.TempDir()
-		err := Unpack(t.Context(), file, to)
+		err := unpack(t.Context(), file, to)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)
 		}
 		if c.want == "" {
 			for _, name := range Names() {
-				if text, err := os.ReadFile(filepath.Join(to, name)); err != nil || string(text) != at+name {
+				if text, err := os.ReadFile(filepath.Join(to, name)); err != nil || string(text) != "#!"+at+name {
 					t.Errorf("%s: %q, %v", name, text, err)
 				}
 			}
 		}
+	}
+}
+
+func gunzipped(t *testing.T, data []byte) []byte {
+	t.Helper()
+	z, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, err := io.ReadAll(z)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plain
+}
+
+// zeros returns the beginning of an archive with a kube-apiserver of that size.
+func zeros(t *testing.T, size int64) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	if err := tar.NewWriter(&b).WriteHeader(&tar.Header{Name: "kube-apiserver", Typeflag: tar.TypeReg, Size: size}); err != nil {
+		t.Fatal(err)
+	}
+	return append(b.Bytes(), make([]byte, 1<<16)...)
+}
+
+// An archive is unpacked where the caller says. What a killed command has left there is removed, but
+// not what another command is using.
+func TestOpenAnArchive(t *testing.T) {
+	file, scratch := filepath.Join(t.TempDir(), "x.tar.gz"), t.TempDir()
+	write(t, file, string(archive(t, masterPrograms...)), 0o600)
+	write(t, filepath.Join(scratch, ".hactl-unpacked-killed", "kubectl"), "", 0o755)
+	first, firstDone, err := Open(t.Context(), file, scratch)
+	if err != nil || filepath.Dir(first) != scratch {
+		t.Fatalf("%s, %v", first, err)
+	}
+	_, done, err := Open(t.Context(), file, scratch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done()
+	only(t, first)
+	firstDone()
+	write(t, file+".sha256", sum256("another archive"), 0o600)
+	if _, _, err := Open(t.Context(), file, scratch); err == nil || !strings.Contains(err.Error(), "the file beside it says") {
+		t.Errorf("with a wrong checksum: %v", err)
+	}
+	if left, err := os.ReadDir(scratch); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
 	}
 }

@@ -53,6 +53,7 @@ func Use(dir, version string, names ...string) error {
 		if now, err := os.Readlink(link); err == nil && now == to {
 			continue
 		}
+		inheritLabel(link, filepath.Join(dir, to))
 		tmp := filepath.Join(dir, ".link-"+name)
 		if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("use %s %s: %w", name, version, err)
@@ -73,6 +74,11 @@ func Uses(dir, version string, names ...string) bool {
 		to, err := os.Readlink(filepath.Join(dir, name))
 		return err == nil && to == filepath.Join(version, name)
 	})
+}
+
+// linkedVersions returns the stored versions to which programs in dir link.
+func linkedVersions(dir string) []string {
+	return slices.DeleteFunc(versionsNamed(dir), func(version string) bool { return !Uses(dir, version, masterPrograms...) })
 }
 
 // Versions returns the versions whose programs dir stores.

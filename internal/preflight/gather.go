@@ -32,6 +32,8 @@ type Config struct {
 	// machine's id there. Without them, names and clocks are not compared.
 	Peers   []Peer
 	Machine string
+	// Restoring says that the machine will start from a backup, whatever version it runs now.
+	Restoring bool
 }
 
 // gatherTimeout limits each examination.
@@ -66,6 +68,11 @@ func Gather(ctx context.Context, cfg Config) Facts {
 		}
 	}
 
+	f.Old = lookOld(cfg.Layout)
+	if f.Cluster != nil {
+		cfg.Cluster = withKubeSource(ctx, cfg.Layout, f.Cluster, f.member() && !cfg.Restoring)
+	}
+
 	var wg sync.WaitGroup
 	look := func(g func(context.Context)) {
 		wg.Go(func() {
@@ -78,7 +85,6 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	look(func(ctx context.Context) { f.Systemd = lookSystemd(ctx) })
 	look(func(ctx context.Context) { f.Programs, f.Kubelet = lookPrograms(ctx, cfg) })
 	look(func(ctx context.Context) { f.Serving = lookServing(ctx, ownUnit) })
-	look(func(ctx context.Context) { f.Old = lookOld(cfg.Layout) })
 	if f.Master.Name != "" {
 		look(func(ctx context.Context) { ports = lookPorts(ctx, f.Cluster, f.Master) })
 		look(func(ctx context.Context) { f.Duplicates, f.DuplicatesErr = lookDuplicates(ctx, f.Master.Address) })
@@ -86,7 +92,7 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	wg.Wait()
 	f.Ports = ports
 	if f.Master.Name != "" { // after looking for other installations
-		f.Refusals, f.RefusalsErr = kube.Ask(ctx, f.Cluster, f.Master.Name)
+		f.Refusals, f.RefusalsErr = kube.Ask(ctx, cfg.Cluster, f.Master.Name)
 	}
 	f.Kernel = lookKernel("")
 	f.Kernel.NoPidfd = lacksPidfd()

@@ -265,9 +265,13 @@ func podmasterRuns(p Program) bool {
 
 func judgeKubernetes(f *Facts, v *verdict) {
 	want := f.Cluster.Kubernetes.Version
+	cure := "put " + want + " there, or correct kubernetes.version"
+	if f.member() && f.Serving != "" && f.Serving != want {
+		cure = "set kubernetes.version to " + f.Serving + ", which runs here; hactl upgrade apply changes a cluster's version"
+	}
 	for _, p := range f.Programs {
 		if p.Kubernetes && p.Err == nil && p.Version != want {
-			v.Add(Error, "put "+want+" there, or correct kubernetes.version", "%s is %s, but kubernetes.version is %s", p.Path, p.Version, want)
+			v.Add(Error, cure, "%s is %s, but kubernetes.version is %s", p.Path, p.Version, want)
 		}
 	}
 	now, next := minor(f.Serving), minor(want)

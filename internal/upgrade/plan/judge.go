@@ -137,12 +137,17 @@ func judgeKubelets(f *Facts, v *verdict) {
 	if f.NodesErr != nil {
 		v.Add(Error, "hactl status", "could not list the nodes: %v", f.NodesErr)
 	}
-	next := upgrade.Minor(f.to())
+	judgeSkew(f.Nodes, f.to(), v)
+}
+
+// judgeSkew checks that API servers of a version support the nodes' kubelets.
+func judgeSkew(nodes []Node, version string, v *verdict) {
+	next := upgrade.Minor(version)
 	if next == 0 {
 		return
 	}
 	var older, newer []string
-	for _, n := range f.Nodes {
+	for _, n := range nodes {
 		has := upgrade.Minor(n.Kubelet)
 		switch {
 		case has == 0: // one that never registered
