@@ -1,25 +1,26 @@
 package kubeapi
 
 import (
-	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 	"syscall"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/transport"
 )
 
-// timeout limits each request except those of Watch and Open.
+// timeout limits each request of Do, and each page of a list.
 const timeout = 10 * time.Second
-
-// maxAnswer is more than any object in etcd can have.
-const maxAnswer = 4 << 20
 
 // Config is the address of an API, and the credentials for it.
 type Config struct {
@@ -33,148 +34,140 @@ type Config struct {
 
 // Client sends requests to a Kubernetes API. Close it after use.
 type Client struct {
-	cfg  Config
-	http *http.Client
+	server      string
+	connections *http.Client
+	rest        *rest.RESTClient
+	invalid     error // why there is no REST client; every request returns it
 }
 
 // New returns a Client, which connects at the first request.
 func New(cfg Config) (*Client, error) {
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(cfg.CA) {
+	if len(cfg.CA) == 0 { // client-go would trust the machine's CAs
 		return nil, errors.New("no CA for the Kubernetes API")
 	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, ServerName: cfg.ServerName}
-	if len(cfg.Cert) > 0 {
-		pair, err := tls.X509KeyPair(cfg.Cert, cfg.Key)
-		if err != nil {
-			return nil, err
-		}
-		conf.Certificates = []tls.Certificate{pair}
+	conf, err := transport.TLSConfigFor(&transport.Config{
+		TLS: transport.TLSConfig{CAData: cfg.CA, ServerName: cfg.ServerName, CertData: cfg.Cert, KeyData: cfg.Key},
+	})
+	if err != nil {
+		return nil, err
 	}
-	return &Client{cfg, &http.Client{Transport: &http.Transport{TLSClientConfig: conf}}}, nil
+	// client-go's own transports are shared by the whole process, and follow HTTPS_PROXY.
+	connections := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}}
+	via := connections.Transport
+	if cfg.Token != "" {
+		via = transport.NewBearerAuthRoundTripper(cfg.Token, via)
+	}
+	c := newClient(cfg.Server, connections, via)
+	return c, c.invalid
 }
 
 // Over returns a Client for server, https://HOST:PORT, that uses the connections and credentials
 // of client.
-func Over(client *http.Client, server string) *Client { return &Client{Config{Server: server}, client} }
+func Over(client *http.Client, server string) *Client {
+	return newClient(server, client, client.Transport)
+}
+
+// As returns a Client that impersonates the user, over the connections of c.
+func (c *Client) As(user string, groups ...string) *Client {
+	if c.invalid != nil {
+		return c
+	}
+	who := transport.ImpersonationConfig{UserName: user, Groups: groups}
+	return newClient(c.server, c.connections, transport.NewImpersonatingRoundTripper(who, c.rest.Client.Transport))
+}
+
+func newClient(server string, connections *http.Client, via http.RoundTripper) *Client {
+	statuses := runtime.NewScheme()
+	statuses.AddUnversionedTypes(schema.GroupVersion{Version: "v1"}, &metav1.Status{})
+	c := &Client{server: server, connections: connections}
+	c.rest, c.invalid = rest.UnversionedRESTClientForConfigAndClient(&rest.Config{
+		Host: server, QPS: -1, WarningHandler: rest.NoWarnings{},
+		ContentConfig: rest.ContentConfig{
+			ContentType: runtime.ContentTypeJSON, NegotiatedSerializer: serializer.NewCodecFactory(statuses).WithoutConversion(),
+		},
+	}, &http.Client{
+		Transport:     via,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	})
+	return c
+}
 
 // Close closes the client's idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
-
-// Error is an unsuccessful answer.
-type Error struct {
-	Code    int // the HTTP status
-	Message string
-	After   time.Duration // how long to wait, if the server asks for the same request again
-}
-
-func (e *Error) Error() string {
-	return fmt.Sprintf("the API server answered %d: %s", e.Code, e.Message)
-}
-
-// Is reports whether err is an answer with that HTTP status.
-func Is(err error, code int) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Code == code
-}
+func (c *Client) Close() { c.connections.CloseIdleConnections() }
 
 // Do sends a request with in as its JSON body, and decodes the answer into out. Either can be nil.
 // A PATCH is a merge patch.
 func (c *Client) Do(ctx context.Context, method, path string, in, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return c.within(ctx, timeout, method, path, in, out)
+}
+
+func (c *Client) within(ctx context.Context, limit time.Duration, method, path string, in, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	resp, err := c.send(ctx, method, path, in)
+	answer, err := c.send(ctx, method, path, in)
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	defer answer.Close()
+	text, err := io.ReadAll(answer)
 	if err != nil || out == nil {
 		return err
 	}
 	return json.Unmarshal(text, out)
 }
 
+// Open requests something that is not JSON, such as metrics. The caller closes it.
+func (c *Client) Open(ctx context.Context, path string) (io.ReadCloser, error) {
+	return c.send(ctx, http.MethodGet, path, nil)
+}
+
 // Watch calls the function each for every event of the watch at path, starting with the existing
 // objects as added. It returns when the connection ends, which balancers and servers cause now and
 // then, when ctx ends, or when the function returns an error.
 func (c *Client) Watch(ctx context.Context, path string, each func(kind string, object json.RawMessage) error) error {
-	resp, err := c.send(ctx, http.MethodGet, path, nil)
+	events, err := c.Open(ctx, path)
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
-	for dec := json.NewDecoder(resp.Body); ; {
-		var event struct {
-			Type   string          `json:"type"`
-			Object json.RawMessage `json:"object"`
-		}
+	defer events.Close()
+	for dec := json.NewDecoder(events); ; {
+		var event metav1.WatchEvent
 		err := dec.Decode(&event)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+		switch {
+		case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET):
 			return nil
+		case err != nil:
+			return err
+		case event.Type == string(watch.Error):
+			status := metav1.Status{Code: http.StatusInternalServerError}
+			if err := json.Unmarshal(event.Object.Raw, &status); err != nil {
+				return err
+			}
+			return errorOf(status)
 		}
-		if err == nil && event.Type == "ERROR" {
-			err = failure(http.StatusInternalServerError, event.Object)
-		}
-		if err == nil {
-			err = each(event.Type, event.Object)
-		}
-		if err != nil {
+		if err := each(event.Type, event.Object.Raw); err != nil {
 			return err
 		}
 	}
 }
 
-// send returns a successful answer.
-func (c *Client) send(ctx context.Context, method, path string, in any) (*http.Response, error) {
-	var body bytes.Buffer
+// send returns the body of a successful answer.
+func (c *Client) send(ctx context.Context, method, path string, in any) (io.ReadCloser, error) {
+	if c.invalid != nil {
+		return nil, c.invalid
+	}
+	req := c.rest.Verb(method).RequestURI(path).MaxRetries(0).SetHeader("User-Agent", "hactl")
 	if in != nil {
-		if err := json.NewEncoder(&body).Encode(in); err != nil {
+		body, err := json.Marshal(in)
+		if err != nil {
 			return nil, err
 		}
+		kind := runtime.ContentTypeJSON
+		if method == http.MethodPatch {
+			kind = string(types.MergePatchType)
+		}
+		req.SetHeader("Content-Type", kind).Body(body)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.cfg.Server+path, &body)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("User-Agent", "hactl")
-	req.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
-		req.Header.Set("Content-Type", "application/merge-patch+json")
-	}
-	if c.cfg.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
-	}
-	resp, err := c.http.Transport.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode < 300 {
-		return resp, nil
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if err != nil {
-		return nil, err
-	}
-	refused := failure(resp.StatusCode, text)
-	if seconds, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil {
-		refused.After = time.Duration(seconds) * time.Second
-	}
-	return nil, refused
-}
-
-// failure decodes a Status object.
-func failure(code int, text []byte) *Error {
-	var s struct {
-		Message string
-		Code    int
-	}
-	if json.Unmarshal(text, &s) != nil || s.Message == "" {
-		s.Message = fmt.Sprintf("%.200q", text)
-	}
-	if s.Code != 0 {
-		code = s.Code
-	}
-	return &Error{Code: code, Message: s.Message}
+	answer, err := req.Stream(ctx)
+	return answer, translate(err)
 }

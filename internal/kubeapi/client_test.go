@@ -101,3 +101,54 @@ func TestWatch(t *testing.T) {
 		t.Error("no error without time")
 	}
 }
+
+// Neither a page nor a single answer has a limit, and a list survives a compaction in its middle.
+func TestLargeList(t *testing.T) {
+	node := fmt.Sprintf(`{"name": "n", "labels": %q}`, strings.Repeat("x", 50<<10))
+	compacted := false
+	c := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		next := "more"
+		if r.URL.Query().Has("continue") {
+			if next = ""; !compacted {
+				compacted = true
+				refuse(w, http.StatusGone, "the continue token is too old")
+				return
+			}
+		}
+		fmt.Fprintf(w, `{"metadata": {"continue": %q}, "items": [%s]}`, next, strings.Repeat(node+",", pageSize-1)+node)
+	})
+	got, err := List[struct{ Name string }](t.Context(), c, "/nodes", nil)
+	if err != nil || len(got) != 2*pageSize {
+		t.Errorf("%d nodes, %v", len(got), err)
+	}
+}
+
+// refuse answers as an API server does.
+func refuse(w http.ResponseWriter, code int, message string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	fmt.Fprintf(w, `{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": %d, "message": %q}`, code, message)
+}
+
+// client-go would repeat the one request, and send the token to wherever the other one leads.
+func TestNothingIsRepeatedOrRedirected(t *testing.T) {
+	var asked []string
+	c := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		asked = append(asked, r.URL.Path)
+		if r.URL.Path == "/moved" {
+			http.Redirect(w, r, "/elsewhere", http.StatusFound)
+			return
+		}
+		w.Header().Set("Retry-After", "1")
+		refuse(w, http.StatusTooManyRequests, "busy")
+	})
+	if err := c.Do(t.Context(), http.MethodPost, "/busy", struct{}{}, nil); err == nil || err.Error() != "the API server answered 429: busy" {
+		t.Errorf("%v", err)
+	}
+	if err := c.Do(t.Context(), http.MethodGet, "/moved", nil, nil); !Is(err, http.StatusFound) {
+		t.Errorf("%v", err)
+	}
+	if !slices.Equal(asked, []string{"/busy", "/moved"}) {
+		t.Errorf("asked for %v", asked)
+	}
+}
