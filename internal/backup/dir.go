@@ -123,7 +123,7 @@ func (d *dir) List(context.Context) ([]Entry, error) {
 }
 
 // Open implements Target.
-func (d *dir) Open(_ context.Context, name string) (io.ReadCloser, error) {
+func (d *dir) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err := d.checkMounted(); err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (d *dir) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, d.explain(err)
 	}
-	return f, nil
+	return Watch(ctx, f), nil
 }
 
 // Delete implements Target.

@@ -250,7 +250,7 @@ func TestBadPlaces(t *testing.T) {
 		t.Errorf("below a file: %v", err)
 	}
 	for text, want := range map[string]string{
-		"": "aws_access_key_id", "[default]\naws_access_key_id = x\n": "partial", "\xff\xfe[\x00": "UTF-8",
+		"": "aws_access_key_id", "[default]\naws_access_key_id = x\n": "needs both", "\xff\xfe[\x00": "UTF-8",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

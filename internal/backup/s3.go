@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -14,20 +13,21 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/hactl/hactl/internal/exitcode"
 )
 
-// S3 says how to reach the server for s3:// places. Empty fields are read from the environment,
-// like Amazon's own tools do.
+// S3 says how to reach the server for s3:// places. For empty fields, and files that do not
+// exist, the environment is read, as by Amazon's own tools.
 type S3 struct {
 	Endpoint string // https://HOST[:PORT]; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL; default Amazon's
 	Region   string // AWS_REGION, AWS_DEFAULT_REGION; default: ask the server
 	CAFile   string // PEM, in addition to the system's CAs; AWS_CA_BUNDLE
+	Proxy    string // http://HOST:PORT; HTTPS_PROXY, HTTP_PROXY, NO_PROXY
 	// PathStyle is ENDPOINT/BUCKET, HostStyle is BUCKET.ENDPOINT. Default: what the server is
 	// known to support.
 	PathStyle, HostStyle bool
@@ -53,41 +53,29 @@ const amazon = "https://s3.amazonaws.com"
 
 type bucket struct {
 	url, name, prefix string
+	proxy             string // empty: none is configured
+	partSize          int64
 	client            *minio.Client
 }
 
 func newBucket(text, name, prefix string, c S3) (Target, error) {
-	wrong := func(format string, args ...any) error {
-		return exitcode.Errorf(exitcode.Usage, text+": "+format, args...).WithHint("etcd.backup.s3 in the configuration; docs/backup.md")
+	wrong := func(format string, args ...any) *exitcode.Error {
+		return exitcode.Errorf(exitcode.Usage, "%s: "+format, append([]any{text}, args...)...).WithHint("etcd.backup.s3 in the configuration; docs/backup.md")
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), amazon)
 	c.Region = cmp.Or(c.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	c.CAFile = cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE"))
+	if hasPassword(c.Endpoint) {
+		return nil, wrong("the endpoint must hold no user and password")
+	}
 	u, err := url.Parse(c.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, wrong("endpoint %q: want https://HOST[:PORT]", c.Endpoint)
 	}
-	transport, err := minio.DefaultTransport(u.Scheme == "https")
+	access, err := readAccess(c.CredentialsFile)
 	if err != nil {
-		return nil, err
+		return nil, wrong("%w", err).WithHint("correct the file that etcd.backup.s3.credentialsFile names; on a new machine: export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…")
 	}
-	transport.DialContext = (&net.Dialer{Timeout: 10 * time.Second, KeepAlive: 15 * time.Second}).DialContext
-	transport.ResponseHeaderTimeout = s3Wait
-	if c.CAFile != "" && u.Scheme == "https" {
-		pem, err := os.ReadFile(c.CAFile)
-		if err != nil {
-			return nil, wrong("%w", err)
-		}
-		pool, err := x509.SystemCertPool()
-		if err != nil {
-			pool = x509.NewCertPool()
-		}
-		if !pool.AppendCertsFromPEM(pem) {
-			return nil, wrong("%s has no certificate in PEM", c.CAFile)
-		}
-		transport.TLSClientConfig.RootCAs = pool
-	}
-	keys, err := s3Keys(c.CredentialsFile)
+	transport, err := s3Transport(c, u.Scheme == "https", access.proxy)
 	if err != nil {
 		return nil, wrong("%w", err)
 	}
@@ -98,35 +86,14 @@ func newBucket(text, name, prefix string, c S3) (Target, error) {
 		lookup = minio.BucketLookupDNS
 	}
 	client, err := minio.New(u.Host, &minio.Options{
-		Creds: keys, Secure: u.Scheme == "https", Transport: transport, Region: c.Region, BucketLookup: lookup, MaxRetries: s3Tries,
+		Creds: access.keys, Secure: u.Scheme == "https", Transport: transport, Region: c.Region, BucketLookup: lookup, MaxRetries: s3Tries,
 	})
 	if err != nil {
 		return nil, wrong("%w", err)
 	}
-	return &bucket{text, name, prefix, client}, nil
-}
-
-// s3Keys reads the keys. It never uses a cloud's metadata service.
-func s3Keys(file string) (*credentials.Credentials, error) {
-	if file == "" {
-		keys := credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
-		if v, err := keys.GetWithContext(nil); err != nil || v.AccessKeyID == "" || v.SecretAccessKey == "" {
-			return nil, errors.New("no keys: neither credentialsFile, nor AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, nor ~/.aws/credentials")
-		}
-		return keys, nil
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("read its keys: %w", err)
-	}
-	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
-		return nil, fmt.Errorf("%s is in UTF-16: save it as UTF-8", file)
-	}
-	keys := credentials.New(&credentials.FileAWSCredentials{Filename: file})
-	if v, err := keys.GetWithContext(nil); err != nil || v.AccessKeyID == "" || v.SecretAccessKey == "" {
-		return nil, errors.Join(fmt.Errorf("%s has no aws_access_key_id and aws_secret_access_key under [default]", file), err)
-	}
-	return keys, nil
+	// minio-go would turn Amazon's names into their dual-stack form, which private endpoints do not resolve.
+	client.SetS3EnableDualstack(strings.Contains(u.Host, ".dualstack."))
+	return &bucket{url: text, name: name, prefix: prefix, proxy: c.Proxy, partSize: partSize, client: client}, nil
 }
 
 func (b *bucket) String() string { return b.url }
@@ -136,12 +103,11 @@ func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
 // Put implements Target: an object only exists once its last part has been confirmed.
 func (b *bucket) Put(ctx context.Context, name string, r io.ReaderAt, size int64) error {
 	b.sweep(ctx)
-	_, err := b.client.PutObject(ctx, b.name, b.key(name), io.NewSectionReader(r, 0, size), size,
-		minio.PutObjectOptions{PartSize: partSize, NumThreads: 2, ContentType: "application/octet-stream"})
+	err := b.upload(ctx, b.key(name), r, size)
 	if err == nil {
 		return nil
 	}
-	if size > partSize {
+	if size > b.partSize {
 		b.abort(ctx, name)
 	}
 	if cause := context.Cause(ctx); cause != nil {
@@ -151,7 +117,7 @@ func (b *bucket) Put(ctx context.Context, name string, r io.ReaderAt, size int64
 }
 
 // abort deletes the parts of a failed upload, which would otherwise remain stored, invisible and
-// at a cost. The client has tried that once, but a part that was being sent at that time stays.
+// at a cost. It tries repeatedly, because a part that is still on its way stays.
 func (b *bucket) abort(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s3Wait/3)
 	defer cancel()
@@ -190,7 +156,7 @@ func (b *bucket) List(ctx context.Context) ([]Entry, error) {
 		if o.Err != nil {
 			return nil, b.explain(o.Err)
 		}
-		if e, ok := ParseName(path.Base(o.Key), o.Size); ok {
+		if e, ok := ParseName(path.Base(o.Key), o.Size); ok && o.Key == b.key(e.Name) {
 			all = append(all, e)
 		}
 	}
@@ -263,9 +229,11 @@ func (b *bucket) explain(err error) error {
 		answer.StatusCode == http.StatusForbidden:
 		return failed.WithHint("check the keys (etcd.backup.s3.credentialsFile, or the AWS environment variables) and their permissions for %s%s", b.name, server)
 	case errors.As(err, &certificate):
-		return failed.WithHint("set etcd.backup.s3.caFile to the file with the server's CA; on a new machine: export AWS_CA_BUNDLE=FILE")
-	case errors.As(err, &network):
-		return failed.WithHint("check that it answers here: curl -I %s; its address is etcd.backup.s3.endpoint", b.client.EndpointURL())
+		return failed.WithHint("etcd.backup.s3.caFile must name an existing file with the server's CA; on a new machine: export AWS_CA_BUNDLE=FILE")
+	case errors.As(err, &network) && b.proxy != "":
+		return failed.WithHint("check that it answers here: curl -I --proxy %s %s; a proxy's login is proxy_user and proxy_password in the credentials file", b.proxy, b.client.EndpointURL())
+	case errors.As(err, &network), errors.Is(err, errStalled):
+		return failed.WithHint("check that it answers here: curl -I %s; its address is etcd.backup.s3.endpoint, a proxy is etcd.backup.s3.proxy", b.client.EndpointURL())
 	}
 	return failed.WithHint("check the server's address and keys in etcd.backup.s3 of the configuration")
 }

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/pem"
 	"encoding/xml"
 	"errors"
@@ -9,12 +11,15 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -22,7 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/exitcode"
 )
 
-// objects is a fake S3 server with the functions that small backups need; test/faults/backups
+// objects is a fake S3 server with Object Lock, which demands Content-MD5; test/faults/backups
 // uses a real one. If fail is not nil, it answers the request instead.
 type objects struct {
 	mu   sync.Mutex
@@ -39,6 +44,16 @@ func (o *objects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name, query := strings.TrimPrefix(r.URL.Path, "/"), r.URL.Query()
 	data, there := o.all[name]
 	switch {
+	case query.Has("uploads") && r.Method == http.MethodPost:
+		fmt.Fprint(w, `<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>`)
+	case r.Method == http.MethodPost:
+		var done struct{ Part []struct{ PartNumber string } }
+		_ = xml.NewDecoder(r.Body).Decode(&done) // the object is empty then
+		for _, p := range done.Part {
+			o.all[name] = append(o.all[name], o.all[name+p.PartNumber]...)
+			delete(o.all, name+p.PartNumber)
+		}
+		fmt.Fprint(w, `<CompleteMultipartUploadResult><Bucket>bucket</Bucket></CompleteMultipartUploadResult>`)
 	case query.Has("uploads"):
 		fmt.Fprint(w, `<ListMultipartUploadsResult></ListMultipartUploadsResult>`)
 	case query.Get("list-type") == "2":
@@ -48,7 +63,11 @@ func (o *objects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return // truncated: nothing is stored
 		}
-		o.all[name] = body
+		if sum := md5.Sum(body); r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]) {
+			refuse(w, http.StatusBadRequest, "InvalidRequest")
+			return
+		}
+		o.all[name+query.Get("partNumber")] = body
 		w.Header().Set("ETag", `"x"`)
 	case r.Method == http.MethodDelete:
 		delete(o.all, name)
@@ -86,6 +105,21 @@ func (o *objects) list(w io.Writer, bucket, prefix string) {
 
 func serveObjects(t *testing.T) (*objects, Target) {
 	t.Helper()
+	o, settings := startObjects(t)
+	return o, openBucket(t, "s3://bucket/größe x/prod", settings)
+}
+
+func openBucket(t *testing.T, url string, settings S3) Target {
+	t.Helper()
+	p, err := NewTarget(url, Options{S3: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func startObjects(t *testing.T) (*objects, S3) {
+	t.Helper()
 	o := &objects{all: map[string][]byte{}}
 	server := httptest.NewTLSServer(o)
 	t.Cleanup(server.Close)
@@ -94,11 +128,7 @@ func serveObjects(t *testing.T) (*objects, Target) {
 	if err := errors.Join(os.WriteFile(ca, cert, 0o600), os.WriteFile(keys, []byte("[default]\naws_access_key_id = a\naws_secret_access_key = b\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewTarget("s3://bucket/größe x/prod", Options{S3: S3{Endpoint: server.URL, Region: "r", CAFile: ca, CredentialsFile: keys, PathStyle: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return o, p
+	return o, S3{Endpoint: server.URL, Region: "r", CAFile: ca, CredentialsFile: keys, PathStyle: true}
 }
 
 func TestBucket(t *testing.T) {
@@ -177,4 +207,112 @@ func TestBucketGoesAwayMeanwhile(t *testing.T) {
 	if _, err := p.Open(t.Context(), nameAt(1)); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "curl -I") {
 		t.Errorf("without an answer: %v", err)
 	}
+}
+
+func TestBucketTakesParts(t *testing.T) {
+	o, p := serveObjects(t)
+	p.(*bucket).partSize = 10
+	for n, data := range []string{"one part..", "two parts, both full", "three parts, the last short"} {
+		if err := p.Put(t.Context(), nameAt(n), strings.NewReader(data), int64(len(data))); err != nil {
+			t.Fatal(err)
+		}
+		if got := o.all["bucket/größe x/prod/"+nameAt(n)]; string(got) != data {
+			t.Errorf("stored %q, want %q", got, data)
+		}
+	}
+}
+
+func TestBucketListsWhatItStored(t *testing.T) {
+	for _, prefix := range []string{"a//b", "/a/b//", "a/./b", "a/c/../b"} {
+		o, settings := startObjects(t)
+		p := openBucket(t, "s3://bucket/"+prefix, settings)
+		if err := p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1); err != nil {
+			t.Fatal(err)
+		}
+		if all, err := p.List(t.Context()); err != nil || len(all) != 1 || o.all["bucket/a/b/"+nameAt(1)] == nil {
+			t.Errorf("%s: listed %v, %v; stored %q", prefix, all, err, o.all)
+		}
+	}
+}
+
+// The files that the configuration names are in the backup, and a new machine does not have them yet.
+func TestBucketFromANewMachine(t *testing.T) {
+	withoutAWS(t)
+	_, settings := startObjects(t)
+	t.Setenv("AWS_CA_BUNDLE", settings.CAFile)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", settings.CredentialsFile)
+	settings.CAFile, settings.CredentialsFile = filepath.Join(t.TempDir(), "ca.crt"), filepath.Join(t.TempDir(), "keys")
+	if _, err := openBucket(t, "s3://bucket/prod", settings).List(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestBucketBehindAProxy(t *testing.T) {
+	server := httptest.NewServer(&objects{})
+	defer server.Close()
+	var passed atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Proxy-Authorization") == "Basic "+base64.StdEncoding.EncodeToString([]byte("me:p@ss")) {
+			passed.Add(1)
+		}
+		(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}}).ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	keys := credentialsFile(t, cleanKeys+"proxy_user = me\nproxy_password = p@ss\n")
+	p := openBucket(t, "s3://bucket/prod", S3{Endpoint: server.URL, Region: "r", CredentialsFile: keys, Proxy: proxy.URL})
+	if _, err := p.List(t.Context()); err != nil || passed.Load() == 0 {
+		t.Errorf("%d requests came through the proxy with its password: %v", passed.Load(), err)
+	}
+}
+
+// With a region, signing a URL sends no request.
+func TestAmazonIsCalledByItsPlainName(t *testing.T) {
+	for endpoint, want := range map[string]string{
+		amazon:                               "bucket.s3.eu-west-1.amazonaws.com",
+		"https://s3.eu-west-1.amazonaws.com": "bucket.s3.eu-west-1.amazonaws.com",
+		"https://s3.dualstack.eu-west-1.amazonaws.com": "bucket.s3.dualstack.eu-west-1.amazonaws.com",
+	} {
+		p := openBucket(t, "s3://bucket/prod", S3{Endpoint: endpoint, Region: "eu-west-1", CredentialsFile: credentialsFile(t, cleanKeys)})
+		if u, err := p.(*bucket).client.PresignedGetObject(t.Context(), "bucket", "x", time.Hour, nil); err != nil || u.Host != want {
+			t.Errorf("%s: %v, %v; want %s", endpoint, u, err, want)
+		}
+	}
+}
+
+// stalling is a server whose responses stop after their first bytes.
+type stalling struct{}
+
+func (stalling) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, w := io.Pipe()
+	go func() { _, _ = w.Write([]byte("<ListBucketResult>")) }()
+	header := http.Header{"Etag": {`"x"`}, "Last-Modified": {time.Unix(1, 0).UTC().Format(http.TimeFormat)}, "Content-Length": {"1000"}}
+	return &http.Response{StatusCode: http.StatusOK, Header: header, Body: body, ContentLength: 1000, Request: r}, nil
+}
+
+func TestBucketStalls(t *testing.T) {
+	if transport, err := s3Transport(S3{}, false, nil); err != nil {
+		t.Fatal(err)
+	} else if _, ok := transport.(watchedTransport); !ok {
+		t.Fatal("responses are not watched")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		client, err := minio.New("127.0.0.1", &minio.Options{Region: "r", Transport: watchedTransport{stalling{}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := &bucket{url: "s3://bucket", name: "bucket", client: client}
+		_, listErr := p.List(t.Context())
+		r, err := p.Open(t.Context(), nameAt(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		_, readErr := io.ReadAll(r)
+		for _, err := range []error{listErr, readErr} {
+			var coded *exitcode.Error
+			if !errors.Is(err, errStalled) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "curl -I") {
+				t.Errorf("a stalled response: %v", err)
+			}
+		}
+	})
 }

@@ -6,7 +6,9 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -42,11 +44,23 @@ type Options struct {
 	Typed bool
 }
 
+// login matches a URL that begins with USER@ or USER:PASSWORD@. url.Parse misses a password with a
+// slash, and its errors quote the URL.
+var login = regexp.MustCompile(`^[^/]*//([^/]*|[^/]*:.*)@`)
+
+func hasPassword(url string) bool { return login.MatchString(url) }
+
+var errPassword = exitcode.Errorf(exitcode.Usage, "a destination's URL must hold no user and password").
+	WithHint("s3://bucket/prefix, with the keys in etcd.backup.s3.credentialsFile, or in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+
 // NewTarget returns the place for a URL: dir:///folder or s3://bucket/prefix.
 func NewTarget(text string, o Options) (Target, error) {
 	wrong := func(format string, args ...any) error {
 		return exitcode.Errorf(exitcode.Usage, "place %q: "+format, append([]any{text}, args...)...).
 			WithHint("dir:///var/backups/hactl or s3://bucket/prefix")
+	}
+	if hasPassword(text) {
+		return nil, errPassword
 	}
 	u, err := url.Parse(text)
 	if err != nil {
@@ -69,7 +83,7 @@ func NewTarget(text string, o Options) (Target, error) {
 		if u.Host == "" {
 			return nil, wrong("no bucket")
 		}
-		return newBucket(text, u.Host, strings.Trim(u.Path, "/"), o.S3)
+		return newBucket(text, u.Host, strings.Trim(path.Clean("/"+u.Path), "/"), o.S3)
 	default:
 		return nil, wrong("unknown kind of place")
 	}
@@ -79,14 +93,17 @@ func NewTarget(text string, o Options) (Target, error) {
 // s3://bucket/prefix/NAME. For a place alone, it opens the newest complete backup there.
 func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.ReadCloser, error) {
 	if from == "-" {
-		return io.NopCloser(stdin), nil
+		return interruptible(ctx, io.NopCloser(stdin)), nil
 	}
 	if !strings.Contains(from, "://") {
 		f, err := os.Open(from)
 		if err != nil {
 			return nil, exitcode.Errorf(exitcode.Failed, "open the backup: %w", err).WithHint("hactl backup ls lists backups; you can also use a file, a pipe (-), dir:///folder or s3://bucket/prefix")
 		}
-		return f, nil
+		if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
+			return Watch(ctx, f), nil // it may be on a share
+		}
+		return interruptible(ctx, f), nil
 	}
 	place, name := from, ""
 	if i := strings.LastIndexByte(from, '/'); strings.HasSuffix(from, ".tar.zst.age") {

@@ -94,6 +94,7 @@ etcd:
     #-   region: us-east-1
     #-   caFile: /etc/hactl/s3-ca.crt
     #-   addressing: path         # or host
+    #-   proxy: http://proxy.example.com:3128
     #-   credentialsFile: /etc/hactl/s3-credentials # like ~/.aws/credentials; default: the AWS environment variables
 
 loadBalancer:

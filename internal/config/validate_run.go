@@ -83,7 +83,14 @@ func (k *checker) backupMore(b Backup) {
 	if every, err := b.RehearseEvery(); err != nil || every != 0 && every < time.Hour || every == 0 && b.Rehearse != RehearseNever {
 		k.bad("etcd.backup.rehearse", b.Rehearse, "must be a duration of at least 1h, or %s", RehearseNever)
 	}
-	if e := b.S3.Endpoint; e != "" {
+	if p := b.S3.Proxy; strings.Contains(p, "@") { // do not print it
+		k.bad("etcd.backup.s3.proxy", "", "must hold no user and password; they belong in etcd.backup.s3.credentialsFile, as proxy_user and proxy_password")
+	} else if u, err := url.Parse(p); p != "" && (err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "") {
+		k.bad("etcd.backup.s3.proxy", p, "must be http://HOST:PORT")
+	}
+	if e := b.S3.Endpoint; strings.Contains(e, "@") {
+		k.bad("etcd.backup.s3.endpoint", "", "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
+	} else if e != "" {
 		if u, err := url.Parse(e); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "" {
 			k.bad("etcd.backup.s3.endpoint", e, "must be https://HOST[:PORT]")
 		}
@@ -105,6 +112,8 @@ var recipient = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
 func (k *checker) backupURL(field, to string) {
 	u, err := url.Parse(to)
 	switch {
+	case err != nil && strings.Contains(to, "@"): // a password with a slash; do not print it
+		k.bad(field, "", "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
 	case err != nil || u.Scheme == "":
 		k.bad(field, to, "must be a URL: dir:///folder or s3://bucket/prefix")
 	case u.User != nil:

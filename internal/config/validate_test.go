@@ -190,6 +190,9 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.Etcd.Backup.Rehearse = "0s" }, "etcd.backup.rehearse", "0s", "at least 1h"},
 		{func(c *Cluster) { c.Etcd.Backup.Rehearse = "5m" }, "etcd.backup.rehearse", "5m", "at least 1h"},
 		{func(c *Cluster) { c.Etcd.Backup.S3.Endpoint = "s3.example.com" }, "etcd.backup.s3.endpoint", "s3.example.com", "https://"},
+		{func(c *Cluster) { c.Etcd.Backup.S3.Proxy = "proxy:3128" }, "etcd.backup.s3.proxy", "proxy:3128", "http://"},
+		{func(c *Cluster) { c.Etcd.Backup.S3.Proxy = "http://me:secret@proxy:3128" }, "etcd.backup.s3.proxy", "", "proxy_password"},
+		{func(c *Cluster) { c.Etcd.Backup.To = []string{"s3://id:se/cret@bucket"} }, "etcd.backup.to[0]", "", "credentialsFile"},
 		{func(c *Cluster) { c.Etcd.Backup.S3.CAFile = "ca.crt" }, "etcd.backup.s3.caFile", "ca.crt", "absolute"},
 		{func(c *Cluster) { c.Etcd.Backup.S3.Addressing = "dns" }, "etcd.backup.s3.addressing", "dns", "path or host"},
 

@@ -55,7 +55,7 @@ func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	return backup.Options{
 		Memory: l.Under("/var/lib/hactl/backup-folders.json"), KeepFree: []string{l.EtcdData(), l.State()},
 		S3: backup.S3{
-			Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile,
+			Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, Proxy: s.Proxy, CredentialsFile: s.CredentialsFile,
 			PathStyle: s.Addressing == config.S3PathStyle, HostStyle: s.Addressing == config.S3HostStyle,
 		},
 	}
