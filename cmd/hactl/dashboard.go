@@ -93,8 +93,10 @@ func agentsIn(file string) ([]dashboard.Agent, error) {
 // statusOptionsAt selects whom to ask: this master's cluster, or that of --root.
 func statusOptionsAt(c *cli.Context) (statusOptions, error) {
 	o := statusOptions{layout: layoutOf(c)}
-	var err error
-	o.cluster, err = config.Load(o.layout)
+	err := mastersOnly(o.layout, "run it on a master; a dashboard also runs here: hactl dashboard --help")
+	if err == nil {
+		o.cluster, err = config.Load(o.layout)
+	}
 	return o, err
 }
 

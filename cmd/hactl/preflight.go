@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/urfave/cli/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/preflight"
+	"github.com/hactl/hactl/internal/worker"
 )
 
 // ignorePreflightFlag is for preflight and the commands that begin with it.
@@ -31,6 +33,7 @@ func preflightCommand(e *env) *cli.Command {
 			"errors, which keep bootstrap from starting, and warnings.\n" +
 			"\n" +
 			"Which master this is: --name, or the one with an address of this machine, or else with its host name.\n" +
+			"On a worker, and with --worker, it runs the checks of hactl join --worker instead.\n" +
 			"\n" +
 			"Exit code 0: no errors (there may be warnings); 4: errors; 2: wrong use.\n" +
 			"\n" +
@@ -42,6 +45,7 @@ func preflightCommand(e *env) *cli.Command {
 				Usage: "the cluster's configuration `FILE`, with its drop-ins in FILE.d and /etc/hactl/cluster.yaml.d; empty: /etc/hactl/cluster.yaml",
 			},
 			&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: determined from addresses and host name"},
+			&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "check whether this machine can become a worker"},
 			ignorePreflightFlag(),
 			&cli.BoolFlag{Name: "firewall", EnvVars: []string{"HACTL_FIREWALL"}, Usage: "check nothing; print the rules that open a master's ports in firewalld, nftables and ufw"},
 			jsonFlag("table"),
@@ -67,12 +71,15 @@ func runPreflight(c *cli.Context, e *env) error {
 	if c.Bool("firewall") {
 		return printFirewall(e, cfg, asJSON)
 	}
-	ctx := c.Context
-	facts := preflight.Gather(ctx, cfg)
-	if err := ctx.Err(); err != nil {
+	var report *preflight.Report
+	if c.Bool("worker") || c.String("config")+cfg.Name == "" && onlyWorker(cfg.Layout) {
+		report, err = worker.Preflight(c.Context, cfg.Layout, ignore)
+	} else {
+		report = preflight.NewReport(preflight.Gather(c.Context, cfg), ignore)
+	}
+	if err := cmp.Or(c.Err(), err); err != nil {
 		return err // an interrupted check is not the machine's fault
 	}
-	report := preflight.NewReport(facts, ignore)
 	if asJSON {
 		err = writeJSON(e.stdout, report)
 	} else {

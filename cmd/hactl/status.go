@@ -58,6 +58,7 @@ func statusCommand(e *env) *cli.Command {
 		Name:  "status",
 		Usage: "show one verdict about the cluster, with its reasons",
 		Description: "Asks every part of the cluster directly, within 3 seconds; it needs neither the local agent nor a quorum of etcd.\n" +
+			"On a worker it reports on that node.\n" +
 			"Exit code 0: healthy; 4: degraded or down; 5: nothing answered.",
 		Flags: append(statusFlags(), rootFlag(), &cli.StringFlag{
 			Name: "front-door", EnvVars: []string{"HACTL_FRONT_DOOR"},
@@ -71,7 +72,9 @@ func statusCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			opts.layout = layoutOf(c)
+			if opts.layout = layoutOf(c); onlyWorker(opts.layout) {
+				return workerStatus(c.Context, e, opts)
+			}
 			if opts.cluster, err = config.Load(opts.layout); err != nil {
 				return err
 			}

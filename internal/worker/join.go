@@ -81,17 +81,13 @@ func (r *run) settle() error {
 }
 
 func (r *run) preflight(ctx context.Context) (string, error) {
-	own, err := readOwn(r.cfg.Layout)
+	report, err := r.check(ctx)
 	if err != nil {
 		return "", err
 	}
-	report, version := preflight.Worker(ctx, preflight.WorkerConfig{
-		Kubelet: r.kubelet, Port: r.port(), Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false,
-	}, r.cfg.Ignore)
 	for _, f := range report.Findings {
 		r.say("%s %s: %s\n  cure: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
 	}
-	r.version = version
 	return "the machine passes the checks", report.Err()
 }
 
@@ -102,6 +98,9 @@ func (r *run) port() int {
 			n, _ := strconv.Atoi(port) // 0 means any port, which is never taken
 			return n
 		}
+	}
+	if c, err := config.Load(r.cfg.Layout); err == nil {
+		return c.FrontDoor.Port
 	}
 	return config.Default().FrontDoor.Port
 }

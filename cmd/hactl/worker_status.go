@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/worker"
+	"github.com/hactl/hactl/internal/workload/systemd"
+)
+
+// onlyWorker reports whether this machine is a worker and not a master. Any user can tell that by
+// the configuration, which the masters have written.
+func onlyWorker(l layout.Layout) bool {
+	text, err := os.ReadFile(l.ConfigFile())
+	if err != nil || !strings.HasPrefix(string(text), joining.Mark) {
+		return false
+	}
+	r, err := worker.Read(l)
+	return errors.Is(err, fs.ErrPermission) || err == nil && !r.Master
+}
+
+// mastersOnly refuses a command on a worker, where all masters would seem broken.
+func mastersOnly(l layout.Layout, hint string) error {
+	if !onlyWorker(l) {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Usage, "this machine is a worker, which cannot ask the masters' agents or etcd").WithHint("%s", hint)
+}
+
+// workerStatus is hactl status on a worker.
+func workerStatus(ctx context.Context, e *env, o statusOptions) error {
+	r, err := worker.Read(o.layout)
+	if err != nil {
+		return exitcode.Errorf(exitcode.Failed, "this machine is a worker: %w", err).WithHint("run it as root")
+	}
+	units, err := systemd.NewInstaller("", nil)
+	if err != nil {
+		return err
+	}
+	defer units.Close()
+	var last *worker.Status
+	for {
+		s := worker.Check(ctx, o.layout, r, units)
+		if ctx.Err() == nil && (last == nil || !slices.Equal(last.Reasons, s.Reasons)) {
+			if err := printWorkerStatus(e, o, s); err != nil {
+				return err
+			}
+		}
+		switch last = s; {
+		case o.watch:
+			if pauseFor(ctx, o.every) != nil {
+				return nil //nolint:nilerr // users stop watching with Ctrl-C
+			}
+		case ctx.Err() == nil && s.Verdict != status.Healthy:
+			return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
+		default:
+			return ctx.Err()
+		}
+	}
+}
+
+func printWorkerStatus(e *env, o statusOptions, s *worker.Status) error {
+	var b strings.Builder
+	switch {
+	case o.output == status.FormatJSON && o.watch:
+		return json.NewEncoder(e.stdout).Encode(s)
+	case o.output == status.FormatJSON:
+		return writeJSON(e.stdout, s)
+	case o.output == status.FormatYAML:
+		text, err := yaml.Marshal(s)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(&b, "---\n%s", text)
+	default:
+		fmt.Fprintf(&b, "worker %s of cluster %s is %s\n", plain.Text(s.Node), plain.Text(s.Cluster), s.Verdict)
+		for _, r := range s.Reasons {
+			fmt.Fprintf(&b, "  %s\n    try: %s\n", plain.Text(r.Text), r.Hint)
+		}
+		b.WriteString("For the control plane, run hactl status on a master.\n")
+	}
+	_, err := fmt.Fprint(e.stdout, b.String())
+	return err
+}

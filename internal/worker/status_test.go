@@ -1,0 +1,35 @@
+package worker
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStatusOfAWorker(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	want := func(text string) {
+		t.Helper()
+		r, err := Read(w.cfg.Layout)
+		w.ok(err)
+		s := Check(t.Context(), w.cfg.Layout, r, w)
+		got := []string{string(s.Verdict)}
+		for _, reason := range s.Reasons {
+			got = append(got, reason.Code)
+		}
+		if strings.Join(got, " ") != text {
+			t.Errorf("%+v, want %s", s, text)
+		}
+	}
+	want("healthy")
+	w.ok(w.Stop(t.Context(), follower+".timer"))
+	want("degraded process-not-active")
+	w.mu.Lock()
+	clear(w.nodes)
+	w.mu.Unlock()
+	want("down node-not-ready process-not-active")
+	_, err := Leave(t.Context(), w.cfg)
+	w.ok(err)
+	want("down node-left")
+}
