@@ -3,8 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"sync"
@@ -42,8 +42,11 @@ func supportCommand(e *env) *cli.Command {
 		Description: "Collects state, events, metrics, command lines and the last log lines of all masters, and writes them into one archive,\n" +
 			"by default hactl-support-CLUSTER-TIME.tar.gz here; - is stdout. It lists what it packed and what it could not get;\n" +
 			"the same list is the archive's first file. Keys, tokens and passwords are removed; names and addresses are not: check\n" +
-			"before you pass it on.",
-		Flags:  []cli.Flag{rootFlag()},
+			"before you pass it on. Exit code 6: the archive is written, but a master was too slow to send all that it has.",
+		Flags: []cli.Flag{
+			rootFlag(),
+			&cli.DurationFlag{Name: "timeout", Value: time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up on a master that sends nothing for this long"},
+		},
 		Action: func(c *cli.Context) error { return runSupport(c, e) },
 	}
 }
@@ -52,7 +55,13 @@ func runSupport(c *cli.Context, e *env) error {
 	if c.NArg() > 1 {
 		return exitcode.Errorf(exitcode.Usage, "one file is enough, and %d were given", c.NArg()).WithHint("hactl support [FILE]")
 	}
-	l := layoutOf(c)
+	l, patience := layoutOf(c), c.Duration("timeout")
+	if patience <= 0 {
+		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", patience)
+	}
+	if err := mastersOnly(l, "run it on a master"); err != nil {
+		return err
+	}
 	cluster, err := config.Load(l)
 	if err != nil {
 		return err
@@ -62,12 +71,21 @@ func runSupport(c *cli.Context, e *env) error {
 	if to == "" {
 		to = folder + ".tar.gz"
 	}
-	files, missing := gatherSupport(c.Context, e, cluster, l)
+	files, missing, slow := gatherSupport(c.Context, e, cluster, l, patience)
 	if err := c.Err(); err != nil {
 		return err
 	}
 	contents := support.Contents(files, missing)
 	fmt.Fprint(e.stderr, contents)
+	if err := writeSupport(e, to, folder, contents, files); err != nil || len(slow) == 0 {
+		return err
+	}
+	return exitcode.Errorf(exitcode.TimedOut, "the archive is written, but lacks what %s did not send in time", strings.Join(slow, " and ")).
+		WithHint("hactl support --timeout %v; or run it there, too", 5*patience)
+}
+
+// writeSupport writes the archive into the file to, and prints its name; - is stdout.
+func writeSupport(e *env, to, folder, contents string, files []support.File) error {
 	if to == "-" {
 		return support.Archive(e.stdout, folder, contents, files)
 	}
@@ -87,23 +105,29 @@ func runSupport(c *cli.Context, e *env) error {
 	return nil
 }
 
-// gatherSupport asks the whole cluster, and lists what is missing.
-func gatherSupport(ctx context.Context, e *env, cluster *config.Cluster, l layout.Layout) (files []support.File, missing []string) {
+// gatherSupport asks the whole cluster, and lists what is missing, and the masters that were too slow.
+func gatherSupport(ctx context.Context, e *env, cluster *config.Cluster, l layout.Layout, patience time.Duration) (files []support.File, missing, slow []string) {
 	clean := support.NewScrubber(l, cluster)
 	for _, k := range supportCommands {
 		text := clean.Clean(answerOf(ctx, e, l, k.command))
 		files = append(files, support.File{Name: k.file, What: k.what, Text: text})
 	}
-	parts, without := make([][]support.File, len(cluster.Masters)), make([][]string, len(cluster.Masters))
+	parts, without := make([][]support.File, len(cluster.Masters)), make([][]error, len(cluster.Masters))
 	var wg sync.WaitGroup
 	for i, m := range cluster.Masters {
-		wg.Go(func() { parts[i], without[i] = supportPart(ctx, cluster, l, m, clean) })
+		wg.Go(func() { parts[i], without[i] = supportPart(ctx, cluster, l, m, clean, patience) })
 	}
 	wg.Wait()
-	for i := range parts {
-		files, missing = append(files, parts[i]...), append(missing, without[i]...)
+	for i, m := range cluster.Masters {
+		files = append(files, parts[i]...)
+		for _, err := range without[i] {
+			missing = append(missing, err.Error())
+		}
+		if errors.Is(errors.Join(without[i]...), support.ErrSlow) {
+			slow = append(slow, m.Name)
+		}
 	}
-	return files, missing
+	return files, missing, slow
 }
 
 // answerOf is what a hactl command prints, with its error.
@@ -122,34 +146,28 @@ func answerOf(ctx context.Context, e *env, l layout.Layout, command string) []by
 
 // supportPart is what m's agent returns or, if it does not answer and m is this machine, what m's
 // files say.
-func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber) (files []support.File, missing []string) {
+func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, patience time.Duration) (files []support.File, missing []error) {
 	open := openAt(l, cluster, m)
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	part, err := open(ctx, support.Path)
-	if err == nil {
-		defer part.Close()
-		files, err = support.ReadPart(part)
+	sources := master.MetricsSources(cluster, m)
+	metrics, errs := make([][]byte, len(sources)), make([]error, len(sources))
+	var wg sync.WaitGroup
+	for i, s := range sources { // one that hangs must not delay the others
+		wg.Go(func() { metrics[i], errs[i] = support.Fetch(ctx, open, master.MetricsPath+s.Program, patience) })
 	}
+	files, err := support.FetchPart(ctx, open, patience, clean)
 	if local, here := collect.Locals(cluster, l)[m.Name]; err != nil && here {
 		files, err = ownPart(ctx, cluster, m.Name, local)
 	}
 	if err != nil {
-		missing = append(missing, m.Name+": "+err.Error())
+		missing = append(missing, fmt.Errorf("%s: %w", m.Name, err))
 	}
-	for _, s := range master.MetricsSources(cluster, m) {
-		answer, err := open(ctx, master.MetricsPath+s.Program)
-		if err != nil {
-			missing = append(missing, fmt.Sprintf("%s/metrics/%s: %v", m.Name, s.Program, err))
-			continue
+	wg.Wait()
+	for i, s := range sources {
+		if errs[i] != nil {
+			missing = append(missing, fmt.Errorf("%s/metrics/%s: %w", m.Name, s.Program, errs[i]))
 		}
-		text, err := io.ReadAll(answer)
-		_ = answer.Close()
-		if err != nil {
-			missing = append(missing, fmt.Sprintf("%s/metrics/%s: %v", m.Name, s.Program, err))
-		}
-		if len(text) > 0 {
-			files = append(files, support.File{Name: m.Name + "/metrics/" + s.Program + ".txt", Text: clean.Clean(text)})
+		if len(metrics[i]) > 0 {
+			files = append(files, support.File{Name: m.Name + "/metrics/" + s.Program + ".txt", Text: clean.Clean(metrics[i])})
 		}
 	}
 	return files, missing

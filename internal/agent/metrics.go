@@ -92,7 +92,8 @@ func (a *Agent) handlers() map[string]http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "application/x-tar")
-		if err := (support.Host{Cluster: c, Name: name, Layout: l, Units: units}).Part(r.Context(), w); err != nil {
+		err = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(support.PartTimeout))
+		if err := errors.Join(err, support.Host{Cluster: c, Name: name, Layout: l, Units: units}.Part(r.Context(), w)); err != nil {
 			a.cfg.Logger.Warn("hactl support did not get everything from this master", "err", err)
 		}
 	})

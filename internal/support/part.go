@@ -2,10 +2,12 @@ package support
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,6 +27,10 @@ const (
 	// logLines and logBytes limit each log to its end.
 	logLines = 20000
 	logBytes = 4 << 20
+	// logTimeout is how long journalctl may take for one log.
+	logTimeout = 45 * time.Second
+	// PartTimeout is how long an agent may take to send its part.
+	PartTimeout = 30 * time.Minute
 )
 
 // File is a file of the archive.
@@ -49,9 +55,13 @@ func (h Host) Part(ctx context.Context, w io.Writer) error {
 	out := tar.NewWriter(w)
 	add := func(name string, text []byte, err error) error {
 		if err != nil {
-			text = append(text, "\ncould not be read: "+err.Error()+"\n"...)
+			text = append(text, unreadable(err)...)
 		}
-		return addFile(out, h.Name+"/"+name, clean.Clean(text))
+		err = addFile(out, h.Name+"/"+name, clean.Clean(text))
+		if f, buffers := w.(http.Flusher); buffers { // the client must see that it goes on
+			f.Flush()
+		}
+		return err
 	}
 	conf, err := config.Marshal(h.Cluster)
 	errs := []error{add("cluster.yaml", conf, err)}
@@ -73,6 +83,9 @@ func (h Host) Part(ctx context.Context, w io.Writer) error {
 	return errors.Join(append(errs, out.Close())...)
 }
 
+// unreadable ends a file that is not whole.
+func unreadable(err error) string { return "\ncould not be read: " + err.Error() + "\n" }
+
 func addFile(out *tar.Writer, name string, text []byte) error {
 	if err := out.WriteHeader(&tar.Header{Name: name, Size: int64(len(text)), Mode: 0o600, ModTime: time.Now().Truncate(time.Second)}); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -85,10 +98,13 @@ func addFile(out *tar.Writer, name string, text []byte) error {
 // the journal.
 func (h Host) log(ctx context.Context, unit string) ([]byte, error) {
 	if _, err := os.Stat(h.Layout.UnitsFile()); err != nil {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, logTimeout)
 		defer cancel()
 		text, err := exec.CommandContext(ctx, "journalctl", "--unit="+unit, "--lines="+strconv.Itoa(logLines), "--no-pager", "--quiet", "--output=short-iso-precise").Output()
-		return text[max(0, len(text)-logBytes):], err
+		if err != nil && ctx.Err() != nil {
+			err = ErrSlow
+		}
+		return lastLines(text), err
 	}
 	f, err := os.Open(filepath.Clean(h.Layout.LogFile(unit)))
 	if err != nil {
@@ -96,21 +112,31 @@ func (h Host) log(ctx context.Context, unit string) ([]byte, error) {
 	}
 	defer f.Close()
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
-		_, err = f.Seek(max(0, size-logBytes), io.SeekStart)
+		_, err = f.Seek(max(0, size-logBytes-1), io.SeekStart)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return io.ReadAll(f)
+	text, err := io.ReadAll(f)
+	return lastLines(text), err
 }
 
-// ReadPart returns the files of a master's part.
+// lastLines returns the whole lines in the last logBytes: the rest of a line may be a secret without
+// the name by which it is recognised.
+func lastLines(text []byte) []byte {
+	if len(text) > logBytes {
+		_, text, _ = bytes.Cut(text[len(text)-logBytes-1:], []byte("\n"))
+	}
+	return text
+}
+
+// ReadPart returns the files of a master's part, and an error if it is not whole.
 func ReadPart(r io.Reader) ([]File, error) {
 	var files []File
 	for in := tar.NewReader(r); ; {
 		head, err := in.Next()
 		if errors.Is(err, io.EOF) {
-			return files, nil
+			return files, checkWhole(files)
 		}
 		if err != nil {
 			return files, err

@@ -17,23 +17,6 @@ import (
 // Removed replaces each secret.
 const Removed = "[removed]"
 
-// named matches the last part of a name that people give to secrets, apart from tokens.
-const named = `(?:(?:\b|_)pass|password|passwd|passphrase|pwd|secret|credential|(?:api|access|auth|private)[_-]?key|client-key-data)s?`
-
-// looks match texts that look like secrets. The part in a group is kept.
-var looks = []*regexp.Regexp{
-	regexp.MustCompile(`()(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)`),
-	regexp.MustCompile(`()hactl1\.[A-Za-z0-9._-]+`),                                                                            // a token for masters
-	regexp.MustCompile(`()\b[a-z0-9]{6}\.[a-z0-9]{16}\b`),                                                                      // a token for workers
-	regexp.MustCompile(`()AGE-SECRET-KEY-[A-Z0-9]+`),                                                                           // a recovery key
-	regexp.MustCompile(`()\beyJ[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*`),                                                // a service account's token
-	regexp.MustCompile(`(?i)(\b(?:bearer|basic) +)[A-Za-z0-9+/=._~-]{8,}`),                                                     // an HTTP header
-	regexp.MustCompile(`(://)[^/\s:@]*:[^/\s@]+@`),                                                                             // the password in a URL
-	regexp.MustCompile(`(?i)(` + named + `\\?["']?[=:]\s*\\?["']?)[^\s"'\\,;/][^\s"'\\,;]*`),                                   // name=value
-	regexp.MustCompile(`(?i)(tokens?\\?["']?[=:]\s*\\?["']?)[0-9]*[a-z_-][^\s"'\\,;]{7,}`),                                     // the same, but not a lock's token, which is a number
-	regexp.MustCompile(`(?i)(\B--?[a-z0-9_-]*(?:` + named + `|token)["']?(?:,\s*|\s+)(?:- +)?["']?)[^\s"'\\,;/-][^\s"'\\,;]*`), // --name value, also in a list of arguments
-}
-
 // long matches anything in a key file that may be a key, or one line of it.
 var long = regexp.MustCompile(`[A-Za-z0-9+/=_-]{32,}`)
 
@@ -66,6 +49,11 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 		for _, secret := range long.FindAll(text, -1) {
 			pairs = append(pairs, string(secret), Removed)
 		}
+		if file == l.Under(c.Etcd.Backup.S3.CredentialsFile) {
+			for _, secret := range credentials(string(text)) {
+				pairs = append(pairs, secret, Removed)
+			}
+		}
 		if file == l.Under(c.APIServer.TokenAuthFile) { // token,user,uid,groups
 			for line := range bytes.Lines(text) {
 				if token, _, _ := strings.Cut(strings.TrimSpace(string(line)), ","); len(token) > 3 {
@@ -77,13 +65,32 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 	return Scrubber{strings.NewReplacer(pairs...)}
 }
 
+// setting matches the beginning of a line that is not the rest of a wrapped one.
+var setting = regexp.MustCompile(`^\s*(?:[\[#;]|(?:export )?(\w+)\s*[=:]\s*[^\s=])`)
+
+// credentials returns the secrets in a file of S3 credentials, which may be too short for long.
+func credentials(text string) (secrets []string) {
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		if m := setting.FindStringSubmatch(line); m != nil {
+			if name := strings.ToLower(m[1]); !strings.Contains(name, "secret") && !strings.Contains(name, "token") {
+				continue
+			}
+			line = line[len(m[0])-1:]
+		}
+		if secret := strings.Trim(line, "\"' \t\r\n"); len(secret) >= 8 {
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
+}
+
 // Clean returns text without the known secrets, and without anything that looks like one.
 func (s Scrubber) Clean(text []byte) []byte {
 	if s.known != nil {
 		text = []byte(s.known.Replace(string(text)))
 	}
 	for _, look := range looks {
-		text = look.ReplaceAll(text, []byte("${1}"+Removed))
+		text = look.remove(text)
 	}
 	return text
 }
