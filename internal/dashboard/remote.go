@@ -26,7 +26,8 @@ const (
 )
 
 // Remote serves the page of the first agent that answers, on a loopback address. A machine that is
-// not a master only needs the agents' addresses and a certificate for that.
+// not a master only needs the agents' addresses and a certificate for that. The certificate opens
+// more than the page, such as the API servers' metrics, which this machine's users do not get.
 func Remote(agents []Agent) http.Handler {
 	r := &remote{agents: agents}
 	for _, a := range agents {
@@ -35,7 +36,7 @@ func Remote(agents []Agent) http.Handler {
 			ResponseHeaderTimeout: answering, IdleConnTimeout: time.Minute,
 		})
 	}
-	return ownNames(&httputil.ReverseProxy{
+	proxy := &httputil.ReverseProxy{
 		Transport: r,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.Header = http.Header{} // the masters need not know anything about the browser
@@ -44,7 +45,12 @@ func Remote(agents []Agent) http.Handler {
 			w.Header().Set("Refresh", "5")
 			http.Error(w, "No master answers.\n\n"+err.Error(), http.StatusBadGateway)
 		},
-	})
+	}
+	mux := http.NewServeMux()
+	for pattern := range new(Dashboard).Handlers() {
+		mux.Handle(pattern, proxy)
+	}
+	return ownNames(mux)
 }
 
 // remote sends each request to the agent that answered last, or else to the others.
@@ -56,9 +62,6 @@ type remote struct {
 
 // RoundTrip implements http.RoundTripper.
 func (r *remote) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method != http.MethodGet {
-		return nil, errors.New("the page can only be read")
-	}
 	var why []string
 	for i := range r.agents {
 		at := (int(r.last.Load()) + i) % len(r.agents)

@@ -42,6 +42,11 @@ func TestRemote(t *testing.T) {
 	if code, _ := get("evil.example", "/"); code != http.StatusMisdirectedRequest {
 		t.Errorf("another name: %d", code)
 	}
+	for _, path := range []string{"/metrics/kube-apiserver", "/page.css/../metrics/hactl-etcd", "/%6detrics/hactl-lb", "//metrics/hactl-agent", "/v1/status"} {
+		if code, text := get("localhost", path); code == http.StatusOK {
+			t.Errorf("%s is not part of the page, but was passed on: %q", path, text)
+		}
+	}
 	servers[0].Close()
 	for range 2 {
 		if code, text := get("localhost", "/page.css"); code != http.StatusOK || text != "m2 /page.css" {
