@@ -3,13 +3,16 @@ package monitoring
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 )
 
 // panel is one panel of the board.
 type panel struct {
-	title, kind, unit string
-	width             int // in columns, of 24
-	queries           []query
+	title   string
+	style   style
+	unit    string
+	width   int // in columns, of 24
+	queries []query
 }
 
 type query struct{ expr, legend string }
@@ -17,38 +20,72 @@ type query struct{ expr, legend string }
 // of is the beginning of every selector. The user chooses the cluster with the board's variable.
 const of = `job="hactl",cluster="$cluster"`
 
-// panels has the most important ones first.
+// panels has the most important ones first. Counts and states are 0, not absent, if nothing answers:
+// Grafana would go on showing their last value.
 var panels = []panel{
-	{"Masters that answer", "stat", "none", 4, []query{{`sum(max by (master) (up{` + of + `}))`, ""}}},
-	{"API servers in use", "stat", "none", 4, []query{{`max(sum by (master) (hactl_lb_backend_usable{` + of + `}))`, ""}}},
-	{"etcd members that see a leader", "stat", "none", 4, []query{{`sum(etcd_server_has_leader{` + of + `})`, ""}}},
-	{"Who runs what", "state-timeline", "none", 12, []query{
-		{`max by (program, master) (hactl_lease_holding{` + of + `})`, "{{program}} {{master}}"},
-		{`max by (master) (etcd_server_is_leader{` + of + `})`, "etcd's leader {{master}}"},
+	{"Masters that answer", count, "none", 4, []query{{`sum(max by (master) (up{` + of + `})) or vector(0)`, ""}}},
+	{"API servers in use", count, "none", 4, []query{{`max(sum by (master) (hactl_lb_backend_usable{` + of + `})) or vector(0)`, ""}}},
+	{"etcd members that see a leader", count, "none", 4, []query{{`sum(etcd_server_has_leader{` + of + `}) or vector(0)`, ""}}},
+	{"Who runs what", roles, "none", 12, []query{
+		{`max by (program, master) (hactl_lease_holding{` + of + `}) or 0 * max by (program, master) (up{` + of + `,program=~"podmaster@.+"})`, "{{program}} {{master}}"},
+		{`max by (master) (etcd_server_is_leader{` + of + `}) or 0 * max by (master) (up{` + of + `})`, "etcd's leader {{master}}"},
 	}},
-	{"Programs that answer", "state-timeline", "none", 24, []query{{`up{` + of + `}`, "{{master}} {{program}}"}}},
-	{"API requests, by code", "timeseries", "reqps", 12, []query{{`sum by (code) (rate(apiserver_request_total{` + of + `}[$__rate_interval]))`, "{{code}}"}}},
-	{"API request latency, 99th percentile", "timeseries", "s", 12, []query{
+	{"Programs that answer", answers, "none", 24, []query{{`up{` + of + `}`, "{{master}} {{program}}"}}},
+	{"API requests, by code", graph, "reqps", 12, []query{{`sum by (code) (rate(apiserver_request_total{` + of + `}[$__rate_interval]))`, "{{code}}"}}},
+	{"API request latency, 99th percentile", graph, "s", 12, []query{
 		{`histogram_quantile(0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{` + of + `,verb!~"WATCH|CONNECT"}[$__rate_interval])))`, "{{verb}}"},
 	}},
-	{"Connections, by API server", "timeseries", "none", 12, []query{{`sum by (backend) (hactl_lb_backend_connections{` + of + `})`, "{{backend}}"}}},
-	{"Balancers' probes", "timeseries", "s", 12, []query{{`max by (backend) (hactl_lb_backend_probe_seconds{` + of + `})`, "{{backend}}"}}},
-	{"etcd: disk write latency, 99th percentile", "timeseries", "s", 12, []query{
+	{"Connections, by API server", graph, "none", 12, []query{{`sum by (backend) (hactl_lb_backend_connections{` + of + `})`, "{{backend}}"}}},
+	{"Balancers' probes", graph, "s", 12, []query{{`max by (backend) (hactl_lb_backend_probe_seconds{` + of + `})`, "{{backend}}"}}},
+	{"etcd: disk write latency, 99th percentile", graph, "s", 12, []query{
 		{`histogram_quantile(0.99, sum by (master, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{` + of + `}[$__rate_interval])))`, "{{master}}, log"},
 		{`histogram_quantile(0.99, sum by (master, le) (rate(etcd_disk_backend_commit_duration_seconds_bucket{` + of + `}[$__rate_interval])))`, "{{master}}, database"},
 	}},
-	{"etcd: size of the database", "timeseries", "bytes", 12, []query{
+	{"etcd: size of the database", graph, "bytes", 12, []query{
 		{`etcd_mvcc_db_total_size_in_bytes{` + of + `}`, "{{master}}"},
 		{`etcd_mvcc_db_total_size_in_use_in_bytes{` + of + `}`, "{{master}}, in use"},
 		{`max(etcd_server_quota_backend_bytes{` + of + `})`, "quota"},
 	}},
-	{"Leader changes seen by etcd's members", "timeseries", "none", 12, []query{{`max by (master) (changes(etcd_server_leader_changes_seen_total{` + of + `}[$__rate_interval]))`, "{{master}}"}}},
-	{"Pods waiting for a node", "timeseries", "none", 12, []query{{`sum by (queue) (scheduler_pending_pods{` + of + `})`, "{{queue}}"}}},
-	{"Memory", "timeseries", "bytes", 12, []query{{`process_resident_memory_bytes{` + of + `}`, "{{master}} {{program}}"}}},
-	{"CPU cores in use", "timeseries", "none", 12, []query{{`rate(process_cpu_seconds_total{` + of + `}[$__rate_interval])`, "{{master}} {{program}}"}}},
+	{"Leader changes seen by etcd's members", graph, "none", 12, []query{{`max by (master) (changes(etcd_server_leader_changes_seen_total{` + of + `}[$__rate_interval]))`, "{{master}}"}}},
+	{"Pods waiting for a node", graph, "none", 12, []query{{`sum by (queue) (scheduler_pending_pods{` + of + `})`, "{{queue}}"}}},
+	{"Memory", graph, "bytes", 12, []query{{`process_resident_memory_bytes{` + of + `}`, "{{master}} {{program}}"}}},
+	{"CPU cores in use", graph, "none", 12, []query{{`rate(process_cpu_seconds_total{` + of + `}[$__rate_interval])`, "{{master}} {{program}}"}}},
 }
 
 type object = map[string]any
+
+// style is how a panel is drawn.
+type style struct {
+	kind           string
+	height         int
+	instant        bool   // it shows the present only
+	field, options object // Grafana's fieldConfig.defaults and options
+}
+
+var (
+	graph = style{kind: "timeseries", height: 8, field: object{}, options: object{}}
+	count = style{
+		kind: "stat", height: 4, instant: true,
+		field: object{
+			"color":      object{"mode": "thresholds"},
+			"thresholds": object{"mode": "absolute", "steps": []object{{"color": "red", "value": nil}, {"color": "blue", "value": 1}}},
+		},
+		options: object{"graphMode": "none", "reduceOptions": object{"calcs": []string{"last"}}},
+	}
+	answers = states("down", "red", "up", "green")
+	roles   = states("no", "transparent", "yes", "green")
+)
+
+// states is a timeline of the values 0 and 1, with a word and a color for each. By default, Grafana
+// would draw the higher value in red.
+func states(zero, zeroColor, one, oneColor string) style {
+	field := object{"color": object{"mode": "fixed", "fixedColor": "transparent"}, "custom": object{"spanNulls": false}}
+	field["mappings"] = []object{{"type": "value", "options": object{
+		"0": object{"index": 0, "text": zero, "color": zeroColor},
+		"1": object{"index": 1, "text": one, "color": oneColor},
+	}}}
+	return style{kind: "state-timeline", height: 8, field: field, options: object{"mergeValues": true, "showValue": "never"}}
+}
 
 // board returns the board as JSON that Grafana can import.
 func board() ([]byte, error) {
@@ -56,21 +93,22 @@ func board() ([]byte, error) {
 	var drawn []object
 	x, y := 0, 0
 	for i, p := range panels {
-		height := 8
-		if p.kind == "stat" {
-			height = 4
-		}
+		field := object{"unit": p.unit, "min": 0}
+		maps.Copy(field, p.style.field)
 		if x+p.width > 24 {
 			x, y = 0, y+8
 		}
 		var targets []object
 		for j, q := range p.queries {
-			targets = append(targets, object{"refId": string(rune('A' + j)), "datasource": source, "expr": q.expr, "legendFormat": q.legend})
+			targets = append(targets, object{
+				"refId": string(rune('A' + j)), "datasource": source, "expr": q.expr, "legendFormat": q.legend,
+				"instant": p.style.instant, "range": !p.style.instant,
+			})
 		}
 		drawn = append(drawn, object{
-			"id": i + 1, "title": p.title, "type": p.kind, "datasource": source, "targets": targets,
-			"gridPos":     object{"x": x, "y": y, "w": p.width, "h": height},
-			"fieldConfig": object{"defaults": object{"unit": p.unit, "min": 0}, "overrides": []object{}},
+			"id": i + 1, "title": p.title, "type": p.style.kind, "options": p.style.options, "datasource": source, "targets": targets,
+			"gridPos":     object{"x": x, "y": y, "w": p.width, "h": p.style.height},
+			"fieldConfig": object{"defaults": field, "overrides": []object{}},
 		})
 		x += p.width
 	}

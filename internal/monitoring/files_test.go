@@ -122,3 +122,37 @@ func TestTheBoardHasRoomForEachPanel(t *testing.T) {
 		}
 	}
 }
+
+// Grafana's defaults draw a timeline's 1 in red, and show a count's last value of the past hours.
+func TestTheBoardShowsThePresentInTheRightColors(t *testing.T) {
+	var board struct {
+		Panels []struct {
+			Title, Type string
+			Targets     []struct {
+				Expr    string
+				Instant bool
+			}
+			FieldConfig struct {
+				Defaults struct {
+					Mappings []struct {
+						Options map[string]struct{ Color string }
+					}
+				}
+			}
+		}
+	}
+	if err := json.Unmarshal(rendered(t, BoardFile), &board); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range board.Panels {
+		m := p.FieldConfig.Defaults.Mappings
+		if p.Type == "state-timeline" && (len(m) != 1 || m[0].Options["1"].Color != "green" || m[0].Options["0"].Color == "green") {
+			t.Errorf("%s has the colors %+v", p.Title, m)
+		}
+		for _, q := range p.Targets {
+			if p.Type == "stat" && !q.Instant || p.Type != "timeseries" && !strings.HasPrefix(q.Expr, "up{") && !strings.Contains(q.Expr, " or ") {
+				t.Errorf("%s keeps its last value when nothing answers: %+v", p.Title, q)
+			}
+		}
+	}
+}
