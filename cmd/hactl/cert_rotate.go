@@ -55,7 +55,7 @@ func certRotateTokens(c *cli.Context, e *env) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	pause, err := tokensPause(c)
+	pause, err := givenPause(c)
 	if err != nil {
 		return err
 	}
@@ -82,13 +82,13 @@ func certRotateTokens(c *cli.Context, e *env) error {
 	}.run(c, e)
 }
 
-// tokensPause returns how long others may take to learn the new key, or nil if the user did not
+// givenPause returns how long others may take to learn the new key, or nil if the user did not
 // say.
-func tokensPause(c *cli.Context) (*time.Duration, error) {
+func givenPause(c *cli.Context) (*time.Duration, error) {
 	pause := c.Duration("pause-between")
 	switch {
 	case pause < 0:
-		return nil, exitcode.Errorf(exitcode.Usage, "--pause-between cannot be less than 0").WithHint("hactl cert rotate-sa --help")
+		return nil, exitcode.Errorf(exitcode.Usage, "--pause-between cannot be less than 0").WithHint("%s --help", c.Command.HelpName)
 	case pause > 0 && c.Bool("at-once"):
 		return nil, exitcode.Errorf(exitcode.Usage, "--at-once waits for nobody, and --pause-between does").WithHint("use one of them")
 	case !c.IsSet("pause-between") && !c.Bool("at-once"):

@@ -22,10 +22,15 @@ func certRotateCACommand(e *env) *cli.Command {
 		ArgsUsage: "kubernetes|etcd|front-proxy",
 		Description: "Runs on any master; without --yes it only says what it would do, and what users have to do. If it is interrupted,\n" +
 			"run it again on any master. Refused (exit code 3) while a master is unavailable.",
-		Flags: append(rotateFlags(time.Hour), &cli.BoolFlag{
-			Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-			Usage: "with kubernetes, if its key has leaked: do not wait until pods and users trust the new CA",
-		}),
+		Flags: append(rotateFlags(time.Hour),
+			&cli.DurationFlag{
+				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, DefaultText: learnTime.String(),
+				Usage: "how long each pause lasts in which others learn the new CA, or replace their certificates",
+			},
+			&cli.BoolFlag{
+				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
+				Usage: "if the key has leaked, or only hactl knows the CA: do not pause for others",
+			}),
 		Action: func(c *cli.Context) error { return certRotateCA(c, e) },
 	}
 }
@@ -34,7 +39,15 @@ const caPlan = `A new CA for %s, in stages that every master confirms:
   trust   certificates of either CA are accepted; %s
   issue   every master issues its certificates again, by the new CA
   alone   certificates of the old CA are refused; all start again as before
-Users, workers and pods need nothing. %s`
+After trust and after issue the command pauses, by default for ten minutes (--pause-between; none: --at-once).
+Kubeconfigs, workers and pods need nothing. What users have to do:
+%s
+  after issue   replace certificates of this CA that hactl did not issue`
+
+// readersAgain is how Prometheus and remote dashboards get new files. They verify the agents by
+// etcd's CA, and have certificates of Kubernetes' CA.
+const readersAgain = `give Prometheus new files: hactl config render-monitoring --dir DIR; and dashboards on other
+                machines, which must then start again: hactl kubeconfig --user dashboard`
 
 const kubernetesPlan = `A new CA for Kubernetes, in stages that every master confirms:
   trust   certificates of either CA are accepted, and pods and nodes learn the new one
@@ -47,6 +60,7 @@ API meanwhile. What users have to do between the two calls:
                 copy's, and client certificates that this CA has signed
   pods          that use the API and have client-go before v0.36: kubectl rollout restart. Later ones need nothing
   nodes         that hactl join --worker has made need nothing; the others, new certificates for their kubelets
+  monitoring    ` + readersAgain + `
   tokens        for workers that are still to join: hactl token create --worker
   the rest      that knows this CA: balancers on other machines, webhooks and API services that name it in caBundle`
 
@@ -55,23 +69,29 @@ var changeable = map[string]struct{ file, plan string }{
 	master.KubernetesRotation: {"ca", kubernetesPlan},
 	master.EtcdCARotation: {"etcd/ca", fmt.Sprintf(caPlan, "etcd and hactl's own connections",
 		"etcd, the API servers, podmasters and agents start again, one master at a time",
-		"Certificates of this CA that hactl did not issue must be replaced between the stages \"issue\" and \"alone\".")},
+		"  after trust   "+readersAgain+"\n"+
+			"                Give other clients of etcd, such as podmaster on other machines, the new pki/etcd/ca.crt")},
 	master.FrontProxyRotation: {"front-proxy-ca", fmt.Sprintf(caPlan, "the aggregation layer",
 		"the API servers start again, one at a time",
-		"Extension API servers read the new CA from the cluster.")},
+		"  after trust   restart extension API servers that read the CA from the cluster only when they start")},
 }
 
 func certRotateCA(c *cli.Context, e *env) error {
 	name := c.Args().First()
 	ca, known := changeable[name]
-	switch {
-	case !known || c.NArg() != 1:
+	if !known || c.NArg() != 1 {
 		return exitcode.Errorf(exitcode.Usage, "want the name of one CA").WithHint("hactl cert rotate-ca kubernetes, etcd, or front-proxy")
-	case c.Bool("at-once") && name != master.KubernetesRotation:
-		return exitcode.Errorf(exitcode.Usage, "--at-once only goes with kubernetes: replacing the other CAs waits for nobody").WithHint("hactl cert rotate-ca %s", name)
+	}
+	pause, err := givenPause(c)
+	if err != nil {
+		return err
+	}
+	learn := learnTime
+	if name == master.KubernetesRotation && pause != nil { // its only pause is between the two calls
+		learn, pause = *pause, nil
 	}
 	return rotate{
-		what: name, plan: ca.plan, done: "only certificates of the new CA are accepted",
+		what: name, pause: pause, plan: ca.plan, done: "only certificates of the new CA are accepted",
 		begin: func(r *rotating) (rotation.Order, error) {
 			store, err := r.pki()
 			if err != nil {
@@ -83,16 +103,17 @@ func certRotateCA(c *cli.Context, e *env) error {
 			}
 			o := master.BeginPKI(stages)
 			if name == master.KubernetesRotation {
-				o = o.WithServe()
+				return o.WithServe(), nil
 			}
+			o.Pause, o.Overlap = learnTime, true
 			return o, nil
 		},
 		renew: func(ctx context.Context, r *rotating, o rotation.Order) (string, error) {
 			if name != master.KubernetesRotation {
 				return "", nil // each master has confirmed that the new CA issued its certificates
 			}
-			until := o.Used.Add(learnTime)
-			if c.Bool("at-once") {
+			until := o.Used.Add(learn)
+			if learn == 0 {
 				until = time.Time{}
 			}
 			return oldKubelets(ctx, r, until, time.Now())

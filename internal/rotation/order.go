@@ -45,16 +45,18 @@ type Order struct {
 	// backup.
 	Used time.Time `json:"used,omitzero"`
 	// Pause is how long all masters accept the new key before one uses it, so that others can learn
-	// it, too. It ends with the stage Trust.
-	Pause   time.Duration `json:"pause,omitzero"`
-	Cluster uint64        `json:"cluster"` // etcd's cluster ID, which changes when etcd is restored
-	At      time.Time     `json:"at"`      // when the order was written, by the clock of By
-	By      string        `json:"by"`      // the master on which the command ran
+	// it, too. It ends with the stage Trust, unless Overlap is set.
+	Pause time.Duration `json:"pause,omitzero"`
+	// Overlap repeats the Pause at Issue, so that others can replace what the old key has signed.
+	Overlap bool      `json:"overlap,omitzero"`
+	Cluster uint64    `json:"cluster"` // etcd's cluster ID, which changes when etcd is restored
+	At      time.Time `json:"at"`      // when the order was written, by the clock of By
+	By      string    `json:"by"`      // the master on which the command ran
 }
 
-// pausing reports whether no master may use the new key yet, although all accept it.
+// pausing reports whether the rotation must wait for others, although all masters have confirmed o.
 func (o Order) pausing(now time.Time) bool {
-	return o.Stage == Trust && o.Pause > 0 && (o.Used.IsZero() || now.Before(o.pauseEnd()))
+	return (o.Stage == Trust || o.Stage == Issue && o.Overlap) && o.Pause > 0 && (o.Used.IsZero() || now.Before(o.pauseEnd()))
 }
 
 // pauseEnd is valid once Used is set.
@@ -87,6 +89,9 @@ func (o Order) Advance() Order {
 	next := Order{
 		Stage: stages[min(slices.Index(stages, o.Stage)+1, len(stages)-1)],
 		Round: rand.Text(), Files: o.Files, Past: o.Past, Cluster: o.Cluster,
+	}
+	if next.Stage == Issue && o.Overlap {
+		next.Pause, next.Overlap = o.Pause, true
 	}
 	if next.Stage == Serve && len(o.Next) < 2 {
 		next.Stage = Alone

@@ -57,7 +57,7 @@ func (r Rotation) Run(ctx context.Context) error {
 			continue
 		case s.do == awaitOthers:
 			until := o.pauseEnd()
-			obstacle = "every master knows both keys; the new one is not used before " + until.UTC().Format(time.RFC3339)
+			obstacle = pauseText[o.Stage] + until.UTC().Format(time.RFC3339)
 			if end, limited := ctx.Deadline(); limited && end.Before(until) {
 				return &PostponedError{obstacle + ". Then run the same command again"}
 			}
@@ -182,6 +182,12 @@ var stageText = map[Stage]string{
 	Serve: "serve: every master serves with the new key",
 	Alone: "alone: every master stops accepting the old key",
 	Done:  "done: only the new key is left",
+}
+
+// pauseText describes a pause, and is followed by the time of its end.
+var pauseText = map[Stage]string{
+	Trust: "every master knows both keys; the new one is not used before ",
+	Issue: "every master uses the new key; replace what the old one has signed, which is accepted until ",
 }
 
 // waitingFor describes which masters have not confirmed o, grouped by reason.

@@ -264,8 +264,13 @@ func TestRotateCAs(t *testing.T) {
 		for name, file := range map[string]string{"etcd": "etcd/ca", "front-proxy": "front-proxy-ca"} {
 			before[file] = c.certificate(t, "m1", file)
 			began := time.Now()
-			r := c.change(t, "cert", "rotate-ca", name, "--yes", "--root", c.root("m2"))
+			r := c.change(t, "cert", "rotate-ca", name, "--pause-between", "2s", "--yes", "--root", c.root("m2"))
 			t.Logf("measure: a new CA for %s: %.0fs\n%s", name, time.Since(began).Seconds(), r.stderr)
+			for _, pause := range []string{"is not used before", "is accepted until"} {
+				if !strings.Contains(r.stderr, pause) {
+					t.Errorf("%s: no pause that says %q", name, pause)
+				}
+			}
 			c.waitHealthy(t)
 		}
 	})
@@ -307,7 +312,7 @@ func TestRotateWithoutALostMaster(t *testing.T) {
 		}
 	}
 	before := c.certificate(t, "m1", "front-proxy-ca")
-	t.Log(c.change(t, "cert", "rotate-ca", "front-proxy", "--yes", "--root", c.root("m2")))
+	t.Log(c.change(t, "cert", "rotate-ca", "front-proxy", "--at-once", "--yes", "--root", c.root("m2")))
 	if c.certificate(t, "m1", "front-proxy-ca").Equal(before) {
 		t.Error("it is the old CA")
 	}
