@@ -25,16 +25,18 @@ type line struct {
 var particular = regexp.MustCompile(`[0-9a-fA-F.:\[\]]*[0-9][0-9a-fA-F.:\[\]]*`)
 
 // libraryLogger returns memberlist's logger. It passes on warnings and errors, each kind once a
-// minute, and the rest at the level debug. It calls trouble for each warning and error.
-func libraryLogger(l *slog.Logger, trouble func()) *log.Logger {
+// minute, and the rest at the level debug. It calls trouble for each warning and error. For quiet,
+// see Config.
+func libraryLogger(l *slog.Logger, trouble func(), quiet bool) *log.Logger {
 	return log.New(&deduplicator{
-		logger: l, trouble: trouble, now: time.Now, next: logging.Std(l), lines: map[string]line{},
+		logger: l, trouble: trouble, quiet: quiet, now: time.Now, next: logging.Std(l), lines: map[string]line{},
 	}, "", 0)
 }
 
 type deduplicator struct {
 	logger  *slog.Logger
 	trouble func()
+	quiet   bool
 	now     func() time.Time
 	next    *log.Logger
 
@@ -65,6 +67,9 @@ func (d *deduplicator) Write(p []byte) (int, error) {
 	show, skipped := d.note(particular.ReplaceAllString(text, "#"))
 	if !show {
 		return len(p), nil
+	}
+	if d.quiet {
+		text = severe.ReplaceAllString(text, "[DEBUG] ")
 	}
 	d.next.Print(text)
 	if skipped > 0 {

@@ -14,7 +14,7 @@ import (
 func TestLibraryLog(t *testing.T) {
 	out := &bytes.Buffer{}
 	troubles := 0
-	l := libraryLogger(slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelInfo})), func() { troubles++ })
+	l := libraryLogger(slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelInfo})), func() { troubles++ }, false)
 	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	l.Writer().(*deduplicator).now = func() time.Time { return now }
 	count := func() int { return strings.Count(out.String(), "Decrypt packet failed") }
@@ -34,6 +34,16 @@ func TestLibraryLog(t *testing.T) {
 	l.Print("[ERR] memberlist: Decrypt packet failed: no key from=10.0.0.7:7946")
 	if count() != 2 {
 		t.Errorf("after a minute the line is not logged again:\n%s", out)
+	}
+}
+
+func TestAQuietLibraryLogsOnlyForDebugging(t *testing.T) {
+	var out bytes.Buffer
+	l := libraryLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), func() {}, true)
+	l.Print("[ERR] memberlist: Failed to send gossip to 10.0.0.2:7947: use of closed network connection")
+	l.Print("[WARN] memberlist: Refuting a suspect message (from: m2)")
+	if strings.Count(out.String(), "level=DEBUG") != 2 {
+		t.Errorf("got\n%s", &out)
 	}
 }
 

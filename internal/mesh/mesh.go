@@ -47,6 +47,9 @@ type Config struct {
 
 	Logger  *slog.Logger
 	Trouble func() // called for each warning and error that memberlist logs
+	// Quiet logs those at the level debug. It is for commands, which report failures themselves:
+	// memberlist also logs an error whenever a peer, or this node, is just starting or leaving.
+	Quiet bool
 
 	// Wrap lets tests cut the network; nil in production.
 	Wrap func(memberlist.NodeAwareTransport) memberlist.Transport
@@ -90,7 +93,7 @@ func (c Config) Library() (*memberlist.Config, error) {
 	m.SuspicionMult, m.SuspicionMaxTimeoutMult = suspicionMult, suspicionMax
 	m.AwarenessMaxMultiplier = 4 // a busy machine probes up to 4 times slower
 	m.PushPullInterval, m.TCPTimeout = c.PushPullEvery, StreamTimeout
-	m.Logger = libraryLogger(c.Logger, c.Trouble)
+	m.Logger = libraryLogger(c.Logger, c.Trouble, c.Quiet)
 	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{m.BindAddr}, BindPort: m.BindPort, Logger: m.Logger,
 	})

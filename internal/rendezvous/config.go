@@ -23,7 +23,8 @@ type Config struct {
 	Seeds   []string // IP:PORT of the others' rendezvous; this machine's own may be among them
 
 	// Settled is for an agent that waits for new machines, perhaps for years: it exchanges cards
-	// and checks whether the others are alive less often. New machines do both themselves.
+	// and checks whether the others are alive less often. New machines do both themselves. Only an
+	// agent logs the gossip library's warnings and errors as such.
 	Settled bool
 
 	// Card returns what this machine says about itself. It is called for every message, from
@@ -72,7 +73,7 @@ func (c Config) validate() error {
 func (c Config) mesh(node string, trouble func()) mesh.Config {
 	m := mesh.Config{
 		Name: node, Cluster: c.Cluster, Bind: c.Bind, Key: c.Key, Peers: c.Seeds, PushPullEvery: pushPullEvery,
-		Logger: c.Logger.With("master", c.Name, "mesh", "rendezvous"), Trouble: trouble, Wrap: c.wrap,
+		Logger: c.Logger.With("master", c.Name, "mesh", "rendezvous"), Trouble: trouble, Quiet: !c.Settled, Wrap: c.wrap,
 	}
 	if c.Settled {
 		m.PushPullEvery, m.Slower = settledFactor*pushPullEvery, settledFactor
