@@ -220,7 +220,9 @@ func printBootstrap(e *env, r *bootstrap.Result) error {
 		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
 		return nil
 	}
-	if r.Report != nil {
+	if len(r.Starting) > 0 { // the status would be "degraded", although nothing is wrong
+		fmt.Fprintf(e.stdout, "%s serves; still starting: %s\n", r.Cluster, strings.Join(r.Starting, ", "))
+	} else if r.Report != nil {
 		if err := status.Render(e.stdout, r.Report, status.FormatTable); err != nil {
 			return err
 		}

@@ -84,6 +84,7 @@ type Result struct {
 	Steps      []StepResult   `json:"steps"`
 	Kubeconfig string         `json:"kubeconfig,omitempty"`
 	Report     *status.Report `json:"status,omitempty"`
+	Starting   []string       `json:"starting,omitempty"` // other masters that were still starting at the time of Report
 }
 
 // StepResult is one step of a Result.

@@ -41,7 +41,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			if notUsedYet(report, r.self.Name) && time.Since(ready) < settle && pause(ctx) {
 				continue
 			}
-			r.result.Report = report
+			r.awaitOthers(ctx, report)
 			if outOfSpace(report) {
 				return "API server and balancer serve; etcd is out of space: " +
 					"once every master has the larger quota, run hactl etcd alarm disarm", nil

@@ -93,7 +93,7 @@ func (r *run) standBy(ctx context.Context) (string, error) {
 	}
 	r.result.Spare = true
 	if report, err := r.cfg.Report(ctx, r.cluster); err == nil {
-		r.result.Report = report
+		r.awaitOthers(ctx, report)
 	}
 	return "all places are taken: this machine is a spare", nil
 }
