@@ -12,6 +12,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/clusterid"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/singleton"
@@ -42,10 +43,10 @@ type membership struct {
 // belongs to the cluster that has the lock. A master that was replaced while it was off still has
 // valid certificates and the addresses of running members, but must not even be a candidate. Only a
 // linearizable answer that lacks the member counts.
-func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env) error) error {
+func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env, string) error) error {
 	file := c.String("etcd-member")
 	if file == "" {
-		return run(c, e)
+		return run(c, e, "")
 	}
 	o, err := parse(c)
 	if err != nil {
@@ -55,7 +56,8 @@ func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env) error) err
 	if err != nil {
 		return usage("%w", err)
 	}
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig})
+	pin := clusterid.Pin{ID: func() string { return clusterIn(file) }}
+	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig, Pin: &pin})
 	if err != nil {
 		return usage("%w", err)
 	}
@@ -67,8 +69,13 @@ func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env) error) err
 	ctx, cancel := context.WithCancelCause(c.Context)
 	defer cancel(nil)
 	go m.watch(ctx, cancel)
+	cluster := clusterIn(file)
+	go watchGeneration(ctx, file, cluster, cancel)
 	c.Context = ctx
-	err = run(c, e)
+	err = run(c, e, cluster)
+	if errors.Is(context.Cause(ctx), errNewGeneration) {
+		return errors.Join(errNewGeneration, err)
+	}
 	if errors.Is(context.Cause(ctx), errOutside) {
 		return errors.Join(exitcode.Errorf(exitcode.Refused, "%w", errOutside).WithHint("hactl reset on this machine, then hactl join"), err)
 	}

@@ -29,8 +29,9 @@ import (
 	"github.com/hactl/hactl/internal/workload/systemd"
 )
 
-// run runs podmaster from its command line to its exit code.
-func run(c *cli.Context, e *env) error {
+// run runs podmaster from its command line to its exit code. cluster is the ID of the etcd cluster
+// with the lock; "": unknown.
+func run(c *cli.Context, e *env, cluster string) error {
 	o, err := parse(c)
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func run(c *cli.Context, e *env) error {
 	if err := process.BecomeSubreaper(); err != nil {
 		return err
 	}
-	p, err := build(c, e, o)
+	p, err := build(c, e, o, cluster)
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (p *podmaster) close() {
 }
 
 // build makes the parts, and starts nothing. The caller must close them.
-func build(c *cli.Context, e *env, o *options) (p *podmaster, err error) {
+func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, err error) {
 	p = &podmaster{o: o, gather: prometheus.NewRegistry()}
 	defer func() {
 		if err != nil {
@@ -107,7 +108,7 @@ func build(c *cli.Context, e *env, o *options) (p *podmaster, err error) {
 	if err != nil {
 		return p, usage("%w", err)
 	}
-	p.client, err = etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig, Logger: o.log})
+	p.client, err = etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig, Logger: o.log, Pin: pinOf(cluster)})
 	if err != nil {
 		return p, usage("%w", err)
 	}

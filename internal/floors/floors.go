@@ -48,7 +48,7 @@ var floors = map[string]int{
 	"internal/logging": 0, "internal/layout": 0, "internal/exitcode": 0, "internal/testwait": 0,
 	"internal/version": 0, "internal/floors": 0, "internal/socketfile": 0,
 	"internal/load": 0, "internal/bounded": 0, "internal/pressure": 0, "internal/mounts": 0, "internal/latest": 0, "internal/beat": 0, "internal/backstop": 0, "internal/registry": 0,
-	"internal/etcdcluster/relay": 0,
+	"internal/etcdcluster/relay": 0, "internal/clusterid": 0,
 }
 
 // Floor returns the floor of the package at path (without Module) and the entry

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/hactl/hactl/internal/clusterid"
 	"github.com/hactl/hactl/internal/logging"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	TLS        *tls.Config   // for https; see TLSFiles
 	HedgeAfter time.Duration // default DefaultHedgeAfter
 	Logger     *slog.Logger  // nil: none
+	// Pin keeps the client from endpoints in another generation of the cluster; nil: any will do.
+	Pin *clusterid.Pin
 }
 
 // Client has one connection to each endpoint of an etcd cluster. It is safe for concurrent use.
@@ -67,7 +70,7 @@ func Dial(cfg Config) (*Client, error) {
 	}
 	var errs []error
 	for _, raw := range cfg.Endpoints {
-		ep, err := dialEndpoint(raw, cfg.TLS)
+		ep, err := dialEndpoint(raw, cfg.TLS, cfg.Pin)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("etcd endpoint %q: %w", raw, err))
 			continue
@@ -80,7 +83,7 @@ func Dial(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-func dialEndpoint(raw string, tlsConfig *tls.Config) (*endpoint, error) {
+func dialEndpoint(raw string, tlsConfig *tls.Config, pin *clusterid.Pin) (*endpoint, error) {
 	hostport, secure, err := parseEndpoint(raw, tlsConfig != nil)
 	if err != nil {
 		return nil, err
@@ -92,7 +95,7 @@ func dialEndpoint(raw string, tlsConfig *tls.Config) (*endpoint, error) {
 		}
 		creds = credentials.NewTLS(tlsConfig.Clone())
 	}
-	conn, err := grpc.NewClient("passthrough:///"+hostport,
+	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		// A member that comes back is used again within a second.
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -104,13 +107,17 @@ func dialEndpoint(raw string, tlsConfig *tls.Config) (*endpoint, error) {
 		// next call.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
 		// With a fixed window, gRPC does not send a ping after each answer to measure the connection.
-		grpc.WithStaticConnWindowSize(1<<20), grpc.WithStaticStreamWindowSize(1<<20),
+		grpc.WithStaticConnWindowSize(1 << 20), grpc.WithStaticStreamWindowSize(1 << 20),
 		grpc.WithIdleTimeout(0),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
-		grpc.WithReadBufferSize(4<<10),
-		grpc.WithWriteBufferSize(4<<10),
-	)
+		grpc.WithReadBufferSize(4 << 10),
+		grpc.WithWriteBufferSize(4 << 10),
+	}
+	if pin != nil {
+		options = append(options, pin.DialOptions()...)
+	}
+	conn, err := grpc.NewClient("passthrough:///"+hostport, options...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/clusterid"
+)
+
+const (
+	// generationEvery is how often to read which cluster this machine is in.
+	generationEvery = time.Second
+	// followAfter is how long only another cluster must have answered before a podmaster without
+	// --etcd-member campaigns there.
+	followAfter = 10 * time.Second
+)
+
+// errNewGeneration ends podmaster, so that its work starts again without what it knew of the old data.
+var errNewGeneration = errors.New("this machine is now in another generation of the etcd cluster; start podmaster again")
+
+// pinOf keeps podmaster in the cluster with this ID or, if it is empty, in the first that answers.
+func pinOf(cluster string) *clusterid.Pin {
+	if cluster == "" {
+		return new(clusterid.First(followAfter))
+	}
+	return &clusterid.Pin{ID: func() string { return cluster }}
+}
+
+// clusterIn returns the cluster ID in hactl's record of this machine's member, or "".
+func clusterIn(file string) string {
+	var record struct {
+		ClusterID string `json:"clusterID"`
+	}
+	text, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(text, &record) != nil {
+		return ""
+	}
+	return record.ClusterID
+}
+
+// watchGeneration ends the run once the record names another cluster than the given one.
+func watchGeneration(ctx context.Context, file, cluster string, end context.CancelCauseFunc) {
+	for cluster != "" {
+		select {
+		case <-ctx.Done():
+			return
+		case <-beat.After(generationEvery):
+		}
+		if now := clusterIn(file); now != "" && now != cluster {
+			end(errNewGeneration)
+			return
+		}
+	}
+}
