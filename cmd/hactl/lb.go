@@ -174,6 +174,8 @@ func stateWord(b lb.BackendStatus) string {
 		return "removed"
 	case b.Drained:
 		return "drained"
+	case b.Foreign:
+		return "foreign"
 	case b.Distrusted:
 		return "distrusted"
 	}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/lb"
@@ -106,6 +107,12 @@ func (p *lbProcess) configure(c *cli.Context) error {
 	p.cfg.StateFile, p.cfg.SourceName = layoutOf(c).BackendsFile(), cmp.Or(c.String("backends-file"), "masters")
 	if len(words(c, "backend")) > 0 { // a list on the command line needs no saved copy
 		p.cfg.StateFile, p.cfg.SourceName, p.cfg.Fixed = layoutOf(c).DrainedFile(), "--backend", true
+	}
+	if c.Bool("from-masters") {
+		p.cfg.Generation = func() (string, bool) { // a worker has no member
+			g, err := etcdcluster.ReadGeneration(layoutOf(c).State())
+			return g.Label(), err == nil
+		}
 	}
 	if rate := c.String("rebalance"); rate != "" {
 		if p.cfg.Rebalance, err = lb.ParseRate(rate); err != nil {

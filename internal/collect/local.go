@@ -64,6 +64,8 @@ func (l Local) Balancer(ctx context.Context) (*status.LocalLB, error) {
 			k.State = status.BackendRemoved
 		case b.Drained:
 			k.State = status.BackendDrained
+		case b.Foreign:
+			k.State = "foreign"
 		case b.Distrusted:
 			k.State = "distrusted"
 		}

@@ -43,6 +43,17 @@ type Generation struct {
 	From      string    `json:"from,omitempty"`      // the name of the backup, or of the master with the data
 	On        string    `json:"on,omitempty"`        // the master where it began
 	Ancestors []string  `json:"ancestors,omitempty"` // cluster IDs of all earlier generations, as far as they are known
+	// Labelled says that its API servers have ClusterID in their certificates. Those of the first
+	// generation do not, nor those of one that an older release began.
+	Labelled bool `json:"labelled,omitempty"`
+}
+
+// Label returns the cluster ID in the certificates of g's API servers, or "".
+func (g Generation) Label() string {
+	if !g.Labelled {
+		return ""
+	}
+	return g.ClusterID
 }
 
 // ReportedGeneration is what another master's agent says about its generation.
@@ -271,7 +282,7 @@ func (m *Member) recordGeneration(ctx context.Context, s *etcdserver.EtcdServer)
 	}
 	now := latest(idString(uint64(s.Cluster().ID())), resp.GetKvs())
 	was, err := ReadGeneration(m.cfg.StateDir)
-	if err == nil && was.Number == now.Number && slices.Equal(was.Ancestors, now.Ancestors) {
+	if err == nil && was.Number == now.Number && was.Labelled == now.Labelled && slices.Equal(was.Ancestors, now.Ancestors) {
 		return nil
 	}
 	return now.Save(m.cfg.StateDir)

@@ -25,6 +25,7 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 type connection struct {
 	net.Conn
 	origin string
+	tls    *tls.ConnectionState // nil: plain text
 	limit  io.LimitedReader
 	in     *bufio.Reader
 	out    *bufio.Writer
@@ -45,6 +46,7 @@ func open(ctx context.Context, dial DialFunc, conf *tls.Config, u *url.URL) (*co
 	if err != nil {
 		return nil, err
 	}
+	var state *tls.ConnectionState
 	if u.Scheme == "https" {
 		conf = cmp.Or(conf.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
 		conf.ServerName, conf.NextProtos = cmp.Or(conf.ServerName, u.Hostname()), []string{"http/1.1"}
@@ -53,9 +55,9 @@ func open(ctx context.Context, dial DialFunc, conf *tls.Config, u *url.URL) (*co
 			_ = conn.Close()
 			return nil, err
 		}
-		conn = secure
+		conn, state = secure, new(secure.ConnectionState())
 	}
-	c := &connection{Conn: conn, origin: originOf(u), limit: io.LimitedReader{R: conn}, out: bufio.NewWriter(conn)}
+	c := &connection{Conn: conn, origin: originOf(u), tls: state, limit: io.LimitedReader{R: conn}, out: bufio.NewWriter(conn)}
 	c.in = bufio.NewReader(&c.limit)
 	return c, nil
 }
@@ -70,6 +72,7 @@ func (c *connection) exchange(r *http.Request, keep func(*connection)) (*http.Re
 		_ = c.Close()
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
+	resp.TLS = c.tls
 	reusable := !r.Close && !resp.Close && resp.StatusCode != http.StatusRequestTimeout
 	resp.Body = &body{ctx: ctx, from: resp.Body, whole: resp.Body == http.NoBody, end: func(whole bool) {
 		if inTime() && whole && reusable && c.in.Buffered() == 0 {

@@ -39,6 +39,8 @@ type Balancer struct {
 	serving  bool             // at least one backend is usable
 	override Source           // from the admin API
 
+	generations generations // guarded by mu
+
 	standings map[string]standing // by member.key; guarded by mu; see news.go
 	changed   latest.Value[time.Time]
 
@@ -80,6 +82,8 @@ func New(cfg Config) (*Balancer, error) {
 	if err := b.firstList(); err != nil {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
+	b.recallGenerations()
+	b.followGeneration()
 	data := cfg.Data
 	data.Router, data.Logger = (*router)(b), cfg.Logger
 	if b.engine, err = dataplane.New(data); err != nil {

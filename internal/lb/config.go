@@ -53,6 +53,9 @@ type Config struct {
 	Check     Check
 	Algorithm pool.Algorithm // default least-conn
 	Zone      string         // the own zone, for local-first
+	// Generation returns the only generation of the cluster to serve, as the backends' certificates
+	// name it. It is called each second. Nil, or without known: see pool.Allegiance.
+	Generation func() (id string, known bool)
 	// Data sets limits and times of the data path. The balancer itself sets Router, Logger and
 	// Hello: ClientHellos are replayed if the check is https.
 	Data dataplane.Config
@@ -125,6 +128,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Notify == nil {
 		c.Notify = func(string) {}
+	}
+	if c.Generation == nil {
+		c.Generation = func() (string, bool) { return "", false }
 	}
 	if c.Resolver == nil {
 		c.Resolver = net.DefaultResolver

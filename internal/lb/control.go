@@ -44,6 +44,7 @@ func (b *Balancer) control(ctx context.Context) error {
 		case now := <-tick:
 			tick = beat.After(tickEvery)
 			b.follow(ctx, false)
+			b.followGeneration()
 			b.age(now)
 			owed = b.rebalance(now, owed+now.Sub(last))
 			last = now
@@ -79,6 +80,10 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 		m.gone = m.gone || r.Answer == pool.Gone
 	}
 	m.noteHang(r, now)
+	moved := r.Verified && (!m.sighted || m.generation != r.Generation)
+	if moved {
+		m.generation, m.sighted = r.Generation, true
+	}
 	rules := pool.Rules{Rise: b.cfg.Check.Rise, Fall: b.cfg.Check.Fall}
 	change, changed := m.health.Observe(rules, r.Answer, r.Why, now)
 	b.pace(m, now)
@@ -90,7 +95,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 			b.returns(m, change.From, now)
 		}
 	}
-	if changed || hangs {
+	if changed || hangs || moved {
 		m.hangs = m.hangs || hangs
 		b.refresh(now) // resets the connections of backends that hang
 	}
@@ -143,6 +148,7 @@ func (b *Balancer) anyUsable(now time.Time) bool {
 // refresh updates what follows from the members' state: which of them get connections, and
 // whose connections are reset. The caller holds mu.
 func (b *Balancer) refresh(now time.Time) {
+	b.markForeign(now)
 	entries := make([]pool.Entry[targetHandle], 0, len(b.members))
 	for _, m := range b.members {
 		entries = append(entries, pool.Entry[targetHandle]{
@@ -150,11 +156,12 @@ func (b *Balancer) refresh(now time.Time) {
 			Weight: float64(m.backend.Weight) * m.ramp(now, b.cfg.SlowStart),
 			Ready:  m.usable(now),
 			Local:  b.isLocal(m),
-			Off:    m.drained || !m.removed.IsZero(),
+			Off:    m.drained || m.foreign || !m.removed.IsZero(),
 			New:    m.gone,
 		})
 	}
 	b.pool.Set(entries)
+	b.cutForeign()
 	b.cutHanging(now)
 	b.tellServing(now)
 	b.doubtNames(now)

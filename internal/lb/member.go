@@ -38,6 +38,10 @@ type member struct {
 	hangs       bool      // its connections are to be reset; see hang.go
 	early       bool      // they were before Check.Timeout, and no probe has ended since
 
+	sighted    bool   // it has answered, so generation is known
+	generation string // of its cluster; see generation.go
+	foreign    bool   // that is not the balancer's
+
 	distrustedAt    time.Time     // since when it is distrusted; zero: it is not
 	distrustedUntil time.Time     // it gets no new connections until then, even if its probes succeed
 	distrust        time.Duration // how long it was distrusted last
@@ -83,7 +87,7 @@ func (b *Balancer) probing(m *member) probe.Config {
 
 // usable reports whether m should get new connections.
 func (m *member) usable(now time.Time) bool {
-	return m.health.State == pool.Ready && !m.drained && m.removed.IsZero() && !now.Before(m.distrustedUntil)
+	return m.health.State == pool.Ready && !m.drained && !m.foreign && m.removed.IsZero() && !now.Before(m.distrustedUntil)
 }
 
 // fails reports whether connections to m fail one after the other. Those that get no answer

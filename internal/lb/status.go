@@ -49,11 +49,12 @@ type BackendStatus struct {
 	Host        string     `json:"host,omitempty"` // the host name and port in the list, if any
 	Zone        string     `json:"zone,omitempty"`
 	Weight      int        `json:"weight"`
-	State       pool.State `json:"state"`      // starting, ready, draining or ejected
-	Usable      bool       `json:"usable"`     // gets new connections
-	Drained     bool       `json:"drained"`    // by an operator
-	Removed     bool       `json:"removed"`    // no longer in the list; its old connections finish
-	Distrusted  bool       `json:"distrusted"` // its probes say that it is ready, but connections to it fail
+	State       pool.State `json:"state"`             // starting, ready, draining or ejected
+	Usable      bool       `json:"usable"`            // gets new connections
+	Drained     bool       `json:"drained"`           // by an operator
+	Removed     bool       `json:"removed"`           // no longer in the list; its old connections finish
+	Distrusted  bool       `json:"distrusted"`        // its probes say that it is ready, but connections to it fail
+	Foreign     bool       `json:"foreign,omitempty"` // it is in another generation of the cluster
 	Why         string     `json:"why"`
 	Since       time.Time  `json:"since"` // since when Why has been true
 	Connections int64      `json:"connections"`
@@ -108,7 +109,7 @@ func (m *member) status(now time.Time) BackendStatus {
 	t := m.target.Stats()
 	s := BackendStatus{
 		Name: m.backend.Name, Address: m.backend.Address, Host: m.host, Zone: m.backend.Zone, Weight: m.backend.Weight,
-		State: m.health.State, Usable: m.usable(now), Drained: m.drained, Removed: !m.removed.IsZero(),
+		State: m.health.State, Usable: m.usable(now), Drained: m.drained, Foreign: m.foreign, Removed: !m.removed.IsZero(),
 		Distrusted: m.health.State == pool.Ready && now.Before(m.distrustedUntil), Why: m.health.Why, Since: m.health.Since,
 		Connections: t.Active, Total: t.Total, BytesUp: t.BytesUp, BytesDown: t.BytesDown,
 		Failed: t.Failed, Replayed: t.Replayed,
@@ -118,6 +119,8 @@ func (m *member) status(now time.Time) BackendStatus {
 		s.Why, s.Since = "no longer in the list", m.removed
 	case s.Drained:
 		s.Why, s.Since = "drained by an operator", m.drainedAt
+	case s.Foreign:
+		s.Why = "it is in another generation of the cluster"
 	case s.Distrusted:
 		s.Why, s.Since = "fails connections; its last probe: "+m.last.Why, m.distrustedAt
 	}

@@ -2,8 +2,11 @@ package master
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/hactl/hactl/internal/clusterid"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -20,6 +23,9 @@ func (h *Host) Leaves() (pki.Leaves, error) {
 	}
 	if host := h.config.FrontDoor.Host; host != "" {
 		leaves.SANs = append([]string{host}, leaves.SANs...)
+	}
+	if g, err := etcdcluster.ReadGeneration(h.layout.State()); err == nil && g.Labelled {
+		leaves.SANs = append(slices.Clone(leaves.SANs), clusterid.Label(g.ClusterID))
 	}
 	for _, m := range h.config.Masters {
 		leaves.Masters = append(leaves.Masters, pki.Master{Name: m.Name, Address: m.Address})

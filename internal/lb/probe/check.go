@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hactl/hactl/internal/clusterid"
 	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
@@ -152,13 +153,12 @@ func (cfg HTTPSConfig) get(ctx context.Context, t *health.Transport, path string
 	if err != nil {
 		return failure(err)
 	}
+	r := Result{Answer: pool.OK, Why: "says 200", Verified: true, Generation: clusterid.Among(resp.TLS.PeerCertificates[0].DNSNames)}
 	if resp.StatusCode != http.StatusOK {
-		return Result{
-			Answer: pool.Red, Why: fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body))),
-			Stuck: strings.Contains(string(body), "[-]etcd"),
-		}
+		r.Answer, r.Why = pool.Red, fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body)))
+		r.Stuck = strings.Contains(string(body), "[-]etcd")
 	}
-	return Result{Answer: pool.OK, Why: "says 200"}
+	return r
 }
 
 // reason returns why an answer is not 200 and, if that is not clear, what to do about it. If

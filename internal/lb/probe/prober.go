@@ -22,6 +22,10 @@ type Result struct {
 	Why    string        // in words
 	Stuck  bool          // it says that its etcd does not answer
 	Took   time.Duration // from the start to the answer
+	// Verified says that a server with a valid certificate has answered, and Generation is the cluster ID
+	// in that certificate, if it has one.
+	Verified   bool
+	Generation string
 }
 
 // Config configures a Prober. Check and Report are required.

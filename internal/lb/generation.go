@@ -1,0 +1,130 @@
+package lb
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/lb/pool"
+)
+
+// API servers with valid certificates can belong to different generations of a cluster (package
+// clusterid). A balancer serves one of them. The backends of the others get no connections, not even
+// if nothing else is ready.
+
+// generationFile is beside Config.StateFile, from the first restore or recovery on.
+const generationFile = "generation.json"
+
+// savedGenerations lets a new process keep clients from foreign backends before its first probes.
+type savedGenerations struct {
+	Source     string            `json:"source"` // Config.SourceName
+	Generation string            `json:"generation"`
+	Backends   map[string]string `json:"backends"` // the generation of each, by member.key
+}
+
+// generations is the balancer's part of this. Balancer.mu guards it.
+type generations struct {
+	own   pool.Allegiance
+	told  bool // own is from Config.Generation
+	saved savedGenerations
+}
+
+func (b *Balancer) generationPath() string {
+	return filepath.Join(filepath.Dir(b.cfg.StateFile), generationFile)
+}
+
+// recallGenerations reads what the last process knew. Without that, the probes decide.
+func (b *Balancer) recallGenerations() {
+	var saved savedGenerations
+	if b.cfg.StateFile == "" {
+		return
+	}
+	text, err := os.ReadFile(b.generationPath())
+	if err != nil || json.Unmarshal(text, &saved) != nil || saved.Source != b.cfg.SourceName {
+		return
+	}
+	b.generations = generations{own: pool.Allegiance{Generation: saved.Generation, Chosen: true}, saved: saved}
+	for key, m := range b.members {
+		m.generation, m.sighted = saved.Backends[key]
+	}
+}
+
+// followGeneration asks for this machine's generation, and saves what has changed. It does not hold
+// mu while it waits for the disk.
+func (b *Balancer) followGeneration() {
+	own, told := b.cfg.Generation()
+	b.mu.Lock()
+	g := &b.generations
+	if g.told = told; told {
+		g.own = pool.Allegiance{Generation: own, Chosen: true}
+	}
+	b.refresh(time.Now())
+	now := savedGenerations{Source: b.cfg.SourceName, Generation: g.own.Generation, Backends: map[string]string{}}
+	labelled := now.Generation != "" || g.saved.Backends != nil
+	for key, m := range b.members {
+		if m.sighted {
+			now.Backends[key], labelled = m.generation, labelled || m.generation != ""
+		}
+		if m.foreign && m.health.State == pool.Ready {
+			m.prober.Kick() // only a new connection shows a new certificate
+		}
+	}
+	due := labelled && g.own.Chosen && (now.Generation != g.saved.Generation || !maps.Equal(now.Backends, g.saved.Backends))
+	if due {
+		g.saved = now
+	}
+	b.mu.Unlock()
+	if !due || b.cfg.StateFile == "" {
+		return
+	}
+	text, err := json.Marshal(now)
+	if err == nil {
+		err = atomicfile.MkdirWrite(b.generationPath(), append(text, '\n'), 0o600, 0o700)
+	}
+	if err != nil {
+		b.log.Warn("the generation of the cluster is not saved for a restart", "err", err)
+	}
+}
+
+// markForeign decides which backends are of another generation. The caller holds mu.
+func (b *Balancer) markForeign(now time.Time) {
+	g := &b.generations
+	if !g.told {
+		var seen []pool.Sighting
+		complete := true
+		for _, m := range b.members {
+			if !m.removed.IsZero() {
+				continue
+			}
+			complete = complete && !m.lastAt.IsZero()
+			s := pool.Sighting{Generation: m.generation}
+			if m.health.State == pool.Ready {
+				s.ReadySince = m.health.Since
+			}
+			if m.sighted {
+				seen = append(seen, s)
+			}
+		}
+		g.own.Observe(seen, complete, now)
+	}
+	for _, m := range b.members {
+		was := m.foreign
+		// Until a backend is ready, there is nothing to choose from.
+		m.foreign = m.sighted && m.generation != g.own.Generation && (g.own.Chosen || m.health.State == pool.Ready)
+		if m.foreign && !was {
+			b.log.Warn("backend is in another generation of the cluster, and is not used", "backend", m.backend.Name, "connections", m.target.Active())
+		}
+	}
+}
+
+// cutForeign resets the connections to backends of another generation. The caller holds mu.
+func (b *Balancer) cutForeign() {
+	for _, m := range b.members {
+		if m.foreign && m.target.Active() > 0 {
+			b.engine.Cut(m.target)
+		}
+	}
+}
