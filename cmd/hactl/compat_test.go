@@ -65,7 +65,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		"hactl bootstrap":          bootstrap.Result{},
 		"hactl cert ls":            certReport{},
 		"hactl config validate":    validateReport{},
-		"hactl etcd alarm list":    []etcdAlarmJSON{},
+		"hactl etcd alarm list":    []etcdcluster.Alarm{},
 		"hactl etcd member list":   etcdMembersJSON{},
 		"hactl etcd snapshot save": etcdcluster.Snapshot{},
 		"hactl events":             eventReport{},

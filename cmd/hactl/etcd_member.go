@@ -47,7 +47,7 @@ func etcdMemberCommand(e *env) *cli.Command {
 				Name: "replace", Usage: "make this machine a new member, if its data are lost or damaged", ArgsUsage: "MASTER",
 				Description: "Run it on the machine itself, with its member stopped. It moves the old data aside, removes the old member\n" +
 					"and adds a new one; the machine joins as that when its member is started. If the command is interrupted,\n" +
-					"run it again to continue.",
+					"run it again to continue. Refused (exit code 3) unless the other members have the same data.",
 				Flags:  etcdAdminFlags(dryRunFlag(), yesFlag()),
 				Action: etcdAction(e, 1, etcdMemberReplace),
 			},
@@ -111,6 +111,9 @@ func memberProblem(m etcdcluster.MemberStatus) string {
 	}
 	if len(m.Alarms) > 0 {
 		ps = append(ps, "alarm "+strings.Join(m.Alarms, ", "))
+	}
+	for _, a := range m.ClusterAlarms {
+		ps = append(ps, "alarm "+a.Kind+" of "+a.Cause())
 	}
 	return strings.Join(ps, "; ")
 }

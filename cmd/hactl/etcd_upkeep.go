@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -113,12 +112,13 @@ func etcdAlarmCommand(e *env) *cli.Command {
 		Usage: "list alarms, and clear them once their cause is gone",
 		Subcommands: []*cli.Command{
 			{
-				Name: "list", Aliases: []string{"ls"}, Usage: "list the alarms of all members", Flags: etcdAdminFlags(jsonFlag("table")),
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the cluster's alarms", Flags: etcdAdminFlags(jsonFlag("table")),
 				Action: etcdAction(e, 0, etcdAlarmList),
 			},
 			{
 				Name: "disarm", Usage: "clear the alarms whose cause is gone", Flags: etcdAdminFlags(),
-				Description: "Refused (exit code 3) while a database is nearly full or damaged.",
+				Description: "With CORRUPT it first compares the members' data, and makes the alarm name those that differ from a majority.\n" +
+					"Refused (exit code 3) while a database is nearly full or damaged.",
 				Action: etcdAction(e, 0, func(ctx context.Context, _ *cli.Context, t etcdTool) error {
 					if err := t.Disarm(ctx); err != nil {
 						return err
@@ -145,24 +145,12 @@ func etcdAlarmCommand(e *env) *cli.Command {
 	}
 }
 
-// etcdAlarmJSON is one element of alarm list -o json (docs/etcd.md).
-type etcdAlarmJSON struct {
-	Member string `json:"member"`
-	ID     string `json:"id"`
-	Alarm  string `json:"alarm"`
-}
-
 func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	ms, err := t.Members(ctx)
 	if err != nil {
 		return err
 	}
-	alarms := []etcdAlarmJSON{}
-	for _, m := range ms {
-		for _, a := range m.Alarms {
-			alarms = append(alarms, etcdAlarmJSON{m.Name, m.IDText, a})
-		}
-	}
+	alarms := append([]etcdcluster.Alarm{}, etcdcluster.Alarms(ms)...) // in JSON a list, even if it is empty
 	if t.json {
 		return t.printJSON(alarms)
 	}
@@ -174,10 +162,14 @@ func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	rows.Add("MEMBER", "ID", "ALARM", "NEXT")
 	for _, a := range alarms {
 		next := "hactl etcd alarm repair"
-		if a.Alarm == "CORRUPT" {
-			next = strings.TrimSpace("hactl etcd member replace " + a.Member + ", on that machine")
+		switch {
+		case a.Kind != etcdcluster.Corrupt:
+		case a.Member == "":
+			next = "hactl etcd alarm disarm, which compares the members"
+		default:
+			next = "hactl etcd alarm disarm, which compares the members; if the alarm stays: hactl etcd member replace " + a.Member + ", on that machine"
 		}
-		rows.Add(a.Member, a.ID, a.Alarm, next)
+		rows.Add(etcdOrDash(a.Member), a.ID, a.Kind, next)
 	}
 	return plain.Table(t.env.stdout, rows)
 }

@@ -61,6 +61,7 @@ func recoverSelf[T any](cluster *config.Cluster, name string, locals map[string]
 func recoverFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "lost", EnvVars: []string{"HACTL_LOST"}, Usage: "`MASTERS` that do not answer and are lost for good"},
+		&cli.BoolFlag{Name: "use-damaged", EnvVars: []string{"HACTL_USE_DAMAGED"}, Usage: "accept this master's data although it differs from that of other members"},
 		&cli.DurationFlag{Name: "backup-wait", Value: time.Minute, EnvVars: []string{"HACTL_BACKUP_WAIT"}, Usage: "how long the backup before the recovery may take; 0: make none"},
 		&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
 		dryRunFlag(), yesFlag(), jsonFlag("table"),
@@ -90,7 +91,7 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	if cfg.Logger, err = logging.New(e.stderr, logging.Config{Level: slog.LevelError.String()}); err != nil {
 		return err
 	}
-	cfg.Lost, cfg.BackupWait = c.StringSlice("lost"), c.Duration("backup-wait")
+	cfg.Lost, cfg.BackupWait, cfg.UseDamaged = c.StringSlice("lost"), c.Duration("backup-wait"), c.Bool("use-damaged")
 	cfg.Reached = killAt(e)
 	cfg.Say = func(format string, args ...any) { fmt.Fprintln(e.stderr, plain.Text(fmt.Sprintf(format, args...))) }
 	out := recoverJSON{DryRun: c.Bool("dry-run")}

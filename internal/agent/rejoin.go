@@ -31,7 +31,7 @@ const (
 	rejoinTimeout = time.Minute
 	// doubtAgain is how long to wait after it was doubtful which member is wrong, and rebuildAgain
 	// the minimum time between two rebuilds of a damaged member.
-	doubtAgain   = 10 * time.Minute
+	doubtAgain   = 30 * time.Second
 	rebuildAgain = 24 * time.Hour
 )
 
@@ -57,6 +57,7 @@ type rejoiner struct {
 	lastError string                    // the last obstacle that was logged
 
 	doubted time.Time // when it was last unclear whether this member is the wrong one
+	settled time.Time // when it last compared the members for the alarm CORRUPT
 }
 
 func (a *Agent) newRejoiner() (*rejoiner, error) {
@@ -115,6 +116,11 @@ func (r *rejoiner) check(ctx context.Context) error {
 	s := r.situation(ctx)
 	r.noteLeader(s.serves)
 	why, do := s.mustRejoin()
+	if s.alarmed && !do {
+		if err := r.settleAlarm(ctx); err != nil {
+			r.log.Warn("the damaged etcd member is not known yet", "err", err)
+		}
+	}
 	if do && r.cluster.HasSpares() {
 		ms, err := r.others(s).Members(ctx)
 		if err != nil || etcdcluster.Replaced(ms, r.cluster, r.etcd.Name) {
@@ -170,6 +176,7 @@ type situation struct {
 	away        bool   // this machine does not have its master's configured address
 	interrupted string // the reason of an interrupted attempt; empty: there was none
 	serves      bool   // the member answers and has a leader
+	alarmed     bool   // the cluster has the alarm CORRUPT, whichever member that names
 	corrupt     bool   // the members report that its data differ from the others'
 	fault       string // why it does not start with its data; empty: they are usable
 	// overtaken is the newer generation of the cluster in which other masters are; nil: there is
@@ -241,7 +248,8 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 	st, err := statusOf(asked, r.self)
 	cancel()
 	s.serves = err == nil && st.Leader != 0
-	if s.away || s.serves && !slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, "CORRUPT") }) {
+	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdcluster.Corrupt) })
+	if s.away || s.serves && !s.alarmed {
 		return s
 	}
 	in, err := etcdcluster.ReadIntent(r.etcd.StateDir)
@@ -290,7 +298,7 @@ func (r *rejoiner) mastersOf(g etcdcluster.Generation, reported []etcdcluster.Re
 	return names, unnamed
 }
 
-// isWrong reports whether this member's data are the ones to discard: the others agree, and it
+// isWrong reports whether this member's data are the ones to discard: a majority has others, and it
 // was not replaced recently. After a negative result it waits for a while, since the check reads
 // every key.
 func (r *rejoiner) isWrong(ctx context.Context, ms []etcdcluster.MemberStatus, id string) bool {
@@ -301,7 +309,7 @@ func (r *rejoiner) isWrong(ctx context.Context, ms []etcdcluster.MemberStatus, i
 		return true
 	}
 	r.doubted = time.Now()
-	r.log.Warn("the etcd member is damaged, but is not replaced automatically: the others differ too, or it was replaced recently")
+	r.log.Warn("the etcd member is said to be damaged, but is not replaced automatically: no majority confirms that, or it was replaced recently")
 	return false
 }
 

@@ -29,6 +29,9 @@ const (
 	repairEvery = 5 * time.Second
 	// defragPause is the minimum time between two defragmentations, except to end an alarm.
 	defragPause = time.Hour
+	// defragRetry is the pause after one that was refused, as during a backup. It differs from the
+	// usual periods of backups, or each try would meet the next one.
+	defragRetry = 7 * time.Minute
 	// compactPause is the minimum time between two compactions of all history for one alarm.
 	compactPause = 5 * time.Minute
 	// alarmLimit is how long the agents may take together to end the alarm NOSPACE.
@@ -193,7 +196,9 @@ func (k *keeper) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 		_, err = k.admin.Compact(ctx)
 	case upkeep.Defragment:
 		detail, err = k.defragment(ctx, v, a.To)
-		k.defragmented = time.Now()
+		if k.defragmented = time.Now(); err != nil {
+			k.defragmented = k.defragmented.Add(defragRetry - defragPause)
+		}
 	case upkeep.Disarm:
 		if err = k.admin.Disarm(ctx); err == nil {
 			k.full, k.compacted = time.Time{}, time.Time{} // etcd may be full again before the next look

@@ -32,6 +32,11 @@ func join(c *config.Cluster, said etcdSaid) status.Etcd {
 			distrust++
 		}
 	}
+	for _, a := range etcdcluster.Alarms(said.members) {
+		if a.Member == "" && !slices.Contains(e.Alarms, a.Kind) {
+			e.Alarms = append(e.Alarms, a.Kind)
+		}
+	}
 	e.Clusters = clusters(c, said.members)
 	e.Members = distinct(e.Members)
 	slices.SortStableFunc(e.Members, func(a, b status.Member) int { return rank(c, a.Name) - rank(c, b.Name) })

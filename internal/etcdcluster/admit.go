@@ -6,44 +6,22 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"go.etcd.io/etcd/server/v3/etcdserver"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/hactl/hactl/internal/exitcode"
 )
 
 // compareWait is how long clients wait until a restarted member has been compared with the
-// others. If one of the others hangs, this member must serve all the same.
+// others. If no majority answers, or has the same data, this member must serve all the same.
 const compareWait = 3 * time.Second
 
 // errNotCompared tells a client to try another member.
 var errNotCompared = status.Error(codes.Unavailable, "hactl: this member is not yet compared with the others")
 
-// compare compares a restarted member's data with those of the others that answer. It returns a
-// refusal that wraps ErrCorrupt if they differ.
-//
-// etcd has the same check (the feature gate InitialCorruptCheck), but makes it before the
-// member answers its peers. So members that start at the same time, as after a power cut, wait
-// 14 s for each other. This one is made once there is a quorum, while clients wait.
-func (m *Member) compare(s *etcdserver.EtcdServer, restarted bool) error {
-	if !restarted || len(s.Cluster().Members()) == 1 {
-		return nil
-	}
-	if err := s.CorruptionChecker().InitialCheck(); err != nil {
-		// This is not recorded as a fault for the agent to repair: the data differ from those
-		// of another member, which may be the damaged one.
-		return exitcode.Errorf(exitcode.Refused, "etcd member %s: %w: %w", m.cfg.Name, ErrCorrupt, err).
-			WithHint("hactl etcd member replace %s, on this machine, fetches the data anew; if several members say this, hactl etcd member list and a snapshot come first", m.cfg.Name)
-	}
-	return nil
-}
-
-// admits reports whether a call may be answered now. Calls about the member and not its data
+// admits reports whether a call may be answered now. Calls that return none of the member's data
 // are answered even before the comparison.
 func (m *Member) admits(method string) bool {
-	return m.admitted.Load() || method == "/etcdserverpb.Maintenance/Status" ||
+	return m.admitted.Load() || method == "/etcdserverpb.Maintenance/Status" || method == "/etcdserverpb.Maintenance/HashKV" ||
 		method == "/etcdserverpb.Cluster/MemberList" || strings.HasPrefix(method, "/grpc.health.")
 }
 

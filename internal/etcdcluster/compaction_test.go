@@ -3,6 +3,7 @@ package etcdcluster
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,6 +16,10 @@ func TestHistoryIsCompactedInSteps(t *testing.T) {
 	m.writeIntent(ms)
 	m.start()
 	m.waitSaid("READY=1")
+	// etcd's own is 10 ms after 1,000 revisions, and zero means that.
+	if c := m.member.server.Load().Cfg; c.CompactionSleepInterval == 0 || c.CompactionSleepInterval*1000 > 10*time.Millisecond*time.Duration(c.CompactionBatchLimit) {
+		t.Errorf("a pause of %v after %d revisions makes compactions slower than etcd's", c.CompactionSleepInterval, c.CompactionBatchLimit)
+	}
 	cl := m.client()
 	const writes = 3*compactionBatch - 50
 	for i := range writes {

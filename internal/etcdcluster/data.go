@@ -35,6 +35,7 @@ type dataState struct {
 	name     string
 	peerURLs []string
 	others   []string // the other members' peer URLs
+	known    []string // the IDs of all present and former members
 	removed  bool     // the cluster removed this member
 }
 
@@ -104,6 +105,10 @@ func (d *dataState) readMember(path string) error {
 	return viewDatabase(path, func(tx *bolt.Tx) error {
 		if b := tx.Bucket([]byte("members_removed")); b != nil {
 			d.removed = b.Get(key) != nil
+			c := b.Cursor()
+			for id, _ := c.First(); id != nil; id, _ = c.Next() {
+				d.known = append(d.known, string(id))
+			}
 		}
 		b := tx.Bucket([]byte("members"))
 		if b == nil {
@@ -117,7 +122,7 @@ func (d *dataState) readMember(path string) error {
 			if err := json.Unmarshal(text, &m); err != nil {
 				return fmt.Errorf("member %s: %w", id, err)
 			}
-			if bytes.Equal(id, key) {
+			if d.known = append(d.known, string(id)); bytes.Equal(id, key) {
 				d.name, d.peerURLs = m.Name, m.PeerURLs
 			} else {
 				d.others = append(d.others, m.PeerURLs...)
@@ -125,6 +130,22 @@ func (d *dataState) readMember(path string) error {
 			return nil
 		})
 	})
+}
+
+// removeDefragCopies removes what interrupted defragmentations have left in dir, whose member must not
+// run. Each copy can be as large as the database, and etcd 3.7 never removes it.
+func removeDefragCopies(dir string) error {
+	snap := datadir.ToSnapDir(dir)
+	entries, err := os.ReadDir(snap)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), "db.tmp") {
+			err = errors.Join(err, os.Remove(filepath.Join(snap, e.Name())))
+		}
+	}
+	return err
 }
 
 // idString returns an ID in etcd's notation.

@@ -25,19 +25,18 @@ import (
 
 // These settings are the same for every member.
 const (
-	// corruptCheckEvery is how often the leader compares all data of all members. This is rare,
-	// because it reads every key on each of them and delays its writes meanwhile. Between that,
-	// every compactCheckEvery, the hashes of compactions are compared, which Kubernetes
-	// requests every five minutes.
-	corruptCheckEvery = 24 * time.Hour
+	// compactCheckEvery is how often the leader compares the members' hashes of compactions, which
+	// Kubernetes requests every five minutes.
 	compactCheckEvery = time.Minute
 	// compactRetention matters only while no API server runs, because they drop all history
 	// that is older than five minutes. Otherwise the history would grow for ever.
 	compactRetention = "8h"
 	// While etcd compacts its history, nothing can be written, and reads wait for that. It does this batch
 	// by batch. etcd's own 1,000 revisions would keep clients waiting for more than a second if the objects
-	// are large. Three million revisions take five minutes, which is how often API servers ask for it.
+	// are large. The pause between two batches shrinks with them: with etcd's own 10 ms, the pauses alone
+	// would take 100 s per million revisions.
 	compactionBatch = 100
+	compactionPause = time.Millisecond
 
 	snapshotCount   = 10_000      // entries between two Raft snapshots; etcd's own
 	snapshotCatchUp = 5_000       // entries kept for a slow follower; etcd's own
@@ -109,9 +108,9 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 	e.QuotaBackendBytes = c.Quota
 	e.MaxRequestBytes = maxRequestBytes
 	e.SnapshotCount, e.SnapshotCatchUpEntries = snapshotCount, snapshotCatchUp
-	e.CompactionBatchLimit = compactionBatch
+	e.CompactionBatchLimit, e.CompactionSleepInterval = compactionBatch, compactionPause
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, compactRetention
-	e.CorruptCheckTime, e.CompactHashCheckTime = corruptCheckEvery, compactCheckEvery
+	e.CorruptCheckTime, e.CompactHashCheckTime = 0, compactCheckEvery // see audit.go
 	e.UnsafeNoFsync = c.NoFsync
 	e.WatchProgressNotifyInterval = progressEvery
 	e.GRPCKeepAliveInterval, e.GRPCKeepAliveTimeout = serverPingEvery, serverPingWait
@@ -124,7 +123,7 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 		return nil, err
 	}
 	if err := gates.SetFromMap(map[string]bool{
-		string(features.InitialCorruptCheck): false, // see Member.compare
+		string(features.InitialCorruptCheck): false, // see audit.go
 		string(features.CompactHashCheck):    true,
 		// Peers check the source address of a connection, so a machine with several addresses
 		// must use the one in its certificate.

@@ -20,7 +20,7 @@ var (
 	// ErrOvertaken is returned if the cluster was restored or recovered without this member,
 	// whose data are of an earlier generation.
 	ErrOvertaken = errors.New("the cluster went on without this member")
-	// ErrCorrupt is returned if a restarted member's data differ from those of the others at
+	// ErrCorrupt is returned if a member's data differ from those of a majority of the voters at
 	// the same revision.
 	ErrCorrupt = errors.New("the data of this member differ from the others'")
 	// ErrCommandRuns is returned by LockCommands while another command changes this machine.

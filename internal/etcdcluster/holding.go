@@ -29,7 +29,7 @@ type DataState string
 const (
 	DataWhole   DataState = "whole"   // as far as is known without reading all of them
 	DataLost    DataState = "lost"    // the master is a member, but its data are missing, or a part of them
-	DataDamaged DataState = "damaged" // the data cannot be read
+	DataDamaged DataState = "damaged" // the data cannot be read, or differ from the majority's
 	DataNone    DataState = "none"    // the master was never a member
 	DataRemoved DataState = "removed" // the cluster removed the master's member
 )
@@ -38,7 +38,8 @@ const (
 // member runs, and without a quorum.
 type Holding struct {
 	State     DataState `json:"data,omitempty"`
-	Why       string    `json:"why,omitempty"` // if the data are not whole
+	Why       string    `json:"why,omitempty"`     // if the data are not whole
+	Differs   bool      `json:"differs,omitempty"` // they are damaged, but can be read
 	MemberID  string    `json:"memberID,omitempty"`
 	ClusterID string    `json:"clusterID,omitempty"`
 
@@ -88,12 +89,13 @@ func ReadHolding(stateDir, dataDir string) Holding {
 	if in, err := ReadIntent(stateDir); err == nil {
 		h.MemberID, h.ClusterID = in.MemberID, in.ClusterID
 	}
-	if h.State, h.Why = InspectData(stateDir, dataDir); h.State != DataWhole {
+	h.State, h.Why = InspectData(stateDir, dataDir)
+	if h.Differs = h.State == DataDamaged && differs(stateDir); h.State != DataWhole && !h.Differs {
 		return h
 	}
 	end, err := readLogEnd(datadir.ToWALDir(dataDir))
 	if err != nil {
-		h.State, h.Why = DataDamaged, err.Error()
+		h.State, h.Why, h.Differs = DataDamaged, err.Error(), false
 		return h
 	}
 	h.MemberID, h.ClusterID = idString(end.member), idString(end.cluster)

@@ -34,6 +34,8 @@ type Member struct {
 	server   atomic.Pointer[etcdserver.EtcdServer] // nil until it was started
 	repeater atomic.Pointer[repeater]              // nil until the member serves, and if writes are not repeated
 	detour   *detour
+	// refusedLearner gets a value if the server must start again; see replayedAddition.
+	refusedLearner chan struct{}
 
 	answered     map[string]bool // masters that have reported their generation since the start
 	otherCluster string          // the ID of a cluster that was recovered while this member served; empty: none
@@ -49,7 +51,7 @@ func New(cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Member{cfg: cfg, metrics: m, detour: newDetour(), answered: map[string]bool{}}, nil
+	return &Member{cfg: cfg, metrics: m, detour: newDetour(), refusedLearner: make(chan struct{}, 1), answered: map[string]bool{}}, nil
 }
 
 // Run runs the member until ctx ends, and then stops it gracefully: a leader hands its leadership
@@ -58,7 +60,7 @@ func New(cfg Config) (*Member, error) {
 //
 // It returns a refusal (exit code 3) if the member must not continue. This wraps ErrNoIntent,
 // ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved or ErrOvertaken, or ErrCorrupt if
-// its data differ from those of the others. It returns ErrInUse if another process runs the
+// its data differ from those of a majority. It returns ErrInUse if another process runs the
 // member, and ErrStopped if etcd ended by itself.
 func (m *Member) Run(ctx context.Context) error {
 	if err := os.MkdirAll(m.cfg.StateDir, 0o700); err != nil {
@@ -81,8 +83,8 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 
 	err = m.run(ctx, plan)
-	if errors.Is(err, errNameInSnapshot) && !errors.Is(err, ErrCloseTimeout) {
-		m.cfg.Logger.Info("etcd member starts again: its name came with a snapshot, and etcd would wait for it in vain", "member", m.cfg.Name)
+	for (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner)) && !errors.Is(err, ErrCloseTimeout) {
+		m.cfg.Logger.Info("etcd member starts again", "member", m.cfg.Name, "why", err)
 		if plan, err = m.prepare(); err != nil {
 			return inUse(err, m.cfg.Name)
 		}
@@ -95,6 +97,7 @@ func (m *Member) Run(ctx context.Context) error {
 func (m *Member) run(ctx context.Context, plan startPlan) error {
 	streams, endStreams := context.WithCancel(context.Background())
 	defer endStreams()
+	m.admitted.Store(false)
 	e, err := m.start(ctx, streams, plan)
 	if err != nil {
 		return err
@@ -107,7 +110,7 @@ func (m *Member) run(ctx context.Context, plan startPlan) error {
 		return errors.Join(err, m.close(e))
 	}
 	err = m.serve(ctx, e, plan)
-	if err == nil {
+	if err == nil || errors.Is(err, ErrCorrupt) {
 		m.cfg.Notify("STOPPING=1")
 		m.handOver(e.Server)
 	}
@@ -141,7 +144,11 @@ func (m *Member) mayContinue(ctx context.Context, plan startPlan) error {
 // takes no context, and may wait for other members.
 func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etcd, error) {
 	started := make(chan struct{})
-	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{m.noteStopReason, func() { m.forgetRefusedChange(started) }}))
+	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{
+		serverError:      m.noteStopReason,
+		refusedChange:    func() { m.forgetRefusedChange(started) },
+		replayedAddition: func(id string) { m.replayedAddition(id, plan, started) },
+	}))
 	if err != nil {
 		return nil, fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	}
@@ -199,8 +206,6 @@ func startError(err error, cfg Config) error {
 		return e.WithHint("find who has the port: ss -ltnp")
 	case strings.Contains(text, "cannot fetch cluster info"):
 		return e.WithHint("no other member answers; check that they run and that their peer ports can be reached from here")
-	case strings.Contains(text, "data inconsistency"):
-		return e.WithHint("this member's data differ from the others': hactl etcd member replace %s, on this machine, fetches them anew", cfg.Name)
 	}
 	return e
 }
@@ -223,8 +228,13 @@ func (m *Member) record(e *embed.Etcd, plan startPlan) error {
 		return refuse(ErrOtherMember, "etcd is member %s of cluster %s, the intent says member %s of cluster %s",
 			idString(member), idString(cluster), idString(plan.memberID), idString(plan.clusterID))
 	}
-	if err := errors.Join(removeNote(m.cfg.StateDir, startingFile), removeNote(m.cfg.StateDir, faultFile)); err != nil {
+	if err := removeNote(m.cfg.StateDir, startingFile); err != nil {
 		return err
+	}
+	if !differs(m.cfg.StateDir) { // only a comparison ends that fault
+		if err := removeNote(m.cfg.StateDir, faultFile); err != nil {
+			return err
+		}
 	}
 	if plan.intent.State == Used {
 		return nil
@@ -273,17 +283,19 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			return err
 		case <-inVain:
 			return errNameInSnapshot
+		case <-m.refusedLearner:
+			return errRefusedLearner
 		case <-quorum:
 			quorum = nil
-			ready = time.After(compareWait)
-			// Run does not wait for this goroutine, because it may wait for other members, and
-			// takes no context.
-			go func() { compared <- m.compare(e.Server, plan.restart) }()
+			if !differs(m.cfg.StateDir) {
+				ready = time.After(compareWait)
+			}
+			m.startAudit(ctx, e.Server, plan.restart, compared)
 		case err := <-compared:
 			if err != nil {
 				return err
 			}
-			if ready != nil {
+			if !m.admitted.Load() {
 				ready = time.After(0)
 			}
 		case <-ready:
@@ -330,18 +342,6 @@ func (m *Member) noteStopReason(why string) {
 	m.stopReason.Store(&why)
 	if strings.Contains(why, "permanently removed from the cluster") {
 		m.removed.Store(true)
-	}
-}
-
-// forgetRefusedChange makes etcd write a snapshot, so that a restart does not read the change again.
-// It would not be checked then (applyConfChange in etcd's server.go): this member would call a learner that
-// was never added, for as long as it runs. A change can be refused when two masters
-// join at the same time. etcd begins to apply its log just before it has started.
-func (m *Member) forgetRefusedChange(started <-chan struct{}) {
-	select {
-	case <-started:
-		m.server.Load().ForceSnapshot()
-	case <-time.After(time.Second): // the start has failed, and waits for this goroutine
 	}
 }
 

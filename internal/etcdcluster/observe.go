@@ -1,15 +1,12 @@
 package etcdcluster
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -55,10 +52,13 @@ type MemberStatus struct {
 	DBInUse   int64         `json:"dbInUseBytes,omitempty"` // a defragmentation frees the rest
 	DBQuota   int64         `json:"dbQuotaBytes,omitempty"` // the greatest allowed DBSize
 	Version   string        `json:"version,omitempty"`      // of etcd
-	Alarms    []string      `json:"alarms,omitempty"`       // NOSPACE, CORRUPT
+	Alarms    []string      `json:"alarms,omitempty"`       // those that name it: NOSPACE, CORRUPT
 	Latency   time.Duration `json:"latencyNanos,omitempty"` // how long the answer took
 	// Unlisted means that the cluster's list of members has none at this endpoint.
 	Unlisted bool `json:"unlisted,omitempty"`
+	// ClusterAlarms are the alarms that name no present member. They apply to this one like all
+	// others; see Alarms.
+	ClusterAlarms []Alarm `json:"clusterAlarms,omitempty"`
 }
 
 // Observe returns the status of the members at endpoints (client URLs), and then of those
@@ -235,7 +235,9 @@ func merge(answers []answer, known []*etcdserverpb.Member) []MemberStatus {
 			}
 			seen[s.ID] = true
 			s.IDText = idString(s.ID)
-			s.Alarms = alarms[s.ID]
+			if !s.Unlisted {
+				s.Alarms = alarms[s.ID]
+			}
 			if s.ID == leader && s.Reachable {
 				s.Role = Leader
 			}
@@ -256,7 +258,7 @@ func merge(answers []answer, known []*etcdserverpb.Member) []MemberStatus {
 			add(MemberStatus{Error: "it was added and never started"}, m)
 		}
 	}
-	return out
+	return withClusterAlarms(out, alarms)
 }
 
 func (a answer) status() MemberStatus {
@@ -290,28 +292,4 @@ func leaderOfAll(answers []answer) uint64 {
 		}
 	}
 	return leader
-}
-
-// alarmText matches an alarm in a member's status. It may be that of any member.
-var alarmText = regexp.MustCompile(`memberID:(\d+)\s+alarm:(\w+)`)
-
-func alarmsOf(answers []answer) map[uint64][]string {
-	alarms := map[uint64][]string{}
-	for _, a := range answers {
-		for _, text := range a.st.GetErrors() {
-			f := alarmText.FindStringSubmatch(text)
-			if f == nil {
-				continue
-			}
-			id, err := strconv.ParseUint(f[1], 10, 64)
-			if err != nil || slices.Contains(alarms[id], f[2]) {
-				continue
-			}
-			alarms[id] = append(alarms[id], f[2])
-		}
-	}
-	for id := range alarms {
-		slices.SortFunc(alarms[id], cmp.Compare[string])
-	}
-	return alarms
 }

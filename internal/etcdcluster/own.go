@@ -49,14 +49,22 @@ func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServe
 		all.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // a client that has stopped reading must not delay the end
-			if err := sendDatabase(conn, server); err != nil {
+			if err := m.sendDatabase(conn, server); err != nil {
 				m.cfg.Logger.Warn("a snapshot for this machine was not taken to its end", "err", err)
 			}
 		})
 	}
 }
 
-func sendDatabase(conn net.Conn, server *etcdserver.EtcdServer) error {
+// sendDatabase sends a snapshot, and holds off defragmentations meanwhile: one would lock the database
+// and then wait for the reader. If one has begun, it sends nothing, and the client asks through the
+// network, where another member answers.
+func (m *Member) sendDatabase(conn net.Conn, server *etcdserver.EtcdServer) error {
+	m.detour.snapshots.Add(1) // before the check, because a defragmentation does it the other way round
+	defer m.detour.snapshots.Add(-1)
+	if m.detour.busy.Load() {
+		return nil
+	}
 	if err := conn.SetDeadline(time.Now().Add(snapshotTimeout)); err != nil {
 		return err
 	}
@@ -96,7 +104,7 @@ func (s *Snapshot) receiveOwn(ctx context.Context, stateDir string, begin func(s
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var head [8]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
-		return errNotOwn // the member is stopping
+		return errNotOwn // the member is stopping, or being defragmented
 	}
 	size := int64(binary.BigEndian.Uint64(head[:]))
 	total := size + sha256.Size

@@ -84,3 +84,43 @@ func TestOwnSnapshotLeftLying(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A defragmentation would lock the database, and then wait for the snapshot's reader.
+func TestOwnSnapshotAndDefragmentationExcludeEachOther(t *testing.T) {
+	t.Parallel()
+	m := newMaster(t, "m1")
+	startAll([]*master{m})
+	cl := m.client()
+	for i := range 8 { // more than the socket's buffer
+		mustPut(t, m, fmt.Sprint("k", i), strings.Repeat("v", 1<<20))
+	}
+	testwait.For(t, "the socket", patience, func() error { _, err := os.Stat(ownSocket(m.cfg.StateDir)); return err })
+	err := new(Snapshot).receiveOwn(within(t), m.cfg.StateDir, func(int64) (io.Writer, error) {
+		if _, err := cl.Defragment(within(t), m.cfg.ClientURL); err == nil || !strings.Contains(err.Error(), "snapshot of this member is being read") {
+			t.Errorf("a defragmentation meanwhile: %v", err)
+		}
+		return io.Discard, nil
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	testwait.For(t, "a defragmentation afterwards", patience, func() error { _, err := cl.Defragment(within(t), m.cfg.ClientURL); return err })
+
+	m.member.detour.busy.Store(true) // one is about to lock the database
+	wantErr(t, new(Snapshot).receiveOwn(within(t), m.cfg.StateDir, nil, nil), errNotOwn)
+}
+
+func TestTheCopyOfAnInterruptedDefragmentationIsRemoved(t *testing.T) {
+	t.Parallel()
+	m := newMaster(t, "m1")
+	startAll([]*master{m})
+	mustStop(t, m)
+	left := filepath.Join(m.cfg.DataDir, "member", "snap", "db.tmp.1234567")
+	if err := os.WriteFile(left, []byte("half of the database"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+	m.waitSaid("READY=1")
+	_, err := os.Stat(left)
+	wantErr(t, err, os.ErrNotExist)
+}

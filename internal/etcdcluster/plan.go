@@ -98,7 +98,7 @@ func nodes(members []MemberStatus) []node {
 			learner: m.Role == Learner, leader: m.Role == Leader,
 			healthy:  m.Healthy(),
 			caughtUp: m.Applied+caughtUpWithin >= index,
-			corrupt:  slices.Contains(m.Alarms, "CORRUPT"),
+			corrupt:  slices.Contains(m.Alarms, Corrupt),
 		}
 		if len(m.PeerURLs) > 0 {
 			n.peer.URL = m.PeerURLs[0]
@@ -175,7 +175,7 @@ func guardAdd(ns []node, same int, refused func(string, string, ...any) error) e
 		return refused("hactl etcd member replace replaces a member whose data are lost", "a member with this peer URL exists: %s", ns[same].id)
 	}
 	if i := slices.IndexFunc(ns, func(n node) bool { return n.corrupt }); i >= 0 {
-		return refused("hactl etcd member replace "+ns[i].peer.Name+", on that machine, first", "the data of %s are damaged; a new member might fetch them", ns[i].peer.Name)
+		return refused(repairFirst(ns[i].peer.Name), "the data of %s are damaged; a new member might fetch them", ns[i].peer.Name)
 	}
 	if i := slices.IndexFunc(ns, func(n node) bool { return n.learner }); i >= 0 {
 		who := ns[i].peer.Name

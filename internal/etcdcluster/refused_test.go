@@ -1,10 +1,15 @@
 package etcdcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -14,9 +19,31 @@ import (
 )
 
 func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {
-	ms := newMasters(t, 1)
-	startAll(ms)
-	m := ms[0]
+	t.Run("stopped", func(t *testing.T) { refuseAndRestart(t, false) })
+	t.Run("killed before the snapshot", func(t *testing.T) { refuseAndRestart(t, true) })
+}
+
+// eachMessage is a log handler that passes on each line's message, in the goroutine that logs it.
+type eachMessage func(string)
+
+func (eachMessage) Enabled(context.Context, slog.Level) bool        { return true }
+func (f eachMessage) WithAttrs([]slog.Attr) slog.Handler            { return f }
+func (f eachMessage) WithGroup(string) slog.Handler                 { return f }
+func (f eachMessage) Handle(_ context.Context, r slog.Record) error { f(r.Message); return nil }
+
+func refuseAndRestart(t *testing.T, killed bool) {
+	m := newMaster(t, "m1")
+	disk, copied := filepath.Join(t.TempDir(), "etcd"), make(chan error, 1)
+	var once sync.Once
+	m.cfg.Logger = slog.New(eachMessage(func(message string) {
+		if killed && message == "triggering snapshot" {
+			once.Do(func() { // the disk as it is when etcd has committed, and not written the snapshot yet
+				m.member.server.Load().KV().Commit()
+				copied <- os.CopyFS(disk, os.DirFS(m.cfg.DataDir))
+			})
+		}
+	}))
+	startAll([]*master{m})
 	add := func(calls *atomic.Int32) error {
 		peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			calls.Add(1)
@@ -36,8 +63,16 @@ func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {
 	if err := m.stopNow(); err != nil {
 		t.Fatal(err)
 	}
+	if killed {
+		if err := errors.Join(<-copied, os.RemoveAll(m.cfg.DataDir), os.Rename(disk, m.cfg.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	m.start()
 	m.waitSaid("READY=1")
+	if killed {
+		refused.Store(0) // it was called for a moment, until the server started again
+	}
 	enough := added.Load() + 20
 	testwait.For(t, "calls to the learner", patience, func() error {
 		if n := added.Load(); n < enough {

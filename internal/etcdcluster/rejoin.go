@@ -14,9 +14,7 @@ import (
 	"time"
 
 	bolt "go.etcd.io/bbolt"
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
-	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/atomicfile"
 )
@@ -32,14 +30,19 @@ const (
 type note struct {
 	MemberID string `json:"memberID"` // the machine's member when the note was written
 	Why      string `json:"why"`
+	Differs  bool   `json:"differs,omitempty"` // see RecordDifference
 }
 
-func writeNote(stateDir, file, why string) error {
+func writeNote(stateDir, file, why string) error { return note{Why: why}.write(stateDir, file) }
+
+// write writes the note for the machine's present member.
+func (n note) write(stateDir, file string) error {
 	in, err := ReadIntent(stateDir)
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(note{in.MemberID, why})
+	n.MemberID = in.MemberID
+	text, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
@@ -107,22 +110,22 @@ func OwnsAddress(cfg Config) bool {
 
 // MayRebuild reports whether the member with this ID is corrupt, because the members say that
 // its data differ from those of the others, and whether the others can spare it. They can if
-// they are a quorum, none of them is damaged, and there is no learner, which would be another
-// member that is being rebuilt. Both are false if the cluster has no such member at peerURL.
+// the undamaged ones are a quorum, and there is no learner, which would be another member that is
+// being rebuilt. Both are false if the cluster has no such member at peerURL.
 func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
 	spared = true
 	voters, healthy, mine := 0, 0, false
 	for _, m := range ms {
-		switch damaged := slices.Contains(m.Alarms, "CORRUPT"); {
+		switch damaged := slices.Contains(m.Alarms, Corrupt); {
 		case m.IDText == "" || m.Unlisted:
 		case m.IDText == id:
 			corrupt, mine = damaged, slices.Contains(m.PeerURLs, peerURL)
 			voters++
-		case damaged, m.Role == Learner:
+		case m.Role == Learner:
 			spared = false
 		default:
 			voters++
-			if m.Healthy() {
+			if m.Healthy() && !damaged {
 				healthy++
 			}
 		}
@@ -131,8 +134,8 @@ func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
 }
 
 // Rejoin makes this machine, whose member must not run, a new member of the others' cluster, as
-// Replace does. It first removes a damaged member together with its alarm, because etcd refuses
-// every request until then.
+// Replace does. If several members are damaged, none can join before all have left. So then it first
+// removes this one, provided that a majority agrees.
 func (a *Admin) Rejoin(ctx context.Context, cfg Config) (Replacement, error) {
 	ms, err := a.Members(ctx)
 	if err != nil {
@@ -141,88 +144,15 @@ func (a *Admin) Rejoin(ctx context.Context, cfg Config) (Replacement, error) {
 	if err := cmp.Or(notElsewhere(ms, cfg), checkSpaceForNewData(ms, cfg)); err != nil { // before the old member is removed
 		return Replacement{}, err
 	}
-	if i := slices.IndexFunc(ms, func(m MemberStatus) bool {
-		return slices.Contains(m.PeerURLs, cfg.PeerURL) && slices.Contains(m.Alarms, "CORRUPT")
-	}); i >= 0 {
-		if _, err := a.Do(ctx, Step{Remove, Peer{cfg.Name, cfg.PeerURL}, ms[i].IDText, "its data are damaged"}); err != nil {
+	damaged := slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return !slices.Contains(m.Alarms, Corrupt) })
+	i := slices.IndexFunc(damaged, func(m MemberStatus) bool { return slices.Contains(m.PeerURLs, cfg.PeerURL) })
+	if i >= 0 && len(damaged) > 1 && a.Agree(ctx, ms, damaged[i].IDText) {
+		if _, err := a.Do(ctx, Step{Remove, Peer{cfg.Name, cfg.PeerURL}, damaged[i].IDText, "its data are damaged"}); err != nil {
 			return Replacement{}, err
 		}
 	}
-	if err := a.endRemovedAlarms(ctx); err != nil {
-		return Replacement{}, err
-	}
 	return a.Replace(ctx, cfg)
 }
-
-// endRemovedAlarms ends the alarms of members that were removed because of damaged data. etcd
-// keeps these alarms without showing them anywhere, and refuses every request.
-func (a *Admin) endRemovedAlarms(ctx context.Context) error {
-	ms, err := a.Members(ctx)
-	if err != nil {
-		return err
-	}
-	lead, err := leader(ms)
-	if err != nil {
-		return fmt.Errorf("end the alarms of removed members: %w", err)
-	}
-	return a.call(ctx, lead, func(ctx context.Context, conn *grpc.ClientConn) error {
-		c := etcdserverpb.NewMaintenanceClient(conn)
-		got, err := c.Alarm(ctx, &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_GET})
-		if err != nil {
-			return err
-		}
-		for _, al := range got.GetAlarms() {
-			listed := slices.ContainsFunc(ms, func(m MemberStatus) bool { return m.IDText == idString(al.GetMemberID()) && !m.Unlisted })
-			if al.GetAlarm() != etcdserverpb.AlarmType_CORRUPT || al.GetMemberID() == 0 || listed {
-				continue
-			}
-			if _, err := c.Alarm(ctx, &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_DEACTIVATE, MemberID: al.GetMemberID(), Alarm: al.GetAlarm()}); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// Agree reports whether all members except the one with this ID have the same data. Only then
-// can the differing data be the wrong ones. It makes each of them read every key.
-func (a *Admin) Agree(ctx context.Context, ms []MemberStatus, id string) bool {
-	ms = slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return m.IDText == id || !m.Healthy() || m.Unlisted })
-	for range agreeTries {
-		var first *etcdserverpb.HashKVResponse
-		same, at := 0, int64(0)
-		for _, m := range ms {
-			err := a.call(ctx, m, func(ctx context.Context, conn *grpc.ClientConn) error {
-				got, err := etcdserverpb.NewMaintenanceClient(conn).HashKV(ctx, &etcdserverpb.HashKVRequest{Revision: at})
-				if err != nil {
-					return err
-				}
-				if first == nil {
-					first, at = got, got.GetHashRevision()
-				}
-				if got.GetCompactRevision() == first.GetCompactRevision() && got.GetHash() == first.GetHash() {
-					same++
-				}
-				return nil
-			})
-			if err != nil { // the member has not applied that revision yet, or there was a compaction in between
-				break
-			}
-		}
-		if same == len(ms) && same > 0 {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(retryPause):
-		}
-	}
-	return false
-}
-
-// agreeTries is how often the members are compared before they count as different.
-const agreeTries = 5
 
 // CanReturn reports whether the member with this ID, which is to be rebuilt, still belongs to
 // the cluster and still has its data.

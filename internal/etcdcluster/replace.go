@@ -22,7 +22,8 @@ type Replacement struct {
 	Aside string `json:"dataMovedTo,omitempty"`
 }
 
-// PlanReplace returns what Replace would do on this machine, or why it would refuse.
+// PlanReplace returns what Replace would do on this machine, or why it would refuse. It makes the
+// other members read every key, to compare them.
 func (a *Admin) PlanReplace(ctx context.Context, cfg Config) (Replacement, error) {
 	if !OwnsAddress(cfg) { // the master with that address would be replaced
 		return Replacement{}, exitcode.Errorf(exitcode.Refused, "%s is the machine at %s, and this one does not have that address", cfg.Name, hostname(cfg.PeerURL)).
@@ -38,7 +39,15 @@ func (a *Admin) PlanReplace(ctx context.Context, cfg Config) (Replacement, error
 			return Replacement{}, err
 		}
 	}
-	return planReplace(ms, cfg, data)
+	unaccused := slices.Clone(ms) // an alarm may name the wrong member, so checkSource judges them
+	for i := range unaccused {
+		unaccused[i].Alarms = nil
+	}
+	r, err := planReplace(unaccused, cfg, data)
+	if err != nil {
+		return r, err
+	}
+	return r, a.checkSource(ctx, ms, cfg)
 }
 
 // hasData reports whether dir has a member's data. An empty folder does not count,
@@ -135,6 +144,11 @@ func (a *Admin) Replace(ctx context.Context, cfg Config) (Replacement, error) {
 		}
 	}
 	for _, s := range r.Steps {
+		if s.Kind == AddLearner { // the old member's alarm outlasts it
+			if _, _, err := a.SettleCorrupt(ctx); err != nil {
+				return r, fmt.Errorf("replace: %w", err)
+			}
+		}
 		if _, err := a.Do(ctx, s); err != nil {
 			return r, fmt.Errorf("replace: %w", err)
 		}

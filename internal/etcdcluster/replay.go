@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -43,11 +44,13 @@ type Replay struct {
 	dir    string
 	etcd   *embed.Etcd
 	client *clientv3.Client
+	// Accused is set if the alarm CORRUPT named the member when its log ended.
+	Accused bool
 }
 
 // StartReplay copies the data of cfg's member, which must not run, to a new folder dir, and
-// starts a member with them that only this process and its user can reach. If the data are
-// damaged, etcd may exit the process.
+// starts a member with them that only this process and its user can reach. If the database cannot be
+// read, it records that as the member's Fault. With other damage, etcd may exit the process.
 func StartReplay(ctx context.Context, cfg Config, dir string) (*Replay, error) {
 	cfg = cfg.withDefaults()
 	fail := func(err error) (*Replay, error) { return nil, fmt.Errorf("read all that %s has: %w", cfg.Name, err) }
@@ -59,6 +62,12 @@ func StartReplay(ctx context.Context, cfg Config, dir string) (*Replay, error) {
 	// Log only what ends the process, because etcd logs even the closing of a server as an
 	// error.
 	lg := cfg.zapLogger(logHooks{}).WithOptions(zap.IncreaseLevel(zapcore.PanicLevel))
+	if err := readAll(cfg.DataDir); errors.Is(err, ErrInUse) {
+		return fail(err)
+	} else if err != nil {
+		err = fmt.Errorf("its data cannot be read: %w", err)
+		return fail(errors.Join(err, writeNote(cfg.StateDir, faultFile, oneLine(err.Error()))))
+	}
 	if err := copyMember(lg, cfg, dir); err != nil {
 		return fail(err)
 	}
@@ -80,6 +89,9 @@ func StartReplay(ctx context.Context, cfg Config, dir string) (*Replay, error) {
 		r.Close()
 		return fail(fmt.Errorf("no member of its own within %v", replayWait))
 	}
+	r.Accused = slices.ContainsFunc(e.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
+		return a.GetAlarm() == etcdserverpb.AlarmType_CORRUPT && a.GetMemberID() == uint64(e.Server.MemberID())
+	})
 	// With an alarm the member accepts no writes, but a backup of it writes a record.
 	if _, err := r.client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
 		r.Close()

@@ -24,6 +24,7 @@ type startPlan struct {
 	intent        Intent    // to be recorded as used once the member exists
 	restart       bool      // the member has data
 	at            addresses // where the members are, according to its data
+	known         []string  // the IDs of all present and former members, according to its data
 	clearLeftover bool      // the first start was interrupted before there was a log
 	notes         []string
 }
@@ -91,7 +92,7 @@ func firstStart(cfg Config, in Intent, d dataState) (startPlan, error) {
 func restart(cfg Config, in *Intent, d dataState) (startPlan, error) {
 	p := startPlan{restart: true, state: embed.ClusterStateFlagExisting, memberID: d.memberID, clusterID: d.clusterID}
 	p.initialCluster, p.token = cfg.Name+"="+cfg.PeerURL, cfg.Cluster // not used, because there is a log
-	p.at = addresses{d.peerURLs, d.others}
+	p.at, p.known = addresses{d.peerURLs, d.others}, d.known
 	if d.name != "" && d.name != cfg.Name {
 		return startPlan{}, refuse(ErrOtherMember, "%s holds the data of %s, this is %s", cfg.DataDir, d.name, cfg.Name).
 			WithHint("start with --name %s, or put this member's own data there", d.name)
@@ -145,6 +146,9 @@ func (m *Member) prepare() (startPlan, error) {
 	d, err := readData(m.cfg.DataDir)
 	if errors.Is(err, ErrInUse) {
 		return startPlan{}, err
+	}
+	if err := removeDefragCopies(m.cfg.DataDir); err != nil { // before anything is written: they may fill the disk
+		m.cfg.Logger.Warn("cannot remove the copy of an interrupted defragmentation", "member", m.cfg.Name, "err", err)
 	}
 	if err := m.checkData(d, err); err != nil {
 		return startPlan{}, exitcode.Errorf(exitcode.Failed, "etcd member %s: %w", m.cfg.Name, err).

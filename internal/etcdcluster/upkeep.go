@@ -32,13 +32,15 @@ func DefragOrder(ms []MemberStatus) ([]MemberStatus, error) {
 		return &RefusedError{Step: Step{Kind: "defrag", Peer: Peer{Name: "the cluster"}}, Why: why, Safe: safe}
 	}
 	ms = WithoutUnlisted(ms)
-	for _, m := range ms {
-		switch {
-		case len(m.Alarms) > 0:
-			return nil, refused(fmt.Sprintf("%s has the alarm %s", nameOf(m), strings.Join(m.Alarms, ", ")), "hactl etcd alarm repair")
-		case m.Role == Learner:
-			return nil, refused(fmt.Sprintf("%s is a learner", nameOf(m)), "promote or remove it first")
+	if all := Alarms(ms); len(all) > 0 {
+		safe := "hactl etcd alarm repair"
+		if HasAlarm(ms, Corrupt) {
+			safe = "hactl etcd alarm list"
 		}
+		return nil, refused(fmt.Sprintf("there is the alarm %s of %s", all[0].Kind, all[0].Cause()), safe)
+	}
+	if i := slices.IndexFunc(ms, func(m MemberStatus) bool { return m.Role == Learner }); i >= 0 {
+		return nil, refused(fmt.Sprintf("%s is a learner", nameOf(ms[i])), "promote or remove it first")
 	}
 	if err := allHealthy(ms); err != nil {
 		return nil, refused(err.Error(), "bring it back first")
@@ -190,34 +192,29 @@ const QuotaShare = 90
 // Disarm ends all alarms. It returns a *RefusedError if a member's database is still full or
 // damaged.
 func (a *Admin) Disarm(ctx context.Context) error {
-	ms, err := a.Members(ctx)
+	ms, err := a.settled(ctx)
 	if err != nil {
 		return err
 	}
 	if err := mayDisarm(ms); err != nil {
 		return err
 	}
-	lead, err := leader(ms)
-	if err != nil {
+	if _, err := leader(ms); err != nil { // the others may not know of all alarms
 		return fmt.Errorf("disarm: %w", err)
 	}
-	err = a.call(ctx, lead, func(ctx context.Context, conn *grpc.ClientConn) error {
-		c := etcdserverpb.NewMaintenanceClient(conn)
-		got, err := c.Alarm(ctx, &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_GET})
-		if err != nil {
-			return err
-		}
-		for _, al := range got.GetAlarms() {
-			if _, err := c.Alarm(ctx, &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_DEACTIVATE, MemberID: al.GetMemberID(), Alarm: al.GetAlarm()}); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("disarm: %w", plainError(err))
+	return a.setAlarms(ctx, ms, etcdserverpb.AlarmRequest_DEACTIVATE, Alarms(ms))
+}
+
+// settled returns the members after SettleCorrupt.
+func (a *Admin) settled(ctx context.Context) ([]MemberStatus, error) {
+	ms, err := a.Members(ctx)
+	if err != nil || !HasAlarm(ms, Corrupt) {
+		return ms, err
 	}
-	return nil
+	if _, _, err := a.SettleCorrupt(ctx); err != nil {
+		return nil, err
+	}
+	return a.Members(ctx)
 }
 
 func mayDisarm(ms []MemberStatus) error {
@@ -225,12 +222,18 @@ func mayDisarm(ms []MemberStatus) error {
 		refused := func(why, safe string) error {
 			return &RefusedError{Step: Step{Kind: "disarm", Peer: Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
 		}
-		if slices.Contains(m.Alarms, "CORRUPT") {
-			return refused("its data differ from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine, and then disarm", nameOf(m)))
+		if slices.Contains(m.Alarms, Corrupt) {
+			return refused("its data differ from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)))
 		}
 		// Whichever member raised the alarm, each one must have room.
 		if m.Reachable && m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*QuotaShare {
 			return refused(fmt.Sprintf("its database has %d of %d bytes", m.DBSize, m.DBQuota), "hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration")
+		}
+	}
+	if HasAlarm(ms, Corrupt) {
+		return &RefusedError{
+			Step: Step{Kind: "disarm", Peer: Peer{Name: "the cluster"}}, Why: "not all members that answer could be compared",
+			Safe: "run the same command again; hactl etcd member list shows who is behind",
 		}
 	}
 	return nil
@@ -241,15 +244,12 @@ func mayDisarm(ms []MemberStatus) error {
 // is damaged or still full afterwards, or if there is no quorum. A member that is down may be
 // full when it returns, and raise the alarm again.
 func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error {
-	ms, err := a.Members(ctx)
+	ms, err := a.settled(ctx)
 	if err != nil {
 		return err
 	}
-	ms = WithoutUnlisted(ms)
-	for _, m := range ms {
-		if slices.Contains(m.Alarms, "CORRUPT") {
-			return mayDisarm(ms)
-		}
+	if ms = WithoutUnlisted(ms); HasAlarm(ms, Corrupt) {
+		return mayDisarm(ms)
 	}
 	if healthy, all := Voters(ms); !Quorum(ms) {
 		return &RefusedError{

@@ -22,11 +22,14 @@ type logHooks struct {
 	// refusedChange is called for a change of the members that is in Raft's log, but has no effect. It
 	// runs in the goroutine that applies the log.
 	refusedChange func()
+	// replayedAddition is called, in the same goroutine, for each addition of a member that is read
+	// again after a restart.
+	replayedAddition func(id string)
 }
 
-// Enabled reports whether lines of this level are needed: those that are logged, and all
-// warnings, because one of them is the reason for the server's end.
-func (c *zapCore) Enabled(l zapcore.Level) bool { return l >= zapcore.WarnLevel || c.logs(l) }
+// Enabled reports whether lines of this level are needed: those that are logged, and those among
+// which the hooks' are.
+func (c *zapCore) Enabled(l zapcore.Level) bool { return l >= zapcore.InfoLevel || c.logs(l) }
 
 func (c *zapCore) logs(l zapcore.Level) bool {
 	return c.handler.Enabled(context.Background(), slogLevel(l))
@@ -39,7 +42,7 @@ func (c *zapCore) With(fields []zapcore.Field) zapcore.Core {
 
 // Check adds the core to the line's writers if the line is needed.
 func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.logs(e.Level) || e.Message == serverErrorLine || e.Message == refusedChangeLine || e.Message == unannouncedLine {
+	if c.logs(e.Level) || e.Message == serverErrorLine || e.Message == refusedChangeLine || e.Message == replayedAdditionLine || e.Message == unannouncedLine {
 		return ce.AddCore(e, c)
 	}
 	return ce
@@ -50,6 +53,8 @@ const (
 	serverErrorLine = "server error"
 	// refusedChangeLine is its message for logHooks.refusedChange.
 	refusedChangeLine = "Validation on configuration change failed"
+	// replayedAdditionLine is its message for logHooks.replayedAddition.
+	replayedAdditionLine = "ignore already added member"
 	// unannouncedLine is its message when it could not tell the others that it is there. While a member
 	// that has just started applies its log, etcd refuses that at once, and tries again without a pause:
 	// thousands of times in a moment, in which the processor has better things to do. So this line waits.
@@ -69,6 +74,13 @@ func (c *zapCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	}
 	if e.Message == refusedChangeLine && c.on.refusedChange != nil {
 		c.on.refusedChange()
+	}
+	if e.Message == replayedAdditionLine && c.on.replayedAddition != nil {
+		for _, a := range as {
+			if a.Key == "added-peer-id" {
+				c.on.replayedAddition(a.Value.String())
+			}
+		}
 	}
 	if e.Message == unannouncedLine {
 		time.Sleep(announcePause)

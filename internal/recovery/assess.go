@@ -60,6 +60,10 @@ func Assess(ms []Master, lost []string) (Finding, error) {
 	left := slices.DeleteFunc(slices.Clone(ms), func(m Master) bool {
 		return !m.Answers || !hasData(m) || slices.Contains(lost, m.Name) || overtaken(m, ms)
 	})
+	if i := slices.IndexFunc(ms, func(m Master) bool { return m.Differs && !slices.Contains(lost, m.Name) }); len(left) == 0 && i >= 0 {
+		return f, refused("the data of %s is damaged (%s), and no other master that answers has any", ms[i].Name, ms[i].Why).
+			WithHint("hactl restore, from a backup: hactl backup ls; or accept the damage, on %s: hactl recover --use-damaged", ms[i].Name)
+	}
 	if len(left) == 0 {
 		return f, refused("no master that answers has any data").WithHint("hactl restore, from a backup: hactl backup ls")
 	}

@@ -40,6 +40,8 @@ type Config struct {
 	Manager Manager
 	// Lost are the masters that, according to the user, are lost for good.
 	Lost []string
+	// UseDamaged accepts this master's data although they differ from those of other members.
+	UseDamaged bool
 	// BackupWait is how long a backup of the old data may take before the recovery continues
 	// without it. Zero: make none.
 	BackupWait time.Duration
@@ -112,7 +114,7 @@ func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
 			return nil, Finding{}, err
 		}
 		if !leadsWithoutQuorum(ms) || time.Now().After(steppedDown) {
-			f, err := Assess(ms, r.Lost)
+			f, err := r.assess(ctx, ms)
 			return ms, f, err
 		}
 		select {
@@ -390,9 +392,12 @@ func (r *run) replay(ctx context.Context) (backup string, err error) {
 	r.Say("reading the whole log of %s", r.Self)
 	replay, err := etcdcluster.StartReplay(ctx, r.etcd, dir)
 	if err != nil {
-		return "", err
+		return "", r.explainReplay(err)
 	}
 	defer replay.Close()
+	if err := r.checkReplayed(replay); err != nil {
+		return "", err
+	}
 	if r.BackupWait <= 0 || len(r.Cluster.Etcd.Backup.To) == 0 {
 		return "", nil
 	}

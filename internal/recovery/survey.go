@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -83,6 +84,9 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 	if !out.Answers { // its member does not say how its log ends
 		out.Answers = true
 		out.Holding = etcdcluster.Holding{State: etcdcluster.DataWhole, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
+	}
+	if hasData(out) && slices.Contains(st.Alarms, etcdcluster.Corrupt) {
+		out.State, out.Differs, out.Why = etcdcluster.DataDamaged, true, accused
 	}
 	return out
 }

@@ -61,6 +61,9 @@ func (j *judge) inAnother(master string) bool {
 	return len(all) > 1 && slices.ContainsFunc(all[1:], func(masters []string) bool { return slices.Contains(masters, master) })
 }
 
+// noMember stands for the cause of an alarm that names no present member.
+const noMember = "a former or unknown member"
+
 // alarms reports alarms. With either one, all members refuse requests, whoever raised it: NOSPACE
 // blocks all writes, CORRUPT everything.
 func (j *judge) alarms() {
@@ -70,12 +73,19 @@ func (j *judge) alarms() {
 			raised[a] = append(raised[a], memberName(&m))
 		}
 	}
+	for _, a := range j.r.Etcd.Alarms {
+		if raised[a] == nil {
+			raised[a] = []string{noMember}
+		}
+	}
 	for _, a := range slices.Sorted(maps.Keys(raised)) {
-		who := strings.Join(raised[a], ", ")
-		switch a {
-		case "NOSPACE":
+		switch who := strings.Join(raised[a], ", "); {
+		case a == "NOSPACE":
 			j.noSpace(who)
-		case "CORRUPT":
+		case a == "CORRUPT" && who == noMember:
+			j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd alarm disarm"),
+				"etcd refuses every request: alarm CORRUPT, which names no present member. Once a majority has the same data, hactl ends it")
+		case a == "CORRUPT":
 			j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd alarm list"),
 				"etcd refuses every request: alarm CORRUPT, the data of %s differ from the others'", who)
 		default:
@@ -91,9 +101,9 @@ const winnable = 0.8
 // roomWithin is how long the agents take to drop what etcd keeps of the past.
 const roomWithin = 2 * time.Minute
 
-// outOfSpace reports whether there is an alarm about a full database.
-func (e *Etcd) outOfSpace() bool {
-	return slices.ContainsFunc(e.Members, func(m Member) bool { return slices.Contains(m.Alarms, "NOSPACE") })
+// OutOfSpace reports whether there is an alarm about a full database.
+func (e *Etcd) OutOfSpace() bool {
+	return slices.Contains(e.Alarms, "NOSPACE") || slices.ContainsFunc(e.Members, func(m Member) bool { return slices.Contains(m.Alarms, "NOSPACE") })
 }
 
 func (j *judge) noSpace(who string) {
@@ -142,7 +152,13 @@ func (j *judge) member(m *Member) {
 			}
 			j.add(LevelDegraded, CodeEtcdDataLost, object, replace, "the data of etcd on %s are lost, so it does not start", m.Name)
 		}
-		j.add(LevelDegraded, CodeEtcdUnreachable, object, hint, "etcd of %s does not answer%s", m.Name, because(m.Error))
+		why := m.Error
+		if damage := j.damage(m.Name); damage != "" {
+			if why = damage; e.Quorum == Yes {
+				hint = j.hint.hactl(m.Name, "etcd member replace "+m.Name)
+			}
+		}
+		j.add(LevelDegraded, CodeEtcdUnreachable, object, hint, "etcd of %s does not answer%s", m.Name, because(why))
 		return
 	}
 	if m.Role == RoleLearner {
@@ -160,7 +176,7 @@ func (j *judge) member(m *Member) {
 				"member %s is %d entries behind the leader", m.Name, lead.Index-m.Applied)
 		}
 	}
-	if e.Quota > 0 && float64(m.DBSize) >= FullLimit*float64(e.Quota) && !e.outOfSpace() {
+	if e.Quota > 0 && float64(m.DBSize) >= FullLimit*float64(e.Quota) && !e.OutOfSpace() {
 		hint := j.hint.anywhere("etcd defrag")
 		if float64(m.DBInUse) >= winnable*float64(e.Quota) {
 			hint = j.hint.anywhere("etcd usage")
@@ -176,6 +192,16 @@ func (j *judge) dataLost(master string) bool {
 	return slices.ContainsFunc(j.r.Masters, func(m Master) bool {
 		return m.Name == master && m.OwnEtcd != nil && m.OwnEtcd.Data == DataLost && m.OwnEtcd.Rejoins == ""
 	})
+}
+
+// damage returns what is wrong with the data of a master's member, unless its agent is replacing it.
+func (j *judge) damage(master string) string {
+	for _, m := range j.r.Masters {
+		if o := m.OwnEtcd; m.Name == master && o != nil && o.Data == "damaged" && o.Rejoins == "" {
+			return o.Why
+		}
+	}
+	return ""
 }
 
 // membership compares the members with the masters, if etcd itself listed its members.

@@ -42,6 +42,8 @@ var rules = []struct {
 	{"quorum never set", 3, func(r *Report) { r.Etcd.Quorum = "" }, Degraded, []string{"etcd-unknown etcd"}},
 	{"no space", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"NOSPACE"} }, Down, []string{"etcd-alarm etcd"}},
 	{"corrupt", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"CORRUPT"} }, Down, []string{"etcd-alarm etcd"}},
+	{"no space, says a former member", 3, func(r *Report) { r.Etcd.Alarms = []string{"NOSPACE"} }, Down, []string{"etcd-alarm etcd"}},
+	{"corrupt, and nobody is named", 3, func(r *Report) { r.Etcd.Alarms = []string{"CORRUPT"} }, Down, []string{"etcd-alarm etcd"}},
 	{"an alarm of the future", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"HOT"} }, Degraded, []string{"etcd-alarm etcd"}},
 	{"member cut off", 3, func(r *Report) { r.Etcd.Members[2].Leader = "" }, Degraded, []string{"etcd-no-leader etcd/m3"}},
 	{"two clusters", 3, func(r *Report) {

@@ -14,6 +14,9 @@ type Etcd struct {
 	Term       uint64   `json:"term,omitempty"`
 	Quota      int64    `json:"quotaBytes,omitempty"` // for each member's database
 	Members    []Member `json:"members"`
+	// Alarms are those that name no present member; the others are in Members. Each applies to the
+	// whole cluster.
+	Alarms []string `json:"alarms,omitempty"`
 	// Clusters are the masters of each cluster, if there is more than one: each has writes that
 	// the others lack. Members are those of the first.
 	Clusters [][]string `json:"clusters,omitempty"`

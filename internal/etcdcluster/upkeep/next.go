@@ -80,11 +80,13 @@ func Next(v View) Action {
 	}
 	self := *own
 	for _, m := range v.Members {
-		switch {
-		case m.Role == etcdcluster.Learner:
+		if m.Role == etcdcluster.Learner {
 			return nothing("%s is a learner", title(m))
-		case slices.ContainsFunc(m.Alarms, func(a string) bool { return a != noSpace }):
-			return nothing("%s has the alarm %s", title(m), m.Alarms[0])
+		}
+	}
+	for _, a := range etcdcluster.Alarms(v.Members) {
+		if a.Kind != etcdcluster.NoSpace {
+			return nothing("there is the alarm %s of %s", a.Kind, a.Cause())
 		}
 	}
 	if IsOutOfSpace(v.Members) {
@@ -100,11 +102,9 @@ func Next(v View) Action {
 	return a
 }
 
-const noSpace = "NOSPACE"
-
 // IsOutOfSpace reports whether etcd refuses writes because a database has reached its quota.
 func IsOutOfSpace(ms []etcdcluster.MemberStatus) bool {
-	return slices.ContainsFunc(ms, func(m etcdcluster.MemberStatus) bool { return slices.Contains(m.Alarms, noSpace) })
+	return etcdcluster.HasAlarm(ms, etcdcluster.NoSpace)
 }
 
 func nothing(format string, args ...any) Action {
