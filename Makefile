@@ -96,8 +96,8 @@ bin/faults-random: build kube
 	$(GO) build -o $@ ./test/faults/random
 
 .PHONY: faults-random
-faults-random: bin/faults-random ## two faults at a time, drawn from a printed seed, under clients whose history is judged (root); FOR=1h SEED= FIRST=
-	@$(RANDOM_FAULTS) -for $(or $(FOR),1h) $(if $(SEED),-seed $(SEED)) $(if $(FIRST),-first $(FIRST))
+faults-random: bin/faults-random ## two faults at a time, drawn from a printed seed, under clients whose history is judged (root); FOR=1h SEED= FIRST= MASTERS=3 ONLY=
+	@$(RANDOM_FAULTS) -for $(or $(FOR),1h) $(if $(SEED),-seed $(SEED)) $(if $(FIRST),-first $(FIRST)) $(if $(MASTERS),-masters $(MASTERS)) $(if $(ONLY),-only '$(ONLY)')
 
 .PHONY: faults-mutants
 faults-mutants: bin/faults-random ## versions of hactl that lose writes or answer from old data, which the judges must catch in a real cluster (root); MUTANT=

@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,6 +36,7 @@ type Cluster struct {
 	Network   string // loopback /24 for the masters
 	FrontDoor string
 	DropIn    string // a file that is merged into its configuration; empty: none
+	Masters   int    // how many; 0: the default of hactl dev
 }
 
 // Hactl runs a command and returns its standard output.
@@ -53,6 +55,9 @@ func (c *Cluster) Hactl(ctx context.Context, args ...string) (string, error) {
 func (c *Cluster) Up(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
 	args := []string{"dev", "up", "--network", c.Network, "--front-door", c.FrontDoor}
+	if c.Masters != 0 {
+		args = append(args, "--masters", strconv.Itoa(c.Masters))
+	}
 	if c.DropIn != "" {
 		args = append(args, "--drop-in", c.DropIn)
 	}

@@ -42,10 +42,11 @@ singletons:
 watchdog: {window: 1m}
 `
 
-// cluster is three masters and a balancer in front of them. All processes of one host have the same
+// cluster is three or five masters and a balancer in front of them. All processes of one host have the same
 // group.
 type cluster struct {
 	devcluster.Cluster
+	names  []string                  // of the masters
 	disks  string                    // of the masters
 	disk   map[string]*drill.Machine // of each master; only used to fill it
 	mounts sync.Mutex                // held while a master has no disk, or its disk is filled
@@ -53,12 +54,9 @@ type cluster struct {
 	status *status.Report            // when the pair began
 }
 
-var (
-	masterNames = []string{"m1", "m2", "m3"}
-	hosts       = append([]string{"front-door"}, masterNames...)
-)
+func (c *cluster) hosts() []string { return append([]string{"front-door"}, c.names...) }
 
-func (c *cluster) group(host string) int { return firstGroup + slices.Index(hosts, host) }
+func (c *cluster) group(host string) int { return firstGroup + slices.Index(c.hosts(), host) }
 
 func (c *cluster) address(master string) string {
 	return strings.TrimSuffix(network, "0") + strings.TrimPrefix(master, "m")
@@ -66,7 +64,7 @@ func (c *cluster) address(master string) string {
 
 // next returns another master.
 func (c *cluster) next(master string) string {
-	return masterNames[(slices.Index(masterNames, master)+1)%len(masterNames)]
+	return c.names[(slices.Index(c.names, master)+1)%len(c.names)]
 }
 
 // up creates the cluster, gives each master its own disk, and starts each host with its own group.
@@ -87,19 +85,19 @@ func (c *cluster) up(ctx context.Context) error {
 	if _, err := c.Hactl(ctx, "dev", "down"); err != nil {
 		return err
 	}
-	for _, m := range masterNames {
+	for _, m := range c.names {
 		if err := c.giveDisk(ctx, m); err != nil {
 			return err
 		}
 	}
 	var marks []string
-	for _, m := range masterNames {
+	for _, m := range c.names {
 		marks = append(marks, fmt.Sprintf("ct state new meta skgid %d ct mark set %[1]d", c.group(m)))
 	}
 	if _, err := firewall.Apply(ctx, firewall.Leaving, marks...); err != nil {
 		return err
 	}
-	if err := c.start(ctx, hosts...); err != nil {
+	if err := c.start(ctx, c.hosts()...); err != nil {
 		return err
 	}
 	_, err = c.healthy(ctx)
@@ -127,10 +125,10 @@ func (c *cluster) start(ctx context.Context, hosts ...string) error {
 
 // mend undoes what may be left when two faults overlapped. late are repairs that one of them prevented.
 func (c *cluster) mend(ctx context.Context, late []func(context.Context) error) error {
-	if _, err := signalAll(c, masterNames, anything, syscall.SIGCONT); err != nil {
+	if _, err := signalAll(c, c.names, anything, syscall.SIGCONT); err != nil {
 		return err
 	}
-	if err := c.start(ctx, masterNames...); err != nil {
+	if err := c.start(ctx, c.names...); err != nil {
 		return err
 	}
 	for _, heal := range late {
@@ -173,10 +171,10 @@ func (c *cluster) crashDisk(ctx context.Context, master string) error {
 
 // end kills everything, and keeps the masters' logs beside their disks.
 func (c *cluster) end(ctx context.Context) error {
-	if err := killAll(c, hosts); err != nil {
+	if err := killAll(c, c.hosts()); err != nil {
 		return err
 	}
-	for _, m := range masterNames {
+	for _, m := range c.names {
 		if err := c.disk[m].Heal(ctx, drill.FillDisk); err != nil {
 			return err
 		}
@@ -245,10 +243,10 @@ func (c *cluster) seats(ctx context.Context) (map[seat][]string, error) {
 	}
 	c.status = r
 	leads := r.Etcd.Leader
-	if !slices.Contains(masterNames, leads) {
+	if !slices.Contains(c.names, leads) {
 		return nil, errors.New("nobody leads etcd")
 	}
-	seats := map[seat][]string{leader: {leads}, follower: {c.next(leads)}, other: {c.next(c.next(leads))}, all: masterNames}
+	seats := map[seat][]string{leader: {leads}, follower: {c.next(leads)}, other: {c.next(c.next(leads))}, all: c.names}
 	for s, name := range map[seat]string{holder: singleton, scheduler: config.KubeScheduler, controllers: config.KubeControllerManager} {
 		i := slices.IndexFunc(r.Singletons, func(s status.Singleton) bool { return s.Name == name && s.Holder != "" })
 		if i < 0 {

@@ -1,7 +1,7 @@
-// Command random causes two faults at a time in a cluster of three masters, again and again, while
-// clients write and read, and checks the answers that these got.
+// Command random causes two faults at a time in a cluster of three or five masters, again and again,
+// while clients write and read, and checks the answers that these got.
 //
-//	make faults-random FOR=1h SEED=42
+//	make faults-random FOR=1h SEED=42 MASTERS=5
 //
 //	pair 7 of seed 42 ──▶ clients begin ──▶ strike ── strike ── heal ── heal ──▶ healthy ──▶ judge
 //
@@ -11,7 +11,8 @@
 //
 // The faults are those of `hactl drill`, caused by the same code, and some that need a sandbox. These
 // are checked: the API's history is that of a single store that has lost no acknowledged write, and a
-// watch reports each write once and in order (internal/history, as in a drill); a singleton never ran
+// watch reports each write once and in order (internal/history, as in a drill); no update that
+// appends is applied or reported twice (test/history/once); a singleton never ran
 // twice at the same time, and its tokens grew (test/history/terms); and everything is healthy again without
 // help. Durations are printed, but not checked.
 package main

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 )
 
 // faults are the drills, and what only this suite can cause.
-var faults = append(drills(), []fault{
+var faults = slices.Concat(drills(), inside(), []fault{
 	{"kill all of etcd", true, []seat{all}, kill(etcd)},
 	{"slow etcd's disk down", true, anywhere, onDisk("fsync,fdatasync", "delay_enter=600000")},
 	{"hang etcd's disk", true, anywhere, onDisk("fsync,fdatasync", "delay_enter=60000000")},
@@ -45,7 +46,7 @@ var faults = append(drills(), []fault{
 	{"drop what it should hear", true, []seat{leader, follower, holder}, oneWay("reply", "original")},
 	{"cut it from one other", true, []seat{leader, follower}, cutLink},
 	{"cut the network each other second", true, []seat{leader, follower, holder}, flap},
-}...)
+})
 
 func nothing(context.Context) error { return nil }
 

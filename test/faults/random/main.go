@@ -22,6 +22,7 @@ import (
 
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/test/devcluster"
+	"github.com/hactl/hactl/test/history/once"
 	"github.com/hactl/hactl/test/history/terms"
 )
 
@@ -51,15 +52,17 @@ type trial struct {
 }
 
 // newTrial makes a folder for a cluster of these programs.
-func newTrial(programs string, seed uint64) (*trial, error) {
+func newTrial(programs string, masters int, seed uint64) (*trial, error) {
 	dir, err := os.MkdirTemp("", "hactl-faults-")
 	if err != nil {
 		return nil, err
 	}
 	t := &trial{dir: dir, seed: seed, cluster: &cluster{disk: map[string]*drill.Machine{}, logs: filepath.Join(dir, "terms"), disks: filepath.Join(dir, "disks"), Cluster: devcluster.Cluster{
-		Bin: programs, Dir: filepath.Join(dir, "dev"), Network: network, FrontDoor: frontDoor, DropIn: filepath.Join(dir, "settings.yaml"),
+		Bin: programs, Dir: filepath.Join(dir, "dev"), Network: network, FrontDoor: frontDoor, DropIn: filepath.Join(dir, "settings.yaml"), Masters: masters,
 	}}}
-	for _, m := range masterNames {
+	for i := range masters {
+		m := fmt.Sprintf("m%d", i+1)
+		t.names = append(t.names, m)
 		t.disk[m] = &drill.Machine{Dir: filepath.Join(t.Dir, m)}
 	}
 	return t, nil
@@ -69,12 +72,18 @@ func run(ctx context.Context) error {
 	seed := flag.Uint64("seed", rand.Uint64N(1<<32), "the pairs of faults, as printed by the run that is to be repeated")
 	first := flag.Uint64("first", 1, "the pair to begin with")
 	long := flag.Duration("for", time.Hour, "how long to go on; the last pair is finished")
+	masters := flag.Int("masters", 3, "how many masters: 3 or 5")
+	only := flag.String("only", "", "cause only the faults whose names match this regular expression, one at a time")
 	bin := flag.String("bin", "bin", "folder of hactl, podmaster and kube/")
 	mutant := flag.String("mutant", "", "instead, check that the judges catch this broken version of hactl; list: print their names")
 	flag.Parse()
 	if *mutant == "list" {
 		fmt.Println(strings.Join(slices.Sorted(maps.Keys(mutants)), "\n"))
 		return nil
+	}
+	pairs, err := plan(*seed, *masters, *only)
+	if err != nil {
+		return err
 	}
 	if err := private(); err != nil {
 		return err
@@ -86,14 +95,18 @@ func run(ctx context.Context) error {
 	if *mutant != "" {
 		return tryMutant(ctx, programs, *mutant)
 	}
-	t, err := newTrial(programs, *seed)
+	t, err := newTrial(programs, *masters, *seed)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("seed %d; the same again: make faults-random SEED=%[1]d\n", t.seed)
+	same := fmt.Sprintf("make faults-random SEED=%d MASTERS=%d", t.seed, *masters)
+	if *only != "" {
+		same += fmt.Sprintf(" ONLY='%s'", *only)
+	}
+	fmt.Printf("seed %d; the same again: %s\n", t.seed, same)
 	n, failed := *first, t.up(ctx)
 	for end := time.Now().Add(*long); failed == nil && ctx.Err() == nil && time.Now().Before(end); n++ {
-		failed = t.suffer(ctx, n, choose(t.seed, n, quorumStands))
+		failed = t.suffer(ctx, n, pairs(n))
 	}
 	interrupted := ctx.Err() != nil // and not only while the cluster ends after a failure
 	failed = errors.Join(failed, t.end(context.WithoutCancel(ctx)))
@@ -101,9 +114,9 @@ func run(ctx context.Context) error {
 	case interrupted:
 		return errors.Join(errors.New("interrupted; until then no rule was broken"), os.RemoveAll(t.dir))
 	case failed != nil:
-		return fmt.Errorf("%w\nlogs and disks: %s\nthe same pair again: make faults-random SEED=%d FIRST=%d", failed, t.dir, t.seed, max(n-1, *first))
+		return fmt.Errorf("%w\nlogs and disks: %s\nthe same pair again: %s FIRST=%d", failed, t.dir, same, max(n-1, *first))
 	}
-	fmt.Printf("verdict: %d pairs; one order in each history, no acknowledged write lost, no news missed, never two holders, tokens only grew, healthy after each\n", n-*first)
+	fmt.Printf("verdict: %d pairs; one order in each history, no acknowledged write lost, none applied twice, no news missed, never two holders, tokens only grew, healthy after each\n", n-*first)
 	return os.RemoveAll(t.dir)
 }
 
@@ -135,17 +148,27 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 		return err
 	}
 	defer func() { _ = clients.End(ctx) }() // the next pair deletes what is left
+	lists, done, err := t.lists(ctx, fmt.Sprintf("pair-%d", n))
+	if err != nil {
+		return err
+	}
+	defer done()
+	updating, stop := context.WithCancel(ctx)
+	defer stop()
+	updates := once.Begin(updating, appendPause, lists...)
+	defer updates.End()
 	var (
 		r     drill.Report
 		seats map[seat][]string
 		late  []func(context.Context) error
 	)
 	err = drill.Run{
-		Work: clients.Run, Within: loadedFor,
-		Check: func(ctx context.Context) (err error) { seats, err = t.healthy(ctx); return err },
-		Harm:  func(ctx context.Context) (err error) { late, err = t.strike(ctx, p, seats); return err },
-		Heal:  func(ctx context.Context) error { return t.mend(ctx, late) },
-		Well:  func(ctx context.Context) bool { _, err := t.seats(ctx); return err == nil },
+		Within: loadedFor,
+		Work:   func(ctx context.Context) []drill.Seen { defer stop(); return clients.Run(ctx) },
+		Check:  func(ctx context.Context) (err error) { seats, err = t.healthy(ctx); return err },
+		Harm:   func(ctx context.Context) (err error) { late, err = t.strike(ctx, p, seats); return err },
+		Heal:   func(ctx context.Context) error { return t.mend(ctx, late) },
+		Well:   func(ctx context.Context) bool { _, err := t.seats(ctx); return err == nil },
 	}.Do(ctx, &r)
 	if err == nil && r.Well.IsZero() {
 		_, err = t.healthy(ctx)
@@ -157,7 +180,9 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 	last, cancel := context.WithTimeout(ctx, answersWithin)
 	defer cancel()
 	writes := clients.Judge(last)
+	appends, wrong := updates.Judge(last)
 	terms, err := t.judgeTerms()
+	err = errors.Join(wrong, err)
 	if writes.Wrong != "" {
 		err = errors.Join(errors.New(writes.String()), err)
 	}
@@ -165,8 +190,8 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 		return fmt.Errorf("pair %d %w: %w", n, errBroken, err)
 	}
 	r.Measure()
-	t.say("  healthy after %.1fs; %s; longest gap %.1fs (%s); %d terms, never two",
-		r.Well.Sub(r.Healed).Seconds(), writes, r.Worst().Gap, r.Worst().Client, terms)
+	t.say("  healthy after %.1fs; %s; %d appends, none twice; longest gap %.1fs (%s); %d terms, never two",
+		r.Well.Sub(r.Healed).Seconds(), writes, appends, r.Worst().Gap, r.Worst().Client, terms)
 	return nil
 }
 
@@ -222,7 +247,7 @@ func (t *trial) strike(ctx context.Context, p pair, seats map[seat][]string) (la
 // judgeTerms checks what the singleton's program has written since the last time.
 func (t *trial) judgeTerms() (count int, err error) {
 	logs := map[string]string{}
-	for _, m := range masterNames {
+	for _, m := range t.names {
 		logs[m] = filepath.Join(t.logs, m)
 	}
 	all, faults := terms.Of(logs)

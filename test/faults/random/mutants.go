@@ -48,6 +48,16 @@ var mutants = map[string]mutant{
 			"r, ok := req.(*etcdserverpb.RangeRequest)",
 		alone("stop-etcd-follower", follower),
 	},
+	// A write is applied at most once.
+	"stand-in-repeats": {
+		"internal/etcdcluster/relay/relay.go", "case err != nil:\n\t\t\treturn AfterSending(err)",
+		"case err != nil:\nreturn status.Error(codes.Canceled, err.Error())",
+		alone("kill the member that stands in", follower),
+	},
+	"detour-repeats": {
+		"internal/etcdcluster/relay/relay.go", "return nil, AfterSending(err)", "return nil, status.Error(codes.Canceled, err.Error())",
+		alone("kill the helper of a detour", follower),
+	},
 }
 
 // idle is no fault at all.
@@ -63,7 +73,7 @@ func alone(name string, on seat) pair {
 const mutantTries = 5
 
 // contradiction matches what the judge says of a wrong history, and not of one that it cannot judge.
-var contradiction = regexp.MustCompile(`no order of \d+ calls is consistent|was written at revision|was told of at|and has not told of`)
+var contradiction = regexp.MustCompile(`no order of \d+ calls is consistent|was written at revision|was told of at|and has not told of|was applied twice|and is lost or|, and next \d+ items`)
 
 // tryMutant returns an error unless a judge finds that the mutant breaks a rule.
 func tryMutant(ctx context.Context, programs, name string) error {
@@ -71,7 +81,7 @@ func tryMutant(ctx context.Context, programs, name string) error {
 	if !known {
 		return fmt.Errorf("there is no mutant %q; -mutant list prints their names", name)
 	}
-	t, err := newTrial(programs, 0)
+	t, err := newTrial(programs, 3, 0)
 	if err != nil {
 		return err
 	}

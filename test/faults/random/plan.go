@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
+	"slices"
 	"time"
 )
 
@@ -31,6 +33,12 @@ type fault struct {
 	harm  harm
 }
 
+// A double fault takes two members away, so it is a pair by itself. Of three masters it ends the quorum
+// for a moment, on purpose.
+func (f fault) isDouble() bool {
+	return slices.ContainsFunc(inside(), func(d fault) bool { return d.name == f.name })
+}
+
 // strike is one fault of a pair.
 type strike struct {
 	fault
@@ -57,6 +65,33 @@ func quorumStands(a, b strike) bool {
 	return !a.votes || !b.votes || a.on == b.on
 }
 
+// quorumOfFiveStands is the rule for five masters, of which two may be lost.
+func quorumOfFiveStands(a, b strike) bool { return a.on != all || b.on != all }
+
+// plan returns a function that returns the n-th pair. If only is not empty, the faults that it matches
+// take turns, alone.
+func plan(seed uint64, masters int, only string) (func(n uint64) pair, error) {
+	may, known := map[int]rule{3: quorumStands, 5: quorumOfFiveStands}[masters]
+	if !known {
+		return nil, fmt.Errorf("-masters %d: must be 3 or 5", masters)
+	}
+	if only == "" {
+		return func(n uint64) pair { return choose(seed, n, may) }, nil
+	}
+	names, err := regexp.Compile(only)
+	if err != nil {
+		return nil, fmt.Errorf("-only: %w", err)
+	}
+	some := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !names.MatchString(f.name) })
+	if len(some) == 0 {
+		return nil, fmt.Errorf("-only %q matches no fault; test/faults/README.md lists them", only)
+	}
+	return func(n uint64) pair {
+		f := some[(n-1)%uint64(len(some))]
+		return alone(f.name, f.seats[rand.New(rand.NewPCG(seed, n)).IntN(len(f.seats))])
+	}, nil
+}
+
 // choose returns the n-th pair for a seed.
 func choose(seed, n uint64, may rule) pair {
 	dice := rand.New(rand.NewPCG(seed, n))
@@ -70,7 +105,10 @@ func choose(seed, n uint64, may rule) pair {
 	for {
 		p := pair{draw(), draw()}
 		p[1].after = between(0, 8*time.Second)
-		if p[0].name != p[1].name && may(p[0], p[1]) {
+		if p[0].isDouble() {
+			return pair{p[0], {fault: idle}}
+		}
+		if p[0].name != p[1].name && !p[1].isDouble() && may(p[0], p[1]) {
 			return p
 		}
 	}

@@ -90,3 +90,21 @@ func TestMutantsFitTheSource(t *testing.T) {
 		}
 	}
 }
+
+func TestFiveMastersLoseTwoMembersAtMost(t *testing.T) {
+	pairs, err := plan(7, 5, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	two := false
+	for n := range uint64(2000) {
+		p := pairs(n)
+		two = two || !quorumStands(p[0], p[1])
+		if p[1].isDouble() || p[0].isDouble() && p[1].name != idle.name || p[0].on == all && p[1].on == all {
+			t.Fatalf("too much: %s", names(p))
+		}
+	}
+	if !two {
+		t.Error("they never lose more than three masters may")
+	}
+}

@@ -86,16 +86,21 @@ func (c *Clients) Progress(ctx context.Context, n int) error {
 func (c *Clients) Judge(ctx context.Context) (acknowledged int, err error) {
 	defer c.End()
 	c.stopWriting()
+	wrong := make([]error, len(c.all))
+	var judges sync.WaitGroup // a watcher that hangs must not use up the others' time
 	for i, cl := range c.all {
 		acknowledged += cl.count()
-		if wrong := cl.judge(ctx); wrong != nil {
-			err = errors.Join(err, fmt.Errorf("list %d: %w", i, wrong))
-		}
+		judges.Go(func() {
+			if err := cl.judge(ctx); err != nil {
+				wrong[i] = fmt.Errorf("list %d: %w", i, err)
+			}
+		})
 	}
+	judges.Wait()
 	if acknowledged == 0 {
-		err = errors.Join(err, errors.New("no append was acknowledged"))
+		wrong = append(wrong, errors.New("no append was acknowledged"))
 	}
-	return acknowledged, err
+	return acknowledged, errors.Join(wrong...)
 }
 
 type client struct {
