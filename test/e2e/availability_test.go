@@ -31,7 +31,8 @@ type fault struct {
 // nobodyNotices kills each process of each master in turn, then stops and starts each master, while
 // clients read and write through the front door. A request may only fail if it was in progress, on an
 // older connection, when a process was killed. An orderly stop is no excuse.
-// Two processes of a singleton never work at the same time, and no acknowledged write is lost.
+// Two processes of a singleton never work at the same time, no acknowledged write is lost, and none
+// is applied twice.
 func (c *cluster) nobodyNotices(t *testing.T) {
 	c.waitHealthy(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -40,6 +41,7 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	watch := &singletonWatch{}
 	wg.Go(func() { watch.run(ctx, c.dir) })
 	streams := c.startLoad(t, ctx, &wg)
+	_, judgeAppends := c.appends(t, "killed")
 
 	var faults []fault
 	do := func(what string, args ...string) {
@@ -85,6 +87,7 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	wg.Wait()
 
 	judge(t, streams, faults)
+	judgeAppends()
 	for _, f := range watch.faults {
 		t.Error(f)
 	}

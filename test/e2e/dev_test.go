@@ -153,6 +153,8 @@ func TestThreeMasters(t *testing.T) {
 		c.nobodyNotices(t)
 	})
 
+	t.Run("without the additions to etcd", func(t *testing.T) { c.runsStock(t) })
+
 	if t.Failed() {
 		c.keepLogs(t)
 	}
