@@ -2,13 +2,17 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"golang.org/x/term"
 
+	"github.com/hactl/hactl/internal/bounded"
 	"github.com/hactl/hactl/internal/exitcode"
 )
 
@@ -18,7 +22,10 @@ func confirm(e *env, question string) (bool, error) {
 	if f, ok := e.stdin.(*os.File); !ok || !term.IsTerminal(int(f.Fd())) {
 		return false, exitcode.Errorf(exitcode.Refused, "%s Nobody can answer without a terminal", question).WithHint("the same command with --yes")
 	}
-	yes, err := ask(e.stdin, e.stderr, question)
+	// The program catches these signals, so they do not end a read from the terminal.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	yes, err := bounded.Call(ctx, func(context.Context) (bool, error) { return ask(e.stdin, e.stderr, question) })
 	e.declined = !yes
 	return yes, err
 }

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
 	"net/url"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/bootstrap"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
@@ -40,7 +38,7 @@ func restoreCommand(e *env) *cli.Command {
 			"    hactl restore --identity recovery.key s3://backups/prod\n" +
 			"    hactl restore --identity recovery.key --config cluster.yaml backup.tar.zst.age    # at other addresses\n" +
 			"    hactl restore --pki /mnt/old/etc/kubernetes/pki --config cluster.yaml snapshot.db # an etcd snapshot\n" +
-			"    hactl restore --put-back /var/lib/hactl/etcd.before-restore-20261218-004428.123",
+			"    hactl restore --undo                                                              # on every master",
 		Flags: append(bootstrapFlags(),
 			&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup; default: this master's recovery key"},
 			&cli.StringSliceFlag{Name: "without", EnvVars: []string{"HACTL_WITHOUT"}, Usage: "start without master `NAME`, which is not available now and may join later (repeatable)"},
@@ -49,7 +47,8 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "force-foreign", EnvVars: []string{"HACTL_FORCE_FOREIGN"}, Usage: "restore another cluster's backup here; this machine's keys are moved aside"},
 			&cli.BoolFlag{Name: "again", EnvVars: []string{"HACTL_AGAIN"}, Usage: "restore the same backup again; everything written since is lost"},
 			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},
-			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "undo a restore: put back what it moved to `FOLDER` (etcd's data, keys, cluster.yaml), and move today's aside"},
+			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo the last restore, finished or not: stop the services, and put back etcd's data, the keys and the configuration"},
+			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `FOLDER`, with the keys and the configuration that belong to it"},
 			yesFlag()),
 		Action: func(c *cli.Context) error { return runRestore(c, e) },
 	}
@@ -63,6 +62,10 @@ type restored struct {
 	DryRun   bool                 `json:"dryRun,omitempty"`
 	Etcd     etcdcluster.Restored `json:"etcd,omitzero"`
 	Start    *bootstrap.Result    `json:"start,omitempty"`
+	// Unchanged: this backup had been restored before, and the data are not those in it any more.
+	Unchanged   bool     `json:"unchanged,omitempty"`
+	Files       []string `json:"files,omitempty"`       // written besides the keys and the configuration
+	RotatedKeys []string `json:"rotatedKeys,omitempty"` // the backup's differ from those that this machine had
 }
 
 func runRestore(c *cli.Context, e *env) error {
@@ -73,12 +76,24 @@ func runRestore(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if aside := c.String("put-back"); aside != "" {
+	aside := c.String("put-back")
+	if c.Bool("undo") && (aside != "" || c.Args().Present()) {
+		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").WithHint("hactl restore --undo, or hactl restore --put-back FOLDER")
+	}
+	if c.Bool("undo") || aside != "" {
 		return putBack(c, e, aside)
 	}
 	if err := noWorker(layoutOf(c)); err != nil {
 		return err
 	}
+	err = restoreBackup(c, e, asJSON)
+	if c.Bool("dry-run") {
+		return err
+	}
+	return bootstrap.WithWayOut(layoutOf(c), c.Context.Err() != nil, err)
+}
+
+func restoreBackup(c *cli.Context, e *env, asJSON bool) error {
 	ctx := c.Context // downloading a large backup takes time; --timeout is for what follows
 	src, err := openSource(ctx, c, e, c.Args().First())
 	if err != nil {
@@ -103,6 +118,9 @@ func runRestore(c *cli.Context, e *env) error {
 			return err
 		}
 	}
+	if err := t.planChanges(); err != nil {
+		return err
+	}
 	out := restored{Backup: src.name, Manifest: src.manifest, Master: t.self.Name, DryRun: c.Bool("dry-run")}
 	switch {
 	case out.DryRun:
@@ -115,17 +133,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if asJSON {
-		return writeJSON(e.stdout, out)
-	}
-	if out.Start == nil {
-		return nil
-	}
-	if err := printBootstrap(e, out.Start); err != nil {
-		return err
-	}
-	fmt.Fprintf(e.stderr, "Next, once all masters are back, on one of them: hactl token rotate\n")
-	return nil
+	return t.report(out, asJSON)
 }
 
 // restoring is one restore in progress.
@@ -140,6 +148,10 @@ type restoring struct {
 	replaces bool
 	cluster  *config.Cluster
 	self     config.Master
+
+	files    master.FilePlan
+	rotated  []master.RotatedKey
+	repeated bool // an earlier command had completed this restore
 }
 
 func (t *restoring) clean() {
@@ -150,7 +162,7 @@ func (t *restoring) clean() {
 
 // mayRestore says what will be lost, and asks for confirmation.
 func (t *restoring) mayRestore(c *cli.Context, what string) (bool, error) {
-	fmt.Fprintln(t.env.stderr, t.src.about(t.cluster.Name))
+	t.announce()
 	if c.Bool("yes") {
 		return true, nil
 	}
@@ -168,7 +180,7 @@ func (t *restoring) try(ctx context.Context) (etcdcluster.Restored, error) {
 	if err != nil {
 		return etcdcluster.Restored{}, err
 	}
-	fmt.Fprintln(t.env.stderr, t.src.about(t.cluster.Name))
+	t.announce()
 	fmt.Fprintln(t.env.stderr, "the backup is whole and fits; dry run: nothing was changed")
 	return p.Restored, p.Discard()
 }
@@ -206,6 +218,13 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 	if err := t.alone(ctx); err != nil { // reading may have taken a long time
 		return done, err
 	}
+	if err := etcdcluster.CheckStopped(cfg, "restore"); err != nil {
+		return done, err
+	}
+	own, _ := etcdcluster.ReadGeneration(cfg.StateDir) // an empty machine has none
+	if err := checkpoint.Begin(t.layout, own.ClusterID, t.src.id); err != nil {
+		return done, err
+	}
 	if err := t.installKeys(); err != nil {
 		return done, err
 	}
@@ -213,6 +232,9 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 		return done, err
 	}
 	if done, err = p.Begin(); err != nil {
+		return done, err
+	}
+	if err := checkpoint.Finish(t.layout); err != nil {
 		return done, err
 	}
 	old := ""
@@ -240,7 +262,7 @@ func (t *restoring) restoreHere(ctx context.Context, c *cli.Context) (done etcdc
 		_ = keepWhileRestored(ctx, t.layout, t.src.manifest.Name()) // on a machine without a cluster there is nobody to ask
 	}
 	if there {
-		fmt.Fprintf(t.env.stderr, "%s has already been restored from this backup, and is left as it is (--again restores it again; everything written since is lost)\n", t.cluster.Name)
+		fmt.Fprintf(t.env.stderr, "%s has already been restored from this backup: its data stay as they are, and its services are started\n", t.self.Name)
 		listAside(t.env, t.layout)
 	} else if on, err := t.mayRestore(c, fmt.Sprintf("Make this machine (%s) a master of %s in that state? The cluster's services on this machine will be stopped.", t.self.Name, t.cluster.Name)); !on || err != nil {
 		return done, nil, err
@@ -260,6 +282,10 @@ func (t *restoring) restoreHere(ctx context.Context, c *cli.Context) (done etcdc
 		Generations: generations,
 	}
 	start, err = bootstrap.Run(ctx, cfg)
+	t.repeated = cfg.Restore.Repeated
+	if there { // nothing was replaced
+		t.files, t.rotated = master.FilePlan{}, nil
+	}
 	return cfg.Restore.Etcd, start, etcdError(err)
 }
 
@@ -447,45 +473,4 @@ func (t *restoring) alone(ctx context.Context) error {
 		stop = "hactl dev down" + dir + ", or with the --dir of another cluster that runs there; then the same command again"
 	}
 	return exitcode.Errorf(exitcode.Refused, "etcd still runs on %s: there would be two clusters", strings.Join(there, ", ")).WithHint("%s", stop)
-}
-
-// writeMissing installs what else this machine lacks: the configuration, the files that the
-// backup's configuration names, and the token.
-func (t *restoring) writeMissing() error {
-	if t.replaces && t.layout.Root != "" { // without --root it is installed already
-		aside, err := bootstrap.SaveOldConfig(t.layout, t.file)
-		if err == nil {
-			err = os.Remove(t.layout.ConfigFile())
-		}
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(t.env.stderr, "the other cluster's configuration is kept as %s\n", aside)
-	}
-	if _, err := os.Stat(t.layout.ConfigFile()); errors.Is(err, fs.ErrNotExist) {
-		text, err := config.Marshal(t.cluster)
-		if err == nil {
-			err = atomicfile.MkdirWrite(t.layout.ConfigFile(), text, 0o644, 0o755)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	configs := strings.TrimPrefix(layout.Layout{}.ConfigFile(), "/")
-	for _, name := range slices.Sorted(maps.Keys(t.src.files)) {
-		if strings.HasPrefix(name, configs) || !filepath.IsLocal(name) {
-			continue
-		}
-		path := t.layout.Under(name)
-		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-			if err != nil {
-				return err
-			}
-			continue
-		}
-		if err := atomicfile.MkdirWrite(path, t.src.files[name], 0o600, 0o700); err != nil {
-			return err
-		}
-	}
-	return nil
 }

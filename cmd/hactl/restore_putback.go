@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/bootstrap"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
@@ -19,73 +21,117 @@ import (
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/workload/systemd"
 )
 
 // asideMark is in the names of everything that a restore moves aside.
 const asideMark = ".before-restore-"
 
-// putBack undoes a restore on this machine.
+// putBack returns this machine to what is in aside or, if that is empty, undoes the last restore.
 func putBack(c *cli.Context, e *env, aside string) error {
 	l := layoutOf(c)
-	aside = filepath.Clean(aside)
+	if aside != "" {
+		aside = filepath.Clean(aside)
+	}
 	switch {
 	case strings.HasPrefix(aside, l.PKI()+asideMark):
 		return putBackBeside(c, e, l, aside, "the keys", master.PutSecretsBack)
 	case strings.HasPrefix(aside, l.ConfigFile()+asideMark):
 		return putBackBeside(c, e, l, aside, "the configuration", putConfigBack)
 	}
-	cluster, err := config.Load(l)
-	if err != nil {
-		return err
-	}
-	self, err := bootstrap.WhoAmI(cluster, nameOf(c, e))
-	if err != nil {
-		return err
-	}
-	cfg, err := etcdcluster.FromConfig(cluster, l, self.Name)
-	if err != nil {
-		return err
-	}
-	old, err := etcdcluster.ReadAside(aside)
-	if errors.Is(err, fs.ErrNotExist) {
+	undo, err := bootstrap.PlanUndo(l, aside)
+	switch {
+	case errors.Is(err, bootstrap.ErrUndone):
+		change, _ := checkpoint.Pending(l)
+		fmt.Fprintf(e.stderr, "%v; nothing was changed. If it does not run yet: %s\n", err, startAfterUndo(l, e, change.Stage == checkpoint.Undone))
 		listAside(e, l)
-		return exitcode.Errorf(exitcode.Usage, "put back: %w", err).WithHint("ls -d %[1]s.before-restore-* %[1]s.replaced-* %[1]s/etcd.*", l.EtcdData())
-	}
-	if err != nil {
+		return nil
+	case errors.Is(err, fs.ErrNotExist):
+		listAside(e, l)
+		return exitcode.Errorf(exitcode.Usage, "put back: %w", err).WithHint("hactl restore --undo, or one of: ls -d %[1]s.before-restore-* %[1]s.replaced-* %[1]s/etcd.*", l.EtcdData())
+	case err != nil:
 		return err
 	}
+	describeUndo(e, l, undo)
 	if c.Bool("dry-run") {
-		fmt.Fprintf(e.stderr, "%s (%s) would become the data of %s again; nothing was changed\n", aside, old, self.Name)
+		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
 		return nil
 	}
 	if !c.Bool("yes") {
-		fmt.Fprintf(e.stderr, "%s: %s\n", aside, old)
-		if on, err := confirm(e, fmt.Sprintf("Discard what %s has written since the restore?", self.Name)); !on || err != nil {
+		if on, err := confirm(e, "Return this master to its state before the restore?"); !on || err != nil {
 			return err
 		}
 	}
-	unlock, err := etcdcluster.LockCommands(cfg.StateDir)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	now, err := etcdcluster.PutBack(cfg, aside)
-	if err != nil {
-		return err
-	}
-	if len(cluster.Masters) > 1 {
-		fmt.Fprintln(e.stderr, "Put back the old data on all masters before you start any: one that still has the restored data keeps the others out")
-	}
-	fmt.Fprintf(e.stderr, "%s has its data from before the restore again (%s); the restored data are in %s. Next: %s\n"+
-		"Then restart kubelet on every node, and the pods that watch the API: etcd's revision is lower again, and they would receive no events\n", self.Name, old, now, startCommand(l, e))
-	if more := besideData(l); len(more) > 0 {
-		root := ""
-		if l.Root != "" {
-			root = " --root " + plain.Word(l.Root)
+	var units bootstrap.Systemd
+	if aside == "" && l.Root == "" {
+		installer, err := systemd.NewInstaller("", nil)
+		if err != nil {
+			return err
 		}
-		fmt.Fprintf(e.stderr, "Before that, if the restore also replaced them: hactl restore%s --put-back with each of %s\n", root, strings.Join(more, ", "))
+		defer installer.Close()
+		units = installer
 	}
+	done, err := undo.Run(c.Context, cmp.Or(nameOf(c, e), "this master"), units)
+	if err != nil && exitcode.Of(err) != exitcode.Refused {
+		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again completes it")
+	}
+	if err != nil {
+		return err
+	}
+	reportUndo(e, l, undo, done)
 	return nil
+}
+
+// describeUndo says what will be put back.
+func describeUndo(e *env, l layout.Layout, undo *bootstrap.Undo) {
+	if undo.Data == nil {
+		fmt.Fprintln(e.stderr, "etcd's data stay: the restore has not replaced them")
+	} else {
+		fmt.Fprintf(e.stderr, "etcd's data come back from %s (%s): what was written since the restore is put aside\n", undo.Data.Dir, undo.Data)
+	}
+	if undo.Files == nil {
+		if more := besideData(l); len(more) > 0 {
+			fmt.Fprintf(e.stderr, "Nothing records which keys belong to these data. If the restore replaced them, also run hactl restore%s --put-back, before you start, with each of %s\n", rootOption(l), strings.Join(more, ", "))
+		}
+		return
+	}
+	if undo.Files.Keys {
+		fmt.Fprintln(e.stderr, "the keys and certificates from before the restore come back")
+	}
+	if undo.Files.Config {
+		fmt.Fprintln(e.stderr, "the configuration from before the restore comes back")
+	}
+}
+
+func reportUndo(e *env, l layout.Layout, undo *bootstrap.Undo, done bootstrap.Undone) {
+	if done.DataMovedTo != "" {
+		fmt.Fprintf(e.stderr, "the restored data are kept in %s\n", done.DataMovedTo)
+	}
+	if done.FilesCopiedTo != "" {
+		fmt.Fprintf(e.stderr, "their keys and configuration are kept in %s\n", done.FilesCopiedTo)
+	}
+	if cluster, err := config.Load(l); err != nil || len(cluster.Masters) > 1 {
+		fmt.Fprintln(e.stderr, "Do this on all masters before you start any: one that still has the restored data keeps the others out")
+	}
+	fmt.Fprintf(e.stderr, "This master is as it was before the restore. Next: %s\n", startAfterUndo(l, e, done.NeedsBootstrap))
+	if undo.Data != nil {
+		fmt.Fprintln(e.stderr, "Then restart kubelet on every node, and the pods that watch the API: etcd's revision is lower again, and they would receive no events")
+	}
+}
+
+func startAfterUndo(l layout.Layout, e *env, needsBootstrap bool) string {
+	if needsBootstrap {
+		return "hactl bootstrap, on all masters at the same time"
+	}
+	return startCommand(l, e)
+}
+
+// rootOption is what a command needs to work on l.
+func rootOption(l layout.Layout) string {
+	if l.Root == "" {
+		return ""
+	}
+	return " --root " + plain.Word(l.Root)
 }
 
 // listAside lists etcd's old data on this machine, and says which are which.

@@ -49,6 +49,8 @@ type Record struct {
 	Spare *SpareRecord `json:"spare,omitempty"`
 	// Restore describes the restore, for the command restore.
 	Restore *RestoreRecord `json:"restore,omitempty"`
+	// Repeated is set if that restore had been completed before this command began.
+	Repeated bool `json:"repeated,omitempty"`
 	// Restart lists units that still run with old files. Later commands keep it.
 	Restart []string `json:"restart,omitempty"`
 	// InPlace lists the units in Restart that can switch to the new file without a restart.

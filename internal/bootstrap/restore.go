@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
@@ -55,6 +56,8 @@ type Restore struct {
 
 	// Etcd is set by Run: what happened to this machine's data.
 	Etcd etcdcluster.Restored
+	// Repeated is set by Run: an earlier command has completed this restore, so nothing was restored.
+	Repeated bool
 }
 
 // RestoreRecord is what the journal keeps of a restore, so that a later run can continue it.
@@ -67,7 +70,7 @@ type RestoreRecord struct {
 
 // restoreRecord returns the record of the restore that begins or continues now.
 func restoreRecord(last Record, backup string, again bool, l layout.Layout) (RestoreRecord, error) {
-	if last.Command == CommandRestore && last.InterruptedAt() != "" && last.Restore != nil && last.Restore.Backup == backup {
+	if last.leftUnfinished(backup) {
 		return *last.Restore, nil
 	}
 	r := RestoreRecord{Backup: backup}
@@ -76,6 +79,11 @@ func restoreRecord(last Record, backup string, again bool, l layout.Layout) (Res
 		r.Replaces = g.ClusterID
 	}
 	return r, err
+}
+
+// leftUnfinished reports whether the command was a restore of backup that was interrupted.
+func (r Record) leftUnfinished(backup string) bool {
+	return r.Command == CommandRestore && r.InterruptedAt() != "" && r.Restore != nil && r.Restore.Backup == backup
 }
 
 type generation struct{ etcdcluster.Generation }
@@ -145,9 +153,8 @@ func (r *restoring) steps() []step {
 // restoring is a run that creates the cluster from a backup.
 type restoring struct {
 	*run
-	prepared  *etcdcluster.Prepared // the backup's data, ready for use
-	done      bool                  // this machine is already in the restored cluster
-	wasMaster bool                  // its services were running and have been stopped
+	prepared *etcdcluster.Prepared // the backup's data, ready for use
+	done     bool                  // this machine is already in the restored cluster
 }
 
 // restore runs the steps of a restore. last is the previous command's record.
@@ -157,6 +164,12 @@ func (r *run) restore(ctx context.Context, last Record) error {
 		return err
 	}
 	r.journal.Restore = &record
+	done, err := record.isDone(r.cfg.Layout)
+	if err != nil {
+		return err
+	}
+	r.journal.Repeated = done && (!last.leftUnfinished(record.Backup) || last.Repeated)
+	r.cfg.Restore.Repeated = r.journal.Repeated
 	x := &restoring{run: r}
 	defer func() { _ = x.prepared.Discard() }()
 	steps := x.steps()
@@ -280,12 +293,24 @@ func (r *restoring) prepareBackup(ctx context.Context) (string, error) {
 // drainTime is how long an API server may take to end before it is killed.
 const drainTime = 15 * time.Second
 
-// stopOldCluster stops the old cluster's units, and keeps them from starting at the next boot.
+// stopOldCluster is the first step that changes the machine, so it saves what an undo needs.
 func (r *restoring) stopOldCluster(ctx context.Context) (string, error) {
 	if r.done {
 		return "", nil
 	}
-	names, err := r.cfg.Systemd.Rendered()
+	own, err := ownGeneration(r.cfg.Layout)
+	if err != nil {
+		return "", err
+	}
+	if err := checkpoint.Begin(r.cfg.Layout, own.ClusterID, r.cfg.Restore.Backup); err != nil {
+		return "", err
+	}
+	return r.quiet(ctx)
+}
+
+// quiet stops the units, and keeps them from starting at the next boot.
+func (c *command) quiet(ctx context.Context) (string, error) {
+	names, err := c.cfg.Systemd.Rendered()
 	if err != nil || len(names) == 0 {
 		return "", err
 	}
@@ -300,15 +325,14 @@ func (r *restoring) stopOldCluster(ctx context.Context) (string, error) {
 			case <-stopping.Done():
 				return
 			case <-time.After(drainTime):
-				_ = r.cfg.Systemd.Kill(stopping, systemd.FileName(master.APIServer)) // if this fails, systemd's own time limit ends it
+				_ = c.cfg.Systemd.Kill(stopping, systemd.FileName(master.APIServer)) // if this fails, systemd's own time limit ends it
 			}
 		}
 	}()
-	r.wasMaster = true
-	if _, err := r.disable(ctx); err != nil {
+	if _, err := c.disable(ctx); err != nil {
 		return "", err
 	}
-	return r.stopAll(ctx)
+	return c.stopAll(ctx)
 }
 
 // replaceConfig installs the configuration, and keeps a copy of the previous one.
@@ -392,11 +416,11 @@ func (r *restoring) createOrJoin(ctx context.Context) (string, error) {
 	}
 	n, err := r.agree(ctx)
 	if err != nil {
-		return "", r.withWayBack(err)
+		return "", err
 	}
 	if n.Do == Create {
 		if err := errors.Join(r.noOldMember(ctx), r.excludedAreOff(ctx)); err != nil {
-			return "", r.withWayBack(err)
+			return "", err
 		}
 		if r.cfg.Restore.Etcd, err = r.prepared.Begin(); err != nil {
 			return "", err
@@ -417,7 +441,7 @@ func (r *restoring) joinRestored(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := r.awaitAnswer(ctx); err != nil {
-		return "", r.withWayBack(err)
+		return "", err
 	}
 	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
 	if err != nil {
@@ -476,14 +500,4 @@ func (r *run) recordGeneration(ctx context.Context) error {
 		return err
 	}
 	return g.Save(r.cfg.Layout.State())
-}
-
-// withWayBack adds to the error of a restore, which has not touched any data yet, how to return to
-// the old cluster.
-func (r *restoring) withWayBack(err error) error {
-	var coded *exitcode.Error
-	if !r.wasMaster || !errors.As(err, &coded) {
-		return err
-	}
-	return coded.WithHint("%s; to give up and continue with the old data: hactl bootstrap", coded.Hint)
 }

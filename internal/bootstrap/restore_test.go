@@ -384,7 +384,7 @@ func TestThreeMachinesRestoreWhereverTwoAreInterrupted(t *testing.T) {
 
 	// The same command changes nothing more.
 	again, err := ms[2].restore(t.Context(), database, secrets, started)
-	if err != nil || again.Etcd.Aside != "" {
+	if err != nil || again.Etcd.Aside != "" || again.Repeated { // it continues: no run has got to the end
 		t.Errorf("once more: %+v, %v", again.Etcd, err)
 	}
 	if left, err := filepath.Glob(ms[0].layout.EtcdData() + ".*"); err != nil || strings.Contains(strings.Join(left, " "), "restoring") {

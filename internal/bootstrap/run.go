@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/master"
 )
 
@@ -87,6 +88,9 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	if cfg.Restore != nil {
 		command, execute = CommandRestore, func(last Record) error { return r.restore(ctx, last) }
 	}
+	if err := r.refuseMixedState(); err != nil {
+		return nil, err
+	}
 	last, err := r.openJournal(command)
 	if err != nil {
 		return nil, err
@@ -99,6 +103,8 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	}
 	if !r.result.Spare {
 		r.result.Kubeconfig = cfg.Layout.Kubeconfig("admin")
+	} else if err := checkpoint.Finish(cfg.Layout); err != nil { // a spare never gets to the step start
+		return &r.result, err
 	}
 	return &r.result, r.journal.finish()
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/workload"
 	"github.com/hactl/hactl/internal/workload/systemd"
@@ -15,6 +16,9 @@ import (
 // start starts everything else. The agent needs the rendezvous's port, so that is closed first.
 func (r *run) start(ctx context.Context) (string, error) {
 	r.closeRendezvous()
+	if err := checkpoint.Finish(r.cfg.Layout); err != nil { // its member votes, and its units are enabled
+		return "", err
+	}
 	// First restart the running units that changed, one after the other; then start the rest
 	// together.
 	for _, name := range r.order {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
@@ -188,6 +189,11 @@ func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, er
 // prepareMaster writes the files of one master. joins: it will join a restored cluster.
 func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
 	l := f.Layout(name)
+	if old, err := etcdcluster.ReadGeneration(l.State()); joins && err == nil {
+		if err := checkpoint.Begin(l, old.ClusterID, ""); err != nil {
+			return err
+		}
+	}
 	if joins && errors.Is(master.CheckSecrets(l, secrets), master.ErrEarlierSecrets) {
 		aside, err := master.MoveSecretsAside(l)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
@@ -149,7 +150,7 @@ func (f *Folder) joinRestored(ctx context.Context, hosts []string, who joining, 
 			fmt.Fprintf(cfg.Progress, "%s: joins the restored cluster; its old data are kept in %s\n", name, aside)
 		}
 		if err == nil {
-			err = who.to.Save(f.Layout(name).State())
+			err = errors.Join(who.to.Save(f.Layout(name).State()), checkpoint.Finish(f.Layout(name)))
 		}
 		if err != nil {
 			return hosts, fmt.Errorf("%s: join: %w", name, err)

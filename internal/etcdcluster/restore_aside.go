@@ -42,6 +42,28 @@ func (a Aside) String() string {
 	return text
 }
 
+// ClusterID is the ID of the etcd cluster whose data these are.
+func (a Aside) ClusterID() string { return a.intent.ClusterID }
+
+// Follows reports whether these data began with a restore or a recovery that replaced the cluster.
+func (a Aside) Follows(clusterID string) bool {
+	return a.generation != nil && slices.Contains(a.generation.Ancestors, clusterID)
+}
+
+// Replaced reports whether the data were moved aside for a new member, and not by a restore.
+func (a Aside) Replaced() bool { return strings.Contains(filepath.Base(a.Dir), replaceMark) }
+
+// CheckStopped refuses the command while cfg's member runs. Commands call it before they replace
+// files that the member uses.
+func CheckStopped(cfg Config, command string) error {
+	unlock, err := lockState(cfg.StateDir)
+	if err != nil {
+		return stillRuns(command, cfg.Name, err)
+	}
+	unlock()
+	return nil
+}
+
 // ReadAside returns what is in a folder with old data, or fs.ErrNotExist if it has none with an
 // intent.
 func ReadAside(dir string) (Aside, error) {

@@ -57,7 +57,7 @@ func TestRestore(t *testing.T) {
 	}
 	// Running it again changes nothing.
 	m.kubectlOn(t, "m1", "create", "configmap", "later")
-	if o := m.restore(t, "m3"); o.code != 0 || !strings.Contains(o.stderr, "already been restored from this backup") {
+	if o := m.restore(t, "m3"); o.code != 0 || !strings.Contains(o.stderr, "Nothing was restored") || strings.Contains(o.stderr, "token rotate") {
 		t.Error(o)
 	}
 	m.kubectlOn(t, "m1", "get", "configmap", "later")

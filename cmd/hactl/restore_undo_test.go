@@ -1,0 +1,217 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// backedUp returns a backup of the master, and the file with its key. The master then writes /x/later.
+func (m onlyMaster) backedUp() (file, key string) {
+	m.Helper()
+	file, key = filepath.Join(m.TempDir(), "prod.age"), filepath.Join(m.TempDir(), "key")
+	m.run(func(cl *clientv3.Client) {
+		if _, talk, err := hactl(m.T, "", "backup", "save", file, "--root", m.layout.Root, "--name", "m1"); err != nil {
+			m.Fatal(talk)
+		}
+		if _, err := cl.Put(m.Context(), "/x/later", "after"); err != nil {
+			m.Fatal(err)
+		}
+	})
+	m.write(key, m.read(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile)))
+	return file, key
+}
+
+func (m onlyMaster) read(path string) []byte {
+	m.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		m.Fatal(err)
+	}
+	return data
+}
+
+func (m onlyMaster) write(path string, data []byte) {
+	m.Helper()
+	if err := atomicfile.MkdirWrite(path, data, 0o600, 0o700); err != nil {
+		m.Fatal(err)
+	}
+}
+
+// rotateSecrets gives the master a new key for Secrets, and returns its file's content.
+func (m onlyMaster) rotateSecrets() []byte {
+	m.Helper()
+	other := newOnlyMaster(m.T)
+	text := m.read(kube.EncryptionFile(other.layout))
+	m.write(kube.EncryptionFile(m.layout), text)
+	return text
+}
+
+func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
+	m := newOnlyMaster(t)
+	file, key := m.backedUp()
+	retired := m.read(kube.EncryptionFile(m.layout))
+	restore := func(args ...string) (string, error) {
+		_, talk, err := hactl(t, "", append([]string{"restore", "--root", m.layout.Root, "--name", "m1", "--identity", key}, args...)...)
+		return talk, err
+	}
+	must := func(args ...string) string {
+		t.Helper()
+		talk, err := restore(append([]string{"--yes"}, args...)...)
+		if err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, talk)
+		}
+		return talk
+	}
+	has := func(when string, want []byte) {
+		t.Helper()
+		if !bytes.Equal(m.read(kube.EncryptionFile(m.layout)), want) {
+			t.Errorf("%s, the key for Secrets does not belong to the data", when)
+		}
+	}
+	if talk, err := restore("--undo", "--yes"); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("an undo before any restore: %v\n%s", err, talk)
+	}
+
+	// The keys are rotated after the restore.
+	must(file)
+	m.rotateSecrets()
+	must("--undo")
+	has("after the first undo", retired)
+
+	current := m.rotateSecrets()
+	for _, args := range [][]string{{file}, {file, "--dry-run"}} { // the first ends at its question
+		if talk, _ := restore(args...); !strings.Contains(talk, "Retired keys become valid") || !strings.Contains(talk, "hactl secrets rotate") || strings.Contains(talk, "rotate-sa") {
+			t.Errorf("%q does not say which keys come back:\n%s", args, talk)
+		}
+	}
+	m.run(func(*clientv3.Client) {
+		if talk, err := restore(file, "--yes"); exitcode.Of(err) != exitcode.Refused {
+			t.Errorf("beside the running member: %v\n%s", err, talk)
+		}
+	})
+	has("after a refusal", current)
+
+	must(file)
+	has("after the restore", retired)
+	m.run(func(*clientv3.Client) {
+		if talk, err := restore("--undo", "--yes"); exitcode.Of(err) != exitcode.Refused {
+			t.Errorf("an undo beside the running member: %v\n%s", err, talk)
+		}
+	})
+	has("after a refused undo", retired)
+	must("--undo")
+	if talk := must("--undo"); !strings.Contains(talk, "already been undone") {
+		t.Errorf("a second undo:\n%s", talk)
+	}
+	has("after the undo", current)
+
+	_, aside, _ := strings.Cut(must(file), "its old data are in ")
+	aside, _, _ = strings.Cut(aside, ". Next")
+	must("--put-back", aside)
+	has("after --put-back", current)
+	m.run(func(cl *clientv3.Client) {
+		if got, err := cl.Get(t.Context(), "/x/later"); err != nil || len(got.Kvs) != 1 {
+			t.Errorf("after the undo: %v, %v", got, err)
+		}
+	})
+}
+
+// withFiles writes a backup like the one in file, with more files.
+func (m onlyMaster) withFiles(file, key string, more map[string]string) string {
+	m.Helper()
+	ids, err := backup.ReadIdentities(key)
+	to, err2 := backup.Recipients(m.read(key), nil)
+	if err := errors.Join(err, err2); err != nil {
+		m.Fatal(err)
+	}
+	r, err := backup.NewReader(bytes.NewReader(m.read(file)), ids...)
+	if err != nil {
+		m.Fatal(err)
+	}
+	defer r.Close()
+	for name, text := range more {
+		r.Files[name] = []byte(text)
+	}
+	var out bytes.Buffer
+	_, err = backup.Write(&out, to, backup.Content{Manifest: r.Manifest, Files: r.Files, Snapshot: func(begin func(int64) (io.Writer, error)) (string, error) {
+		w, err := begin(r.Manifest.Size)
+		if err != nil {
+			return "", err
+		}
+		sum := sha256.New()
+		err = r.Snapshot(io.MultiWriter(w, sum))
+		return hex.EncodeToString(sum.Sum(nil)), err
+	}})
+	if err != nil {
+		m.Fatal(err)
+	}
+	m.write(file+".more", out.Bytes())
+	return file + ".more"
+}
+
+func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
+	m := newOnlyMaster(t)
+	file, key := m.backedUp()
+	unnamed := []string{"etc/cron.d/extra", "etc/kubernetes/manifests/pod.yaml", "etc/kubernetes/pki/apiserver.key", "etc/hactl/cluster.yaml.bak"}
+	more := map[string]string{
+		"etc/hactl/cluster.yaml.d/s3.yaml": "etcd: {backup: {s3: {credentialsFile: /etc/s3/keys, caFile: /etc/s3/ca.crt}}}\n",
+		"etc/s3/keys":                      "theirs", "etc/s3/ca.crt": "theirs", "etc/hactl/token": "theirs",
+	}
+	for _, name := range unnamed {
+		more[name] = "theirs"
+	}
+	file = m.withFiles(file, key, more)
+	next := layout.Layout{Root: t.TempDir()}
+	m.write(next.Under("/etc/s3/ca.crt"), []byte("ours"))
+	args := []string{"restore", file, "--identity", key, "--root", next.Root, "--name", "m1"}
+	_, talk, _ := hactl(t, "", args...)
+	for _, want := range []string{"are written:\n  /etc/hactl/token\n  /etc/s3/keys\n", "stay as they are:\n  /etc/s3/ca.crt\n", "does not name them:\n  /etc/cron.d/extra\n"} {
+		if !strings.Contains(talk, want) {
+			t.Errorf("before it asks, it does not say %q:\n%s", want, talk)
+		}
+	}
+	if _, talk, err := hactl(t, "", append(args, "--yes")...); err != nil {
+		t.Fatal(talk)
+	}
+	for _, name := range unnamed {
+		if _, err := os.Lstat(next.Under(name)); err == nil {
+			t.Errorf("%s was written", name)
+		}
+	}
+	for name, want := range map[string]string{"/etc/s3/keys": "theirs", "/etc/hactl/token": "theirs", "/etc/s3/ca.crt": "ours", "/etc/kubernetes/pki/" + pki.RecoveryKeyFile: string(m.read(key))} {
+		if got := m.read(next.Under(name)); string(got) != want {
+			t.Errorf("%s has %q", name, got)
+		}
+	}
+}
+
+func TestARepeatedRestoreEndsDifferently(t *testing.T) {
+	for _, asJSON := range []bool{false, true} {
+		var out, talk bytes.Buffer
+		r := restoring{env: &env{stdout: &out, stderr: &talk}, cluster: &config.Cluster{Name: "prod"}, repeated: true}
+		if err := r.report(restored{Start: &bootstrap.Result{}}, asJSON); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasPrefix(talk.String(), "\nNothing was restored") || !strings.Contains(talk.String(), "--again") || strings.Contains(out.String(), `"unchanged": true`) != asJSON {
+			t.Errorf("%s%s", &out, &talk)
+		}
+	}
+}

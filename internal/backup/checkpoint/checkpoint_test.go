@@ -1,0 +1,114 @@
+package checkpoint
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/layout"
+)
+
+type master struct {
+	*testing.T
+	layout.Layout
+}
+
+var leaf = filepath.Join(machine.PKI(), "apiserver.crt")
+
+func newMaster(t *testing.T) master {
+	m := master{t, layout.Layout{Root: t.TempDir()}}
+	m.set("old", append(shared(), leaf, machine.ConfigFile())...)
+	return m
+}
+
+func (m master) must(err error) {
+	m.Helper()
+	if err != nil {
+		m.Fatal(err)
+	}
+}
+
+func (m master) set(text string, names ...string) {
+	m.Helper()
+	for _, name := range names {
+		m.must(atomicfile.MkdirWrite(m.Under(name), []byte(text), 0o600, 0o700))
+	}
+}
+
+func (m master) all() files {
+	m.Helper()
+	keys, err := readKeys(m.Layout)
+	config, err2 := readConfig(m.Layout)
+	m.must(errors.Join(err, err2))
+	maps.Copy(keys, config)
+	return keys
+}
+
+func (m master) returnsTo(clusterID string, want files) {
+	m.Helper()
+	c, err := Open(m.Layout, clusterID)
+	m.must(err)
+	m.must(c.PutBack())
+	if got := m.all(); !maps.EqualFunc(got, want, file.equal) {
+		m.Errorf("back in %s: %v, want %v", clusterID, got, want)
+	}
+}
+
+// A restore is interrupted after it replaced the files, and another one begins. Its undo is
+// interrupted, too.
+func TestFilesThatDoNotFitTheDataAreNeverSaved(t *testing.T) {
+	m := newMaster(t)
+	old := m.all()
+	m.must(Begin(m.Layout, "a", "first"))
+	m.set("restored", append(shared(), leaf, machine.ConfigFile(), filepath.Join(machine.ConfigDropIns(), "more.yaml"))...)
+	restored := m.all()
+	m.must(Begin(m.Layout, "a", "second"))
+	m.must(Begin(m.Layout, "", "second")) // it is joining
+	if c, pending := Pending(m.Layout); !pending || c.Back != "a" || c.Backup != "second" {
+		t.Errorf("pending: %+v, %v", c, pending)
+	}
+	m.must(Finish(m.Layout))
+
+	m.must(BeginUndo(m.Layout, "b", "a"))
+	m.set("old", leaf, shared()[0])
+	m.must(BeginUndo(m.Layout, "b", "a"))
+	m.must(BeginUndo(m.Layout, "a", "a"))
+	m.returnsTo("a", old)
+	m.returnsTo("b", restored)
+}
+
+func TestAFinishedChangeFreesItsCopy(t *testing.T) {
+	for _, finish := range []func(layout.Layout) error{Finish, AwaitStart} {
+		m := newMaster(t)
+		m.must(errors.Join(Begin(m.Layout, "a", "given up"), finish(m.Layout)))
+		m.set("rotated", shared()...)
+		rotated := m.all()
+		m.must(Begin(m.Layout, "a", "next"))
+		m.set("restored", shared()...)
+		m.returnsTo("a", rotated)
+	}
+}
+
+func TestWhatIsNotPutBack(t *testing.T) {
+	m := newMaster(t)
+	m.must(errors.Join(Begin(m.Layout, "a", "backup"), Finish(m.Layout)))
+	m.set("renewed", leaf)
+	m.returnsTo("a", m.all())
+
+	m.must(errors.Join(os.Remove(m.Under(shared()[0])), os.Remove(m.ConfigFile()), Begin(m.Layout, "lost", "backup")))
+	m.set("restored", append(shared(), machine.ConfigFile())...)
+	m.returnsTo("lost", m.all())
+
+	for _, id := range []string{"", "unknown"} {
+		if _, err := Open(m.Layout, id); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%q: %v", id, err)
+		}
+	}
+	if fi, err := os.Stat(Dir(m.Layout, "a")); err != nil || os.Geteuid() == 0 && fi.Mode().Perm() != 0 {
+		t.Errorf("services can read the copy: %v, %v", fi, err)
+	}
+}
