@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/big"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -328,7 +329,7 @@ func (s *Store) writeKey(path string, key crypto.Signer) error {
 	return s.write(path, data, 0o600)
 }
 
-func (s *Store) selfSign(key crypto.Signer, commonName string) ([]byte, error) {
+func (s *Store) selfSign(key crypto.Signer, commonName string, uris ...*url.URL) ([]byte, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return nil, err
@@ -341,6 +342,7 @@ func (s *Store) selfSign(key crypto.Signer, commonName string) ([]byte, error) {
 	tmpl := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               subject,
+		URIs:                  uris,
 		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign | x509.KeyUsageDigitalSignature,

@@ -45,7 +45,8 @@ func (s *Store) ChangeServiceAccounts() (Stages, error) {
 	return Stages{Now: files(set[saKey], old), Trust: files(set[saKey], old, pub), Issue: files(key, old, pub), Alone: files(key, pub)}, nil
 }
 
-// ChangeCA creates a new CA for file, which is a name without extension, such as etcd/ca.
+// ChangeCA creates a new CA for file, which is a name without extension, such as etcd/ca. The
+// old CA endorses it: see CheckSuccession.
 func (s *Store) ChangeCA(file string) (Stages, error) {
 	set, err := s.ReadCAs()
 	if err != nil {
@@ -55,9 +56,12 @@ func (s *Store) ChangeCA(file string) (Stages, error) {
 	if at < 0 {
 		return Stages{}, fmt.Errorf("no CA %s", file)
 	}
-	if _, err := parseKey(set[file+".key"]); errors.Is(err, errElsewhere) {
+	retiring, err := parseKey(set[file+".key"])
+	if errors.Is(err, errElsewhere) {
 		return Stages{}, exitcode.Errorf(exitcode.Refused, "%s: %w", s.file(file+".key"), err).
 			WithHint("its owner signs new certificates: hactl cert renew")
+	} else if err != nil {
+		return Stages{}, broken(s.file(file+".key"), err)
 	}
 	made, err := newKey()
 	if err != nil {
@@ -67,7 +71,11 @@ func (s *Store) ChangeCA(file string) (Stages, error) {
 	if err != nil {
 		return Stages{}, err
 	}
-	der, err := s.selfSign(made, cas[at].commonName)
+	endorsement, err := endorse(retiring, made.Public())
+	if err != nil {
+		return Stages{}, err
+	}
+	der, err := s.selfSign(made, cas[at].commonName, endorsement)
 	if err != nil {
 		return Stages{}, err
 	}

@@ -118,7 +118,7 @@ func Fetch(ctx context.Context, l layout.Layout, units Systemd) (changed []strin
 	}
 	defer api.Close()
 	if !r.Master {
-		if changed, err = keep(l, data); err != nil {
+		if changed, err = c.keep(ctx, l, data); err != nil {
 			return changed, err
 		}
 	}
@@ -151,15 +151,22 @@ func followCA(ctx context.Context, l layout.Layout, api *kubeapi.Client, signer 
 	return units.Restart(ctx, kubeletUnit) // its pods keep running
 }
 
-// keep writes the files from the masters that differ. It refuses a configuration that would leave
-// this machine without masters.
-func keep(l layout.Layout, data map[string]string) (changed []string, err error) {
-	if _, err := parse(data); err != nil {
+// keep writes the files from the masters that differ. Whoever may write ConfigMaps in kube-system
+// can forge them, so it refuses foreign CAs, and files that would cut this machine off.
+func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]string) (changed []string, err error) {
+	cluster, err := parse(data)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkCA(c.CA, data); err != nil {
 		return nil, err
 	}
 	for _, f := range []struct{ path, text string }{{caFile(l), data[joining.KeyCA]}, {l.ConfigFile(), data[joining.KeyCluster]}} {
 		if have, err := os.ReadFile(f.path); err == nil && string(have) == f.text {
 			continue
+		}
+		if err := c.try(ctx, cluster, []byte(data[joining.KeyCA])); err != nil {
+			return changed, err
 		}
 		if err := atomicfile.MkdirWrite(f.path, []byte(f.text), 0o644, 0o755); err != nil {
 			return changed, err
@@ -167,6 +174,29 @@ func keep(l layout.Layout, data map[string]string) (changed []string, err error)
 		changed = append(changed, f.path)
 	}
 	return changed, nil
+}
+
+// checkCA refuses published CAs that do not descend from the trusted ones.
+func checkCA(trusted []byte, data map[string]string) error {
+	if err := pki.CheckSuccession(trusted, []byte(data[joining.KeyCA])); err != nil {
+		return exitcode.Errorf(exitcode.Refused, "ConfigMap kube-system/%s may be forged: %w", joining.ConfigMap, err).
+			WithHint("if the masters do have a new CA: hactl token create --worker, on a master; then hactl join --worker TOKEN")
+	}
+	return nil
+}
+
+// try returns an error unless one of the cluster's masters answers, with a certificate of ca.
+func (c credential) try(ctx context.Context, cluster *config.Cluster, ca []byte) error {
+	c.CA, c.servers = ca, nil
+	for _, m := range cluster.Masters {
+		c.servers = append(c.servers, cluster.APIServerAddress(m))
+	}
+	api, _, err := c.ask(ctx)
+	if err != nil {
+		return exitcode.Errorf(exitcode.Unreachable, "the masters and CAs in ConfigMap kube-system/%s do not lead to the cluster, so the old ones stay: %w", joining.ConfigMap, err)
+	}
+	api.Close()
+	return nil
 }
 
 // parse reads what the masters have published.
@@ -218,6 +248,15 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	defer api.Close()
 	if r.cluster, err = parse(data); err != nil {
 		return "", err
+	}
+	trusted := who.CA
+	if r.cfg.Ticket != nil {
+		trusted = slices.Concat(trusted, []byte("\n"), r.cfg.Ticket.CA)
+	}
+	if r.cfg.Door == "" { // a master keeps its own CA
+		if err := checkCA(trusted, data); err != nil {
+			return "", err
+		}
 	}
 	r.data = data
 	if err := tooNew(r.version, data[joining.KeyVersion]); err != nil {

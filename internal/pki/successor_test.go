@@ -1,0 +1,82 @@
+package pki
+
+import (
+	"crypto"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"slices"
+	"testing"
+)
+
+func TestCheckSuccession(t *testing.T) {
+	ok := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	rotation := func() (*Store, Stages) {
+		s, err := New(Config{Dir: t.TempDir(), Cluster: "prod"})
+		ok(err)
+		_, err = s.EnsureCAs()
+		ok(err)
+		stages, err := s.ChangeCA("ca")
+		ok(err)
+		return s, stages
+	}
+	store, ours := rotation()
+	_, theirs := rotation()
+	old, both, next := ours.Now["ca.crt"], ours.Trust["ca.crt"], ours.Alone["ca.crt"]
+
+	// Anybody can copy the endorsement into a certificate with another key, or the key as well into
+	// one that the key has not signed.
+	genuine, err := parseCerts(next)
+	ok(err)
+	key, err := newKey()
+	ok(err)
+	copied, err := store.selfSign(key, "kubernetes", genuine[0].URIs...)
+	ok(err)
+	template := &x509.Certificate{SerialNumber: genuine[0].SerialNumber, URIs: genuine[0].URIs, IsCA: true, BasicConstraintsValid: true}
+	unsigned, err := x509.CreateCertificate(rand.Reader, template, template, genuine[0].PublicKey, key)
+	ok(err)
+
+	for name, c := range map[string]struct {
+		trusted, offered []byte
+		accepted         bool
+	}{
+		"nothing changes":           {old, old, true},
+		"a rotation begins":         {old, both, true},
+		"it ends":                   {both, next, true},
+		"it was missed":             {old, next, true},
+		"another CA":                {old, theirs.Now["ca.crt"], false},
+		"another CA beside ours":    {old, slices.Concat(old, theirs.Now["ca.crt"]), false},
+		"another CA's successor":    {old, slices.Concat(old, theirs.Alone["ca.crt"]), false},
+		"the retired CA comes back": {next, both, false},
+		"a copied endorsement":      {old, encodeCert(copied), false},
+		"a copied key":              {old, encodeCert(unsigned), false},
+		"no CA":                     {old, nil, false},
+	} {
+		if err := CheckSuccession(c.trusted, c.offered); (err == nil) != c.accepted {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	// Users bring their own CAs, and kubeadm's have RSA keys.
+	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
+	ok(err)
+	_, edKey, err := ed25519.GenerateKey(rand.Reader)
+	ok(err)
+	for _, own := range []crypto.Signer{rsaKey, edKey} {
+		ca, err := store.selfSign(own, "own")
+		ok(err)
+		endorsement, err := endorse(own, key.Public())
+		ok(err)
+		successor, err := store.selfSign(key, "kubernetes", endorsement)
+		ok(err)
+		if err := CheckSuccession(encodeCert(ca), encodeCert(successor)); err != nil {
+			t.Errorf("%T: %v", own, err)
+		}
+	}
+}
