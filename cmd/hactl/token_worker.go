@@ -118,7 +118,7 @@ func revokeFailed(err error) error {
 	switch {
 	case errors.Is(err, joining.ErrNoToken):
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl token ls")
-	case errors.As(err, &answer):
+	case errors.As(err, &answer) || kubeapi.ObstacleOf(err) != nil:
 		return err
 	}
 	return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status; then the same command again")

@@ -76,6 +76,7 @@ type Agent struct {
 	binder     binder
 	upgrader   *upgrader
 	orders     orders
+	troubles   troubles
 
 	certificates *certificates
 	backups      *backups
@@ -136,7 +137,7 @@ func New(cfg Config) (*Agent, error) {
 	if a.keeper, err = a.newKeeper(); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
-	a.binder = binder{host.Bind, cfg.Logger}
+	a.binder = binder{a.troubles.binding(host.Bind), cfg.Logger}
 	a.upgrader = a.newUpgrader()
 	a.missing = a.newMissing()
 	a.drills = a.newDrills()
@@ -275,6 +276,7 @@ func (a *Agent) ownServices() []supervise.Service {
 		{Name: "upkeep", Run: a.keeper.Run},
 		{Name: "trends", Run: a.newTrends().Run},
 		{Name: "bindings", Run: a.binder.Run},
+		{Name: "webhooks", Run: a.explainStart},
 		{Name: "marks", Run: a.marker.marks.Run},
 		{Name: "mark", Run: a.marker.run},
 		{Name: "serving certificates", Run: a.newApprover().Run},
@@ -372,6 +374,7 @@ func (a *Agent) watchdogStatus(context.Context) (*status.Watchdog, error) {
 		out.Notices = append(out.Notices, *n)
 	}
 	out.Notices = append(out.Notices, a.orders.unfinished(a.self.Name, time.Now())...)
+	out.Notices = append(out.Notices, a.troubles.notices()...)
 	out.Notices = append(out.Notices, a.upgrader.underWay(time.Now())...)
 	return out, nil
 }

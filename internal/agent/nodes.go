@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -9,10 +10,14 @@ import (
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/kubeapi"
 )
 
 // nodesEvery is the pause between two updates of what the cluster publishes for nodes.
 const nodesEvery = 5 * time.Minute
+
+// taskPublish is what the status calls it.
+const taskPublish = "node-configuration"
 
 // nodes publishes the part of the configuration that the cluster's nodes read, and deletes nodes
 // that leave.
@@ -30,7 +35,7 @@ func (a *Agent) newNodes() nodes {
 			// Only one master publishes, because their configurations differ while a changed one is
 			// being copied.
 			if leads, err := a.learners.leads(ctx); err != nil || !leads {
-				return nil //nolint:nilerr // a member that does not answer is not the leader
+				return a.troubles.admission(taskPublish, nil) //nolint:nilerr // a member that does not answer is not the leader
 			}
 			ca, err := joining.ReadCA(l.PKI())
 			if err != nil {
@@ -41,7 +46,7 @@ func (a *Agent) newNodes() nodes {
 				return err
 			}
 			defer api.Close()
-			return joining.Publish(ctx, api, a.cfg.Cluster, ca)
+			return a.troubles.admission(taskPublish, joining.Publish(ctx, api, a.cfg.Cluster, ca))
 		},
 		remove: func(ctx context.Context) error {
 			api, err := kube.API(admin)
@@ -64,8 +69,8 @@ func (n nodes) Run(ctx context.Context) error {
 	last := ""
 	for ctx.Err() == nil {
 		err := n.publish(ctx)
-		if err == nil {
-			err = n.remove(ctx)
+		if o := kubeapi.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
+			err = errors.Join(err, n.remove(ctx))
 		}
 		pause := time.Second // an API server that is stopping ends every watch at once
 		text := ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/kube/serving"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // kubeletPKI is where a kubelet stores its certificates.
@@ -15,12 +16,13 @@ func (a *Agent) newApprover() *serving.Approver {
 	l := a.cfg.Layout
 	return serving.New(serving.Config{
 		Kubeconfig: l.Kubeconfig("super-admin"), APIServer: filepath.Join(l.PKI(), "apiserver.crt"),
-		Services: a.cfg.Cluster.Kubernetes.ServiceCIDR, Kubelet: l.Under(kubeletPKI),
+		Services: a.cfg.Cluster.Kubernetes.ServiceCIDR, Pods: a.cfg.Cluster.Kubernetes.ClusterCIDR, Kubelet: l.Under(kubeletPKI),
 		Approved: func(node, request string) {
 			a.events.Record(event.Event{
 				Source: sourceCertificates, Unit: "node/" + node, Action: "approve", Reason: "serving certificate", Detail: request, Result: "ok",
 			})
 		},
-		Logger: a.cfg.Logger,
+		Trouble: func(err error) { a.troubles.set("kubelets", status.CodeServingCertificates, err) },
+		Logger:  a.cfg.Logger,
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube/bindings"
+	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/workload"
 	"github.com/hactl/hactl/internal/workload/systemd"
@@ -22,15 +23,17 @@ const settle = 5 * time.Second
 // holder, unless etcd is out of space.
 func (r *run) serve(ctx context.Context) (string, error) {
 	var ready time.Time
+	var obstacle *kubeapi.Obstacle // the agent goes on trying, so this does not wait for it to go
 	for {
 		report, err := r.cfg.Report(ctx, r.cluster)
 		if err != nil {
 			return "", err
 		}
 		waits := notServing(report, r.self.Name)
-		if len(waits) == 0 && !outOfSpace(report) {
+		if len(waits) == 0 && !outOfSpace(report) && obstacle == nil {
 			// Users who copy admin.conf after this get the final one.
-			if _, err := r.host.Bind(ctx); err != nil && !errors.Is(err, bindings.ErrNoRight) {
+			_, err := r.host.Bind(ctx)
+			if obstacle = kubeapi.ObstacleOf(err); err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
 				waits = append(waits, err.Error())
 			}
 		}
@@ -45,6 +48,9 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			if outOfSpace(report) {
 				return "API server and balancer serve; etcd is out of space: " +
 					"once every master has the larger quota, run hactl etcd alarm disarm", nil
+			}
+			if obstacle != nil {
+				return "API server, balancer and singletons serve; but " + obstacle.Error(), nil
 			}
 			return "API server, balancer and singletons serve", nil
 		}

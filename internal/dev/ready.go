@@ -30,7 +30,7 @@ func (f *Folder) waitReady(ctx context.Context, cfg Config) (*status.Report, err
 		// A full report costs more than asking the supervisors, so it comes last.
 		if err == nil && all {
 			var now *status.Report
-			if now, err = cfg.Report(ctx, f); err == nil && now.Verdict == status.Healthy {
+			if now, err = cfg.Report(ctx, f); err == nil && now.Started() {
 				return now, nil
 			}
 			if ctx.Err() == nil { // otherwise it describes our timeout, not the cluster

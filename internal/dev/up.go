@@ -16,7 +16,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube/bindings"
+	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/plain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/workload"
 )
@@ -98,26 +100,32 @@ func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := f.bind(ctx, cfg.Programs); err != nil {
+	if err := f.bind(ctx, cfg); err != nil {
 		return nil, nil, err
 	}
 	return f, report, nil
 }
 
 // bind creates the role bindings without waiting for an agent, so that the kubeconfig, which gets
-// its rights from one of them, works as soon as the cluster is reported ready.
-func (f *Folder) bind(ctx context.Context, p master.Programs) error {
+// its rights from one of them, works as soon as the cluster is reported ready. If the cluster's
+// contents prevent that, it only warns, and the agents go on trying.
+func (f *Folder) bind(ctx context.Context, cfg Config) error {
 	names := f.MasterNames()
 	c, err := config.Load(f.Layout(names[0]))
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		host, err := master.New(c, name, f.Layout(name), p)
+		host, err := master.New(c, name, f.Layout(name), cfg.Programs)
 		if err != nil {
 			return err
 		}
-		if _, err := host.Bind(ctx); err != nil && !errors.Is(err, bindings.ErrNoRight) {
+		_, err = host.Bind(ctx)
+		if obstacle := kubeapi.ObstacleOf(err); obstacle != nil {
+			fmt.Fprintf(cfg.Progress, "warning: %s\n  next: %s\n", plain.Line(obstacle.Problem()), obstacle.WayOut())
+			break
+		}
+		if err != nil && !errors.Is(err, bindings.ErrNoRight) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}

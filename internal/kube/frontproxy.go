@@ -23,7 +23,7 @@ func PublishFrontProxyCA(ctx context.Context, client *http.Client, server string
 	err := api.Do(ctx, http.MethodGet, frontProxyPath, nil, &have)
 	if err == nil && !sameCerts([]byte(have.Data[key]), text) {
 		patch := map[string]any{"data": map[string]string{key: string(text)}}
-		err = api.Do(ctx, http.MethodPatch, frontProxyPath, patch, nil)
+		err = api.Write(ctx, http.MethodPatch, frontProxyPath, patch, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("publish the front proxy's CA: %w", err)

@@ -36,6 +36,7 @@ type Config struct {
 type Client struct {
 	server      string
 	connections *http.Client
+	via         http.RoundTripper // adds the credentials
 	rest        *rest.RESTClient
 	invalid     error // why there is no REST client; every request returns it
 }
@@ -67,19 +68,19 @@ func Over(client *http.Client, server string) *Client {
 	return newClient(server, client, client.Transport)
 }
 
+// At returns a Client for another server, with the credentials of c. Closing one closes both.
+func (c *Client) At(server string) *Client { return newClient(server, c.connections, c.via) }
+
 // As returns a Client that impersonates the user, over the connections of c.
 func (c *Client) As(user string, groups ...string) *Client {
-	if c.invalid != nil {
-		return c
-	}
 	who := transport.ImpersonationConfig{UserName: user, Groups: groups}
-	return newClient(c.server, c.connections, transport.NewImpersonatingRoundTripper(who, c.rest.Client.Transport))
+	return newClient(c.server, c.connections, transport.NewImpersonatingRoundTripper(who, c.via))
 }
 
 func newClient(server string, connections *http.Client, via http.RoundTripper) *Client {
 	statuses := runtime.NewScheme()
 	statuses.AddUnversionedTypes(schema.GroupVersion{Version: "v1"}, &metav1.Status{})
-	c := &Client{server: server, connections: connections}
+	c := &Client{server: server, connections: connections, via: via}
 	c.rest, c.invalid = rest.UnversionedRESTClientForConfigAndClient(&rest.Config{
 		Host: server, QPS: -1, WarningHandler: rest.NoWarnings{},
 		ContentConfig: rest.ContentConfig{

@@ -14,7 +14,8 @@ import (
 // what it changed. It needs an API server, and does nothing on clusters without RBAC.
 //
 // If an administrator has removed hactl's rights to do so, it returns bindings.ErrNoRight, and
-// everything keeps working as before.
+// everything keeps working as before. The same goes for a *kubeapi.Obstacle, which must not stop a
+// start: nobody can remove it from a cluster that is down.
 //
 // The certificates to which the bindings give rights are taken out of system:masters only after
 // the bindings are known to work. So a cluster that is being upgraded master by master, or has no

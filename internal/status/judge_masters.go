@@ -218,6 +218,9 @@ func (j *judge) watchdog(m *Master) {
 			hint = j.hint.on(m.Name, "timedatectl timesync-status")
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
+		case CodeAdmissionBlocked, CodeServingCertificates:
+			j.task(m.Name, n)
+			continue
 		case CodeKeyChange:
 			j.add(Warning, n.Code, n.Name, j.hint.anywhere(keyChanges[n.Name]), "%s", n.Text)
 			continue

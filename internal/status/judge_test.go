@@ -237,6 +237,14 @@ var rules = []struct {
 	{"a change of a key that nobody finishes", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "service-accounts", Code: CodeKeyChange, Text: "both are good since yesterday"}}}
 	}, Healthy, []string{"key-change service-accounts"}},
+	{"a dead webhook, which every agent reports", 3, func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "role-bindings", Code: CodeAdmissionBlocked, Text: "webhook dead is in the way"}}}
+		}
+	}, Healthy, []string{"admission-blocked role-bindings"}},
+	{"serving certificates that cannot be approved", 3, func(r *Report) {
+		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubelets", Code: CodeServingCertificates, Text: "list the nodes: unexpected end of JSON input"}}}
+	}, Degraded, []string{"serving-certificates kubelets"}},
 	{"an upgrade that has stopped", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubernetes", Code: CodeUpgrade, Text: "m3 failed"}}}
 	}, Healthy, []string{"upgrade kubernetes"}},

@@ -1,6 +1,7 @@
 package bindings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,9 @@ const resource = "/apis/" + rbacGroup + "/v1/clusterrolebindings"
 // Ensure creates or repairs the bindings, and describes the changes. If it returns no error, all
 // bindings exist, and the API server that was asked applies them. kubeconfig is the path of
 // super-admin.conf, whose user needs no binding. Several masters can call it at the same time.
+//
+// It returns a *kubeapi.Obstacle, wrapped, if the cluster's contents prevent a binding or the
+// question whether it counts.
 func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error) {
 	api, err := kube.API(kubeconfig)
 	if err != nil {
@@ -37,19 +41,16 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 	}
 	defer api.Close()
 	c := client{api}
-	for _, want := range wanted {
-		change, err := c.ensure(ctx, want)
-		if err != nil {
-			return changes, fmt.Errorf("binding %s: %w", want.Metadata.Name, err)
+	if changes, err = c.ensureAll(ctx); err != nil {
+		if o := kubeapi.ObstacleOf(err); o != nil {
+			o.Kubeconfig = kubeconfig // admin.conf may have no rights yet
 		}
-		if change != "" {
-			changes = append(changes, want.Metadata.Name+": "+change)
-		}
+		return changes, err
 	}
 	asked, cancel := context.WithTimeout(ctx, settling)
 	defer cancel()
 	for {
-		err := c.confirm(asked)
+		err := c.confirm(ctx)
 		if !errors.Is(err, ErrNoRight) || len(changes) == 0 {
 			return changes, err
 		}
@@ -59,6 +60,22 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 			return changes, err
 		}
 	}
+}
+
+// ensureAll goes on after a binding that a policy denies, and returns the first error.
+func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
+	for _, want := range wanted {
+		change, err := c.ensure(ctx, want)
+		if err != nil {
+			first = cmp.Or(first, fmt.Errorf("binding %s: %w", want.Metadata.Name, err))
+			if o := kubeapi.ObstacleOf(err); o == nil || o.Broken {
+				break
+			}
+		} else if change != "" {
+			changes = append(changes, want.Metadata.Name+": "+change)
+		}
+	}
+	return changes, first
 }
 
 // ensure returns what it changed; "": nothing.
@@ -79,15 +96,15 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 	case add:
 		// Change only the subjects, and only if nobody else has changed the binding.
 		patch := map[string]any{"metadata": metadata{want.Metadata.Name, have.Metadata.ResourceVersion, nil}, "subjects": subjects}
-		return "subjects added", c.Do(ctx, http.MethodPatch, path, patch, nil)
+		return "subjects added", c.Write(ctx, http.MethodPatch, path, patch, nil)
 	case replace:
 		old := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]string{"resourceVersion": have.Metadata.ResourceVersion}}
-		if err := c.Do(ctx, http.MethodDelete, path, old, nil); err != nil {
+		if err := c.Write(ctx, http.MethodDelete, path, old, nil); err != nil {
 			return "", err
 		}
-		return "bound to " + want.RoleRef.Name + " again", c.Do(ctx, http.MethodPost, resource, want, nil)
+		return "bound to " + want.RoleRef.Name + " again", c.Write(ctx, http.MethodPost, resource, want, nil)
 	default:
-		err := c.Do(ctx, http.MethodPost, resource, want, nil)
+		err := c.Write(ctx, http.MethodPost, resource, want, nil)
 		if kubeapi.Is(err, http.StatusConflict) {
 			return "", nil // another master was faster
 		}
@@ -99,7 +116,7 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 func (c client) confirm(ctx context.Context) error {
 	for _, who := range counts {
 		r := review{APIVersion: "authorization.k8s.io/v1", Kind: "SubjectAccessReview", Spec: who}
-		if err := c.Do(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/subjectaccessreviews", r, &r); err != nil {
+		if err := c.Write(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/subjectaccessreviews", r, &r); err != nil {
 			return fmt.Errorf("ask for the rights of %s: %w", who.User, err)
 		}
 		if !r.Status.Allowed {

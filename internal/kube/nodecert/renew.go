@@ -149,7 +149,7 @@ func (k kind) signed(ctx context.Context, api *kubeapi.Client, der []byte) ([]by
 			Conditions  []struct{ Type, Message string }
 		}
 	}
-	err := api.Do(ctx, http.MethodPost, requests, object{
+	err := api.Write(ctx, http.MethodPost, requests, object{
 		"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": object{"generateName": "csr-"},
 		"spec": object{
 			"request":    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),

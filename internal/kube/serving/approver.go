@@ -1,6 +1,7 @@
 package serving
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -9,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -33,6 +35,9 @@ const (
 	// node may not have reported its addresses yet.
 	again  = 2 * time.Second
 	seldom = time.Minute
+	// patience is how many rounds in a row may fail before that is a trouble: an API server that
+	// starts or stops refuses a request now and then.
+	patience = 2
 	// breath is the pause between two watches, since a server may end each of them at once.
 	breath = time.Second
 	// recent is how long a list of all nodes can be used for further requests of a watch: a
@@ -45,10 +50,14 @@ type Config struct {
 	Kubeconfig string // of a user who may approve
 	APIServer  string // path of the API servers' certificate
 	Services   string // CIDR
+	Pods       string // CIDR; it may be empty
 	Kubelet    string // folder of this machine's kubelet certificates; it may be missing
 	// Approved is called after each approval.
 	Approved func(node, request string)
-	Logger   *slog.Logger
+	// Trouble is called with the reason while requests cannot be handled although the API server can
+	// be reached, and with nil otherwise.
+	Trouble func(error)
+	Logger  *slog.Logger
 }
 
 // Approver approves the requests that Judge accepts.
@@ -56,9 +65,11 @@ type Approver struct {
 	cfg  Config
 	said map[string]string // by request: the reason why it is left to a person
 
-	nodes  []Node
+	lists  Facts     // only Nodes, AllServices and Namespaces
 	asked  time.Time // when they were read; zero: not during this watch
 	recent time.Duration
+
+	failures int // rounds in a row that have failed although the API server could be reached
 }
 
 // New returns an Approver without starting it.
@@ -78,10 +89,11 @@ func (a *Approver) Run(ctx context.Context) error {
 			a.cfg.Logger.Warn("cannot approve kubelets' serving certificates", "err", err)
 		}
 		last = text
+		a.report(err)
 		rest := breath
 		switch lasting = quiet; {
 		case err != nil:
-			rest = pause.Next()
+			rest, lasting = pause.Next(), again // only the end of a round shows that it works again
 		case left:
 			lasting = pause.Next()
 		default:
@@ -95,6 +107,18 @@ func (a *Approver) Run(ctx context.Context) error {
 	return nil
 }
 
+// report tells Trouble of a round's result. An API server that is away is reported by others.
+func (a *Approver) report(err error) {
+	_, away := errors.AsType[*net.OpError](err)
+	if a.failures++; err == nil || away || errors.Is(err, io.EOF) {
+		a.failures = 0
+	}
+	if a.failures <= patience {
+		err = nil
+	}
+	a.cfg.Trouble(err)
+}
+
 // round handles requests for some time, starting with the existing ones, and reports whether any
 // were left. It ends soon after it has left a new one, so that this is judged again.
 func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool, err error) {
@@ -104,13 +128,14 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	}
 	defer api.Close()
 	seconds := int(max(lasting.Seconds(), 1))
-	// The server ends the watch; the timeout is for dead connections.
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+10*time.Second)
+	// The server ends the watch; the timeout is for dead connections, and outlasts a slow webhook.
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+time.Minute)
 	defer cancel()
 	query := url.Values{"watch": {"true"}, "fieldSelector": {"spec.signerName=" + signer}, "timeoutSeconds": {fmt.Sprint(seconds)}}
 	said := map[string]string{}
 	a.asked = time.Time{}
 	var early *time.Timer
+	var denied error
 	err = api.Watch(ctx, requests+"?"+query.Encode(), func(kind string, object json.RawMessage) error {
 		var r Request
 		if err := json.Unmarshal(object, &r); err != nil {
@@ -121,7 +146,9 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 			return nil
 		}
 		why, err := a.decide(ctx, api, r)
-		if err != nil {
+		if o := kubeapi.ObstacleOf(err); o != nil && !o.Broken { // the other requests may pass
+			why, denied = err, err
+		} else if err != nil {
 			return err
 		}
 		if why == nil {
@@ -138,10 +165,10 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	})
 	if early != nil && !early.Stop() {
 		maps.Copy(a.said, said) // the round may not have come to all of them
-		return true, nil
+		return true, denied
 	}
 	a.said = said
-	return len(said) > 0, err
+	return len(said) > 0, cmp.Or(err, denied)
 }
 
 // decide approves r, or returns why it does not.
@@ -153,6 +180,9 @@ func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (
 	if why := Judge(r, f); why != nil {
 		return why, nil
 	}
+	if why, err := checkPods(ctx, api, r); why != nil || err != nil {
+		return why, err
+	}
 	// If another master was faster, the version has changed, and nothing is left to do.
 	approval := map[string]any{
 		"metadata": map[string]any{"resourceVersion": r.Metadata.ResourceVersion},
@@ -160,7 +190,7 @@ func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (
 			"type": "Approved", "status": "True", "reason": "HactlApprove", "message": "The node asks for its own name and addresses.",
 		}}},
 	}
-	err = api.Do(ctx, http.MethodPatch, requests+"/"+url.PathEscape(r.Metadata.Name)+"/approval", approval, nil)
+	err = api.Write(ctx, http.MethodPatch, requests+"/"+url.PathEscape(r.Metadata.Name)+"/approval", approval, nil)
 	if kubeapi.Is(err, http.StatusConflict) || kubeapi.Is(err, http.StatusNotFound) {
 		return nil, nil
 	}
@@ -170,7 +200,58 @@ func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (
 	return nil, err
 }
 
+// checkPods returns why r is not approved if a pod has one of its addresses: network plugins may
+// give out addresses from outside the configured range.
+func checkPods(ctx context.Context, api *kubeapi.Client, r Request) (why, err error) {
+	csr, err := parse(r.Spec.Request)
+	if err != nil {
+		return nil, err
+	}
+	type pod struct {
+		Metadata struct{ Namespace, Name string }
+	}
+	for _, ip := range csr.IPAddresses {
+		pods, err := kubeapi.List[pod](ctx, api, "/api/v1/pods", url.Values{
+			"fieldSelector":   {"status.podIP=" + ip.String() + ",spec.hostNetwork=false,status.phase!=Succeeded,status.phase!=Failed"},
+			"resourceVersion": {"0"}, // from the API server's cache, because etcd would have to send all pods
+			"limit":           {"0"},
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list the pods at %v: %w", ip, err)
+		}
+		if len(pods) > 0 {
+			return fmt.Errorf("%v is also the address of pod %s/%s", ip, pods[0].Metadata.Namespace, pods[0].Metadata.Name), nil
+		}
+	}
+	return nil, nil
+}
+
+// list returns the facts that come from the API.
+func list(ctx context.Context, api *kubeapi.Client) (f Facts, err error) {
+	if f.Nodes, err = kubeapi.List[Node](ctx, api, "/api/v1/nodes", nil); err != nil {
+		return f, fmt.Errorf("list the nodes: %w", err)
+	}
+	if f.AllServices, err = kubeapi.List[Service](ctx, api, "/api/v1/services", nil); err != nil {
+		return f, fmt.Errorf("list the services: %w", err)
+	}
+	namespaces, err := kubeapi.List[struct{ Metadata struct{ Name string } }](ctx, api, "/api/v1/namespaces", nil)
+	if err != nil {
+		return f, fmt.Errorf("list the namespaces: %w", err)
+	}
+	for _, n := range namespaces {
+		f.Namespaces = append(f.Namespaces, n.Metadata.Name)
+	}
+	return f, nil
+}
+
 func (a *Approver) facts(ctx context.Context, api *kubeapi.Client) (f Facts, err error) {
+	if time.Since(a.asked) > a.recent {
+		if a.lists, err = list(ctx, api); err != nil {
+			return f, err
+		}
+		a.asked = time.Now()
+	}
+	f = a.lists
 	text, err := os.ReadFile(a.cfg.APIServer)
 	if err != nil {
 		return f, err
@@ -185,18 +266,16 @@ func (a *Approver) facts(ctx context.Context, api *kubeapi.Client) (f Facts, err
 	if f.Services, err = netip.ParsePrefix(a.cfg.Services); err != nil {
 		return f, err
 	}
-	if now := time.Now(); now.Sub(a.asked) > a.recent {
-		if a.nodes, err = kubeapi.List[Node](ctx, api, "/api/v1/nodes", nil); err != nil {
+	if a.cfg.Pods != "" {
+		if f.Pods, err = netip.ParsePrefix(a.cfg.Pods); err != nil {
 			return f, err
 		}
-		a.asked = now
 	}
-	f.Nodes = a.nodes
 	if f.Own, err = credentials(a.cfg.Kubelet); err != nil {
 		return f, err
 	}
-	list, err := net.InterfaceAddrs()
-	for _, one := range list {
+	addresses, err := net.InterfaceAddrs()
+	for _, one := range addresses {
 		if p, err := netip.ParsePrefix(one.String()); err == nil {
 			f.Addresses = append(f.Addresses, p.Addr().Unmap())
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/testwait"
 )
@@ -28,7 +30,10 @@ type cluster struct {
 	nodes    []Node
 	requests []Request
 	approved []string
-	lists    int // of all nodes
+	lists    int    // of all nodes
+	podAt    string // the address of a pod
+	denied   string // the request whose approval a policy denies
+	broken   bool   // nodes cannot be listed
 }
 
 // ServeHTTP keeps a watch open for as long as it was asked to, like a real server.
@@ -47,7 +52,16 @@ func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch path := r.URL.Path; {
-	case path == "/api/v1/nodes":
+	case path == "/api/v1/pods" && strings.Contains(r.URL.Query().Get("fieldSelector"), "status.podIP="+c.podAt+","):
+		fmt.Fprint(w, `{"items": [{"metadata": {"namespace": "prod", "name": "vault-0"}}]}`)
+	case path == "/api/v1/pods" || path == "/api/v1/services" || path == "/api/v1/namespaces":
+		fmt.Fprint(w, `{}`)
+	case path == requests+"/"+c.denied+"/approval":
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403,
+			"message": "ValidatingAdmissionPolicy 'p' with binding 'b' denied request"}`)
+	case path == "/api/v1/nodes" && !c.broken:
 		// Each page contains one node.
 		i := len(r.URL.Query().Get("continue"))
 		if i == 0 {
@@ -120,7 +134,7 @@ func approver(t *testing.T, c *cluster, approved func(node, request string)) *Ap
 	}
 	return New(Config{
 		Kubeconfig: kubeconfig, APIServer: filepath.Join(dir, "apiserver.crt"), Services: "10.96.0.0/16", Kubelet: dir,
-		Approved: approved, Logger: slog.New(slog.DiscardHandler),
+		Approved: approved, Trouble: func(error) {}, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -140,6 +154,48 @@ func TestManyRequestsAreCheap(t *testing.T) {
 		if len(c.approved) != 3*lists || c.lists != lists {
 			t.Errorf("%d approved with %d lists, want %d with %d", len(c.approved), c.lists, 3*lists, lists)
 		}
+	}
+}
+
+// A network plugin can give pods addresses from outside the configured range.
+func TestAPodsAddressIsNotApproved(t *testing.T) {
+	c := &cluster{nodes: asks(t, "w1").f.Nodes, podAt: "10.0.0.11"}
+	c.ask(t, "r", asks(t, "w1", "10.0.0.11"))
+	a := approver(t, c, func(string, string) { t.Error("it was approved") })
+	if left, err := a.round(t.Context(), time.Second); !left || err != nil || !strings.Contains(a.said["r"], "pod prod/vault-0") {
+		t.Errorf("left %v, %v: %v", left, err, a.said)
+	}
+}
+
+func TestADeniedApprovalDoesNotHoldUpOthers(t *testing.T) {
+	c := &cluster{nodes: asks(t, "w1").f.Nodes, denied: "first"}
+	c.ask(t, "first", asks(t, "w1", "10.0.0.11"))
+	c.ask(t, "second", asks(t, "w2", "10.0.0.12"))
+	a := approver(t, c, func(string, string) {})
+	_, err := a.round(t.Context(), time.Second)
+	if kubeapi.ObstacleOf(err) == nil {
+		t.Errorf("the round ended with %v", err)
+	}
+	// On a slow machine the first round may end before it comes to the second request.
+	if _, _ = a.round(t.Context(), time.Second); !slices.Equal(c.approved, []string{"second"}) {
+		t.Errorf("approved %v", c.approved)
+	}
+}
+
+func TestTroubleIsReportedWhileItLasts(t *testing.T) {
+	c := &cluster{broken: true}
+	c.ask(t, "r", asks(t, "w1", "10.0.0.11"))
+	a := approver(t, c, nil)
+	var trouble error
+	a.cfg.Trouble = func(err error) { trouble = err }
+	for round := 1; round <= patience+1; round++ {
+		_, err := a.round(t.Context(), time.Second)
+		if a.report(err); (trouble != nil) != (round > patience) {
+			t.Errorf("round %d: %v, trouble %v", round, err, trouble)
+		}
+	}
+	if a.report(&net.OpError{Op: "dial", Err: errors.New("connection refused")}); trouble != nil {
+		t.Errorf("without an API server: %v", trouble)
 	}
 }
 

@@ -75,6 +75,10 @@ type Facts struct {
 	// APIServer is the certificate with all names and addresses that clients use for API servers.
 	APIServer *x509.Certificate
 	Services  netip.Prefix // the service range
+	Pods      netip.Prefix // the pod range
+	// AllServices and Namespaces have names that pods resolve.
+	AllServices []Service
+	Namespaces  []string
 	// Own are the credentials of this machine's kubelet, as API servers write them, and Addresses
 	// are this machine's addresses.
 	Own       []string
@@ -153,6 +157,8 @@ func (f Facts) checkName(dns, node string, own bool) error {
 		return fmt.Errorf("%s is the name of a service", dns)
 	case !own && f.APIServer.VerifyHostname(dns) == nil:
 		return fmt.Errorf("%s is also a name of the API servers", dns)
+	case !own:
+		return f.checkShortName(dns)
 	}
 	return nil
 }
@@ -168,8 +174,10 @@ func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 		return fmt.Errorf("%v is not a usable unicast address", raw)
 	case !f.Nodes[i].has(ip):
 		return fmt.Errorf("%v is not an address of node %s", ip, node)
-	case f.Services.Contains(ip):
+	case f.Services.Contains(ip) || slices.ContainsFunc(f.AllServices, func(s Service) bool { return s.has(ip) }):
 		return fmt.Errorf("%v is the address of a service", ip)
+	case !own && f.Pods.Contains(ip):
+		return fmt.Errorf("%v is in the range of the pods", ip)
 	case own && !slices.Contains(f.Addresses, ip):
 		return fmt.Errorf("%v is not an address of this machine", ip)
 	case !own && f.APIServer.VerifyHostname(ip.String()) == nil:

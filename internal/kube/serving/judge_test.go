@@ -70,6 +70,12 @@ func node(name string, addresses ...string) Node {
 	return n
 }
 
+// vault is a service with an address from an additional range.
+func vault() (s Service) {
+	s.Metadata.Namespace, s.Metadata.Name, s.Spec.ClusterIPs = "prod", "vault", []string{"10.112.0.7"}
+	return s
+}
+
 // question is a request that is being prepared, and the facts to check it against.
 type question struct {
 	r   Request
@@ -82,6 +88,7 @@ func asks(t *testing.T, name string, addresses ...string) *question {
 	q := &question{f: Facts{
 		Nodes:     []Node{node("m1", "10.0.0.1"), node("m2", "10.0.0.2"), node("w1", "10.0.0.11"), node("w2", "10.0.0.12", "fd00::12")},
 		APIServer: apiServer(t), Services: netip.MustParsePrefix("10.96.0.0/16"),
+		Pods: netip.MustParsePrefix("10.244.0.0/16"), Namespaces: []string{"default", "prod"}, AllServices: []Service{vault()},
 		Own: []string{ownID}, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("10.0.0.1")},
 	}}
 	q.r.Spec.SignerName, q.r.Spec.Usages = signer, []string{"digital signature", "server auth"}
@@ -134,6 +141,16 @@ var cases = []struct {
 		q.f.Nodes = append(q.f.Nodes, node("vault.prod.svc.cluster.local", "10.0.0.13"))
 		return q
 	}, "name of a service"},
+	{"service.namespace", joinsAs("vault.prod", "10.0.0.13"), "service prod/vault"},
+	{"a service, within its namespace", joinsAs("vault", "10.0.0.13"), "service prod/vault"},
+	{"a pod of a service", joinsAs("vault-0.vault.prod", "10.0.0.13"), "service prod/vault"},
+	{"the same, within its namespace", joinsAs("vault-0.vault", "10.0.0.13"), "service prod/vault"},
+	{"a service that may come", joinsAs("db.prod", "10.0.0.13"), "namespace prod"},
+	{"a pod's name", joinsAs("10-244-1-5.prod.pod.cluster.local", "10.0.0.13"), "namespace prod"},
+	{"a machine in a short domain", joinsAs("w3.lan", "10.0.0.13"), ""},
+	{"a machine in a long one", joinsAs("vault.prod.example.com", "10.0.0.13"), ""},
+	{"a pod's address", joinsAs("w3", "10.244.1.5"), "range of the pods"},
+	{"a service's address from another range", joinsAs("w3", "10.112.0.7"), "address of a service"},
 	{"an address that is not its own", but("w1", func(q *question) { q.csr.IPAddresses[0] = net.ParseIP("10.0.0.99") }), "not an address of node w1"},
 	{"an address that two nodes claim", but("w1", func(q *question) {
 		q.f.Nodes[2] = node("w1", "10.0.0.11", "10.0.0.12")
@@ -164,6 +181,15 @@ func but(name string, change func(*question)) func(*testing.T) *question {
 	return func(t *testing.T) *question {
 		q := asks(t, name, "10.0.0.11")
 		change(q)
+		return q
+	}
+}
+
+// joinsAs is the request of a machine that has chosen its name and address.
+func joinsAs(name, address string) func(*testing.T) *question {
+	return func(t *testing.T) *question {
+		q := asks(t, name, address)
+		q.f.Nodes = append(q.f.Nodes, node(name, address))
 		return q
 	}
 }
@@ -212,6 +238,9 @@ func TestJudgeMutants(t *testing.T) {
 		"who asks does not matter":         func(q *question) { q.r.Spec.Username = q.csr.Subject.CommonName },
 		"the organization does not matter": func(q *question) { q.csr.Subject.Organization = []string{nodesGroup} },
 		"the API servers have no names":    func(q *question) { q.f.APIServer = &x509.Certificate{} },
+		"pods have no addresses":           func(q *question) { q.f.Pods = netip.Prefix{} },
+		"there are no services":            func(q *question) { q.f.AllServices = nil },
+		"there are no namespaces":          func(q *question) { q.f.Namespaces = nil },
 		"services have no addresses":       func(q *question) { q.f.Services = netip.MustParsePrefix("192.0.2.0/24") },
 		"any kubelet is this master's":     func(q *question) { q.f.Own = append(q.f.Own, q.r.Spec.Extra[credentialID]...) },
 		"this machine has every address": func(q *question) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/kubebin"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -28,6 +29,8 @@ type Facts struct {
 	NodesErr    error
 	Webhooks    []Webhook // those without a ready pod
 	WebhooksErr error
+	// Obstacle is a webhook that would keep new components from starting; nil: there is none.
+	Obstacle *kubeapi.Obstacle
 }
 
 // Server is a master's API server.

@@ -61,7 +61,11 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 		f.NodesErr = ask(admin, func(c *kubeapi.Client) (err error) { f.Nodes, err = nodes(ctx, c); return err })
 	})
 	all.Go(func() {
-		f.WebhooksErr = ask(admin, func(c *kubeapi.Client) (err error) { f.Webhooks, err = webhooks(ctx, c); return err })
+		f.WebhooksErr = ask(admin, func(c *kubeapi.Client) (err error) {
+			f.Webhooks, err = webhooks(ctx, c)
+			f.Obstacle = kube.BrokenWebhook(ctx, c)
+			return err
+		})
 	})
 	all.Wait()
 	return f, reportErr
@@ -148,22 +152,21 @@ func webhooks(ctx context.Context, c *kubeapi.Client) ([]Webhook, error) {
 	var found []Webhook
 	ready := map[string]bool{} // by service
 	for _, kind := range []string{"validatingwebhookconfigurations", "mutatingwebhookconfigurations"} {
-		var list struct {
-			Items []struct {
-				Metadata struct{ Name string }
-				Webhooks []struct {
-					Name          string
-					FailurePolicy string
-					ClientConfig  struct {
-						Service *struct{ Namespace, Name string }
-					}
+		type configuration struct {
+			Metadata struct{ Name string }
+			Webhooks []struct {
+				Name          string
+				FailurePolicy string
+				ClientConfig  struct {
+					Service *struct{ Namespace, Name string }
 				}
 			}
 		}
-		if err := c.Do(ctx, http.MethodGet, "/apis/admissionregistration.k8s.io/v1/"+kind, nil, &list); err != nil {
+		all, err := kubeapi.List[configuration](ctx, c, "/apis/admissionregistration.k8s.io/v1/"+kind, nil)
+		if err != nil {
 			return nil, err
 		}
-		for _, item := range list.Items {
+		for _, item := range all {
 			for _, hook := range item.Webhooks {
 				service := hook.ClientConfig.Service
 				if hook.FailurePolicy != "Fail" || service == nil {

@@ -30,12 +30,12 @@ apiserver_request_total{code="200"} 7
 
 // answers are the answers of an API server, by path and query.
 var answers = map[string]string{
-	"/version":                              `{"major": "1", "minor": "35", "gitVersion": "v1.35.4"}`,
-	"/metrics":                              metrics,
-	"/api/v1/nodes?limit=100":               `{"metadata": {"continue": "a b"}, "items": [{"metadata": {"name": "n1"}, "status": {"nodeInfo": {"kubeletVersion": "v1.35.4"}}}]}`,
-	"/api/v1/nodes?limit=100&a b":           `{"metadata": {}, "items": [{"metadata": {"name": "n2"}, "status": {"nodeInfo": {"kubeletVersion": "v1.34.3"}}}]}`,
-	"/apis/a/mutatingwebhookconfigurations": `{"items": []}`,
-	"/apis/a/validatingwebhookconfigurations": `{"items": [{"metadata": {"name": "checks"}, "webhooks": [
+	"/version":                    `{"major": "1", "minor": "35", "gitVersion": "v1.35.4"}`,
+	"/metrics":                    metrics,
+	"/api/v1/nodes?limit=100":     `{"metadata": {"continue": "a b"}, "items": [{"metadata": {"name": "n1"}, "status": {"nodeInfo": {"kubeletVersion": "v1.35.4"}}}]}`,
+	"/api/v1/nodes?limit=100&a b": `{"metadata": {}, "items": [{"metadata": {"name": "n2"}, "status": {"nodeInfo": {"kubeletVersion": "v1.34.3"}}}]}`,
+	"/apis/a/mutatingwebhookconfigurations?limit=100": `{"items": []}`,
+	"/apis/a/validatingwebhookconfigurations?limit=100": `{"items": [{"metadata": {"name": "checks"}, "webhooks": [
 		{"name": "dead", "failurePolicy": "Fail", "clientConfig": {"service": {"namespace": "default", "name": "none"}}},
 		{"name": "well", "failurePolicy": "Fail", "clientConfig": {"service": {"namespace": "default", "name": "ready"}}},
 		{"name": "outside", "failurePolicy": "Fail", "clientConfig": {"url": "https://a.example"}},
@@ -45,6 +45,12 @@ var answers = map[string]string{
 }
 
 func answer(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodPost && r.URL.Query().Get("dryRun") == "All" && strings.HasSuffix(r.URL.Path, "/clusterroles") {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusInternalServerError)
+		fmt.Fprint(w, `{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 500, "message": "Internal error occurred: failed calling webhook \"outside\""}`)
+		return
+	}
 	key := strings.Replace(r.URL.Path, "admissionregistration.k8s.io/v1", "a", 1)
 	q := r.URL.Query()
 	if q.Has("limit") {
@@ -125,6 +131,12 @@ func TestGather(t *testing.T) {
 	}
 	if want := []Webhook{{"dead", "checks", "default/none"}}; !reflect.DeepEqual(f.Webhooks, want) {
 		t.Errorf("webhooks %v", f.Webhooks)
+	}
+	// A webhook that new API servers would wait for in vain refuses the upgrade.
+	var v verdict
+	judgeWebhooks(&f, &v)
+	if text := fmt.Sprint(v); !strings.Contains(text, string(Error)) || !strings.Contains(text, "kubectl delete validatingwebhookconfiguration/checks") {
+		t.Errorf("findings: %s", text)
 	}
 	_, err = Gather(t.Context(), Config{
 		Cluster: c, Layout: l, Report: func(context.Context) (*status.Report, error) { return nil, errors.New("no") }, Agent: func(context.Context, config.Master) error { return nil },

@@ -207,6 +207,9 @@ func judgeWebhooks(f *Facts, v *verdict) {
 	if f.WebhooksErr != nil {
 		v.Add(Warning, "the same command again", "could not list the webhooks: %v", f.WebhooksErr)
 	}
+	if o := f.Obstacle; o != nil {
+		v.Add(Error, o.WayOut(), "new components could not write their own objects when they start: %s", o.Problem())
+	}
 	for _, w := range f.Webhooks {
 		v.Add(Warning, "fix its pods, or delete "+w.Configuration,
 			"webhook %s rejects every request: no pod of its service %s is ready", w.Name, w.Service)

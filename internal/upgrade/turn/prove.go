@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/kubeapi"
@@ -28,13 +29,18 @@ func named(kind, master string) (object, string) {
 	return object{APIVersion: "v1", Kind: kind, Metadata: map[string]string{"name": name}}, "/" + name
 }
 
-// Write returns an error unless c's API server accepts a write.
+// Write returns an error unless c's API server accepts a write. If a policy or a quota denies it,
+// there is nothing to test; but a webhook that cannot be called may be the new version's fault.
 func Write(ctx context.Context, c *kubeapi.Client, master string) error {
 	o, path := named("ConfigMap", master)
-	if err := create(ctx, c, writes, path, o); err != nil {
-		return fmt.Errorf("it does not accept a write: %w", err)
+	err := create(ctx, c, writes, path, o)
+	if err == nil {
+		err = remove(ctx, c, writes+path)
 	}
-	return remove(ctx, c, writes+path)
+	if obstacle := kubeapi.ObstacleOf(err); err == nil || obstacle != nil && !obstacle.Broken {
+		return nil
+	}
+	return fmt.Errorf("it does not accept a write: %w", err)
 }
 
 // create creates an object. It first deletes one that an interrupted run may have left.
@@ -42,19 +48,20 @@ func create(ctx context.Context, c *kubeapi.Client, where, path string, o object
 	if err := remove(ctx, c, where+path); err != nil {
 		return err
 	}
-	return c.Do(ctx, http.MethodPost, where, o, nil)
+	return c.Write(ctx, http.MethodPost, where, o, nil)
 }
 
 func remove(ctx context.Context, c *kubeapi.Client, path string) error {
-	err := c.Do(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil)
+	err := c.Write(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil)
 	if kubeapi.Is(err, http.StatusNotFound) {
 		return nil
 	}
 	return err
 }
 
-// Schedule returns an error unless a new pod gets a node. The pod never runs, because its image
-// does not exist. If there are no nodes, or a policy forbids the pod, there is nothing to test.
+// Schedule returns an error unless the scheduler decides about a new pod. The pod never runs,
+// because its image does not exist. If there are no nodes, or admission keeps the pod from the
+// scheduler, there is nothing to test.
 func Schedule(ctx context.Context, c *kubeapi.Client, master string) error {
 	var nodes struct{ Items []struct{} }
 	if err := c.Do(ctx, http.MethodGet, "/api/v1/nodes?limit=1", nil, &nodes); err != nil || len(nodes.Items) == 0 {
@@ -67,8 +74,8 @@ func Schedule(ctx context.Context, c *kubeapi.Client, master string) error {
 		"automountServiceAccountToken": false,
 		"restartPolicy":                "Never",
 	}
-	if err := create(ctx, c, pods, path, o); kubeapi.Is(err, http.StatusForbidden) {
-		return nil // a policy forbids it
+	if err := create(ctx, c, pods, path, o); kubeapi.Is(err, http.StatusForbidden) || kubeapi.ObstacleOf(err) != nil {
+		return nil
 	} else if err != nil {
 		return fmt.Errorf("create a pod: %w", err)
 	}
@@ -78,9 +85,9 @@ func Schedule(ctx context.Context, c *kubeapi.Client, master string) error {
 		_ = remove(after, c, pods+path) // if this fails, the next run does it
 	}()
 	for {
-		var pod struct{ Spec struct{ NodeName string } }
+		var pod placement
 		err := c.Do(ctx, http.MethodGet, pods+path, nil, &pod)
-		if err == nil && pod.Spec.NodeName != "" {
+		if err == nil && pod.settled() {
 			return nil
 		}
 		select {
@@ -92,4 +99,20 @@ func Schedule(ctx context.Context, c *kubeapi.Client, master string) error {
 			return fmt.Errorf("a new pod gets no node: %w", err)
 		}
 	}
+}
+
+// placement contains the fields of a Pod that tell what the scheduler has done.
+type placement struct {
+	Spec struct {
+		NodeName, SchedulerName string
+		SchedulingGates         []struct{}
+	}
+	Status struct{ Conditions []struct{ Reason string } }
+}
+
+// settled reports whether the scheduler has found a node, or that none fits, or is not asked.
+func (p placement) settled() bool {
+	s := p.Spec
+	return s.NodeName != "" || len(s.SchedulingGates) > 0 || s.SchedulerName != "" && s.SchedulerName != "default-scheduler" ||
+		slices.Contains(p.Status.Conditions, struct{ Reason string }{"Unschedulable"})
 }

@@ -21,6 +21,7 @@ import (
 type apiServer struct {
 	nodes, refusal string // the answers to a list of nodes, and to the creation of a pod
 	stubborn       bool   // no pod gets a node
+	pod            string // what it stores in place of a pod
 
 	mu      sync.Mutex
 	objects map[string]int // how often each was read
@@ -37,7 +38,7 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case name == "/api/v1/nodes":
 		fmt.Fprint(w, a.nodes)
 	case r.Method == http.MethodPost && a.refusal != "":
-		http.Error(w, a.refusal, http.StatusForbidden)
+		refuse(w, a.refusal)
 	case r.Method == http.MethodPost:
 		a.objects[name+"/hactl-upgrade-m1"] = 0
 		fmt.Fprint(w, "{}")
@@ -46,12 +47,26 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodDelete:
 		delete(a.objects, name)
 		fmt.Fprint(w, "{}")
+	case a.pod != "":
+		fmt.Fprint(w, a.pod)
 	case seen > 0 && !a.stubborn:
 		fmt.Fprint(w, `{"spec": {"nodeName": "n1"}}`)
 	default:
 		a.objects[name]++
 		fmt.Fprint(w, `{"spec": {}}`)
 	}
+}
+
+const deadWebhook = `Internal error occurred: failed calling webhook "dead.example.org": connection refused`
+
+func refuse(w http.ResponseWriter, message string) {
+	code := http.StatusForbidden
+	if message == deadWebhook {
+		code = http.StatusInternalServerError
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	fmt.Fprintf(w, `{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": %d, "message": %q}`, code, message)
 }
 
 func serve(t *testing.T, a *apiServer) *kubeapi.Client {
@@ -78,9 +93,17 @@ func TestProofByAWrite(t *testing.T) {
 	if want := []string{"DELETE hactl-upgrade-m1", "POST configmaps", "DELETE hactl-upgrade-m1"}; !slices.Equal(a.calls, want) || len(a.objects) > 0 {
 		t.Errorf("calls %q, left behind %v", a.calls, a.objects)
 	}
-	a.refusal = `{"message": "no space"}`
+	a.refusal = "no space"
 	if err := Write(t.Context(), c, "m1"); err == nil || !strings.Contains(err.Error(), "no space") {
 		t.Errorf("a refused write: %v", err)
+	}
+	a.refusal = deadWebhook
+	if err := Write(t.Context(), c, "m1"); kubeapi.ObstacleOf(err) == nil {
+		t.Errorf("a dead webhook: %v", err)
+	}
+	a.refusal = "exceeded quota: few, requested: configmaps=1"
+	if err := Write(t.Context(), c, "m1"); err != nil {
+		t.Errorf("a quota stops the upgrade: %v", err)
 	}
 }
 
@@ -95,6 +118,10 @@ func TestProofByAPod(t *testing.T) {
 		{"it gets a node", &apiServer{nodes: some}, true, ""},
 		{"there are no nodes", &apiServer{nodes: `{"items": []}`}, false, ""},
 		{"a policy forbids it", &apiServer{nodes: some, refusal: "{}"}, true, ""},
+		{"its webhook is dead", &apiServer{nodes: some, refusal: deadWebhook}, true, ""},
+		{"a webhook holds it back", &apiServer{nodes: some, pod: `{"spec": {"schedulingGates": [{"name": "queue"}]}}`}, true, ""},
+		{"it is given to another scheduler", &apiServer{nodes: some, pod: `{"spec": {"schedulerName": "batch"}}`}, true, ""},
+		{"all nodes are full", &apiServer{nodes: some, pod: `{"status": {"conditions": [{"reason": "Unschedulable"}]}}`}, true, ""},
 		{"nobody schedules", &apiServer{nodes: some, stubborn: true}, true, "a new pod gets no node"},
 	} {
 		client := serve(t, c.server)

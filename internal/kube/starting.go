@@ -1,0 +1,31 @@
+package kube
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/hactl/hactl/internal/kubeapi"
+)
+
+// BrokenWebhook returns the webhook that does not answer for one of the kinds of objects that a
+// control plane writes while it starts, or nil. It finds out by dry runs.
+//
+// An API server that cannot bring its built-in objects up to date, as it must after an upgrade,
+// never becomes ready, and exits. So does a controller manager without its service accounts.
+func BrokenWebhook(ctx context.Context, api *kubeapi.Client) *kubeapi.Obstacle {
+	type object = map[string]any
+	const rbac = "rbac.authorization.k8s.io"
+	// Kinds without a roleRef ignore it.
+	o := object{"metadata": object{"name": "hactl-dry-run"}, "roleRef": object{"apiGroup": rbac, "kind": "ClusterRole", "name": "none"}}
+	for _, path := range []string{
+		"/apis/" + rbac + "/v1/clusterroles", "/apis/" + rbac + "/v1/clusterrolebindings",
+		"/apis/" + rbac + "/v1/namespaces/kube-system/roles", "/apis/" + rbac + "/v1/namespaces/kube-system/rolebindings",
+		"/api/v1/namespaces/kube-system/configmaps", "/api/v1/namespaces/kube-system/serviceaccounts",
+	} {
+		// A denial is about our object, and says nothing about those of Kubernetes.
+		if obstacle := kubeapi.ObstacleOf(api.Write(ctx, http.MethodPost, path+"?dryRun=All", o, nil)); obstacle != nil && obstacle.Broken {
+			return obstacle
+		}
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package status
+
+import (
+	"slices"
+	"strings"
+)
+
+// Codes of reasons about the agents' tasks in Kubernetes.
+const (
+	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
+	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
+)
+
+// TaskStart is the name of the notice that a webhook keeps an API server from becoming ready.
+const TaskStart = "kube-apiserver"
+
+// task reports that an agent cannot do one of its tasks in Kubernetes. All agents have the same
+// tasks, so the first one speaks for the others.
+func (j *judge) task(master string, n WatchNotice) {
+	if slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code && r.Object == n.Name }) {
+		return
+	}
+	switch {
+	case n.Code == CodeServingCertificates:
+		j.add(LevelDegraded, n.Code, n.Name, "kubectl get csr",
+			"%s cannot approve kubelets' serving certificates, which kubectl logs and exec need: %s", master, n.Text)
+	case n.Name == TaskStart:
+		j.add(Warning, n.Code, n.Name, "if no API server stays up for that, start them once with "+
+			"apiServer.extraArgs.disable-admission-plugins: MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
+			"the API server of %s may not be able to finish its start: %s", master, n.Text)
+	default:
+		j.add(Warning, n.Code, n.Name, "", "%s cannot maintain the cluster's %s: %s", master, strings.ReplaceAll(n.Name, "-", " "), n.Text)
+	}
+}
+
+// Started reports whether the cluster is healthy except for what its own contents can cause. A start
+// must not wait for that, because it can only be repaired while the cluster runs.
+func (r *Report) Started() bool {
+	return r.Verdict == Healthy || r.Verdict == Degraded && len(r.Unknown) == 0 &&
+		!slices.ContainsFunc(r.Reasons, func(x Reason) bool { return x.Level != Warning && x.Code != CodeServingCertificates })
+}
