@@ -51,6 +51,7 @@ func certCommand(e *env) *cli.Command {
 			},
 			certRotateCACommand(e),
 			certRotateTokensCommand(e),
+			certRevokeNodeCommand(e),
 		},
 	}
 }

@@ -52,24 +52,24 @@ func (r *run) drain(ctx context.Context) (string, error) {
 	}
 	defer api.Close()
 	cordon := object{"spec": object{"unschedulable": true}}
-	if err := api.Do(ctx, http.MethodPatch, nodes+url.PathEscape(r.record.Node), cordon, nil); err != nil {
+	if err := api.Write(ctx, http.MethodPatch, nodes+url.PathEscape(r.record.Node), cordon, nil); err != nil {
 		return "", fmt.Errorf("cordon node %s: %w", r.record.Node, err)
 	}
 	evicted := map[string]bool{}
 	err = r.until(ctx, "kubectl get pods -A --field-selector spec.nodeName="+r.record.Node+"; without --drain they are stopped", func(ctx context.Context) (string, error) {
-		var list struct{ Items []pod }
-		if err := api.Do(ctx, http.MethodGet, "/api/v1/pods?fieldSelector=spec.nodeName%3D"+url.QueryEscape(r.record.Node), nil, &list); err != nil {
+		pods, err := kubeapi.List[pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + r.record.Node}})
+		if err != nil {
 			return "", err
 		}
 		refused, left := "", ""
-		for _, p := range list.Items {
+		for _, p := range pods {
 			if !p.moves() {
 				continue
 			}
 			name, namespace := p.Metadata.Name, p.Metadata.Namespace
 			left = fmt.Sprintf("pod %s in %s is still here", name, namespace)
 			eviction := object{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": name, "namespace": namespace}}
-			err := api.Do(ctx, http.MethodPost, "/api/v1/namespaces/"+namespace+"/pods/"+name+"/eviction", eviction, nil)
+			err := api.Write(ctx, http.MethodPost, "/api/v1/namespaces/"+namespace+"/pods/"+name+"/eviction", eviction, nil)
 			switch {
 			case err == nil:
 				evicted[namespace+"/"+name] = true

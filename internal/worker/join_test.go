@@ -156,11 +156,13 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 			Metadata struct{ Labels map[string]any }
 		}
 		_ = json.NewDecoder(r.Body).Decode(&sent)
-		if sent.Metadata.Labels[joining.LeftLabel] == "true" {
+		if sent.Metadata.Labels[joining.LeftLabel] == "true" && n["spec"] == nil {
 			delete(w.nodes, name) // which the masters do
 			return
 		}
 		maps.Copy(n["metadata"].(map[string]any)["labels"].(map[string]any), sent.Metadata.Labels)
+		maps.DeleteFunc(n["metadata"].(map[string]any)["labels"].(map[string]any), func(_ string, v any) bool { return v == nil })
+		_ = json.NewEncoder(rw).Encode(n)
 	default:
 		_ = json.NewEncoder(rw).Encode(n)
 	}
@@ -376,6 +378,7 @@ func TestJoinRefuses(t *testing.T) {
 		"the name of another":  {func(w *world) { w.node("w1") }, "which is ready: another machine"},
 		"a wrong label":        {func(w *world) { w.cfg.Labels = []string{"x"} }, "want KEY=VALUE"},
 		"a list without a CA":  {func(w *world) { w.data[joining.KeyCA] = "" }, "no CA"},
+		"a foreign CA":         {func(w *world) { w.data[joining.KeyCA] += newWorld(w.T).data[joining.KeyCA] }, "may be forged"},
 		"a list of no masters": {func(w *world) { w.data[joining.KeyCluster] = "name: prod\n" }, "masters"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -413,6 +416,7 @@ func TestFetch(t *testing.T) {
 	if changed, err := Fetch(ctx, l, w); err != nil || changed != nil {
 		t.Errorf("nothing is new: %v, %v", changed, err)
 	}
+	w.serveAsAPIServer()
 	w.data[joining.KeyCluster] = strings.Replace(w.data[joining.KeyCluster], "}]", "}, {name: m2, address: 127.0.0.2}, {name: m3, address: 127.0.0.3}]", 1)
 	if changed, err := Fetch(ctx, l, w); err != nil || !slices.Equal(changed, []string{l.ConfigFile()}) {
 		t.Errorf("a master more: %v, %v", changed, err)
@@ -424,6 +428,39 @@ func TestFetch(t *testing.T) {
 	w.data[joining.KeyCluster] = "masters: []"
 	if changed, err := Fetch(ctx, l, w); err == nil || changed != nil {
 		t.Errorf("a wrong list: %v, %v", changed, err)
+	}
+}
+
+// serveAsAPIServer publishes this world's port as that of the API servers.
+func (w *world) serveAsAPIServer() {
+	w.data[joining.KeyCluster] = strings.Replace(w.data[joining.KeyCluster], "frontDoor:", "apiServer:", 1)
+}
+
+// Whoever may write ConfigMaps in kube-system can neither add a CA nor cut a worker off.
+func TestFetchRefusesForgeries(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	w.serveAsAPIServer()
+	l, genuine := w.cfg.Layout, maps.Clone(w.data)
+	store, err := pki.New(pki.Config{Dir: w.pki, Cluster: "prod"})
+	w.ok(err)
+	stages, err := store.ChangeCA("ca")
+	w.ok(err)
+	for name, c := range map[string]struct{ key, text, words string }{
+		"a second CA":           {joining.KeyCA, genuine[joining.KeyCA] + newWorld(t).data[joining.KeyCA], "may be forged"},
+		"the next CA too early": {joining.KeyCA, string(stages.Alone["ca.crt"]), "do not lead to the cluster"},
+		"other masters":         {joining.KeyCluster, strings.Replace(genuine[joining.KeyCluster], "127.0.0.1", "127.0.0.9", 1), "do not lead to the cluster"},
+	} {
+		w.data[c.key] = c.text
+		if changed, err := Fetch(t.Context(), l, w); changed != nil || err == nil || !strings.Contains(err.Error(), c.words) {
+			t.Errorf("%s: changed %v, %v", name, changed, err)
+		}
+		w.data[c.key] = genuine[c.key]
+	}
+	w.data[joining.KeyCA] = string(stages.Trust["ca.crt"])
+	if changed, err := Fetch(t.Context(), l, w); err != nil || !slices.Contains(changed, caFile(l)) {
+		t.Errorf("a rotation: changed %v, %v", changed, err)
 	}
 }
 
@@ -449,6 +486,23 @@ func TestTheMastersListIsKnown(t *testing.T) {
 	defer api.Close()
 	if err := joining.Publish(t.Context(), api, config.Default(), joining.CA{Trusted: ca, Signer: ca}); err != nil || !strings.HasPrefix(list, joining.Mark) {
 		t.Errorf("%v, %q; want it to begin with %q", err, list, joining.Mark)
+	}
+}
+
+// The masters do not delete a tainted node. Leave says so, and if the machine joins again, it
+// withdraws its wish.
+func TestATaintedNodeLeaves(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	w.nodes["w1"]["spec"] = map[string]any{"taints": []map[string]string{{"key": "quarantine"}}}
+	_, err := Leave(t.Context(), w.cfg)
+	if said := w.talk.String(); err != nil || !strings.Contains(said, "taint quarantine; on a master: kubectl delete node w1") {
+		t.Errorf("%v; it said\n%s", err, said)
+	}
+	w.ok(w.join())
+	if labels := w.nodes["w1"]["metadata"].(map[string]any)["labels"].(map[string]any); labels[joining.LeftLabel] != nil {
+		t.Errorf("labels %v", labels)
 	}
 }
 

@@ -84,7 +84,14 @@ func (r *run) remove(ctx context.Context) (string, error) {
 	defer cancel()
 	path := nodes + url.PathEscape(r.record.Node)
 	wish := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
-	for err = api.Do(ctx, http.MethodPatch, path, wish, nil); !kubeapi.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, nil) {
+	var n joining.Node
+	for err = api.Write(ctx, http.MethodPatch, path, wish, &n); !kubeapi.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
+		if o := kubeapi.ObstacleOf(err); o != nil {
+			return "the node was not deleted (" + o.Problem() + "); " + byHand, nil
+		}
+		if kept := n.Restrictions(); len(kept) > 0 {
+			return "only an administrator may delete the node, because it has the " + strings.Join(kept, ", ") + "; " + byHand, nil
+		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/workload"
@@ -104,7 +105,10 @@ func (r *run) kubeletWaits(ctx context.Context) string {
 
 // label adds new labels to a node that existed before. Kubelet only sets them on a new one.
 func (r *run) label(ctx context.Context, api *kubeapi.Client, n node) error {
-	missing := map[string]string{}
+	missing := object{}
+	if _, left := n.Metadata.Labels[joining.LeftLabel]; left {
+		missing[joining.LeftLabel] = nil // it has left without being deleted, and must not be deleted later
+	}
 	for _, l := range r.record.Labels {
 		if key, value, _ := strings.Cut(l, "="); n.Metadata.Labels[key] != value {
 			missing[key] = value
@@ -113,7 +117,7 @@ func (r *run) label(ctx context.Context, api *kubeapi.Client, n node) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return api.Do(ctx, http.MethodPatch, nodes+url.PathEscape(n.Metadata.Name), object{"metadata": object{"labels": missing}}, nil)
+	return api.Write(ctx, http.MethodPatch, nodes+url.PathEscape(n.Metadata.Name), object{"metadata": object{"labels": missing}}, nil)
 }
 
 // servingWithin is how long the masters may take to approve a serving certificate.

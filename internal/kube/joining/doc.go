@@ -8,7 +8,8 @@
 //
 //   - A token only allows its owner to get a node's certificate from Kubernetes, under any name,
 //     and to read what Publish writes, which contains no secrets.
+//   - A node gets rid of no taint or label by leaving that it could not remove itself.
 //   - Tokens are Kubernetes' own, in kubeadm's group, so that they also work with `kubeadm join`
 //     and with kubelets set up by hand.
-//   - Objects that an administrator created under Publish's names stay as they are.
+//   - Objects that an administrator created under kubeadm's names stay as they are.
 package joining

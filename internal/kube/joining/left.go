@@ -17,21 +17,20 @@ const LeftLabel = "hactl/left"
 const nodes = "/api/v1/nodes"
 
 // RemoveLeft deletes nodes that ask for it, until the time lasting has passed, and calls gone for
-// each. Several masters can call it at the same time.
+// each. Several masters can call it at the same time. Nodes with Restrictions are left to an
+// administrator.
 func RemoveLeft(ctx context.Context, api *kubeapi.Client, lasting time.Duration, gone func(name string)) error {
 	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
 	defer cancel()
 	query := url.Values{"watch": {"true"}, "labelSelector": {LeftLabel + "=true"}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
 	return api.Watch(ctx, nodes+"?"+query.Encode(), func(kind string, raw json.RawMessage) error {
-		var n struct {
-			Metadata struct{ Name, UID string }
-		}
-		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" {
+		var n Node
+		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" || len(n.Restrictions()) > 0 {
 			return err
 		}
-		// But not a node that has joined again under the same name.
-		same := object{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": object{"uid": n.Metadata.UID}}
-		err := api.Do(ctx, http.MethodDelete, nodes+"/"+url.PathEscape(n.Metadata.Name), same, nil)
+		// But not a node that has changed, or joined again, since: its next event decides.
+		same := object{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": object{"uid": n.Metadata.UID, "resourceVersion": n.Metadata.ResourceVersion}}
+		err := api.Write(ctx, http.MethodDelete, nodes+"/"+url.PathEscape(n.Metadata.Name), same, nil)
 		switch {
 		case kubeapi.Is(err, http.StatusConflict) || kubeapi.Is(err, http.StatusNotFound):
 		case err != nil:

@@ -49,6 +49,7 @@ type configMap struct {
 	Kind       string            `json:"kind"`
 	Metadata   metadata          `json:"metadata"`
 	Data       map[string]string `json:"data"`
+	Immutable  bool              `json:"immutable,omitempty"`
 }
 
 // CA has the cluster's CAs for nodes, in PEM.
@@ -98,7 +99,7 @@ func Publish(ctx context.Context, api *kubeapi.Client, c *config.Cluster, ca CA)
 	for _, r := range rights() {
 		err := api.Do(ctx, http.MethodGet, r.path+"/"+r.name, nil, nil)
 		if kubeapi.Is(err, http.StatusNotFound) {
-			err = api.Do(ctx, http.MethodPost, r.path, r.object, nil)
+			err = api.Write(ctx, http.MethodPost, r.path, r.object, nil)
 		}
 		if err != nil && !kubeapi.Is(err, http.StatusConflict) { // conflict: another master was faster
 			return fmt.Errorf("let nodes read their configuration: %s: %w", r.name, err)
@@ -108,16 +109,21 @@ func Publish(ctx context.Context, api *kubeapi.Client, c *config.Cluster, ca CA)
 }
 
 func publish(ctx context.Context, api *kubeapi.Client, name string, data map[string]string, keep bool) error {
-	want := configMap{"v1", "ConfigMap", metadata{Name: name, Labels: map[string]string{managed: "hactl"}}, data}
+	want := configMap{"v1", "ConfigMap", metadata{Name: name, Labels: map[string]string{managed: "hactl"}}, data, false}
 	var have configMap
 	err := api.Do(ctx, http.MethodGet, configMaps+"/"+name, nil, &have)
 	switch {
 	case kubeapi.Is(err, http.StatusNotFound):
-		err = api.Do(ctx, http.MethodPost, configMaps, want, nil)
-	case err != nil || !keep || have.Metadata.Labels[managed] != "hactl" || maps.Equal(have.Data, data):
+		err = api.Write(ctx, http.MethodPost, configMaps, want, nil)
+	case err != nil || !keep || maps.Equal(have.Data, data):
+	case have.Metadata.Labels[managed] != "hactl" && name != ConfigMap: // it is kubeadm's, or the administrator's
+	case have.Immutable:
+		if err = api.Write(ctx, http.MethodDelete, configMaps+"/"+name, nil, nil); err == nil {
+			err = api.Write(ctx, http.MethodPost, configMaps, want, nil)
+		}
 	default:
 		want.Metadata = have.Metadata
-		err = api.Do(ctx, http.MethodPut, configMaps+"/"+name, want, nil)
+		err = api.Write(ctx, http.MethodPut, configMaps+"/"+name, want, nil)
 	}
 	if kubeapi.Is(err, http.StatusConflict) {
 		return nil // another master was faster

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -54,7 +55,7 @@ func CreateToken(ctx context.Context, api *kubeapi.Client, until time.Time, note
 	if !until.IsZero() {
 		s.StringData["expiration"] = until.UTC().Format(time.RFC3339)
 	}
-	if err := api.Do(ctx, http.MethodPost, secrets, s, nil); err != nil {
+	if err := api.Write(ctx, http.MethodPost, secrets, s, nil); err != nil {
 		return "", fmt.Errorf("create a worker token: %w", err)
 	}
 	return id + "." + key, nil
@@ -63,12 +64,12 @@ func CreateToken(ctx context.Context, api *kubeapi.Client, until time.Time, note
 // Tokens lists all tokens that can get a node's certificate, whoever created them, sorted by
 // expiry.
 func Tokens(ctx context.Context, api *kubeapi.Client) ([]Token, error) {
-	var list struct{ Items []secret }
-	if err := api.Do(ctx, http.MethodGet, secrets+"?fieldSelector=type%3D"+tokenType, nil, &list); err != nil {
+	all, err := kubeapi.List[secret](ctx, api, secrets, url.Values{"fieldSelector": {"type=" + tokenType}})
+	if err != nil {
 		return nil, fmt.Errorf("list the worker tokens: %w", err)
 	}
 	tokens := []Token{}
-	for _, s := range list.Items {
+	for _, s := range all {
 		groups := strings.Split(string(s.Data["auth-extra-groups"]), ",")
 		if !slices.Contains(groups, group) || string(s.Data["usage-bootstrap-authentication"]) != "true" {
 			continue
@@ -91,7 +92,7 @@ func RevokeToken(ctx context.Context, api *kubeapi.Client, id string) error {
 	if !tokenForm.MatchString(id + "." + strings.Repeat("0", 16)) {
 		return fmt.Errorf("%w: %q is not an id of six letters and digits", ErrNoToken, id)
 	}
-	err := api.Do(ctx, http.MethodDelete, secrets+"/"+namePrefix+id, nil, nil)
+	err := api.Write(ctx, http.MethodDelete, secrets+"/"+namePrefix+id, nil, nil)
 	if kubeapi.Is(err, http.StatusNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoToken, id)
 	}

@@ -1,0 +1,59 @@
+package joining
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Node contains the fields of a Node that decide whether it may have itself deleted.
+type Node struct {
+	Metadata struct {
+		Name, UID, ResourceVersion string
+		Labels                     map[string]string
+		OwnerReferences            []struct{ Kind, Name string }
+	}
+	Spec struct{ Taints []struct{ Key string } }
+}
+
+// Restrictions lists what n carries that a node cannot remove from itself, according to Kubernetes'
+// admission plugin NodeRestriction. A node that is deleted registers again without all that.
+func (n Node) Restrictions() (found []string) {
+	for _, t := range n.Spec.Taints {
+		if !slices.Contains(conditionTaints, t.Key) {
+			found = append(found, "taint "+t.Key)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(n.Metadata.Labels)) {
+		if restricted(key) {
+			found = append(found, "label "+key)
+		}
+	}
+	for _, o := range n.Metadata.OwnerReferences {
+		found = append(found, "owner "+o.Kind+" "+o.Name)
+	}
+	return found
+}
+
+// conditionTaints are set and removed by Kubernetes, according to what the node itself reports.
+var conditionTaints = []string{
+	"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable", "node.kubernetes.io/unschedulable",
+	"node.kubernetes.io/memory-pressure", "node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure",
+	"node.kubernetes.io/network-unavailable",
+}
+
+// kubeletLabels are the labels in Kubernetes' own domains that a node may change, besides those in
+// node.kubernetes.io and kubelet.kubernetes.io.
+var kubeletLabels = []string{
+	"kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch",
+	"topology.kubernetes.io/zone", "topology.kubernetes.io/region",
+	"beta.kubernetes.io/os", "beta.kubernetes.io/arch", "beta.kubernetes.io/instance-type",
+	"failure-domain.beta.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/region",
+}
+
+func restricted(label string) bool {
+	domain, _, qualified := strings.Cut(label, "/")
+	in := func(parent string) bool { return strings.HasSuffix("."+domain, "."+parent) }
+	return qualified && (in("kubernetes.io") || in("k8s.io")) &&
+		!in("node.kubernetes.io") && !in("kubelet.kubernetes.io") && !slices.Contains(kubeletLabels, label)
+}

@@ -1,0 +1,81 @@
+package revoke
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/hactl/hactl/internal/kubeapi"
+)
+
+type object = map[string]any
+
+const (
+	userPrefix = "system:node:"
+	admission  = "/apis/admissionregistration.k8s.io/v1/"
+	// refusal is the policy's message.
+	refusal = "this node was revoked with hactl cert revoke-node"
+	// look is the pause between two checks of an API server.
+	look = 200 * time.Millisecond
+)
+
+// PolicyName returns the name of the ValidatingAdmissionPolicy that denies the node's writes, and of
+// its binding.
+func PolicyName(node string) string {
+	const prefix = "hactl-revoked-node-"
+	if len(prefix+node) > validation.DNS1123SubdomainMaxLength {
+		return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(node)))
+	}
+	return prefix + node
+}
+
+// deny creates the policy and its binding, unless they exist.
+func deny(ctx context.Context, api *kubeapi.Client, node string) error {
+	name, all := PolicyName(node), []string{"*"}
+	for _, o := range []struct {
+		resource string
+		spec     object
+	}{
+		{"validatingadmissionpolicies", object{
+			"failurePolicy": "Fail",
+			"matchConstraints": object{"resourceRules": []object{
+				{"apiGroups": all, "apiVersions": all, "operations": all, "resources": []string{"*/*"}},
+			}},
+			"matchConditions": []object{{"name": "node", "expression": fmt.Sprintf("request.userInfo.username == %q", userPrefix+node)}},
+			"validations":     []object{{"expression": "false", "reason": "Forbidden", "message": refusal}},
+		}},
+		{"validatingadmissionpolicybindings", object{"policyName": name, "validationActions": []string{"Deny"}}},
+	} {
+		err := api.Write(ctx, http.MethodPost, admission+o.resource, object{"metadata": object{"name": name}, "spec": o.spec}, nil)
+		if err != nil && !kubeapi.Is(err, http.StatusConflict) {
+			return fmt.Errorf("create %s/%s: %w", o.resource, name, err)
+		}
+	}
+	return nil
+}
+
+// awaitDenial waits until the API server refuses to register the node. It tries that as the node,
+// with a dry run.
+func awaitDenial(ctx context.Context, server *kubeapi.Client, node string) error {
+	thief := server.As(userPrefix+node, "system:nodes")
+	for {
+		err := thief.Write(ctx, http.MethodPost, "/api/v1/nodes?dryRun=All", object{"metadata": object{"name": node}}, nil)
+		switch {
+		case err == nil || kubeapi.Is(err, http.StatusConflict): // admission has let it pass
+		case strings.Contains(err.Error(), refusal):
+			return nil
+		default:
+			return err
+		}
+		select {
+		case <-time.After(look):
+		case <-ctx.Done():
+			return fmt.Errorf("it does not apply the ValidatingAdmissionPolicy %s; is that admission plugin disabled? %w", PolicyName(node), context.Cause(ctx))
+		}
+	}
+}
