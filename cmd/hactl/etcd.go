@@ -74,6 +74,9 @@ func etcdRun(c *cli.Context, e *env) error {
 	cfg.Generations = func(ctx context.Context) []etcdcluster.ReportedGeneration {
 		return api.Generations(ctx, cluster, layoutOf(c), cfg.Name)
 	}
+	cfg.Histories = func(ctx context.Context, own etcdcluster.History) []etcdcluster.History {
+		return api.Histories(ctx, cluster, layoutOf(c), cfg.Name, own)
+	}
 	cfg.Registerer = prometheus.DefaultRegisterer // served together with etcd's own metrics
 	cfg.Notify = func(state string) {
 		if _, err := daemon.SdNotify(false, state); err != nil {

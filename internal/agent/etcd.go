@@ -24,7 +24,7 @@ import (
 )
 
 // etcdAccess has a separate connection to each member: one that hangs must not affect the others'
-// results.
+// results. Only members of this machine's generation answer.
 type etcdAccess struct {
 	members []*clientv3.Client // one for each member
 	own     int                // the index of this master's among them
@@ -51,7 +51,7 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 		return clientv3.New(clientv3.Config{
 			Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop(),
 			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
-			DialOptions: []grpc.DialOption{
+			DialOptions: append(etcdcluster.Pin(l.State()).DialOptions(),
 				grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window),
 				grpc.WithIdleTimeout(0),
 				// By itself, gRPC would wait for up to two minutes before it tries a member again.
@@ -59,7 +59,7 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 					Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second},
 					MinConnectTimeout: 20 * time.Second,
 				}),
-			},
+			),
 		})
 	}
 	a := &etcdAccess{own: own, tls: tlsConfig}

@@ -150,6 +150,9 @@ func (r *rejoiner) check(ctx context.Context) error {
 
 // others returns a client for the members of the cluster that this member should join.
 func (r *rejoiner) others(s situation) *etcdcluster.Admin {
+	if s.keep != nil {
+		return r.adminOf(func(m config.Master) bool { return slices.Contains(s.keep, m.Name) })
+	}
 	if s.overtaken == nil {
 		return r.admin
 	}
@@ -172,13 +175,15 @@ func (r *rejoiner) noteLeader(serves bool) {
 
 // situation is everything that decides whether this master's member has to be replaced.
 type situation struct {
-	manual      bool   // the configuration has turned automatic rebuilds off
-	away        bool   // this machine does not have its master's configured address
-	interrupted string // the reason of an interrupted attempt; empty: there was none
-	serves      bool   // the member answers and has a leader
-	alarmed     bool   // the cluster has the alarm CORRUPT, whichever member that names
-	corrupt     bool   // the members report that its data differ from the others'
-	fault       string // why it does not start with its data; empty: they are usable
+	manual      bool     // the configuration has turned automatic rebuilds off
+	away        bool     // this machine does not have its master's configured address
+	interrupted string   // the reason of an interrupted attempt; empty: there was none
+	serves      bool     // the member answers and has a leader
+	alarmed     bool     // the cluster has the alarm CORRUPT, whichever member that names
+	corrupt     bool     // the members report that its data differ from the others'
+	fault       string   // why it does not start with its data; empty: they are usable
+	rolledBack  string   // why its data, from an older disk image, cannot catch up; empty: they can
+	keep        []string // the masters whose data a person has chosen instead of its own; nil: none
 	// overtaken is the newer generation of the cluster in which other masters are; nil: there is
 	// none.
 	overtaken      *etcdcluster.Generation
@@ -193,7 +198,7 @@ type situation struct {
 // that the user has to act.
 func (s situation) mustRejoin() (why string, do bool) {
 	why, do = s.needsRebuild()
-	if do && s.manual && s.interrupted == "" { // one that has begun is finished
+	if do && s.manual && s.keep == nil && s.interrupted == "" { // one that has begun is finished
 		return why + "; but autoRebuild is off in the configuration", false
 	}
 	return why, do
@@ -204,6 +209,8 @@ func (s situation) needsRebuild() (why string, do bool) {
 	switch {
 	case s.away:
 		return "", false
+	case s.keep != nil:
+		return "hactl recover --keep chose the data of " + strings.Join(s.keep, " and "), true
 	case s.corrupt && s.spared:
 		return "its data differ from the others'", true
 	case s.interrupted != "" && !s.serves && (s.spared || !s.canReturn):
@@ -220,6 +227,8 @@ func (s situation) needsRebuild() (why string, do bool) {
 		}
 		// A restore goes back in time on purpose, and asks the user of each master.
 		return why, s.overtaken.Cause == etcdcluster.Recovering
+	case s.rolledBack != "" && s.spared:
+		return s.rolledBack, true
 	case s.fault != "" && s.spared:
 		return s.fault, true
 	}
@@ -249,7 +258,8 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 	cancel()
 	s.serves = err == nil && st.Leader != 0
 	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdcluster.Corrupt) })
-	if s.away || s.serves && !s.alarmed {
+	s.keep = etcdcluster.Discarded(r.etcd.StateDir)
+	if s.away || s.keep != nil || s.serves && !s.alarmed {
 		return s
 	}
 	in, err := etcdcluster.ReadIntent(r.etcd.StateDir)
@@ -267,6 +277,14 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 			s.mastersIn, s.unnamed = r.mastersOf(g, reported)
 			s.hasLaterWrites = !etcdcluster.Yields(r.etcd.StateDir, r.etcd.DataDir, g)
 			return s
+		}
+		if s.interrupted == "" {
+			if etcdcluster.Diverged(r.etcd.StateDir) != "" {
+				return s // it has the only copy of some writes
+			}
+			if s.rolledBack, s.spared = r.rolledBack(ctx, in); s.rolledBack != "" {
+				return s
+			}
 		}
 		if s.fault = etcdcluster.Fault(r.etcd.StateDir); s.fault == "" && s.interrupted == "" {
 			return s

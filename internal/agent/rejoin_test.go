@@ -31,6 +31,10 @@ var situations = map[string]struct {
 	"cut off, and they can":                         {situation{interrupted: "damaged", canReturn: true, spared: true}, true},
 	"a copy of its disk, elsewhere":                 {situation{away: true, overtaken: generation(etcdcluster.Recovering)}, false},
 	"such a copy that was made in the middle":       {situation{away: true, interrupted: "damaged"}, false},
+	"its disk was rolled back":                      {situation{rolledBack: "older", spared: true}, true},
+	"rolled back, and needed for a quorum":          {situation{rolledBack: "older"}, false},
+	"rolled back, with rebuilds off":                {situation{rolledBack: "older", spared: true, manual: true}, false},
+	"a person chose the other cluster":              {situation{serves: true, manual: true, keep: []string{"m2"}}, true},
 	"it is done":                                    {situation{interrupted: "damaged", serves: true}, false},
 }
 

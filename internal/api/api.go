@@ -56,6 +56,9 @@ type Config struct {
 	Holding func(ctx context.Context) (etcdcluster.Holding, error)
 	// Generation answers GET /v1/generation. Nil: the path does not exist.
 	Generation func(ctx context.Context) (etcdcluster.ReportedGeneration, error)
+	// History answers GET /v1/etcd/history, and Discard POST /v1/etcd/discard. Nil: the path does not exist.
+	History func(ctx context.Context, index uint64) (etcdcluster.History, error)
+	Discard func(etcdcluster.Discard) error
 	// Missing answers GET /v1/missing. Nil: the path does not exist.
 	Missing func(ctx context.Context) (Missing, error)
 	// Master is this master's name, for the answers that contain it.

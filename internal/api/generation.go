@@ -39,8 +39,8 @@ func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self s
 			continue
 		}
 		wg.Go(func() {
-			t, err := generationOf(ctx, c, l, m)
-			if err != nil {
+			var t etcdcluster.ReportedGeneration
+			if askAsMember(ctx, c, l, m, PathGeneration, &t) != nil {
 				return
 			}
 			t.By = m.Name
@@ -53,16 +53,17 @@ func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self s
 	return all
 }
 
-func generationOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcdcluster.ReportedGeneration, error) {
+// askAsMember is askMaster with the certificate for etcd clients.
+func askAsMember(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, path string, into any) error {
 	files := etcdcluster.ClientFiles(l)
 	conf, err := clientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA, ServerName: m.Name})
 	if err != nil {
-		return etcdcluster.ReportedGeneration{}, err
+		return err
 	}
 	client, err := NewClient(ClientConfig{Address: c.AgentAddress(m), TLS: conf})
 	if err != nil {
-		return etcdcluster.ReportedGeneration{}, err
+		return err
 	}
 	defer client.Close()
-	return client.Generation(ctx)
+	return client.get(ctx, path, into)
 }

@@ -32,6 +32,7 @@ func (s *Server) routes() {
 		s.mux.Handle("GET "+PathStatus, answer(s, s.cfg.Status))
 	}
 	s.moreRoutes()
+	s.historyRoutes()
 	probes := health.Handler(s.cfg.Health)
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
 		s.mux.Handle("GET "+path, probes)

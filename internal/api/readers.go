@@ -68,8 +68,8 @@ func rememberConn(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // admitted lets masters use everything, and readers what is shown. Any certificate of the
-// masters' CA is enough for the generation: etcd members ask for it, have no other certificate,
-// and could read it in etcd.
+// masters' CA is enough for the generation and the history: etcd members ask for them, have no other
+// certificate, and could read more in etcd.
 func (s *Server) admitted(w http.ResponseWriter, r *http.Request) {
 	counted, known := r.Context().Value(connKey{}).(*countedConn)
 	if !known || r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || len(r.TLS.PeerCertificates) == 0 {
@@ -82,7 +82,7 @@ func (s *Server) admitted(w http.ResponseWriter, r *http.Request) {
 		may, want = s.shown, pki.OrgReaders
 		s.met.readerEnds.WithLabelValues(subject.CommonName).Set(float64(r.TLS.PeerCertificates[0].NotAfter.Unix()))
 	}
-	if !slices.Contains(subject.Organization, want) && (counted.reader || r.URL.Path != PathGeneration) {
+	if !slices.Contains(subject.Organization, want) && (counted.reader || r.URL.Path != PathGeneration && r.URL.Path != PathHistory) {
 		s.cfg.Logger.Warn("API: client refused", "subject", subject.String(), "remote", r.RemoteAddr)
 		writeError(w, http.StatusForbidden, fmt.Sprintf("the client certificate of %q does not name the organization %s", subject.CommonName, want))
 		return

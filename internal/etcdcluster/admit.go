@@ -29,8 +29,8 @@ func (m *Member) admits(method string) bool {
 // because kube-apiserver would pass an error on to its own client. After compareWait it returns
 // an error.
 func (m *Member) awaitAdmission(ctx context.Context, method string) error {
-	if m.admits(method) {
-		return nil
+	if err := m.admitCluster(ctx); err != nil || m.admits(method) {
+		return err
 	}
 	limit := time.NewTimer(compareWait)
 	defer limit.Stop()

@@ -71,6 +71,9 @@ type Config struct {
 	// continues.
 	Generations func(context.Context) []ReportedGeneration
 	Others      int // the number of other masters
+	// Histories returns how the other masters' logs compare with own, as far as they answer. Nil: disks
+	// that were rolled back can outvote this member's.
+	Histories func(ctx context.Context, own History) []History
 
 	// CloseTimeout is how long Run waits for the server to close. Default 10s.
 	CloseTimeout time.Duration

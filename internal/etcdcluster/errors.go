@@ -23,6 +23,10 @@ var (
 	// ErrCorrupt is returned if a member's data differ from those of a majority of the voters at
 	// the same revision.
 	ErrCorrupt = errors.New("the data of this member differ from the others'")
+	// ErrOutdated is returned if the member lacks entries that it has confirmed to the others.
+	ErrOutdated = errors.New("the data of this member are outdated")
+	// ErrDiverged is returned if other members have committed other entries in place of this one's.
+	ErrDiverged = errors.New("this member and the others have different histories")
 	// ErrCommandRuns is returned by LockCommands while another command changes this machine.
 	ErrCommandRuns = errors.New("another hactl bootstrap, join, leave, reset, restore or recover runs on this machine")
 	// ErrInUse is returned if another process uses the data folder.

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -53,6 +52,8 @@ type Holding struct {
 	Voters    []string  `json:"voters,omitempty"`         // the IDs of all voters, according to this log
 	// Ancestors are the IDs of the clusters that this one has replaced; see Generation.
 	Ancestors []string `json:"ancestors,omitempty"`
+	// Diverged says which masters lack writes that the member has acknowledged; empty: none is known to.
+	Diverged string `json:"diverged,omitempty"`
 }
 
 // Newer reports whether h has entries that other does not have.
@@ -99,6 +100,7 @@ func ReadHolding(stateDir, dataDir string) Holding {
 		return h
 	}
 	h.MemberID, h.ClusterID = idString(end.member), idString(end.cluster)
+	h.Diverged = Diverged(stateDir)
 	h.Term, h.Index, h.Committed, h.Written = end.term, end.index, end.committed, end.written
 	for _, id := range slices.Sorted(maps.Keys(end.voters)) {
 		h.Voters = append(h.Voters, idString(id))
@@ -132,34 +134,58 @@ type change struct {
 
 // readLogEnd reads the log in dir. The member may be running.
 func readLogEnd(dir string) (logEnd, error) {
-	names, err := fileutil.ReadDir(dir) // sorted
+	files, err := logFiles(dir)
 	if err != nil {
 		return logEnd{}, err
 	}
-	var files []fileutil.FileReader
-	var last string
-	for _, name := range names {
-		if !strings.HasSuffix(name, ".wal") {
-			continue
+	var r logReader
+	if err := decodeLog(files, r.take); err != nil {
+		return logEnd{}, err
+	}
+	end := r.finish()
+	if end.written.IsZero() {
+		if fi, err := os.Stat(files[len(files)-1]); err == nil {
+			end.written = fi.ModTime().UTC().Truncate(time.Second)
 		}
-		last = filepath.Join(dir, name)
-		f, err := os.Open(last)
+	}
+	return end, nil
+}
+
+// logFiles returns the paths of the log's files in dir, the oldest first. There is at least one.
+func logFiles(dir string) ([]string, error) {
+	names, err := fileutil.ReadDir(dir, fileutil.WithExt(".wal")) // sorted
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		return nil, errors.New("no log file")
+	}
+	for i, name := range names {
+		names[i] = filepath.Join(dir, name)
+	}
+	return names, nil
+}
+
+// errEnough ends decodeLog without an error.
+var errEnough = errors.New("the rest of the log is not needed")
+
+// decodeLog calls take for each record in consecutive files of a log.
+func decodeLog(paths []string, take func(*walpb.Record) error) error {
+	var files []fileutil.FileReader
+	for _, path := range paths {
+		f, err := os.Open(path)
 		if err != nil {
-			return logEnd{}, err
+			return err
 		}
 		defer f.Close()
 		files = append(files, fileutil.NewFileReader(f))
 	}
-	if len(files) == 0 {
-		return logEnd{}, errors.New("no log file")
-	}
 	dec := wal.NewDecoder(files...)
-	var r logReader
 	for {
 		var rec walpb.Record
 		err := dec.Decode(&rec)
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // the last write was cut off
-			break
+			return nil
 		}
 		if err == nil && rec.GetType() == wal.CrcType {
 			if crc := dec.LastCRC(); crc != 0 {
@@ -167,19 +193,15 @@ func readLogEnd(dir string) (logEnd, error) {
 			}
 			dec.UpdateCRC(rec.GetCrc())
 		} else if err == nil {
-			err = r.take(&rec)
+			err = take(&rec)
+		}
+		if errors.Is(err, errEnough) {
+			return nil
 		}
 		if err != nil {
-			return logEnd{}, fmt.Errorf("read the log in %s: %w", dir, err)
+			return fmt.Errorf("read the log in %s: %w", filepath.Dir(paths[0]), err)
 		}
 	}
-	end := r.finish()
-	if end.written.IsZero() {
-		if fi, err := os.Stat(last); err == nil {
-			end.written = fi.ModTime().UTC().Truncate(time.Second)
-		}
-	}
-	return end, nil
 }
 
 func (r *logReader) take(rec *walpb.Record) error {

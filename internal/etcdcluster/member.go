@@ -59,7 +59,7 @@ func New(cfg Config) (*Member, error) {
 // ErrCloseTimeout if closing took too long.
 //
 // It returns a refusal (exit code 3) if the member must not continue. This wraps ErrNoIntent,
-// ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved or ErrOvertaken, or ErrCorrupt if
+// ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved, ErrOvertaken, ErrOutdated or ErrDiverged, or ErrCorrupt if
 // its data differ from those of a majority. It returns ErrInUse if another process runs the
 // member, and ErrStopped if etcd ended by itself.
 func (m *Member) Run(ctx context.Context) error {
@@ -77,6 +77,14 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 	if err != nil {
 		return inUse(err, m.cfg.Name)
+	}
+	leave, err := m.awaitVote(ctx, plan)
+	if err != nil {
+		return inUse(err, m.cfg.Name)
+	}
+	defer leave()
+	if ctx.Err() != nil {
+		return nil
 	}
 	if err := recordReturn(m.cfg.StateDir, m.cfg.DataDir, time.Now().UTC()); err != nil {
 		m.cfg.Logger.Warn("since when the member was off is not recorded", "member", m.cfg.Name, "err", err)
@@ -145,6 +153,7 @@ func (m *Member) mayContinue(ctx context.Context, plan startPlan) error {
 func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etcd, error) {
 	started := make(chan struct{})
 	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{
+		forgotten:        m.noteForgotten,
 		serverError:      m.noteStopReason,
 		refusedChange:    func() { m.forgetRefusedChange(started) },
 		replayedAddition: func(id string) { m.replayedAddition(id, plan, started) },
@@ -260,7 +269,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	replaced := make(chan error, 2)
+	replaced := make(chan error, 3)
 	background.Go(func() {
 		replaced <- m.guardGeneration(ctx, uint64(e.Server.Cluster().ID()), func() bool { return e.Server.Leader() != 0 })
 	})
@@ -269,6 +278,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			return e.Server.Leader() != 0, addressesOf(e.Server)
 		})
 	})
+	background.Go(func() { replaced <- m.guardHistory(ctx, func() bool { return e.Server.Leader() != 0 }) })
 	inVain := make(chan struct{})
 	if !plan.restart && plan.intent.Action == Join {
 		background.Go(func() {
@@ -302,6 +312,9 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			ready = nil
 			if m.cfg.Uses(config.RepeatWrites) {
 				m.repeater.Store(newRepeater(e.Server, newFence(e.Server), m.metrics.heldWrite))
+			}
+			if err := removeNote(m.cfg.StateDir, outdatedFile); err != nil { // it has caught up under another leader
+				return err
 			}
 			m.admitted.Store(true)
 			ticker.Stop()

@@ -157,7 +157,7 @@ func (a *Admin) Replace(ctx context.Context, cfg Config) (Replacement, error) {
 	if err != nil {
 		return r, err
 	}
-	if err := in.write(cfg.StateDir); err != nil {
+	if err := a.become(ctx, cfg, in); err != nil {
 		return r, fmt.Errorf("replace %s: record the intent: %w", cfg.Name, err)
 	}
 	return r, nil

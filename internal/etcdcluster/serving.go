@@ -79,7 +79,7 @@ func (m *Member) serveLocalOnce(ctx context.Context, e *embed.Etcd) error {
 		return err
 	}
 	defer ln.Close()
-	unmark, err := markServing(m.cfg.StateDir)
+	unmark, err := mark(m.cfg.StateDir, servingPart)
 	if err != nil {
 		return err
 	}
@@ -114,9 +114,16 @@ func localServer(e *embed.Etcd) (*relay.Server, error) {
 	}), nil
 }
 
-// markServing locks a part of lockFile while the local address is open. unmark releases the lock,
-// and so does the end of the process, before its clients can notice that.
-func markServing(stateDir string) (unmark func(), err error) {
+// A running member locks bytes after the end of lockFile, to tell its state. They have nothing to do with
+// the lock on the whole file, which is of another kind.
+const (
+	servingPart int64 = 1<<20 + iota // the local address is open
+	runningPart                      // it takes part in elections
+)
+
+// mark locks a part of lockFile. unmark releases the lock, and so does the end of the process, before
+// its clients can notice that.
+func mark(stateDir string, part int64) (unmark func(), err error) {
 	f, err := os.OpenFile(filepath.Join(stateDir, lockFile), os.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return nil, err
@@ -124,28 +131,28 @@ func markServing(stateDir string) (unmark func(), err error) {
 	if f, err = backstop.EndFirst(f); err != nil {
 		return nil, err
 	}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, servingPart(unix.F_WRLCK)); err != nil {
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, lockOf(part, unix.F_WRLCK)); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock a part of %s: %w", f.Name(), err), f.Close())
 	}
 	return sync.OnceFunc(func() {
-		_ = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, servingPart(unix.F_UNLCK))
+		_ = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, lockOf(part, unix.F_UNLCK))
 		_ = f.Close()
 	}), nil
 }
 
-// servingPart is a byte after the file's end. It has nothing to do with the lock on the whole file,
-// which is of another kind.
-func servingPart(kind int16) *unix.Flock_t {
-	return &unix.Flock_t{Type: kind, Start: 1 << 20, Len: 1}
+func lockOf(part int64, kind int16) *unix.Flock_t {
+	return &unix.Flock_t{Type: kind, Start: part, Len: 1}
 }
 
 // Serves reports whether the member with this state folder answers its master's API server.
-func Serves(stateDir string) bool {
+func Serves(stateDir string) bool { return partLocked(stateDir, servingPart) }
+
+func partLocked(stateDir string, part int64) bool {
 	f, err := os.Open(filepath.Join(stateDir, lockFile))
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	part := servingPart(unix.F_WRLCK)
-	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, part) == nil && part.Type != unix.F_UNLCK
+	lock := lockOf(part, unix.F_WRLCK)
+	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, lock) == nil && lock.Type != unix.F_UNLCK
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap/zapcore"
@@ -18,6 +19,8 @@ type zapCore struct {
 
 // logHooks are called for things that etcd tells only its log. Each may be nil.
 type logHooks struct {
+	// forgotten is called before Raft panics because the leader counts on entries that the log lacks.
+	forgotten   func()
 	serverError func(why string) // the server stops
 	// refusedChange is called for a change of the members that is in Raft's log, but has no effect. It
 	// runs in the goroutine that applies the log.
@@ -42,7 +45,7 @@ func (c *zapCore) With(fields []zapcore.Field) zapcore.Core {
 
 // Check adds the core to the line's writers if the line is needed.
 func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.logs(e.Level) || e.Message == serverErrorLine || e.Message == refusedChangeLine || e.Message == replayedAdditionLine || e.Message == unannouncedLine {
+	if c.logs(e.Level) || e.Level == zapcore.PanicLevel || e.Message == serverErrorLine || e.Message == refusedChangeLine || e.Message == replayedAdditionLine || e.Message == unannouncedLine {
 		return ce.AddCore(e, c)
 	}
 	return ce
@@ -51,6 +54,8 @@ func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.Chec
 const (
 	// serverErrorLine is the message with which etcd's server logs why it stops.
 	serverErrorLine = "server error"
+	// forgottenLine is the beginning of Raft's message for logHooks.forgotten; see TestOneOldImageIsNoticed.
+	forgottenLine = "tocommit("
 	// refusedChangeLine is its message for logHooks.refusedChange.
 	refusedChangeLine = "Validation on configuration change failed"
 	// replayedAdditionLine is its message for logHooks.replayedAddition.
@@ -81,6 +86,9 @@ func (c *zapCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 				c.on.replayedAddition(a.Value.String())
 			}
 		}
+	}
+	if strings.HasPrefix(e.Message, forgottenLine) && c.on.forgotten != nil {
+		c.on.forgotten()
 	}
 	if e.Message == unannouncedLine {
 		time.Sleep(announcePause)

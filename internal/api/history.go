@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/layout"
+)
+
+const (
+	// PathHistory returns how the log of a master's member ends, and its entry at ?index=.
+	PathHistory = "/v1/etcd/history"
+	// PathDiscard orders a master to give up its data for those of others.
+	PathDiscard = "/v1/etcd/discard"
+)
+
+// historyTimeout is how long another master may take to read a part of its log.
+const historyTimeout = 2 * time.Second
+
+func (s *Server) historyRoutes() {
+	if s.cfg.History != nil {
+		s.mux.HandleFunc("GET "+PathHistory, func(w http.ResponseWriter, r *http.Request) {
+			index, err := strconv.ParseUint(r.URL.Query().Get("index"), 10, 64)
+			if err != nil {
+				writeError(w, http.StatusBadRequest, "index: want a number")
+				return
+			}
+			answer(s, func(ctx context.Context) (etcdcluster.History, error) { return s.cfg.History(ctx, index) }).ServeHTTP(w, r)
+		})
+	}
+	if s.cfg.Discard != nil {
+		s.mux.HandleFunc("POST "+PathDiscard, func(w http.ResponseWriter, r *http.Request) {
+			var order etcdcluster.Discard
+			if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
+				writeError(w, http.StatusBadRequest, err.Error())
+			} else if err := s.cfg.Discard(order); err != nil {
+				writeError(w, http.StatusConflict, err.Error())
+			} else {
+				writeJSON(w, http.StatusOK, order)
+			}
+		})
+	}
+}
+
+// Histories asks the agents of all masters except self to compare their logs with own. It returns the
+// answers that come in time, or up to the first that settles the matter. Like Generations, it uses the
+// certificate for etcd clients in l.
+func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self string, own etcdcluster.History) []etcdcluster.History {
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	answers, asked := make(chan *etcdcluster.History, len(c.Masters)), 0
+	for _, m := range c.Masters {
+		if m.Name == self {
+			continue
+		}
+		asked++
+		go func() {
+			h := &etcdcluster.History{Master: m.Name}
+			err := askAsMember(ctx, c, l, m, fmt.Sprintf("%s?index=%d", PathHistory, own.Acknowledged.Index), h)
+			if older := (*Error)(nil); err != nil && (!errors.As(err, &older) || older.Code >= http.StatusInternalServerError) {
+				h = nil // but waiting for an older agent would not help
+			}
+			answers <- h
+		}()
+	}
+	var all []etcdcluster.History
+	for range asked {
+		if h := <-answers; h != nil {
+			if all = append(all, *h); h.Settles(own) {
+				break
+			}
+		}
+	}
+	return all
+}
+
+// OrderDiscard sends the order to the agent of master m. l has the certificates.
+func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcdcluster.Discard) error {
+	conf, err := ClientTLS(l, m.Name)
+	if err != nil {
+		return err
+	}
+	client, err := NewClient(ClientConfig{Address: c.AgentAddress(m), TLS: conf})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return client.Ask(ctx, http.MethodPost, PathDiscard, order)
+}

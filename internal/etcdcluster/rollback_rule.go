@@ -1,0 +1,79 @@
+package etcdcluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Raft relies on members that never forget what they have written. One whose disk was rolled back to
+// an older image has. If such members are a majority, they elect one of themselves, and go on
+// without writes that clients were told about.
+
+// course is what a member does about the others' histories.
+type course int
+
+const (
+	goOn     course = iota
+	holdBack        // for now: it must not vote
+	outdated        // it has forgotten entries, and cannot catch up as the member that it is
+	diverged        // it has acknowledged writes that others have replaced with their own
+)
+
+// peerHistory is another master's History, compared with this member's.
+type peerHistory struct {
+	History
+	conflicts bool // the two have committed different entries at the same index
+}
+
+// historySight is all that decides a member's course.
+type historySight struct {
+	own    History
+	peers  []peerHistory // those of the same cluster that have answered
+	voters []string      // their IDs, according to its own log; nil: several, and it does not matter which
+	forgot bool          // a leader has counted on entries that it does not have
+}
+
+// decide returns the member's course, and why.
+func (s historySight) decide() (course, string) {
+	quorum := quorum(len(s.voters))
+	foes := s.which(func(p peerHistory) bool { return p.conflicts })
+	led := s.which(func(p peerHistory) bool { return p.Led })
+	friends := s.which(func(p peerHistory) bool { return !p.conflicts && s.votes(p.History) })
+	switch {
+	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Led }), len(foes) > 0 && 1+len(friends) < quorum:
+		return diverged, fmt.Sprintf("it has acknowledged writes that are missing on %s, which went on from older data", mastersOf(foes))
+	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Runs }):
+		return holdBack, "the data on " + mastersOf(foes) + " have another history"
+	case s.forgot && len(led) > 0:
+		return outdated, forgotWhy
+	}
+	for _, ahead := range s.which(func(p peerHistory) bool { return !p.conflicts && s.own.Last.before(p.Acknowledged) }) {
+		alike := s.which(func(p peerHistory) bool { return p.Runs && s.votes(p.History) && p.Last.before(ahead.Acknowledged) })
+		switch {
+		case !s.votes(s.own):
+		case quorum == 1: // it would elect itself
+			return outdated, forgotWhy
+		case len(led) == 0 && 1+len(alike) >= quorum:
+			return holdBack, fmt.Sprintf("%s has acknowledged writes that are missing here and on %s, and must lead first", ahead.Master, mastersOf(alike))
+		}
+	}
+	return goOn, ""
+}
+
+const forgotWhy = "its data are older than what it had confirmed to the others, as after a return to an older disk image"
+
+func (s historySight) votes(h History) bool { return slices.Contains(s.voters, h.MemberID) }
+
+func (s historySight) which(is func(peerHistory) bool) []peerHistory {
+	return slices.DeleteFunc(slices.Clone(s.peers), func(p peerHistory) bool { return !is(p) })
+}
+
+func mastersOf(peers []peerHistory) string {
+	var names []string
+	for _, p := range peers {
+		names = append(names, p.Master)
+	}
+	slices.Sort(names)
+	return strings.Join(names, " and ")
+}
