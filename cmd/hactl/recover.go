@@ -28,6 +28,7 @@ func recoverCommand(e *env) *cli.Command {
 			"member from everything in its log. The other surviving masters join automatically, and the rest when they come\n" +
 			"back. Refused (exit code 3) while a quorum is still possible. The old data are kept. If the command is\n" +
 			"interrupted, run it again to continue. See docs/disaster.md\n\n" +
+			"With --keep it makes one cluster of two, as hactl status suggests.\n\n" +
 			"    hactl recover --dry-run\n" +
 			"    hactl recover --lost m1,m2",
 		Flags: append(recoverFlags(), rootFlag(), etcdNameFlag()),
@@ -62,6 +63,7 @@ func recoverFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "lost", EnvVars: []string{"HACTL_LOST"}, Usage: "`MASTERS` that do not answer and are lost for good"},
 		&cli.BoolFlag{Name: "use-damaged", EnvVars: []string{"HACTL_USE_DAMAGED"}, Usage: "accept this master's data although it differs from that of other members"},
+		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"}, Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
 		&cli.DurationFlag{Name: "backup-wait", Value: time.Minute, EnvVars: []string{"HACTL_BACKUP_WAIT"}, Usage: "how long the backup before the recovery may take; 0: make none"},
 		&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
 		dryRunFlag(), yesFlag(), jsonFlag("table"),
@@ -94,6 +96,9 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	cfg.Lost, cfg.BackupWait, cfg.UseDamaged = c.StringSlice("lost"), c.Duration("backup-wait"), c.Bool("use-damaged")
 	cfg.Reached = killAt(e)
 	cfg.Say = func(format string, args ...any) { fmt.Fprintln(e.stderr, plain.Text(fmt.Sprintf(format, args...))) }
+	if c.IsSet("keep") && !recovery.Begun(cfg.Layout) {
+		return recoverKeep(ctx, c, e, cfg, asJSON)
+	}
 	out := recoverJSON{DryRun: c.Bool("dry-run")}
 	if begun := recovery.Begun(cfg.Layout); begun && out.DryRun {
 		return exitcode.Errorf(exitcode.Refused, "a recovery was interrupted here, after it had chosen the data").WithHint("run the same command without --dry-run to continue it")

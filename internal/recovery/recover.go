@@ -50,6 +50,8 @@ type Config struct {
 	Say func(format string, args ...any)
 	// Reached is called when each of the Steps begins and when it is done; nil: not called.
 	Reached func(step, state string)
+
+	chosen bool // a person has chosen this master's data, whatever the others have; see Keep
 }
 
 // The steps of a recovery.
@@ -339,6 +341,9 @@ func (r *run) startAgain(ctx context.Context) error {
 // checkMayRecover returns an error unless recovery is the only way, and this is the right master
 // for it.
 func (r *run) checkMayRecover(ctx context.Context) error {
+	if r.chosen {
+		return nil
+	}
 	_, f, err := r.find(ctx)
 	if err == nil && f.Newest != r.Self {
 		err = Elsewhere(r.Config, f)
@@ -415,6 +420,9 @@ const servesEvery = 100 * time.Millisecond
 
 // start starts the member, and waits until it answers a read that needs a quorum.
 func (r *run) start(ctx context.Context) error {
+	if err := r.dropCache(ctx); err != nil {
+		r.Say("the API server is left to the agent: %v", err)
+	}
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return err
 	}

@@ -1,0 +1,35 @@
+package recovery
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/hactl/hactl/internal/etcdcluster"
+)
+
+func TestChoose(t *testing.T) {
+	in := func(name, cluster, leader, diverged string) Master {
+		return Master{Name: name, Answers: true, Leader: leader, Holding: etcdcluster.Holding{State: etcdcluster.DataWhole, MemberID: name, ClusterID: cluster, Diverged: diverged}}
+	}
+	split := []Master{in("m1", "b", "m1", ""), in("m2", "a", "m2", ""), in("m3", "a", "m2", "")}
+	forked := []Master{in("m1", "a", "m1", ""), in("m2", "a", "m1", ""), in("m3", "a", "", "it has writes")}
+	for name, tt := range map[string]struct {
+		ms         []Master
+		keep, want string
+	}{
+		"the majority":                  {split, "m3", "{[m2 m3] [m1] [] false}"},
+		"the recovered master":          {split, "m1", "{[m1] [m2 m3] [] false}"},
+		"those that went on":            {forked, "m1", "{[m1 m2] [m3] [] false}"},
+		"the one with the lost writes":  {forked, "m3", "{[m3] [m1 m2] [] true}"},
+		"but another cannot be told":    {[]Master{{Name: "m1"}, forked[1], forked[2]}, "m3", ""},
+		"there is only one cluster":     {split[1:], "m2", ""},
+		"the kept one has no quorum":    {[]Master{split[0], in("m2", "a", "", "")}, "m2", ""},
+		"the kept one does not respond": {[]Master{split[0], {Name: "m2"}}, "m2", ""},
+		"a typing error":                {split, "m4", ""},
+	} {
+		c, err := Choose(tt.ms, tt.keep)
+		if got := fmt.Sprint(c); (err != nil) != (tt.want == "") || err == nil && got != tt.want {
+			t.Errorf("%s: %s, %v; want %q", name, got, err, tt.want)
+		}
+	}
+}
