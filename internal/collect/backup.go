@@ -69,6 +69,12 @@ func BackupsOf(plan config.Backup, s ledger.State) *status.Backups {
 			URL: p.URL, Made: p.Made, Master: p.Master, Size: p.Size, OwnDisk: p.OwnDisk, Failed: failure(p.Failed), Unpruned: failure(p.Unpruned),
 		})
 	}
+	for master, f := range s.Uncopied {
+		if b.Uncopied == nil {
+			b.Uncopied = map[string]*status.BackupFailure{}
+		}
+		b.Uncopied[master] = failure(f)
+	}
 	if r := s.Rehearsal; r != nil {
 		b.Rehearsal = &status.Rehearsal{At: r.At, Backup: r.Backup, Error: r.Error, Hint: r.Hint, Keys: r.Keys}
 	}

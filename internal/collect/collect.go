@@ -128,6 +128,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 
 	for i, m := range cl.Masters {
 		fill(r, i, m, nodes[i])
+		r.Masters[i].Restore = c.restoreOn(m.Name)
 		if r.Masters[i].Paused = paused[i]; c.cfg.Dev {
 			r.Masters[i].Root = c.cfg.Locals[m.Name].Root
 		}

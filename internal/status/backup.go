@@ -11,6 +11,8 @@ type Backups struct {
 	Failed    *BackupFailure `json:"failed,omitempty"` // nil: the last one succeeded
 	Places    []BackupPlace  `json:"places"`
 	Rehearsal *Rehearsal     `json:"rehearsal,omitempty"` // nil: there has been none
+	// Uncopied says why masters lack a backup that only other masters' own disks have, by their names.
+	Uncopied map[string]*BackupFailure `json:"uncopied,omitempty"`
 	// KeyKept is true if somebody other than the masters can open the backups: the recovery key
 	// was printed, or the configuration names recipients.
 	KeyKept bool `json:"keyKept"`

@@ -61,6 +61,7 @@ var effects = map[string][]string{
 	CodeEtcdNoQuorum:      {CodeAPIServerNone, CodeFrontDoor, CodeSingletonUnknown},
 	CodeEtcdAlarm:         {CodeEtcdUsage, CodeAPIServerNone, CodeFrontDoor},
 	CodeAPIServerNone:     {CodeFrontDoor},
+	CodeRestoreUnfinished: {CodeNothingAnswers, CodeEtcdNoQuorum, CodeEtcdNoSpare},
 }
 
 // effectsThere lists what follows from a fault of a master, or of a part of it, in the same place.
@@ -73,6 +74,7 @@ var effectsThere = map[string][]string{
 	CodeEtcdDataLost:       {CodeProcessNotActive, CodeProcessFlapping, CodeEtcdUnreachable, CodeWatchdogHeld},
 	CodeAPIServerNotReady:  {CodeWatchdogHeld},
 	CodeEtcdUnreachable:    {CodeWatchdogHeld},
+	CodeRestoreUnfinished:  {CodeProcessNotActive, CodeAgentUnreachable},
 	CodeCertificateOverdue: {CodeCertificateExpiring, CodeCertificateExpired},
 }
 

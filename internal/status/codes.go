@@ -67,6 +67,8 @@ const (
 	CodeKeyChange           = "key-change"             // a key rotation was started a day ago or earlier, and not finished
 	CodeUpgrade             = "upgrade"                // an upgrade to another version is in progress, or has stopped
 
+	CodeRestoreUnfinished = "restore-unfinished" // a restore, or the undoing of one, has not finished on a master
+
 	CodeBackupFailing  = "backup-failing"   // backups fail, or a place does not receive them
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason
 	CodeBackupBroken   = "backup-broken"    // the newest one could not be restored as a test

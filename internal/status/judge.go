@@ -40,6 +40,7 @@ const (
 func Judge(r *Report) {
 	j := &judge{r: r, hint: hints{dev: r.Dev, dir: r.DevDir, masters: r.Masters}, lost: map[string]bool{}, reasons: []Reason{}}
 	r.Answered = answered(r)
+	j.restores()
 	if r.Answered {
 		j.spares()
 		j.lostMasters()

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -40,6 +41,12 @@ func BackupTroubles(b *Backups, now time.Time) []Reason {
 
 func (j *judge) backupTroubles(b *Backups) {
 	j.backupsFailing(b)
+	for _, master := range slices.Sorted(maps.Keys(b.Uncopied)) {
+		if f := b.Uncopied[master]; f != nil {
+			j.add(Warning, CodeBackupFailing, "backup/"+master, orElse(f.Hint, j.hint.hactl(master, "backup copy")),
+				"%s could not copy the newest backups for %s: %s", master, age(j.r.Time.Sub(f.Since)), f.Error)
+		}
+	}
 	if r := b.Rehearsal; r != nil && r.Error != "" {
 		j.add(Warning, CodeBackupBroken, "backup", orElse(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
 			"%s could not be restored as a test %s ago: %s", orElse(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)

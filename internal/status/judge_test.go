@@ -28,6 +28,10 @@ var rules = []struct {
 	{"one master, as configured", 1, func(*Report) {}, Healthy, nil},
 	{"five masters", 5, func(*Report) {}, Healthy, nil},
 
+	{"an abandoned restore", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "restoring", CanUndo: true} }, Degraded, []string{"restore-unfinished m2"}},
+	{"an interrupted undo", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "undoing"} }, Degraded, []string{"restore-unfinished m2"}},
+	{"undone, and started by hand", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "undone"} }, Degraded, []string{"restore-unfinished m2"}},
+
 	{"one of three members lost", 3, func(r *Report) { loseEtcd(r, 1) }, Degraded, []string{"etcd-unreachable etcd/m2", "etcd-no-spare etcd"}},
 	{"one of five members lost", 5, func(r *Report) { loseEtcd(r, 1) }, Degraded, []string{"etcd-unreachable etcd/m2"}},
 	{"a member without its data", 3, func(r *Report) { loseEtcd(r, 1); r.Masters[1].OwnEtcd = &OwnEtcd{Data: DataLost} }, Degraded,
@@ -263,6 +267,7 @@ var rules = []struct {
 	{"no backup yet", 3, saved(func(b *Backups) { *b = Backups{Every: 3600, Began: now.Add(-time.Hour)} }), Healthy, nil},
 	{"never a backup", 3, saved(func(b *Backups) { *b = Backups{Every: 3600, Began: now.Add(-3 * time.Hour)} }), Healthy, []string{"backup-late backup"}},
 	{"a backup at the limit", 3, saved(func(b *Backups) { b.Made = now.Add(-130 * time.Minute) }), Healthy, nil},
+	{"a master without a copy", 3, saved(func(b *Backups) { b.Uncopied = map[string]*BackupFailure{"m2": {Since: now, Error: "no room"}} }), Healthy, []string{"backup-failing backup/m2"}},
 	{"a late backup", 3, saved(func(b *Backups) { b.Made = now.Add(-131 * time.Minute) }), Healthy, []string{"backup-late backup"}},
 	{"a backup of next year", 3, saved(func(b *Backups) { b.Made = now.AddDate(1, 0, 0) }), Healthy, []string{"backup-late backup"}},
 	{"a backup that is late for a reason", 3, saved(func(b *Backups) {

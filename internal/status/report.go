@@ -127,6 +127,8 @@ type Master struct {
 	// Outside says why this machine is not a member of the cluster, according to its agent, so
 	// that its units are stopped. Empty: it is a member, or the agent does not know.
 	Outside string `json:"outside,omitempty"`
+	// Restore is only known on that master itself; nil: none is unfinished.
+	Restore *Restore `json:"restore,omitempty"`
 }
 
 // Rendezvous is the state of the port through which new machines join. It is open while there is

@@ -17,6 +17,8 @@ type State struct {
 	Restoring string     `json:"restoring,omitempty"` // the last one that a master started to restore, which must stay for the others
 	KeyTaken  time.Time  `json:"keyTaken,omitzero"`   // when somebody first printed the recovery key
 	Troubles  []Trouble  `json:"troubles,omitempty"`  // those about which there was an event, and which have not ended
+	// Uncopied says why masters have no copy of a backup that only others' own disks have, by their names.
+	Uncopied map[string]*Failure `json:"uncopied,omitempty"`
 }
 
 // Trouble is something that hactl status reports about the backups.
@@ -89,6 +91,34 @@ func (s State) Shared(url, master string) string {
 		}
 	}
 	return ""
+}
+
+// OnlyOnOwnDisks returns the URLs of the directories with the newest backup, unless a share or a
+// bucket has it, too.
+func (s State) OnlyOnOwnDisks() (urls []string) {
+	newest := s.Newest().Newest
+	for _, p := range s.Places {
+		if p.Newest == "" || p.Newest != newest {
+			continue
+		}
+		if !p.OwnDisk {
+			return nil
+		}
+		urls = append(urls, p.URL)
+	}
+	return urls
+}
+
+// NoteCopy records why a master could not copy the newest backups; nil: it could.
+func (s *State) NoteCopy(master string, failed *Failure) {
+	if failed == nil {
+		delete(s.Uncopied, master)
+		return
+	}
+	if s.Uncopied == nil {
+		s.Uncopied = map[string]*Failure{}
+	}
+	s.Uncopied[master] = KeepSince(s.Uncopied[master], failed)
 }
 
 // Note updates a place, and keeps the time since when it has been failing.

@@ -1,0 +1,43 @@
+package status
+
+import "time"
+
+// Restore is a restore, or the undoing of one, that has not finished on a master.
+type Restore struct {
+	Stage  string    `json:"stage"` // restoring, undoing, or undone: only the start is missing
+	Backup string    `json:"backup,omitempty"`
+	Began  time.Time `json:"began"`
+	// CanUndo is false if the machine was no master before.
+	CanUndo bool `json:"canUndo"`
+}
+
+// restores reports the masters on which a restore has not finished. That explains why their parts
+// do not run, and starting those would be wrong: the keys may not fit the data.
+func (j *judge) restores() {
+	level := LevelDegraded
+	if !j.r.Answered || j.r.Etcd.Quorum == No {
+		level = LevelDown
+	}
+	for _, m := range j.r.Masters {
+		if m.Restore == nil {
+			continue
+		}
+		j.lost[m.Name] = true
+		undo, again, start := j.hint.hactl(m.Name, "restore --undo"), "the same hactl restore again, on every master", "hactl bootstrap, on all masters at the same time"
+		if j.r.Dev {
+			again, start = j.hint.devCommand("up"), j.hint.devCommand("up")
+		}
+		switch m.Restore.Stage {
+		case "undoing":
+			j.add(level, CodeRestoreUnfinished, m.Name, undo, "a restore is only partly undone on %s", m.Name)
+		case "undone":
+			j.add(level, CodeRestoreUnfinished, m.Name, start, "the restore is undone on %s, but its services are not enabled", m.Name)
+		default:
+			if !m.Restore.CanUndo {
+				undo = j.hint.on(m.Name, "hactl reset --force")
+			}
+			j.add(level, CodeRestoreUnfinished, m.Name, "unless it still runs, to go on: "+again+"; to go back: "+undo,
+				"the restore of %s began on %s at %s, and has not finished", orElse(m.Restore.Backup, "a backup"), m.Name, m.Restore.Began.UTC().Format(time.RFC3339))
+		}
+	}
+}
