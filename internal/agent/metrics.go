@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httputil"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -83,6 +85,7 @@ func passOn(s master.MetricsSource, conf *tls.Config, mayMiss bool, log *slog.Lo
 func (a *Agent) handlers() map[string]http.Handler {
 	c, name, l := a.cfg.Cluster, a.self.Name, a.cfg.Layout
 	all := turn.Handlers(c.Kubernetes.BinDir, turn.ShelfIn(c.Kubernetes.BinDir))
+	maps.Copy(all, job.Handlers(c, l))
 	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.drills, a.drills
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })
 	all["GET "+support.Path] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

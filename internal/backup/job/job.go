@@ -240,17 +240,25 @@ func (j *Job) prune(ctx context.Context, t backup.Target) ([]string, error) {
 	return Prune(ctx, t, j.cfg.Cluster.Etcd.Backup, owner, false)
 }
 
-// spool writes a backup to a file without a name, which disappears with the program.
-func (j *Job) spool(ctx context.Context) (Result, *os.File, error) {
-	dir := j.cfg.Layout.State()
-	f, err := os.CreateTemp(dir, ".backup-*")
+// newSpool creates a file without a name, which disappears with the program.
+func (j *Job) newSpool() (*os.File, error) {
+	f, err := os.CreateTemp(j.cfg.Layout.State(), ".backup-*")
 	if err != nil {
-		return Result{}, nil, fmt.Errorf("make room for the backup: %w", err)
+		return nil, fmt.Errorf("make room for the backup: %w", err)
 	}
 	if err := os.Remove(f.Name()); err != nil {
-		return Result{}, nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, f.Close())
 	}
-	m, err := j.Write(ctx, newSpaceChecked(f, dir, j.cfg.Layout))
+	return f, nil
+}
+
+// spool writes a backup to a new spool.
+func (j *Job) spool(ctx context.Context) (Result, *os.File, error) {
+	f, err := j.newSpool()
+	if err != nil {
+		return Result{}, nil, err
+	}
+	m, err := j.Write(ctx, newSpaceChecked(f, j.cfg.Layout.State(), j.cfg.Layout))
 	if err != nil {
 		return Result{}, nil, errors.Join(err, f.Close())
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -129,6 +130,9 @@ func (j *Job) record(ctx context.Context, began time.Time, r Result, err error) 
 			}
 			s.Note(place)
 		}
+		maps.DeleteFunc(s.Uncopied, func(master string, _ *ledger.Failure) bool {
+			return len(s.OnlyOnOwnDisks()) == 0 || !slices.ContainsFunc(r.Manifest.Members, func(m backup.Member) bool { return m.Name == master })
+		})
 	})
 }
 
