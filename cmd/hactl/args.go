@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // flagsFirst moves flags that follow a command's arguments in front of them: urfave/cli stops
@@ -25,9 +27,12 @@ func flagsFirst(app *cli.App, args []string) []string {
 		case arg == "--":
 			return append(append(append(out, positional...), arg), rest...)
 		case strings.HasPrefix(arg, "-") && arg != "-":
+			if name, value, has := strings.Cut(arg, "="); has {
+				arg = name + "=" + withoutDays(flagOf(flags, name), value)
+			}
 			out = append(out, arg)
 			if len(rest) > 0 && takesNext(flags, arg) {
-				out = append(out, rest[0])
+				out = append(out, withoutDays(flagOf(flags, arg), rest[0]))
 				rest = rest[1:]
 			}
 		case len(positional) == 0 && find(commands, arg) != nil:
@@ -57,15 +62,27 @@ func find(commands []*cli.Command, name string) *cli.Command {
 
 // takesNext reports whether the flag typed as arg takes the next argument as its value.
 func takesNext(flags []cli.Flag, arg string) bool {
-	name := strings.TrimLeft(arg, "-")
-	if strings.Contains(name, "=") {
-		return false
-	}
+	f := flagOf(flags, arg)
+	_, isBool := f.(*cli.BoolFlag)
+	return f != nil && !isBool
+}
+
+// flagOf returns the flag typed as arg, without a value; nil if there is none.
+func flagOf(flags []cli.Flag, arg string) cli.Flag {
 	for _, f := range flags {
-		if slices.Contains(f.Names(), name) {
-			_, isBool := f.(*cli.BoolFlag)
-			return !isBool
+		if slices.Contains(f.Names(), strings.TrimLeft(arg, "-")) {
+			return f
 		}
 	}
-	return false
+	return nil
+}
+
+// withoutDays converts days and weeks in the value of a duration flag, which urfave/cli does not know.
+func withoutDays(f cli.Flag, value string) string {
+	if _, is := f.(*cli.DurationFlag); is && strings.ContainsAny(value, "dw") {
+		if d, err := lenient.Duration(value); err == nil {
+			return d.String()
+		}
+	}
+	return value
 }

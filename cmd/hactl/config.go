@@ -9,11 +9,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/bootstrap"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/workload/systemd"
 )
 
 func configCommand(e *env) *cli.Command {
@@ -147,11 +150,11 @@ func configValidate(c *cli.Context, e *env) error {
 	}
 	var warnings []*config.FieldError
 	if err == nil {
-		warnings = cluster.Warnings()
+		warnings, faults = cluster.Warnings(), unusable(cluster)
 		if isMember(l) {
 			warnings = append(warnings, cluster.Misplaced()...)
 		} else {
-			faults = cluster.Misplaced()
+			faults = append(faults, cluster.Misplaced()...)
 		}
 	}
 	valid := len(faults) == 0
@@ -179,6 +182,20 @@ func configValidate(c *cli.Context, e *env) error {
 	}
 	if !asJSON {
 		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", name, cluster.Name, mastersInWords(cluster))
+	}
+	return nil
+}
+
+// unusable lists what keeps a valid configuration from running, as far as that can be seen without
+// the machines.
+func unusable(cluster *config.Cluster) []*config.FieldError {
+	faults := cluster.Unusable()
+	if len(faults) > 0 || len(cluster.Masters) == 0 {
+		return faults
+	}
+	programs := master.Programs{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
+	if _, err := bootstrap.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
+		return []*config.FieldError{{Err: err}}
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/frontdoor"
 	"github.com/hactl/hactl/internal/config/kubeadm"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/lenient"
 	"github.com/hactl/hactl/internal/plain"
 )
 
@@ -36,8 +37,9 @@ func configImportCommand(e *env) *cli.Command {
 			Name:      "kubeadm",
 			Usage:     "print the cluster.yaml that corresponds to kubeadm's FILE",
 			ArgsUsage: "FILE",
-			Description: "Reads InitConfiguration, ClusterConfiguration and JoinConfiguration, of any version, in one FILE. Settings that hactl\n" +
-				"has no field for, and those still missing, are listed on stderr.\n\n" +
+			Description: "Reads InitConfiguration, ClusterConfiguration and JoinConfiguration, of any version, in one FILE, or the output of\n" +
+				"kubectl -n kube-system get configmap kubeadm-config -o yaml. Settings that hactl has no field for, and those still\n" +
+				"missing, are listed on stderr.\n\n" +
 				"    hactl config import kubeadm kubeadm.yaml > /etc/hactl/cluster.yaml\n" +
 				"    hactl config validate",
 			Action: func(c *cli.Context) error {
@@ -55,6 +57,7 @@ type importer struct {
 	cluster *config.Cluster // from kubeadm's file; nil: none
 	doors   []*frontdoor.Door
 	left    []string // settings that cannot be converted
+	notes   []string
 }
 
 func importFiles(e *env, files []string, take func(i *importer, file string, data []byte) error) error {
@@ -64,7 +67,7 @@ func importFiles(e *env, files []string, take func(i *importer, file string, dat
 		if err != nil {
 			return exitcode.Errorf(exitcode.Usage, "%w", err)
 		}
-		if err := take(i, file, data); err != nil {
+		if err := take(i, file, []byte(lenient.Text(data))); err != nil {
 			return err
 		}
 	}
@@ -75,11 +78,11 @@ func (i *importer) kubeadm(file string, data []byte) error {
 	if i.cluster != nil {
 		return exitcode.Errorf(exitcode.Usage, "%s is a second kubeadm configuration", file).WithHint("put them into one file, with a line --- between them")
 	}
-	cluster, left, err := kubeadm.Import(data)
+	r, err := kubeadm.Import(data)
 	if err != nil {
 		return exitcode.Errorf(exitcode.Usage, "%s: %w", file, err)
 	}
-	i.cluster, i.left = cluster, append(i.left, left...)
+	i.cluster, i.left, i.notes = r.Cluster, append(i.left, r.Left...), r.Notes
 	return nil
 }
 
@@ -120,6 +123,14 @@ func (i *importer) print(e *env) error {
 	}
 	for _, what := range i.left {
 		fmt.Fprintf(e.stderr, "left out: %s\n", plain.Text(what))
+	}
+	for _, note := range i.notes {
+		fmt.Fprintf(e.stderr, "note: %s\n", plain.Text(note))
+	}
+	for _, fault := range config.FieldErrors(i.cluster.Validate()) {
+		if !strings.HasPrefix(fault.Path, "masters[") || fault.Value != "" { // a missing address comes next
+			fmt.Fprintf(e.stderr, "not valid yet: %s\n", plain.Text(fault.Error()))
+		}
 	}
 	if names := i.cluster.Unaddressed(); len(names) > 0 {
 		fmt.Fprintf(e.stderr, "missing: the addresses of %s; add them, or remove these masters\n", strings.Join(names, ", "))

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/lenient"
 	"github.com/hactl/hactl/internal/plain"
 )
 
@@ -45,7 +46,7 @@ func sinceOf(s string, now time.Time) (time.Time, error) {
 	if s == "all" {
 		return time.Time{}, nil
 	}
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := lenient.Duration(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
 	t, err := time.Parse(time.RFC3339, s)

@@ -77,11 +77,14 @@ func renderUnits(c *cli.Context, e *env) error {
 		return err
 	}
 	for _, f := range files {
-		if err := atomicfile.Write(filepath.Join(dir, f.Name), f.Text, 0o644); err != nil {
+		if err := systemd.WriteUnit(filepath.Join(dir, f.Name), f.Text); err != nil {
 			return err
 		}
 	}
 	fmt.Fprintf(e.stderr, "%d unit files of %s in %s\n", len(files), who, dir)
+	for _, kept := range atomicfile.Copies(dir) {
+		fmt.Fprintf(e.stderr, "%s has what was there before, and was not hactl's\n", kept)
+	}
 	return nil
 }
 

@@ -1,17 +1,16 @@
 package backup
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
-	"unicode/utf16"
 
 	"filippo.io/age"
 
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // NewRecoveryKey returns the content of a new key file, like age-keygen's but without the public
@@ -38,36 +37,52 @@ func ReadIdentities(file string) ([]age.Identity, error) {
 	return ids, nil
 }
 
-// ParseIdentities parses the content of a key file.
-func ParseIdentities(text []byte) ([]age.Identity, error) {
+// keyForm finds X25519 keys in other text.
+var keyForm = regexp.MustCompile(`(?i)AGE-SECRET-KEY-1[0-9A-Z]{58}`)
+
+// ParseIdentities parses the content of a key file, however it was saved, pasted or typed from
+// paper. Its errors do not contain the key.
+func ParseIdentities(data []byte) ([]age.Identity, error) {
+	text := lenient.Text(data)
 	var lines strings.Builder
-	for line := range strings.Lines(decode(text)) {
+	for line := range strings.Lines(text) {
 		lines.WriteString(strings.TrimSpace(line) + "\n")
 	}
 	ids, err := age.ParseIdentities(strings.NewReader(lines.String()))
-	if err != nil {
-		return nil, errors.New("not an age key file")
+	if err == nil {
+		return ids, nil
+	}
+	found, squeezed := lenient.Secrets(text, keyForm)
+	ids = nil
+	for _, key := range found {
+		if id, err := age.ParseX25519Identity(strings.ToUpper(key)); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	// A damaged key among good ones may be the very one that is needed.
+	if len(ids) == 0 || len(ids) < len(found) {
+		return nil, fmt.Errorf("not an age key file: %s", whyNoKey(squeezed))
 	}
 	return ids, nil
 }
 
-// decode returns the text of a file that other tools may have changed: PowerShell's > writes
-// UTF-16, and some editors add a byte order mark.
-func decode(text []byte) string {
-	var order binary.ByteOrder
+// whyNoKey says what a file without a valid key contains instead. squeezed is from lenient.Secrets.
+func whyNoKey(squeezed string) string {
 	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return strings.TrimPrefix(string(text), "\ufeff")
+	case squeezed == "":
+		return "it is empty, or has only comments"
+	case strings.HasPrefix(squeezed, `{\rtf`), strings.HasPrefix(squeezed, "PK\x03\x04"), strings.HasPrefix(squeezed, "%PDF"):
+		return "it is a formatted document; save the key as plain text"
+	case strings.HasPrefix(squeezed, "age-encryption.org/"), strings.Contains(squeezed, "BEGINAGEENCRYPTEDFILE"):
+		return "it is encrypted; if it is a key with a passphrase, decrypt it with age -d"
+	case strings.Contains(squeezed, "-----BEGIN"):
+		return "it is a key or certificate in PEM"
+	case strings.Contains(strings.ToUpper(squeezed), "SECRET"):
+		return "the key's checksum is wrong: " + lenient.Mistyped(squeezed) + " (58 characters follow KEY-1, and none of them is 1, B, I or O)"
+	case strings.Contains(squeezed, "age1"):
+		return "it has the public key, but only the secret one decrypts"
 	}
-	var units []uint16
-	for i := 2; i+1 < len(text); i += 2 {
-		units = append(units, order.Uint16(text[i:]))
-	}
-	return string(utf16.Decode(units))
+	return "it contains no secret key"
 }
 
 // Recipients returns the keys to which backups are encrypted: those that belong to the private

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/layout"
@@ -48,7 +49,11 @@ func RenderUnits(c *config.Cluster, name string, l layout.Layout, p master.Progr
 		if u.Name == master.Etcd {
 			box.Prepare = h.RenewCommand()
 		}
+		if u.Name == master.APIServer {
+			box.ReadWrite = append(box.ReadWrite, auditLogDirs(c)...)
+		}
 		if u.Name == master.Agent {
+			box.Reads = []string{c.APIServer.OwnAuthorization()}
 			for _, folder := range agentFolders(c, l) {
 				if !slices.Contains(box.ReadWrite, folder) {
 					box.ReadWrite = append(box.ReadWrite, folder)
@@ -97,6 +102,14 @@ func RenderWorker(c *config.Cluster, l layout.Layout, p master.Programs, listen 
 		return nil, err
 	}
 	return []UnitFile{{Socket, socket}, {systemd.FileName(u.Name), service}}, nil
+}
+
+// auditLogDirs returns the directory of the audit log, if extraArgs moves that to another file.
+func auditLogDirs(c *config.Cluster) []string {
+	if file := c.APIServer.ExtraArgs["audit-log-path"]; filepath.IsAbs(file) && !strings.HasPrefix(file, "/dev/") {
+		return []string{filepath.Dir(file)}
+	}
+	return nil
 }
 
 // agentSecrets are secret files named in the configuration that only the agent needs, or programs

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mounts"
@@ -170,10 +171,7 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 // keyPaths are the certificates and keys, and the files that hactl wrote beside them.
 func keyPaths(l layout.Layout) []string {
 	paths := append(keyFolders(l), pki.Kubeconfigs(l.Kubernetes())...)
-	for _, name := range []string{"encryption.yaml", "authentication.yaml", "audit-policy.yaml", "abac-policy.jsonl"} {
-		paths = append(paths, filepath.Join(l.Kubernetes(), name))
-	}
-	return paths
+	return append(append(paths, kube.EncryptionFile(l)), kube.OwnFiles(l)...)
 }
 
 // keyFolders are the folder of keys, and those into which restores moved other keys.
@@ -221,7 +219,7 @@ func (r *resetting) removeKeys(context.Context) (string, error) {
 // tokenWarning warns if the token, which is not removed, may still let machines join.
 func tokenWarning(file string, now time.Time) string {
 	text, err := os.ReadFile(file)
-	token := strings.TrimSpace(string(text))
+	token, _ := pki.FindToken(text)
 	if err != nil || pki.TokenValid(token, now) != nil {
 		return ""
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/rendezvous"
 	"github.com/hactl/hactl/internal/workload"
@@ -87,8 +88,16 @@ func (r *run) units(ctx context.Context) (string, error) {
 			r.say("%v", err)
 		}
 	}
+	for _, dir := range auditLogDirs(r.cluster) {
+		if err := os.MkdirAll(dir, 0o700); err != nil { // the sandbox would not let the API server do it
+			return "", fmt.Errorf("apiServer.extraArgs.audit-log-path: %w", err)
+		}
+	}
 	if err := r.cfg.Systemd.Install(ctx, want); err != nil {
 		return "", err
+	}
+	for _, kept := range append(atomicfile.Copies(r.cfg.Layout.Kubernetes()), atomicfile.Copies(r.cfg.Layout.Under(systemd.UnitDir))...) {
+		r.say("%s is a copy of a file that was not hactl's, and was replaced: name it in cluster.yaml if it should apply, or delete it", kept)
 	}
 	note := fmt.Sprintf("%d of %d unit files written", len(changed), len(want))
 	if len(changed) == 0 {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // decoder reads YAML files one after the other into one Cluster, and remembers where each field
@@ -259,9 +261,9 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 	}
 	switch {
 	case v.Type() == reflect.TypeFor[time.Duration]():
-		dur, err := time.ParseDuration(n.Value)
+		dur, err := lenient.Duration(n.Value)
 		if err != nil {
-			err = errors.New("not a duration: write a number with its unit, as in 100ms, 3s, 1h")
+			err = errors.New("not a duration: write a number with its unit, as in 100ms, 3s, 1h, 7d")
 			d.fault(n, path, n.Value, err)
 			return
 		}

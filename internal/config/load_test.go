@@ -171,7 +171,7 @@ func TestStrictness(t *testing.T) {
 		{"fraction for number", "agent: {port: 1.5}\n", `agent.port: "1.5": must be a whole number`},
 		{"huge number", "agent: {port: 99999999999999999999}\n", "agent.port"},
 		{"duration without unit", "etcd: {heartbeat: 100}\n", `etcd.heartbeat: "100": not a duration: write a number with its unit`},
-		{"duration with a wrong unit", "etcd: {heartbeat: 1d}\n", `"1d": not a duration`},
+		{"duration with a wrong unit", "etcd: {heartbeat: 1y}\n", `"1y": not a duration`},
 		{"duration as mapping", "etcd: {heartbeat: {}}\n", "etcd.heartbeat: must be a duration, as in 3s, not a mapping"},
 		{"size with a wrong unit", "etcd: {quota: 8GB}\n", `etcd.quota: "8GB" is not a size`},
 		{"negative size", "etcd: {quota: -1}\n", `etcd.quota: "-1" is not a size`},

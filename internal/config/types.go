@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // Cluster is the whole configuration of a cluster: one file, the same on every master.
@@ -229,7 +231,7 @@ func (b Backup) RehearseEvery() (time.Duration, error) {
 	case RehearseNever:
 		return 0, nil
 	default:
-		return time.ParseDuration(b.Rehearse)
+		return lenient.Duration(b.Rehearse)
 	}
 }
 

@@ -2,7 +2,10 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -44,10 +47,23 @@ func (c *Cluster) Warnings() []*FieldError {
 	case after < 15*time.Minute:
 		k.bad("etcd.replaceAfter", formatDuration(after), "some servers take longer than that to boot")
 	}
+	k.inHome("apiServer.extraArgs", c.APIServer.ExtraArgs)
+	for i, s := range c.Singletons {
+		k.inHome(fmt.Sprintf("singletons[%d].extraArgs", i), s.ExtraArgs)
+	}
 	if len(c.Etcd.Backup.To) == 0 {
 		k.bad("etcd.backup.to", "", "no backups are made")
 	}
 	return k.faults
+}
+
+// inHome warns of flags that name a file of another user.
+func (k *checker) inHome(path string, args map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(args)) {
+		if strings.HasPrefix(args[name], "/home/") {
+			k.bad(path+"."+name, args[name], "units have no capabilities, so they only read it if everybody may; better keep it in /etc/kubernetes")
+		}
+	}
 }
 
 // Misplaced reports a front door among the addresses of services or pods: a new cluster would hide it

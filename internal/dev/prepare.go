@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/rendezvous"
@@ -43,6 +44,9 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	loaded, err := config.Load(first)
 	if err != nil {
 		return joining{}, err
+	}
+	if faults := loaded.Unusable(); len(faults) > 0 && cfg.DropIn != "" {
+		return joining{}, exitcode.Errorf(exitcode.Usage, "--drop-in: %w", faults[0]).WithHint("correct %s, and run the same command again", cfg.DropIn)
 	}
 	if cfg.Restore != nil {
 		if err := master.WriteSecrets(first, loaded, cfg.Restore.Secrets); err != nil {

@@ -44,7 +44,7 @@ var floors = map[string]int{
 	// The balancer is made of parts that know nothing of each other's business.
 	"internal/lb/dataplane": 1, "internal/lb/probe": 1, "internal/lb/pool": 0,
 
-	"internal/plain": 0, "internal/health": 0, "internal/backoff": 0, "internal/atomicfile": 0,
+	"internal/plain": 0, "internal/lenient": 0, "internal/health": 0, "internal/backoff": 0, "internal/atomicfile": 0,
 	"internal/logging": 0, "internal/layout": 0, "internal/exitcode": 0, "internal/testwait": 0,
 	"internal/version": 0, "internal/floors": 0, "internal/socketfile": 0,
 	"internal/load": 0, "internal/bounded": 0, "internal/pressure": 0, "internal/mounts": 0, "internal/latest": 0, "internal/beat": 0, "internal/backstop": 0, "internal/registry": 0,

@@ -107,7 +107,7 @@ func (h host) etcd(f *flags) {
 
 func (h host) authentication(f *flags) {
 	f.set("client-ca-file", h.pki("ca.crt"))
-	f.set("authentication-config", h.file(authenticationName))
+	f.set("authentication-config", h.ownFile(authenticationName))
 	f.bool("enable-bootstrap-token-auth", true)
 	if file := h.cluster.APIServer.TokenAuthFile; file != "" {
 		f.set("token-auth-file", file)
@@ -128,7 +128,7 @@ func (h host) authorization(f *flags) {
 		f.list("authorization-mode", a.Authorizers()...)
 	}
 	if needsPolicy(a) {
-		f.set("authorization-policy-file", h.file(abacName))
+		f.set("authorization-policy-file", h.ownFile(abacName))
 	}
 }
 
@@ -173,7 +173,7 @@ func (h host) outgoing(f *flags) {
 const forwards = 36
 
 func (h host) audit(f *flags) {
-	f.set("audit-policy-file", h.file(auditPolicyName))
+	f.set("audit-policy-file", h.ownFile(auditPolicyName))
 	f.set("audit-log-path", AuditLog(h.Layout))
 	f.int("audit-log-maxage", 30) // days
 	f.int("audit-log-maxbackup", 10)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // Names of the files that WriteFiles creates, in the folder of the kubeconfigs.
@@ -28,7 +30,8 @@ func (h host) file(name string) string { return filepath.Join(h.Kubernetes(), na
 // WriteFiles creates the files on the command lines, except keys, certificates and kubeconfigs
 // (package pki) and the EncryptionFile, which must exist. Each one is replaced atomically, unless
 // it is up to date. changed lists the files that were written, which a running API server does
-// not use yet.
+// not use yet. A file that the configuration names is never replaced, and of any other that hactl
+// did not write, a copy is kept (atomicfile.Copies).
 //
 // If files from the configuration (ABAC policy, tokens, the issuer's CA) cannot be read, it
 // returns an error that lists all faults.
@@ -51,20 +54,16 @@ func WriteFiles(l layout.Layout, c *config.Cluster) (changed []string, err error
 	if len(faults) > 0 {
 		return nil, fmt.Errorf("files of kube-apiserver: %w", errors.Join(faults...))
 	}
+	record := readWritten(l)
 	for _, f := range []struct {
 		name string
 		data []byte
-		perm os.FileMode
-	}{
-		{authenticationName, authentication, 0o600},
-		{auditPolicyName, auditPolicy, 0o600},
-		{abacName, abac, 0o600},
-	} {
-		if f.data == nil {
+	}{{authenticationName, authentication}, {auditPolicyName, auditPolicy}, {abacName, abac}} {
+		if f.data == nil || h.usersOwn(f.name) {
 			continue
 		}
-		path := h.file(f.name)
-		wrote, err := writeChanged(path, f.data, f.perm)
+		path := h.ownFile(f.name)
+		wrote, err := record.write(l, path, f.data)
 		if err != nil {
 			return changed, err
 		}
@@ -166,7 +165,7 @@ func authenticationConfig(c *config.Cluster) ([]byte, error) {
 // requests if it has none. It returns an error if the balancers could not check the API servers'
 // health.
 func ownAuthentication(file string) ([]byte, error) {
-	text, err := os.ReadFile(file)
+	text, err := readText(file)
 	if err != nil {
 		return nil, fmt.Errorf("apiServer.authenticationFile: %w", err)
 	}
@@ -199,7 +198,7 @@ func issuer(o config.OIDC) (jwt, error) {
 	j.Issuer.URL = o.IssuerURL
 	j.Issuer.Audiences = []string{o.ClientID}
 	if o.CAFile != "" {
-		ca, err := os.ReadFile(o.CAFile)
+		ca, err := readText(o.CAFile)
 		if err != nil {
 			return j, fmt.Errorf("apiServer.oidc.caFile: %w", err)
 		}
@@ -262,7 +261,7 @@ func abacPolicy(a config.APIServer) ([]byte, error) {
 	if err != nil || !needsPolicy(a) {
 		return nil, err
 	}
-	data, err := os.ReadFile(a.ABACPolicyFile)
+	data, err := readText(a.ABACPolicyFile)
 	if err != nil {
 		return nil, fmt.Errorf("apiServer.abacPolicyFile: %w", err)
 	}
@@ -298,5 +297,18 @@ func checkTokens(path string) error {
 	if fi.Mode().Perm()&0o077 != 0 {
 		return fmt.Errorf("apiServer.tokenAuthFile: %s has mode %04o, so others can read the tokens; chmod 600 %s", path, fi.Mode().Perm(), path)
 	}
+	head, err := io.ReadAll(io.LimitReader(f, 4))
+	if err == nil {
+		err = lenient.CheckEncoding(head) // kube-apiserver would take the mark for a part of the first token
+	}
+	if err != nil {
+		return fmt.Errorf("apiServer.tokenAuthFile: %s: %w", path, err)
+	}
 	return nil
+}
+
+// readText reads a user's file whose content goes into one of ours.
+func readText(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	return []byte(lenient.Text(data)), err
 }

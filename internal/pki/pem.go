@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -10,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // PEM block types.
@@ -47,9 +50,9 @@ func encodeCert(der []byte) []byte {
 // parseCerts parses all certificates of a PEM text. There must be at least one.
 func parseCerts(data []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
-	for {
+	for rest := data; ; {
 		var b *pem.Block
-		if b, data = pem.Decode(data); b == nil {
+		if b, rest = pem.Decode(rest); b == nil {
 			break
 		}
 		if b.Type != blockCert {
@@ -62,9 +65,27 @@ func parseCerts(data []byte) ([]*x509.Certificate, error) {
 		certs = append(certs, c)
 	}
 	if len(certs) == 0 {
-		return nil, errors.New("it contains no PEM certificate")
+		return nil, NoPEM("certificate", data)
 	}
 	return certs, nil
+}
+
+// NoPEM returns the error for data that lacks a PEM block of some kind, with the likely cause.
+// Kubernetes reads the same files, so it would not help if hactl were more lenient.
+func NoPEM(kind string, data []byte) error {
+	lacks := errors.New("it contains no PEM " + kind)
+	block, _ := pem.Decode(data)
+	switch encoding := lenient.CheckEncoding(data); {
+	case block != nil:
+		return fmt.Errorf("%w, but a block of type %q", lacks, block.Type)
+	case bytes.HasPrefix(data, []byte{0x30, 0x82}), bytes.HasPrefix(data, []byte{0x30, 0x81}):
+		return fmt.Errorf("%w: it looks like DER or PKCS #12; convert it with openssl", lacks)
+	case bytes.Contains(data, []byte("-----BEGIN ")) && encoding == nil:
+		return fmt.Errorf("%w: it was cut short, or its lines were indented or joined", lacks)
+	case encoding != nil:
+		return fmt.Errorf("%w: %w", lacks, encoding)
+	}
+	return lacks
 }
 
 // errPassphrase is wrapped if a key has a passphrase, which nobody can type because certificates
@@ -77,10 +98,10 @@ func parseKey(data []byte) (crypto.Signer, error) {
 	if string(data) == elsewhere {
 		return nil, errElsewhere
 	}
-	for {
+	for rest := data; ; {
 		var b *pem.Block
-		if b, data = pem.Decode(data); b == nil {
-			return nil, errors.New("it contains no PEM private key")
+		if b, rest = pem.Decode(rest); b == nil {
+			return nil, NoPEM("private key", data)
 		}
 		if b.Type == "ENCRYPTED PRIVATE KEY" || b.Headers["DEK-Info"] != "" {
 			return nil, errPassphrase

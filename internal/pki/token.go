@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"bytes"
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
@@ -11,11 +10,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // The printed format of a token is
@@ -30,6 +31,9 @@ const (
 	tokenPrefix = "hactl1."
 	tokenBytes  = 32
 )
+
+// tokenForm finds a token in other text.
+var tokenForm = regexp.MustCompile(`hactl1\.(?:[0-9]+\.)?[\w-]{43}\.[0-9a-f]{8}`)
 
 // ErrToken is returned, wrapped, for text that is not a token of NewToken.
 var ErrToken = errors.New("not a token")
@@ -87,12 +91,14 @@ func parseToken(text string) (token, error) {
 	switch {
 	case text == "":
 		return bad("it is empty")
+	case strings.HasPrefix(text, "hactl-worker1."):
+		return bad("this one is for workers")
 	case !ok:
 		return bad("it does not begin with " + tokenPrefix + "; your own password is too weak, because anybody who records the network traffic can try guesses")
 	}
 	dot := strings.LastIndexByte(rest, '.')
 	if dot < 0 || rest[dot+1:] != tokenSum(rest[:dot]) {
-		return bad("its checksum is wrong: it was cut short or mistyped")
+		return bad("its checksum is wrong: " + lenient.Mistyped(text))
 	}
 	var t token
 	body := rest[:dot]
@@ -198,7 +204,10 @@ func ReadToken(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
 	}
-	text := string(bytes.TrimSpace(data))
+	text, n := FindToken(data)
+	if n > 1 {
+		return "", exitcode.Errorf(exitcode.Usage, "%s contains %d different tokens", path, n).WithHint("keep only the one that the other masters have")
+	}
 	if text == "" {
 		return "", exitcode.Errorf(exitcode.Usage, "there is no token in %s: %w", path, fs.ErrNotExist).WithHint("%s (on one master; copy it to the others)", hint)
 	}
@@ -206,6 +215,16 @@ func ReadToken(path string) (string, error) {
 		return "", exitcode.Errorf(exitcode.Usage, "the token in %s: %w", path, err).WithHint("%s", hint)
 	}
 	return text, nil
+}
+
+// FindToken returns the first token in a file's content, however it was saved or pasted, and how
+// many there are. If there is none, CheckToken can say what is wrong with text.
+func FindToken(data []byte) (text string, n int) {
+	found, squeezed := lenient.Secrets(lenient.Text(data), tokenForm)
+	if len(found) == 0 {
+		return squeezed, 0
+	}
+	return found[0], len(found)
 }
 
 // DeriveKey derives a key of n bytes (at most 8160) from a token for one purpose, with

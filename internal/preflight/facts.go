@@ -13,6 +13,8 @@ import (
 // Facts is what was found out about a machine. If something could not be examined, the error is
 // in a field beside it.
 type Facts struct {
+	Restoring bool // see Config
+
 	Cluster   *config.Cluster // nil: it could not be read or is invalid; ConfigErr says why
 	ConfigErr error
 

@@ -43,7 +43,7 @@ const gatherTimeout = 10 * time.Second
 func Gather(ctx context.Context, cfg Config) Facts {
 	f := Facts{
 		Cluster: cfg.Cluster, ConfigErr: cfg.ClusterErr, Wanted: cfg.Name,
-		Peers: cfg.Peers, Machine: cfg.Machine,
+		Peers: cfg.Peers, Machine: cfg.Machine, Restoring: cfg.Restoring,
 		UID: os.Geteuid(), Release: version.String(), CPUs: cpus(),
 	}
 	if f.Cluster == nil && f.ConfigErr == nil {

@@ -25,6 +25,13 @@ func judgeConfig(f *Facts, v *verdict) {
 		for _, w := range f.Cluster.Misplaced() {
 			v.Add(f.unlessMember(), "hactl config validate", "%v", w)
 		}
+		level := f.unlessMember()
+		if f.Restoring { // the backup's cluster ran with them
+			level = Warning
+		}
+		for _, w := range f.Cluster.Unusable() {
+			v.Add(level, "hactl config validate", "%v", w)
+		}
 		return
 	}
 	faults := config.FieldErrors(f.ConfigErr)

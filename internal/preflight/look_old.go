@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 // controlPlane are the names of programs that only run on masters, including distributions that
@@ -74,7 +75,7 @@ func (o *Old) lookCA(file string) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		o.CAErr = fmt.Errorf("%s: no PEM", file)
+		o.CAErr = fmt.Errorf("%s: %w", file, pki.NoPEM("certificate", text))
 		return
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)

@@ -7,9 +7,9 @@
 package kubeadm
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
-	"io"
+	"fmt"
 	"maps"
 	"net"
 	"regexp"
@@ -18,33 +18,40 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/hactl/hactl/internal/config"
 )
 
 // ErrNotKubeadm is returned for a file that contains no kubeadm configuration.
 var ErrNotKubeadm = errors.New("it contains no InitConfiguration, ClusterConfiguration or JoinConfiguration of kubeadm.k8s.io")
 
-// Import reads a kubeadm file with any number of documents. The returned cluster need not be
-// valid: kubeadm's file does not name all masters, and the missing ones have no address. left
-// lists the fields without a counterpart, by kind and path.
-func Import(data []byte) (c *config.Cluster, left []string, err error) {
-	c = config.Default()
-	c.Name = "kubernetes" // kubeadm's default
+// Result is a converted configuration.
+type Result struct {
+	// Cluster need not be valid: kubeadm's file does not name all masters, and the missing ones have
+	// no address.
+	Cluster *config.Cluster
+	Left    []string // the fields without a counterpart, by kind and path; some with the reason
+	Notes   []string // what has changed, and what the masters need
+}
+
+// serviceSubnet is kubeadm's default, which is larger than hactl's.
+const serviceSubnet = "10.96.0.0/12"
+
+// Import reads a kubeadm file with any number of documents, or the ConfigMap kubeadm-config.
+func Import(data []byte) (*Result, error) {
+	docs, err := documents(data, true)
+	if err != nil {
+		return nil, err
+	}
+	c := config.Default()
+	c.Name, c.Kubernetes.ServiceCIDR = "kubernetes", serviceSubnet // kubeadm's defaults
+	r := &Result{Cluster: c}
 	known, named, bind := false, false, 0
-	for dec := yaml.NewDecoder(bytes.NewReader(data)); ; {
-		var doc document
-		if err := dec.Decode(&doc.fields); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, nil, err
-		}
+	for _, doc := range docs {
 		version, kind := doc.text("apiVersion"), doc.text("kind")
 		switch {
 		case !strings.HasPrefix(version, "kubeadm.k8s.io/"):
 			if kind != "" {
-				left = append(left, kind)
+				r.Left = append(r.Left, kind)
 			}
 			continue
 		case kind == "InitConfiguration":
@@ -57,21 +64,22 @@ func Import(data []byte) (c *config.Cluster, left []string, err error) {
 				c.AddMaster(doc.text("nodeRegistration.name"), address)
 			}
 		case kind == "ClusterConfiguration":
-			named = cluster(c, &doc)
+			named = r.cluster(doc)
 		}
 		known = true
 		for _, path := range doc.rest() {
-			left = append(left, kind+"."+path)
+			r.Left = append(r.Left, kind+"."+path)
 		}
 	}
 	if !known {
-		return nil, nil, ErrNotKubeadm
+		return nil, ErrNotKubeadm
 	}
 	if bind != 0 && !named {
 		c.FrontDoor.Port = bind
 	}
 	finish(c)
-	return c, left, nil
+	r.adaptFlags()
+	return r, nil
 }
 
 // defaultMasters is the number of masters that the result has at least.
@@ -89,13 +97,18 @@ func finish(c *config.Cluster) {
 }
 
 // cluster converts a ClusterConfiguration, and reports whether it has the port that clients use.
-func cluster(c *config.Cluster, doc *document) (port bool) {
+func (r *Result) cluster(doc *document) (port bool) {
+	c := r.Cluster
 	set := func(field *string, path string) {
 		if s := doc.text(path); s != "" {
 			*field = s
 		}
 	}
 	set(&c.Name, "clusterName")
+	if name := label(c.Name); name != c.Name {
+		r.Notes = append(r.Notes, fmt.Sprintf("the cluster's name is %s instead of %s, which is not a DNS label", name, c.Name))
+		c.Name = name
+	}
 	set(&c.Kubernetes.ServiceCIDR, "networking.serviceSubnet")
 	set(&c.Kubernetes.ClusterCIDR, "networking.podSubnet")
 	if d := doc.text("networking.dnsDomain"); d != "" && d != "cluster.local" {
@@ -122,13 +135,20 @@ func cluster(c *config.Cluster, doc *document) (port bool) {
 		c.APIServer.ExtraArgs = args
 	}
 	for i := range c.Singletons {
-		path := map[string]string{config.KubeScheduler: "scheduler", config.KubeControllerManager: "controllerManager"}[c.Singletons[i].Name]
-		if args := doc.args(path + ".extraArgs"); len(args) > 0 {
+		if args := doc.args(sections[c.Singletons[i].Name] + ".extraArgs"); len(args) > 0 {
 			c.Singletons[i].ExtraArgs = args
 		}
 	}
 	etcd(c, doc)
 	return port
+}
+
+var notInLabel = regexp.MustCompile(`[^a-z0-9-]+`)
+
+// label turns a name such as kubespray's cluster.local into a DNS label.
+func label(name string) string {
+	name = notInLabel.ReplaceAllString(strings.ToLower(name), "-")
+	return cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "kubernetes")
 }
 
 // etcd converts the flags for which hactl has fields.

@@ -37,10 +37,11 @@ kind: KubeletConfiguration
 `
 
 func TestImport(t *testing.T) {
-	c, left, err := Import([]byte(whole))
+	r, err := Import([]byte(whole))
 	if err != nil {
 		t.Fatal(err)
 	}
+	c, left := r.Cluster, r.Left
 	text, err := config.Brief(c)
 	if err != nil {
 		t.Fatal(err)
@@ -98,15 +99,18 @@ etcd:
 }
 
 func TestImportOfAMinimalFile(t *testing.T) {
-	c, _, err := Import([]byte("apiVersion: kubeadm.k8s.io/v1beta3\nkind: InitConfiguration\nlocalAPIEndpoint: {advertiseAddress: 10.0.0.11, bindPort: 8443}\n" +
+	r, err := Import([]byte("apiVersion: kubeadm.k8s.io/v1beta3\nkind: InitConfiguration\nlocalAPIEndpoint: {advertiseAddress: 10.0.0.11, bindPort: 8443}\n" +
 		"---\napiVersion: kubeadm.k8s.io/v1beta3\nkind: ClusterConfiguration\nkubernetesVersion: stable-1\ncontrolPlaneEndpoint: 10.0.0.11\n"))
-	if err != nil || c.Name != "kubernetes" || c.FrontDoor.Host != "" || c.FrontDoor.Port != 8443 || c.Kubernetes.Version != config.Default().Kubernetes.Version || len(c.Unaddressed()) != 2 {
-		t.Errorf("%+v, %v", c, err)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if _, _, err := Import([]byte("apiVersion: v1\nkind: Pod\n")); !errors.Is(err, ErrNotKubeadm) {
+	if c := r.Cluster; c.Name != "kubernetes" || c.FrontDoor.Host != "" || c.FrontDoor.Port != 8443 || c.Kubernetes.Version != config.Default().Kubernetes.Version || len(c.Unaddressed()) != 2 {
+		t.Errorf("%+v", c)
+	}
+	if _, err := Import([]byte("apiVersion: v1\nkind: Pod\n")); !errors.Is(err, ErrNotKubeadm) {
 		t.Errorf("a pod: %v", err)
 	}
-	if _, _, err := Import([]byte("a: [")); err == nil {
+	if _, err := Import([]byte("a: [")); err == nil {
 		t.Error("no error for what is no YAML")
 	}
 }
@@ -115,11 +119,11 @@ func FuzzImport(f *testing.F) {
 	f.Add([]byte(whole))
 	f.Add([]byte("apiVersion: kubeadm.k8s.io/v1beta3\nkind: ClusterConfiguration\napiServer: []\netcd: {local: 1}\nnetworking: {serviceSubnet: {}}"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		c, _, err := Import(data)
+		r, err := Import(data)
 		if err != nil {
 			return
 		}
-		if _, err := config.Brief(c); err != nil {
+		if _, err := config.Brief(r.Cluster); err != nil {
 			t.Fatal(err)
 		}
 	})

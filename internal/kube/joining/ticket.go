@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/lenient"
 )
 
 // Ticket has everything that a machine needs to become a node of a cluster, in one string:
@@ -59,11 +61,20 @@ func ticketSum(text string) string {
 // tokenForm is the format of a bootstrap token.
 var tokenForm = regexp.MustCompile(`^([a-z0-9]{6})\.([a-z0-9]{16})$`)
 
-// ParseTicket parses the printable form, even if it was broken into lines. Its errors never
-// contain it.
+// ticketForm finds a ticket in other text.
+var ticketForm = regexp.MustCompile(`hactl-worker1\.[\w-]+\.[0-9a-f]{8}`)
+
+// ParseTicket parses the printable form, however it was saved or pasted. Its errors never contain
+// it.
 func ParseTicket(text string) (Ticket, error) {
 	bad := func(why string) (Ticket, error) { return Ticket{}, fmt.Errorf("%w: %s", ErrTicket, why) }
-	text = strings.Join(strings.Fields(text), "")
+	found, text := lenient.Secrets(lenient.Text([]byte(text)), ticketForm)
+	if len(found) > 1 {
+		return bad("there are several different ones")
+	}
+	if len(found) == 1 {
+		text = found[0]
+	}
 	rest, ok := strings.CutPrefix(text, TicketPrefix)
 	body, sum, dot := strings.Cut(rest, ".")
 	switch {
@@ -74,7 +85,7 @@ func ParseTicket(text string) (Ticket, error) {
 	case !ok:
 		return bad("it does not begin with " + TicketPrefix)
 	case !dot || sum != ticketSum(body):
-		return bad("its checksum is wrong: it was cut short or mistyped")
+		return bad("its checksum is wrong: " + lenient.Mistyped(text))
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(body)
 	head, der, line := bytes.Cut(raw, []byte("\n"))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/lenient/lenienttest"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -41,8 +42,8 @@ func TestTicket(t *testing.T) {
 	want := ticket(t)
 	want.CA = append(want.CA, ca(t)...) // two, while a CA is being replaced
 	text := want.String()
-	for name, given := range map[string]string{"as printed": text, "broken into lines": " " + text[:80] + "\n  " + text[80:] + "\n"} {
-		if got, err := ParseTicket(given); err != nil || !reflect.DeepEqual(got, want) {
+	for name, given := range lenienttest.Files(text) {
+		if got, err := ParseTicket(string(given)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}

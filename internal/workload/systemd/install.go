@@ -135,7 +135,7 @@ func (in *Installer) Install(ctx context.Context, want map[string][]byte) error 
 		return err
 	}
 	for _, name := range changed {
-		if err := writeUnit(filepath.Join(in.dir, name), want[name]); err != nil {
+		if err := WriteUnit(filepath.Join(in.dir, name), want[name]); err != nil {
 			return fmt.Errorf("install %s: %w", name, err)
 		}
 	}
@@ -143,10 +143,15 @@ func (in *Installer) Install(ctx context.Context, want map[string][]byte) error 
 	return in.reload(ctx)
 }
 
-// writeUnit writes a unit file that everybody can read, because systemd shows its content to
+// WriteUnit writes a unit file that everybody can read, because systemd shows its content to
 // everybody anyway. It keeps stricter permissions that an administrator has set on an existing
-// file.
-func writeUnit(path string, text []byte) error {
+// file, and a copy of one that hactl did not write (atomicfile.Copies).
+func WriteUnit(path string, text []byte) error {
+	if old, err := os.ReadFile(path); err == nil && len(old) > 0 && !bytes.HasPrefix(old, []byte("# "+rendered)) {
+		if err := atomicfile.KeepCopy(path); err != nil {
+			return err
+		}
+	}
 	perm := fs.FileMode(0o644)
 	if fi, err := os.Stat(path); err == nil {
 		perm &= fi.Mode().Perm() | 0o600

@@ -16,11 +16,26 @@ func TestAClosedUnitFileStaysClosed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := writeUnit(path, []byte("[Service]\n")); err != nil {
+		if err := WriteUnit(path, []byte("[Service]\n")); err != nil {
 			t.Fatal(err)
 		}
 		if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != c.want {
 			t.Errorf("after chmod %o: %v, want %o", c.chmod, fi.Mode().Perm(), c.want)
 		}
+	}
+}
+
+func TestSomebodyElsesUnitIsKept(t *testing.T) {
+	const theirs = "[Service]\nExecStart=/usr/local/bin/kube-apiserver\n"
+	dir := t.TempDir()
+	path := filepath.Join(dir, "kube-apiserver.service")
+	for _, text := range []string{theirs, "# " + rendered + " 1", "# " + rendered + " 2"} {
+		if err := WriteUnit(path, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kept, err := os.ReadFile(path + ".before-hactl")
+	if all, _ := os.ReadDir(dir); err != nil || string(kept) != theirs || len(all) != 2 {
+		t.Errorf("kept %q among %v: %v", kept, all, err)
 	}
 }

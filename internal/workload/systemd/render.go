@@ -250,7 +250,7 @@ func (r *renderer) confine(u workload.Unit, box Sandbox, noUsers bool) {
 		}
 		r.set("ProtectProc", "invisible")
 	}
-	paths := append(slices.Clone(box.ReadWrite), u.Exec...)
+	paths := slices.Concat(box.ReadWrite, box.Reads, pathsIn(u.Exec))
 	if !slices.ContainsFunc(paths, under("/tmp", "/var/tmp")) {
 		r.on("PrivateTmp")
 	}
@@ -343,6 +343,14 @@ func (r *renderer) hide(u workload.Unit, box Sandbox) {
 	if len(paths) > 0 {
 		r.words("InaccessiblePaths", false, optional...)
 	}
+}
+
+// pathsIn returns the arguments, and their parts that may be paths, as in --flag=/a,/b.
+func pathsIn(args []string) (paths []string) {
+	for _, arg := range args {
+		paths = append(paths, strings.FieldsFunc(arg, func(r rune) bool { return r == '=' || r == ',' })...)
+	}
+	return paths
 }
 
 // names reports whether an argument contains the path, or one below it.

@@ -14,6 +14,8 @@ import (
 type Sandbox struct {
 	// ReadWrite lists folders that it can write. They need not exist yet.
 	ReadWrite []string
+	// Reads lists files that it needs although its command line does not name them.
+	Reads []string
 	// Hidden lists files and folders that it cannot see, unless its command line names them. They
 	// need not exist yet.
 	Hidden []Hidden

@@ -1,0 +1,43 @@
+package atomicfile
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+const copySuffix = ".before-hactl"
+
+// KeepCopy copies a file that is about to be replaced to PATH.before-hactl, for its owner only.
+// Earlier copies stay: a different content gets a number. A missing file needs no copy.
+func KeepCopy(path string) error {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for n, to := 2, path+copySuffix; err == nil; n, to = n+1, path+copySuffix+"."+strconv.Itoa(n) {
+		var earlier []byte
+		switch earlier, err = os.ReadFile(to); {
+		case errors.Is(err, fs.ErrNotExist):
+			return Write(to, data, 0o600)
+		case err == nil && bytes.Equal(earlier, data):
+			return nil
+		}
+	}
+	return err
+}
+
+// Copies lists the copies that KeepCopy has made in dir.
+func Copies(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // without the directory, there are none
+	for _, e := range entries {
+		if strings.Contains(e.Name(), copySuffix) && !strings.HasPrefix(e.Name(), ".") {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}

@@ -1,0 +1,58 @@
+package config
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+)
+
+const twoMasters = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.21}, {name: m2, address: 192.0.2.22}]\n"
+
+// These configurations still load, so that a master that has one starts.
+func TestUnusable(t *testing.T) {
+	key, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := func(flags string) string { return "apiServer: {extraArgs: {" + flags + "}}" }
+	scheduler := func(more string) string { return "singletons: [{name: kube-scheduler, " + more + "}]" }
+	for text, want := range map[string]string{
+		api("advertise-address: 192.0.2.21"):                        "advertise the address of one",
+		api("advertise-address: 192.0.2.10"):                        "", // a virtual one
+		api("bind-address: 192.0.2.21"):                             "its own master's address",
+		api("bind-address: 127.0.0.1"):                              "its own master's address",
+		api("bind-address: 0.0.0.0, secure-port: 6444"):             "",
+		api("secure-port: 6443"):                                    "apiServer.port",
+		api("oidc-client-id: shop"):                                 "apiServer.oidc",
+		api("anonymous-auth: true"):                                 "anonymous requests",
+		api("anonymous-auth: true, authentication-config: /a.yaml"): "",
+		api("insecure-port: 0"):                                     "no longer has",
+		scheduler("extraArgs: {bind-address: 192.0.2.21}"):          "loopback",
+		scheduler("extraArgs: {bind-address: 0.0.0.0}"):             "",
+		scheduler("extraArgs: {secure-port: 1234}"):                 "port 10259",
+
+		scheduler("healthURL: 'https://127.0.0.1:1234', extraArgs: {secure-port: 1234}"): "",
+		"etcd: {backup: {recipients: [age1" + strings.Repeat("q", 58) + "]}}":            "checksum",
+		"etcd: {backup: {recipients: [" + key.Recipient().String() + "]}}":               "",
+	} {
+		c, err := Parse("f", []byte(twoMasters+text))
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		if got := c.Unusable(); (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Error(), want) {
+			t.Errorf("%s: %v, want %q", text, got, want)
+		}
+	}
+}
+
+func TestDurationsInDays(t *testing.T) {
+	c, err := Parse("f", []byte(twoMasters+"etcd: {backup: {every: 1d, rehearse: 1w}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if every, err := c.Etcd.Backup.RehearseEvery(); err != nil || every != 7*24*time.Hour || c.Etcd.Backup.Every != 24*time.Hour {
+		t.Errorf("%+v: %v, %v", c.Etcd.Backup, every, err)
+	}
+}
