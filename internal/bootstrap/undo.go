@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/etcdcluster"
@@ -62,7 +63,11 @@ func PlanUndo(l layout.Layout, dir string) (*Undo, error) {
 }
 
 var errNothingToUndo = exitcode.Errorf(exitcode.Refused, "this machine has no data from before a restore").
-	WithHint("if a restore made it a master, hactl reset --force empties it again")
+	WithHint("nothing, if no restore has run here; if one made this empty machine a master, hactl reset --force empties it again")
+
+// undoWithin is for how long a finished restore is undone without naming the old data. Users type
+// the command on every master, also on those that their restore never reached.
+const undoWithin = 24 * time.Hour
 
 // findFinished finds the data of the cluster that this machine left last.
 func (u *Undo) findFinished(own etcdcluster.Generation) error {
@@ -74,7 +79,10 @@ func (u *Undo) findFinished(own etcdcluster.Generation) error {
 			return ErrUndone
 		case !slices.Contains(own.Ancestors, old.ClusterID()):
 			return exitcode.Errorf(exitcode.Refused, "the data that were put aside last (%s) are not from before this cluster's restore", old).
-				WithHint("if you want them: hactl restore --put-back %s", old.Dir)
+				WithHint("if you want them: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
+		case time.Since(own.Began) > undoWithin || cutBeforeAnyChange(u.layout):
+			return exitcode.Errorf(exitcode.Refused, "the last restore that changed this machine is that of %s, which may not be the one that you mean", own.Began.Format(time.RFC3339)).
+				WithHint("to undo that one: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
 		}
 		u.Data, u.back = &old, old.ClusterID()
 		return nil
@@ -179,6 +187,9 @@ func (r *run) refuseMixedState() error {
 		return err
 	}
 	files, err := checkpoint.Open(l, change.Back)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // somebody has removed the copy
+	}
 	if err != nil || !files.Keys {
 		return err
 	}
@@ -201,7 +212,7 @@ func WithWayOut(l layout.Layout, interrupted bool, err error) error {
 	code := exitcode.Of(err)
 	switch {
 	case pending && change.Stage == checkpoint.Restoring:
-		back := "hactl restore --undo on every master"
+		back := "hactl restore --undo, on every master where it has begun"
 		if change.Back == "" {
 			back = "hactl reset --force"
 		}
@@ -216,7 +227,12 @@ func WithWayOut(l layout.Layout, interrupted bool, err error) error {
 }
 
 // startsRestored reports whether a restore was interrupted while it waited for the services.
-func startsRestored(l layout.Layout) bool {
+func startsRestored(l layout.Layout) bool { return restoreCutAt(l, StepStart, StepServe, StepNode) }
+
+// cutBeforeAnyChange reports whether the last command was a restore that ended during its checks.
+func cutBeforeAnyChange(l layout.Layout) bool { return restoreCutAt(l, StepPreflight, StepBackup) }
+
+func restoreCutAt(l layout.Layout, steps ...string) bool {
 	last, err := ReadJournal(l)
-	return err == nil && last.Command == CommandRestore && slices.Contains([]string{StepStart, StepServe, StepNode}, last.InterruptedAt())
+	return err == nil && last.Command == CommandRestore && slices.Contains(steps, last.InterruptedAt())
 }

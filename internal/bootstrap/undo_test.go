@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/etcdcluster"
@@ -101,4 +102,37 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 			t.Errorf("the same backup again: repeated: %v, %v", again.Repeated, err)
 		}
 	}
+}
+
+// --undo is typed on every master. One that the restore never reached must not undo an earlier one.
+func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
+	t.Parallel()
+	database, m := snapshot(t, 1), newMachines(t, 1)[0]
+	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, m.name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.NoFsync = true
+	for range 2 {
+		if _, err := etcdcluster.Restore(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-1"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if undo, err := PlanUndo(m.layout, ""); err != nil || undo.Data == nil {
+		t.Fatalf("right after the restore: %+v, %v", undo, err)
+	}
+	refused := func(when string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := PlanUndo(m.layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--put-back") {
+			t.Errorf("%s: %v", when, err)
+		}
+	}
+	cut := &journal{path: JournalFile(m.layout), Record: Record{Version: journalVersion, Command: CommandRestore}}
+	refused("another restore ended during its download", cut.begin(StepBackup))
+	own, err := etcdcluster.ReadGeneration(m.layout.State())
+	own.Began = time.Now().Add(-2 * undoWithin)
+	refused("long after it", errors.Join(err, os.Remove(cut.path), own.Save(m.layout.State())))
 }
