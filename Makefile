@@ -128,7 +128,7 @@ monitoring: ## the alerts, as Prometheus' own tool tests them
 .PHONY: alerts
 alerts: build kube ## a real Prometheus sees each alert fire for its fault, and end after it; a full etcd is repaired (8 min)
 	@deploy/vagrant/lxc/packages prometheus
-	$(GO) test -tags e2e,alerts -count=1 -timeout 40m -run '^Test(Alerts|FullOfHistory)$$' ./test/e2e
+	$(GO) test -tags e2e,alerts -count=1 -timeout 40m -run '^Test(Alerts|FullOfHistory|DamageIsRepaired)$$' ./test/e2e
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
@@ -102,6 +104,11 @@ func TestEtcdCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &list); err != nil || !list.Quorum || list.Leader != leader.Name || len(list.Members) != 3 || list.Members[0].IDText == "" {
 		t.Errorf("member list -o json: %+v, %v\n%s", list, err, out)
 	}
+
+	etcdtest.Raise(t, c.Client(), etcdserverpb.AlarmType_CORRUPT, 0)
+	out, _ = run(0, "etcd", "alarm", "list")
+	contains("an alarm that names no member", out, "CORRUPT", "hactl etcd alarm disarm")
+	run(0, "etcd", "alarm", "disarm")
 
 	// Refusals suggest a safe change.
 	_, errOut = run(exitcode.Refused, "etcd", "member", "add", "m2")

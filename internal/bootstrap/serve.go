@@ -109,9 +109,7 @@ func notServing(r *status.Report, self string) []string {
 // outOfSpace reports whether etcd refuses all writes, so that no singleton can get a term. That
 // lasts until every master has a larger quota: waiting for it here would keep the next master
 // from getting its own.
-func outOfSpace(r *status.Report) bool {
-	return slices.ContainsFunc(r.Etcd.Members, func(m status.Member) bool { return slices.Contains(m.Alarms, "NOSPACE") })
-}
+func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }
 
 // node enables and starts kubelet and the container runtime, if installed. Without a kubelet the
 // machine is not a node, and its runtime is left alone.

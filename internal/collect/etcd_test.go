@@ -89,6 +89,16 @@ func TestEtcd(t *testing.T) {
 		return nil
 	})
 	raise(t, client, c.Members[1], etcdserverpb.AlarmRequest_DEACTIVATE)
+	etcdtest.Raise(t, client, etcdserverpb.AlarmType_NOSPACE, 0xdead)
+	see("the alarm of a former member", func(e status.Etcd) error {
+		if !slices.Equal(e.Alarms, []string{"NOSPACE"}) {
+			return fmt.Errorf("the alarms")
+		}
+		return nil
+	})
+	if _, err := client.AlarmDisarm(t.Context(), &clientv3.AlarmMember{}); err != nil {
+		t.Fatal(err)
+	}
 
 	leader := c.Leader()
 	leader.Pause()

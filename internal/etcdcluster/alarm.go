@@ -120,7 +120,7 @@ func (a *Admin) SettleCorrupt(ctx context.Context) (raised, ended []Alarm, err e
 	if len(c.majority) == 0 {
 		return nil, nil, &RefusedError{
 			Step: Step{Kind: "disarm", Peer: Peer{Name: "the cluster"}}, Why: "no majority of the voters has the same data, so nobody can tell which is damaged",
-			Safe: "start the members that are down; if that is impossible, see docs/disaster.md, Damaged data",
+			Safe: "start the members that are down; if that is impossible, see docs/etcd.md, Damaged data",
 		}
 	}
 	if ms, err = a.Members(ctx); err != nil { // the comparison took time

@@ -203,3 +203,21 @@ func TestReplaceChecksItsSource(t *testing.T) {
 	waitAlarms(t, admin)
 	mustPut(t, blamed, "other", "v")
 }
+
+// One member is lost, and the other two differ. Only a person can choose between them.
+func TestWithoutAMajorityAPersonDecides(t *testing.T) {
+	t.Parallel()
+	bad, good := withDamagedLeader(t)
+	admin := adminOf(append(good, bad))
+	mustStop(t, good[1])
+	etcdtest.Raise(t, bad.client(), etcdserverpb.AlarmType_CORRUPT, 0)
+	waitAlarms(t, admin, Alarm{ID: "0", Kind: Corrupt})
+	wantErr(t, admin.Disarm(within(t)), ErrRefused)
+	for _, m := range []*master{good[1], bad} {
+		if _, err := admin.Do(within(t), Step{Kind: Remove, Peer: Peer{m.cfg.Name, m.cfg.PeerURL}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testwait.For(t, "the end of the alarm", patience, func() error { return admin.Disarm(within(t)) })
+	mustPut(t, good[0], "other", "v")
+}

@@ -201,7 +201,7 @@ func (a *Admin) checkSource(ctx context.Context, ms []MemberStatus, cfg Config) 
 	case len(damaged) > 0 && len(c.majority) > 0:
 		return refused(repairFirst(damaged[0]), "the data of %s is damaged; a new member might copy it", strings.Join(damaged, " and "))
 	case c.differ || len(damaged) > 0:
-		return refused(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/disaster.md, Damaged data", cfg.Name),
+		return refused(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/etcd.md, Damaged data", cfg.Name),
 			"the other members' data differs, and no majority can tell which is damaged; a new member might copy it")
 	case !c.complete && hasData(cfg.DataDir):
 		return refused("run the same command again; hactl etcd member list shows who is behind", "the other members' data could not be compared")

@@ -33,9 +33,10 @@ const (
 	compactRetention = "8h"
 	// While etcd compacts its history, nothing can be written, and reads wait for that. It does this batch
 	// by batch. etcd's own 1,000 revisions would keep clients waiting for more than a second if the objects
-	// are large. The pause between two batches shrinks with them: with etcd's own 10 ms, the pauses alone
-	// would take 100 s per million revisions.
-	compactionBatch = 100
+	// are large. But each batch costs a commit and a pause, and a full database accepts no writes until it
+	// is compacted. So the pause is short: four commits and pauses take about as long as etcd's one commit
+	// and 10 ms, if a commit takes 2 ms.
+	compactionBatch = 250
 	compactionPause = time.Millisecond
 
 	snapshotCount   = 10_000      // entries between two Raft snapshots; etcd's own

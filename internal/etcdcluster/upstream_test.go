@@ -38,7 +38,7 @@ func TestWhatWeRelyOnInEtcd(t *testing.T) {
 	}
 	startAll(ms)
 	t.Run("MsgForgetLeader and MsgHup reach Raft through Process: succession.go", func(t *testing.T) { electsOnRequest(t, ms) })
-	t.Run("ForceSnapshot writes a snapshot with the next entry: member.go", func(t *testing.T) { snapshotsOnRequest(t, ms[0]) })
+	t.Run("ForceSnapshot writes a snapshot with the next entry: refused.go", func(t *testing.T) { snapshotsOnRequest(t, ms[0]) })
 	t.Run("the errors after which the client repeats a write: relay", repeatsOnlyAfter)
 	t.Run("the number of comparisons in a transaction: fence.go", func(t *testing.T) {
 		if embed.DefaultMaxTxnOps != maxCompares {
@@ -63,10 +63,12 @@ func hasTexts(t *testing.T) {
 		{"member.go", "etcdserver/api/rafthttp/util.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/bootstrap.go", `has already been bootstrapped"`},
 		{"member.go", "etcdserver/bootstrap.go", `"cannot fetch cluster info`},
-		{"member.go", "etcdserver/corrupt.go", `found data inconsistency with peers"`},
+		{"zaplog.go", "etcdserver/api/membership/cluster.go", strconv.Quote(replayedAdditionLine) + `, zap.String("cluster-id", c.cid.String()),
+			zap.String("local-member-id", c.localID.String()), zap.String("added-peer-id", m.ID.String())`},
+		{"alarm.go", "etcdserver/api/v3rpc/maintenance.go", `resp.Errors = append(resp.Errors, a.String())`},
 		{"repeat.go: ErrProposalDropped", "etcdserver/api/v3rpc/util.go", `return status.Error(codes.Unknown, err.Error())`},
 		{"upkeep.go", "storage/mvcc/kvstore.go", `has been compacted"`},
-		{"the copy of a defragmentation", "storage/backend/backend.go", `os.CreateTemp(dir, "db.tmp.*")`},
+		{"data.go", "storage/backend/backend.go", `os.CreateTemp(dir, "db.tmp.*")`},
 		{"work.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "defrag_inflight"`},
 		{"work.go", "etcdserver/metrics.go", `Subsystem: "server", Name: "snapshot_apply_in_progress_total"`},
 		{"agent/diskpace.go", "storage/wal/metrics.go", `Subsystem: "disk", Name: "wal_fsync_duration_seconds"`},
