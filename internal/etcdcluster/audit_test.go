@@ -152,17 +152,25 @@ func TestAnOvertakenCompactionIsMadeUpFor(t *testing.T) {
 	stored := func(revision int64) bool {
 		return slices.ContainsFunc(kv.HashStorage().Hashes(), func(h mvcc.KeyValueHash) bool { return h.Revision == revision })
 	}
+	// The value is right during the compactions, or etcd's own check might raise the alarm.
+	thenDamage := func(compactions func()) func() {
+		return func() {
+			etcdtest.Rot(t, cl, bad.cfg.DataDir, "k", "evil value", "good value")
+			compactions()
+			etcdtest.Rot(t, cl, bad.cfg.DataDir, "k", "good value", "evil value")
+		}
+	}
 	at := write(2) - 1
-	if err := auditFor(t, bad, 3, func() { compact(at, clientv3.WithCompactPhysical()) }); err != nil || !stored(at) {
+	if err := auditFor(t, bad, 3, thenDamage(func() { compact(at, clientv3.WithCompactPhysical()) })); err != nil || !stored(at) {
 		t.Fatalf("after an ordinary compaction, which etcd checks: %v", err)
 	}
-	wantErr(t, auditFor(t, bad, 3, func() {
+	wantErr(t, auditFor(t, bad, 3, thenDamage(func() {
 		for n := 50; stored(at); n *= 2 { // until the first takes long enough
 			at = write(n) - 1
 			compact(at - 1)
 			compact(at, clientv3.WithCompactPhysical())
 		}
-	}), ErrCorrupt)
+	})), ErrCorrupt)
 }
 
 // An older release's daily check blames a follower for a damaged leader. Following that advice must
