@@ -84,7 +84,8 @@ type Agent struct {
 	standby      *standby
 	missing      *missing
 	drills       *drill.Target
-	asked        atomic.Pointer[time.Time] // when the watchdog last started a round
+	cache        atomic.Pointer[status.Cache] // what the API server served at the last check; nil: unknown
+	asked        atomic.Pointer[time.Time]    // when the watchdog last started a round
 }
 
 // New creates an agent's parts without starting them. It returns an error if the master's keys or
@@ -224,6 +225,8 @@ func (a *Agent) Run(ctx context.Context) error {
 			return etcdcluster.ReadHolding(a.cfg.Layout.State(), a.cfg.Layout.EtcdData()), nil
 		},
 		Generation: a.generation,
+		History:    a.history,
+		Discard:    func(d etcdcluster.Discard) error { return d.Order(a.cfg.Layout.State()) },
 		Handlers:   a.handlers(),
 		Shown:      shown,
 		ReadersCA:  readersCA,
@@ -273,6 +276,8 @@ func (a *Agent) ownServices() []supervise.Service {
 		{Name: "backends", Run: a.followBackends},
 		{Name: "learners", Run: a.learners.Run},
 		{Name: "rejoin", Run: a.rejoiner.Run},
+		{Name: "exchanges", Run: a.followExchanges},
+		{Name: "cache", Run: a.checkCache},
 		{Name: "upkeep", Run: a.keeper.Run},
 		{Name: "trends", Run: a.newTrends().Run},
 		{Name: "bindings", Run: a.binder.Run},
@@ -334,6 +339,7 @@ func (a *Agent) node(ctx context.Context) (*status.Node, error) {
 		sources.OwnEtcd.Spare = a.standby.reported.Load()
 	}
 	n := collect.Gather(ctx, sources)
+	n.Cache = a.cache.Load()
 	n.Rendezvous, n.Blocked = a.rendezvous.status(), a.ports.blocked()
 	return n, nil
 }

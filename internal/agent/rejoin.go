@@ -374,7 +374,7 @@ func aside(dir string) string {
 // ownEtcd is what GET /v1/node reports about this master's member.
 func (r *rejoiner) ownEtcd() *status.OwnEtcd {
 	state, why := etcdcluster.InspectData(r.etcd.StateDir, r.etcd.DataDir)
-	o := &status.OwnEtcd{Data: string(state), Why: why}
+	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcdcluster.Diverged(r.etcd.StateDir)}
 	if since := r.alone.Load(); since != nil {
 		o.AloneSince = *since
 	}

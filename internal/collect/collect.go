@@ -144,7 +144,7 @@ func fill(r *status.Report, i int, m config.Master, t inside) {
 	if n := t.node; n != nil {
 		master.Processes, master.Certificates = n.Processes, n.Certificates
 		master.Peers, master.Watchdog, master.Rendezvous, master.Outside = n.Peers, n.Watchdog, n.Rendezvous, n.Outside
-		master.OwnEtcd, master.Blocked = n.OwnEtcd, n.Blocked
+		master.OwnEtcd, master.Blocked, master.Cache = n.OwnEtcd, n.Blocked, n.Cache
 		if n.Balancer != nil {
 			r.Balancers[i].Backends, r.Balancers[i].Connections = n.Balancer.Backends, n.Balancer.Connections
 		}

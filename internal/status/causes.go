@@ -71,6 +71,7 @@ var effectsThere = map[string][]string{
 		CodeEtcdUnreachable, CodeAPIServerNotReady, CodeBalancerNotServing, CodeAgentUnreachable, CodeWatchdogHeld,
 		CodeSingletonNoHolder, CodeSingletonNoStandby, CodeSingletonSilent,
 	},
+	CodeEtcdDiverged:       {CodeProcessNotActive, CodeProcessFlapping, CodeEtcdUnreachable, CodeWatchdogHeld},
 	CodeEtcdDataLost:       {CodeProcessNotActive, CodeProcessFlapping, CodeEtcdUnreachable, CodeWatchdogHeld},
 	CodeAPIServerNotReady:  {CodeWatchdogHeld},
 	CodeEtcdUnreachable:    {CodeWatchdogHeld},

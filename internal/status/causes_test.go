@@ -194,8 +194,8 @@ func TestHintsOfDevFindTheirMaster(t *testing.T) {
 func TestReplacingAMemberOfDev(t *testing.T) {
 	const dir = "/home/ada/.local/state/hactl/dev/"
 	for want, change := range map[string]func(*Report){
-		"hactl etcd member replace m2 --root " + dir + "m2":         func(r *Report) { r.Masters[1].Outside = "it was removed" },
-		"hactl etcd member replace MASTER --root " + dir + "MASTER": func(r *Report) { r.Etcd.Clusters = [][]string{{"m1"}, {"m2", "m3"}} },
+		"hactl etcd member replace m2 --root " + dir + "m2": func(r *Report) { r.Masters[1].Outside = "it was removed" },
+		"hactl recover --keep m2 --root " + dir + "m2":      func(r *Report) { r.Etcd.Clusters = [][]string{{"m1"}, {"m2", "m3"}} },
 	} {
 		r := healthy(3)
 		change(r)

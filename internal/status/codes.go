@@ -8,6 +8,7 @@ const (
 
 	CodeEtcdNoQuorum        = "etcd-no-quorum"        // etcd accepts no writes
 	CodeEtcdTwoClusters     = "etcd-two-clusters"     // masters are in more than one cluster, each of which accepts writes
+	CodeEtcdDiverged        = "etcd-diverged"         // a member has acknowledged writes that the others lack
 	CodeEtcdUnknown         = "etcd-unknown"          // it is unknown whether etcd has a quorum
 	CodeEtcdAlarm           = "etcd-alarm"            // NOSPACE or CORRUPT: etcd refuses requests
 	CodeEtcdUnreachable     = "etcd-unreachable"      // a member does not answer
@@ -29,6 +30,7 @@ const (
 
 	CodeAPIServerNone     = "apiserver-none"      // no API server is ready
 	CodeAPIServerNotReady = "apiserver-not-ready" // an API server is not ready
+	CodeAPIServerStale    = "apiserver-stale"     // an API server serves other data than etcd has
 	CodeAPIServerUnknown  = "apiserver-unknown"   // an API server could not be asked
 
 	CodeFrontDoor           = "front-door"             // nothing is served at the front door

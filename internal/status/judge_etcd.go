@@ -51,7 +51,7 @@ func (j *judge) clusters() {
 	for _, masters := range all {
 		who = append(who, strings.Join(masters, " and "))
 	}
-	j.add(LevelDown, CodeEtcdTwoClusters, "etcd", j.hint.oneCluster(),
+	j.add(LevelDown, CodeEtcdTwoClusters, "etcd", j.hint.oneCluster(all),
 		"there are %d clusters, each with writes that the others lack: one of %s", len(all), strings.Join(who, ", one of "))
 }
 

@@ -39,7 +39,7 @@ var rules = []struct {
 	{"the same, being replaced", 3, func(r *Report) {
 		loseEtcd(r, 1)
 		r.Masters[1].OwnEtcd = &OwnEtcd{Data: DataLost, Rejoins: "recovered on m3"}
-	}, Degraded, []string{"etcd-unreachable etcd/m2", "etcd-no-spare etcd"}},
+	}, Degraded, []string{"etcd-member-anew m2", "etcd-unreachable etcd/m2", "etcd-no-spare etcd"}},
 	{"quorum lost", 3, func(r *Report) { loseEtcd(r, 1); loseEtcd(r, 2); r.Etcd.Quorum = No }, Down,
 		[]string{"etcd-no-quorum etcd", "etcd-unreachable etcd/m2", "etcd-unreachable etcd/m3"}},
 	{"quorum not asked", 3, func(r *Report) { r.Etcd.Quorum, r.Etcd.Why = Unclear, "no client certificate" }, Degraded, []string{"etcd-unknown etcd"}},
@@ -50,6 +50,8 @@ var rules = []struct {
 	{"corrupt, and nobody is named", 3, func(r *Report) { r.Etcd.Alarms = []string{"CORRUPT"} }, Down, []string{"etcd-alarm etcd"}},
 	{"an alarm of the future", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"HOT"} }, Degraded, []string{"etcd-alarm etcd"}},
 	{"member cut off", 3, func(r *Report) { r.Etcd.Members[2].Leader = "" }, Degraded, []string{"etcd-no-leader etcd/m3"}},
+	{"a stale cache", 3, func(r *Report) { r.Masters[0].Cache = &Cache{Stale: "ahead"} }, Degraded, []string{"apiserver-stale m1/kube-apiserver"}},
+	{"writes that the others lack", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataWhole, Diverged: "missing on m1"} }, Degraded, []string{"etcd-diverged m3"}},
 	{"two clusters", 3, func(r *Report) {
 		r.Etcd.Members, r.Etcd.Clusters = r.Etcd.Members[:1], [][]string{{"m1"}, {"m2", "m3"}}
 	}, Down, []string{"etcd-two-clusters etcd", "singleton-no-standby kube-scheduler", "singleton-outside kube-controller-manager"}},

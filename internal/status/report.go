@@ -124,6 +124,8 @@ type Master struct {
 	Rendezvous *Rendezvous `json:"rendezvous,omitempty"`
 	// OwnEtcd is what this master's disk and agent say about its etcd member; nil: unknown.
 	OwnEtcd *OwnEtcd `json:"ownEtcd,omitempty"`
+	// Cache is what its API server serves; nil: unknown.
+	Cache *Cache `json:"apiServerCache,omitempty"`
 	// Outside says why this machine is not a member of the cluster, according to its agent, so
 	// that its units are stopped. Empty: it is a member, or the agent does not know.
 	Outside string `json:"outside,omitempty"`
@@ -154,6 +156,8 @@ type OwnEtcd struct {
 	// Overtaken is the newer generation of the cluster that this member missed, if the user has to
 	// bring the member back by hand; empty otherwise.
 	Overtaken string `json:"overtaken,omitempty"`
+	// Diverged says which masters lack writes that this member has acknowledged; empty: none.
+	Diverged string `json:"diverged,omitempty"`
 	// Next is the command for that user; empty: an older agent, which does not report it.
 	Next string `json:"next,omitempty"`
 	// Spare is set on a machine that has no member because all places are taken.
@@ -258,6 +262,7 @@ type Node struct {
 	Rendezvous   *Rendezvous   `json:"rendezvous,omitempty"`
 	Outside      string        `json:"outside,omitempty"` // see Master
 	OwnEtcd      *OwnEtcd      `json:"ownEtcd,omitempty"`
+	Cache        *Cache        `json:"apiServerCache,omitempty"` // see Master
 	// Errors says why sections are missing, by section ("processes", "balancer", "certificates",
 	// "gossip", "watchdog").
 	Errors map[string]string `json:"errors,omitempty"`

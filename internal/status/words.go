@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -183,18 +182,6 @@ func (h hints) restore() string {
 	default:
 		return "on every master: hactl restore"
 	}
-}
-
-// oneCluster returns how to bring the masters of one of several clusters into another.
-func (h hints) oneCluster() string {
-	stop, replace, start := "systemctl stop hactl-etcd", "hactl etcd member replace MASTER", "systemctl start hactl-etcd"
-	if h.dev {
-		stop, start = h.devCommand("stop", "MASTER"), h.devCommand("start", "MASTER")
-		if len(h.masters) > 0 { // each master has its own --root
-			replace += " --root " + plain.Word(filepath.Join(filepath.Dir(h.masters[0].Root), "MASTER"))
-		}
-	}
-	return fmt.Sprintf("choose the one to keep; on every master of the other: %s; then, one after the other: %s, %s", stop, replace, start)
 }
 
 func (h hints) reach() string {
