@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,14 +70,15 @@ func (t *troubles) notices() []status.WatchNotice {
 // listens for 30 s, and exits.
 const startEvery = 10 * time.Second
 
-// explainStart looks for a webhook that keeps this master's API server from becoming ready. What
-// it finds stays until the server is ready, since it is away between its attempts.
+// explainStart looks for a webhook that keeps this master's API server from finishing its start.
+// What it finds stays until the server is ready, since it is away between its attempts.
 func (a *Agent) explainStart(ctx context.Context) error {
 	return runEvery(ctx, startEvery, func(ctx context.Context) error {
-		ready, cancel := context.WithTimeout(ctx, startEvery)
-		defer cancel()
-		if a.probes.apiServerReady(ready) == nil {
+		switch err := a.probes.apiServerReady(ctx); {
+		case err == nil:
 			a.troubles.set(status.TaskStart, "", nil)
+			return nil
+		case !strings.Contains(err.Error(), "poststarthook/"):
 			return nil
 		}
 		admin := a.cfg.Layout.Kubeconfig("super-admin")

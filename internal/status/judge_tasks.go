@@ -25,9 +25,8 @@ func (j *judge) task(master string, n WatchNotice) {
 		j.add(LevelDegraded, n.Code, n.Name, "kubectl get csr",
 			"%s cannot approve kubelets' serving certificates, which kubectl logs and exec need: %s", master, n.Text)
 	case n.Name == TaskStart:
-		j.add(Warning, n.Code, n.Name, "if no API server stays up for that, start them once with "+
-			"apiServer.extraArgs.disable-admission-plugins: MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
-			"the API server of %s may not be able to finish its start: %s", master, n.Text)
+		j.add(Warning, n.Code, n.Name, "", "the API server of %s does not finish its start: %s; if no API server stays up for that, first set "+
+			"apiServer.extraArgs.disable-admission-plugins to MutatingAdmissionWebhook,ValidatingAdmissionWebhook", master, n.Text)
 	default:
 		j.add(Warning, n.Code, n.Name, "", "%s cannot maintain the cluster's %s: %s", master, strings.ReplaceAll(n.Name, "-", " "), n.Text)
 	}

@@ -69,7 +69,8 @@ type Approver struct {
 	asked  time.Time // when they were read; zero: not during this watch
 	recent time.Duration
 
-	failures int // rounds in a row that have failed although the API server could be reached
+	failures int  // rounds in a row that have failed although the API server could be reached
+	waited   bool // a request was waiting in the last round
 }
 
 // New returns an Approver without starting it.
@@ -92,6 +93,8 @@ func (a *Approver) Run(ctx context.Context) error {
 		a.report(err)
 		rest := breath
 		switch lasting = quiet; {
+		case a.failures > patience && !a.waited: // a watch is cheap, and the status is degraded meanwhile
+			rest, lasting = again, again
 		case err != nil:
 			rest, lasting = pause.Next(), again // only the end of a round shows that it works again
 		case left:
@@ -107,10 +110,12 @@ func (a *Approver) Run(ctx context.Context) error {
 	return nil
 }
 
-// report tells Trouble of a round's result. An API server that is away is reported by others.
+// report tells Trouble of a round's result. An API server that is away, or is starting or
+// stopping while no request waits, is reported by others.
 func (a *Approver) report(err error) {
 	_, away := errors.AsType[*net.OpError](err)
-	if a.failures++; err == nil || away || errors.Is(err, io.EOF) {
+	busy := kubeapi.Is(err, http.StatusTooManyRequests) || kubeapi.Is(err, http.StatusServiceUnavailable)
+	if a.failures++; err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
 		a.failures = 0
 	}
 	if a.failures <= patience {
@@ -122,6 +127,7 @@ func (a *Approver) report(err error) {
 // round handles requests for some time, starting with the existing ones, and reports whether any
 // were left. It ends soon after it has left a new one, so that this is judged again.
 func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool, err error) {
+	a.waited = false
 	api, err := kube.API(a.cfg.Kubeconfig)
 	if err != nil {
 		return false, err
@@ -145,6 +151,7 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 			delete(said, r.Metadata.Name)
 			return nil
 		}
+		a.waited = true
 		why, err := a.decide(ctx, api, r)
 		if o := kubeapi.ObstacleOf(err); o != nil && !o.Broken { // the other requests may pass
 			why, denied = err, err

@@ -194,8 +194,11 @@ func TestTroubleIsReportedWhileItLasts(t *testing.T) {
 			t.Errorf("round %d: %v, trouble %v", round, err, trouble)
 		}
 	}
-	if a.report(&net.OpError{Op: "dial", Err: errors.New("connection refused")}); trouble != nil {
-		t.Errorf("without an API server: %v", trouble)
+	for _, err := range []error{nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}, &kubeapi.Error{Code: http.StatusTooManyRequests}} {
+		a.failures, a.waited = patience, false
+		if a.report(err); trouble != nil {
+			t.Errorf("after a round with %v: %v", err, trouble)
+		}
 	}
 }
 
