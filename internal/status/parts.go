@@ -62,7 +62,8 @@ type APIServer struct {
 	// Live is whether /livez without the etcd check answered 200: a server that is alive but not
 	// ready waits for something else.
 	Live    Answer  `json:"live"`
-	Why     string  `json:"why,omitempty"` // if it is not ready
+	Why     string  `json:"why,omitempty"`     // if it is not ready
+	Version string  `json:"version,omitempty"` // of Kubernetes, as the running process reports it
 	Latency Seconds `json:"latencySeconds,omitempty"`
 }
 

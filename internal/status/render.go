@@ -88,6 +88,9 @@ func headline(b *strings.Builder, r *Report) {
 		fmt.Fprintf(b, ": %s", plain.Text(inOneSentence(Causes(r.Reasons)[0])))
 	}
 	fmt.Fprintf(b, "\n%s", plain.Text(etcdLine(&r.Etcd)))
+	if line := versionsLine(r); line != "" {
+		fmt.Fprintf(b, "\n%s", plain.Text(line))
+	}
 	if f := r.FrontDoor; f != nil {
 		fmt.Fprintf(b, "\nfront door %s: %s", plain.Text(f.Address), servingWord(f.Serving))
 		if f.Why != "" && f.Serving != Yes {
