@@ -116,7 +116,13 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 		if local, here := c.cfg.Locals[m.Name]; here && c.cfg.Paused != nil {
 			wg.Go(func() { paused[i] = c.cfg.Paused(ctx, local) })
 		}
-		wg.Go(func() { r.APIServers[i] = probes.apiServer(ctx, m.Name, cl.APIServerAddress(m)) })
+		wg.Go(func() {
+			a := probes.apiServer(ctx, m.Name, cl.APIServerAddress(m))
+			if a.Live == status.Yes {
+				a.Version = c.kubernetesVersion(ctx, a.Address)
+			}
+			r.APIServers[i] = a
+		})
 		wg.Go(func() {
 			a := probes.through(ctx, cl.BalancerAddress(m))
 			r.Balancers[i] = status.Balancer{
