@@ -59,8 +59,8 @@ func New(cfg Config) (*Member, error) {
 // ErrCloseTimeout if closing took too long.
 //
 // It returns a refusal (exit code 3) if the member must not continue. This wraps ErrNoIntent,
-// ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved, ErrOvertaken, ErrOutdated or ErrDiverged, or ErrCorrupt if
-// its data differ from those of a majority. It returns ErrInUse if another process runs the
+// ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved, ErrOvertaken, ErrOutdated or ErrDiverged,
+// or ErrCorrupt if its data differ from those of a majority. It returns ErrInUse if another process runs the
 // member, and ErrStopped if etcd ended by itself.
 func (m *Member) Run(ctx context.Context) error {
 	if err := os.MkdirAll(m.cfg.StateDir, 0o700); err != nil {

@@ -59,6 +59,7 @@ func hasTexts(t *testing.T) {
 		{"zaplog.go", "etcdserver/server.go", `lg.Warn(` + strconv.Quote(serverErrorLine) + `, zap.Error(err))`},
 		{"zaplog.go", "etcdserver/server.go", `lg.Error(` + strconv.Quote(refusedChangeLine)},
 		{"zaplog.go", "etcdserver/server.go", `lg.Warn(` + strconv.Quote(unannouncedLine)},
+		{"history.go", "storage/wal/util.go", `"%016x-%016x.wal"`},
 		{"member.go", "etcdserver/server.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/api/rafthttp/util.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/bootstrap.go", `has already been bootstrapped"`},
