@@ -17,6 +17,7 @@ func TestReportHasTheVersionOfKubernetes(t *testing.T) {
 	if _, err := store.EnsureKubeconfigs(cfg.Layout.Kubernetes(), "https://127.0.0.1:1"); err != nil {
 		t.Fatal(err)
 	}
+	c.Masters[0].Address = "127.0.0.1" // as in its certificate
 	c.APIServer.Port = serve(t, cfg.Layout, c.Masters[0].Address, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/version" {
 			ready(w, r)
