@@ -61,7 +61,7 @@ func backupCommand(e *env) *cli.Command {
 			{
 				Name: "verify", Usage: "read a whole backup and check it", ArgsUsage: "[FILE|-|NAME|dir:///folder[/NAME]|s3://bucket/prefix[/NAME]]",
 				Description: "Without an argument it checks the newest backup. With --restore it also restores it into a temporary etcd\n" +
-					"member, reads that and removes it. It needs no cluster, only the key.",
+					"member, and starts a kube-apiserver on that, from the backup's files alone. It needs no cluster, only the key.",
 				Flags: flags(jsonFlag("table"), identity, gentleFlag(),
 					&cli.BoolFlag{Name: "restore", EnvVars: []string{"HACTL_RESTORE"}, Usage: "also restore it, as a test"},
 					&cli.DurationFlag{Name: "calm", EnvVars: []string{"HACTL_CALM"}, Usage: "with --gentle, use hardly any processor time for so long; scheduled test restores do this"},
@@ -219,6 +219,9 @@ func (t backupTool) save(ctx context.Context, to string, tried *time.Time) error
 	}
 	if err := t.answers(ctx); err != nil {
 		return err
+	}
+	if tried == nil { // the agent would take these for the error
+		warn(t.env, master.NotBackedUp(t.cluster)...)
 	}
 	switch {
 	case to == "-":

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/plain"
 )
@@ -312,8 +313,13 @@ type verified struct {
 	Backup   string          `json:"backup"`
 	Manifest backup.Manifest `json:"manifest"`
 	Files    int             `json:"files"`
-	Restored *job.Rehearsed  `json:"restored,omitempty"`
+	Restored *testRestored   `json:"restored,omitempty"`
 	Took     float64         `json:"tookSeconds"`
+}
+
+type testRestored struct {
+	job.Rehearsed
+	testrestore.Result
 }
 
 func backupVerify(c *cli.Context, e *env) error {
@@ -340,7 +346,13 @@ func backupVerify(c *cli.Context, e *env) error {
 		return err
 	}
 	var scratch job.Scratch
+	var apiServer string
 	if c.Bool("restore") {
+		cluster, err := backupConfig(c)
+		if err != nil { // a file or a pipe needs no configuration
+			cluster = config.Default()
+		}
+		apiServer = findAPIServer(ctx, e, cluster, layoutOf(c))
 		if scratch.Folder = c.String("scratch"); scratch.Folder == "" {
 			l := layoutOf(c)
 			if master, _ := there(l.State()); !master { // then nothing stays; Remove only deletes empty folders
@@ -356,7 +368,7 @@ func backupVerify(c *cli.Context, e *env) error {
 	var bad []error
 	for _, s := range sources {
 		s.pace = job.Pace{Gentle: beGentle(c), Calm: c.Duration("calm")}
-		if v, err = s.verify(ctx, ids, scratch); err == nil {
+		if v, err = s.verify(ctx, ids, scratch, apiServer); err == nil {
 			break
 		}
 		bad = append(bad, err)
@@ -373,12 +385,16 @@ func backupVerify(c *cli.Context, e *env) error {
 		plain.Text(v.Backup), plain.Text(m.Cluster), m.Revision, m.Keys, etcdBytes(m.Size), plain.Text(m.MadeBy), m.Made.Format(time.RFC3339))
 	if v.Restored != nil {
 		fmt.Fprintf(e.stdout, "restored as a test: %d keys read at revision %d\n", v.Restored.Keys, v.Restored.Revision)
+		if served := v.Restored.String(); served != "" {
+			fmt.Fprintln(e.stdout, plain.Text(served))
+		}
+		warn(e, v.Restored.Warnings...)
 	}
 	return errors.Join(bad...)
 }
 
 // verify reads the whole backup and, if scratch names a folder, restores it there as a test.
-func (s backupSource) verify(ctx context.Context, ids []age.Identity, scratch job.Scratch) (verified, error) {
+func (s backupSource) verify(ctx context.Context, ids []age.Identity, scratch job.Scratch, apiServer string) (verified, error) {
 	v := verified{Backup: s.name}
 	src, err := s.open(ctx)
 	if err != nil {
@@ -392,11 +408,13 @@ func (s backupSource) verify(ctx context.Context, ids []age.Identity, scratch jo
 	defer r.Close()
 	v.Manifest, v.Files = r.Manifest, len(r.Files)
 	if scratch.Folder == "" {
-		err = r.Snapshot(io.Discard)
-	} else {
-		var found job.Rehearsed
-		found, err = job.Rehearse(ctx, r, scratch, s.pace)
-		v.Restored = &found
+		return v, badBackup(s.name, r.Snapshot(io.Discard))
+	}
+	test, err := testOf(r.Files, r.Manifest.Versions.Kubernetes, apiServer, s.pace.Gentle)
+	if err == nil {
+		v.Restored = &testRestored{}
+		v.Restored.Rehearsed, err = job.Rehearse(ctx, r, scratch, s.pace, test)
+		v.Restored.Result = test.Result
 	}
 	return v, badBackup(s.name, err)
 }
@@ -407,9 +425,7 @@ func printBackedUpConfig(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Usage, "unexpected argument %q", c.Args().Get(1)).WithHint("%s --help", c.Command.HelpName)
 	}
 	from := c.Args().First()
-	if plain, err := isPlainSnapshot(from); err != nil {
-		return err
-	} else if plain {
+	if isSnapshotFile(from) {
 		return exitcode.Errorf(exitcode.Usage, "%s is an etcd snapshot, which contains no configuration", from).WithHint("hactl config print-defaults prints one to start from")
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))

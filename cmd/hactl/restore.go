@@ -49,7 +49,7 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},
 			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo the last restore, finished or not: stop the services, and put back etcd's data, the keys and the configuration"},
 			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `FOLDER`, with the keys and the configuration that belong to it"},
-			yesFlag()),
+			skipTestFlag(), yesFlag()),
 		Action: func(c *cli.Context) error { return runRestore(c, e) },
 	}
 }
@@ -176,7 +176,7 @@ func (t *restoring) try(ctx context.Context) (etcdcluster.Restored, error) {
 		return etcdcluster.Restored{}, err
 	}
 	t.src.trial = true
-	p, err := t.src.prepare(ctx, cfg)
+	p, err := t.prepare(ctx, cfg)
 	if err != nil {
 		return etcdcluster.Restored{}, err
 	}
@@ -210,7 +210,7 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 		return done, err
 	}
 	defer unlock()
-	p, err := t.src.prepare(ctx, cfg)
+	p, err := t.prepare(ctx, cfg)
 	if err != nil {
 		return done, err
 	}
@@ -277,7 +277,8 @@ func (t *restoring) restoreHere(ctx context.Context, c *cli.Context) (done etcdc
 	}
 	cfg.Restore = &bootstrap.Restore{
 		Backup: t.src.id, MadeBy: t.src.manifest.EtcdID, Secrets: t.src.secrets, Again: again, Members: t.members(), Timeout: c.Duration("timeout"),
-		Prepare:     t.src.prepare,
+		Prepare:     t.prepare,
+		Brings:      t.files.Missing,
 		Install:     func() error { return errors.Join(t.installKeys(), t.writeMissing()) },
 		Generations: generations,
 	}

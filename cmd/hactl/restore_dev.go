@@ -2,14 +2,21 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"path/filepath"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/backup/snapshot"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/dev"
+	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // devRestoreFlags are the flags with which dev up starts a new cluster from a backup.
@@ -19,6 +26,7 @@ func devRestoreFlags() []cli.Flag {
 		&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup"},
 		&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `FOLDER` like kubeadm's /etc/kubernetes/pki; default: this machine's"},
 		&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or beside --pki"},
+		skipTestFlag(),
 	}
 }
 
@@ -29,9 +37,7 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	if from == "" {
 		return nil, func() {}, nil
 	}
-	if plain, err := isPlainSnapshot(from); err != nil {
-		return nil, nil, err
-	} else if !plain && c.String("identity") == "" && c.String("pki") == "" {
+	if !isSnapshotFile(from) && snapshot.InDirectory(from) == "" && c.String("identity") == "" && c.String("pki") == "" {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--restore needs the key that opens the backup").WithHint("--identity FILE, as hactl backup key printed it")
 	}
 	src, err := openSource(c.Context, c, e, from)
@@ -45,7 +51,14 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 		src.close()
 		return nil, nil, err
 	}
-	return &dev.Restore{Backup: src.id, Cluster: cluster, Secrets: src.secrets, Prepare: src.prepare}, src.close, nil
+	files := master.Archived(src.files)
+	if own, ok := files.Read(filepath.Join("/", cluster.APIServer.ExtraArgs["encryption-provider-config"])); ok { // dev takes none of the flags
+		src.secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own
+	}
+	test := func(ctx context.Context, p *etcdcluster.Prepared, c *config.Cluster, l layout.Layout) error {
+		return src.test(ctx, e, p, c, l, master.Disk{})
+	}
+	return &dev.Restore{Backup: src.id, Cluster: cluster, Secrets: src.secrets, Prepare: src.prepare, Test: test}, src.close, nil
 }
 
 // devMaster returns the master of hactl dev whose files are below l, and the --dir that commands

@@ -2,9 +2,8 @@ package main
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,8 +14,10 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/snapshot"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/layout"
@@ -34,6 +35,7 @@ type restoreSource struct {
 	files    map[string][]byte // a master's, by their paths relative to the root
 	secrets  rendezvous.Secrets
 	trial    bool                          // prepare only checks that the source is whole and fits
+	untested bool                          // no test restore precedes the real one
 	database func() (io.ReadCloser, error) // opens the snapshot, to be read once
 	plain    func(io.Reader) io.Reader     // makes the snapshot a database
 	close    func()
@@ -41,13 +43,68 @@ type restoreSource struct {
 
 // openSource opens what arg names, and reads everything but etcd's data.
 func openSource(ctx context.Context, c *cli.Context, e *env, arg string) (*restoreSource, error) {
-	if plain, err := isPlainSnapshot(arg); err != nil {
-		return nil, err
-	} else if plain {
-		return snapshotSource(arg, c.String("pki"), c.String(encryptionFlag), layoutOf(c))
+	file, peeked, err := openSnapshot(ctx, e, layoutOf(c), arg)
+	if err != nil {
+		return nil, badBackup(arg, err)
 	}
+	var src *restoreSource
+	if file != nil {
+		if src, err = snapshotSource(arg, file, c.String("pki"), c.String(encryptionFlag), layoutOf(c)); err != nil {
+			_ = file.Close()
+		}
+	} else if src, err = backupSourceOf(ctx, c, e, arg, peeked); err != nil && peeked != nil {
+		_ = peeked.Close()
+	}
+	if err != nil {
+		return nil, err
+	}
+	src.untested = c.Bool(skipTestName)
+	return src, nil
+}
+
+// openSnapshot opens arg if it is an etcd snapshot. A pipe can only be read once, so if it has something
+// else, that is returned as the second result.
+func openSnapshot(ctx context.Context, e *env, l layout.Layout, arg string) (*snapshot.File, io.ReadCloser, error) {
+	dir := l.State() // beside etcd's data, rather than in a small /tmp
+	if unix.Access(dir, unix.W_OK) != nil {
+		dir = cmp.Or(os.Getenv("TMPDIR"), "/var/tmp")
+	}
+	if db := snapshot.InDirectory(arg); arg != "" && db != "" {
+		warn(e, "only "+db+" is restored: it may lack the last writes, which are in the member's log")
+		arg = db
+	}
+	from := io.NopCloser(e.stdin)
+	switch fi, err := os.Stat(arg); {
+	case arg == "-":
+	case err != nil || fi.IsDir() || fi.Mode().IsRegular() && !isSnapshotFile(arg):
+		return nil, nil, nil //nolint:nilerr // the reader of backups will say what is wrong
+	case fi.Mode().IsRegular():
+		file, err := snapshot.Open(ctx, arg, dir)
+		return file, nil, err
+	default:
+		if from, err = os.Open(arg); err != nil {
+			return nil, nil, err
+		}
+	}
+	r := bufio.NewReader(from)
+	if head, _ := r.Peek(snapshot.HeadSize); !snapshot.Recognize(head) { // the next read fails in the same way
+		return nil, struct {
+			io.Reader
+			io.Closer
+		}{r, from}, nil
+	}
+	defer from.Close()
+	file, err := snapshot.Read(ctx, r, dir)
+	return file, nil, err
+}
+
+// backupSourceOf opens the backup that arg names. src is its content, if that is open already.
+func backupSourceOf(ctx context.Context, c *cli.Context, e *env, arg string, src io.ReadCloser) (*restoreSource, error) {
 	if c.IsSet("pki") || c.IsSet(encryptionFlag) {
-		return nil, exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, and a backup contains its own keys").WithHint("--pki goes with an etcd snapshot: hactl restore --pki FOLDER snapshot.db")
+		if _, err := os.Stat(arg); err != nil && arg != "" && arg != "-" && !strings.HasSuffix(arg, ".age") {
+			return nil, exitcode.Errorf(exitcode.Usage, "open the etcd snapshot: %w", err).WithHint("pass a file or a member's data directory; download it first, or pipe it into hactl restore -")
+		}
+		return nil, exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, or its beginning is damaged; and a backup contains its own keys").WithHint("--pki goes with an etcd snapshot: hactl restore --pki FOLDER snapshot.db")
 	}
 	key := c.String("identity")
 	if key == "" {
@@ -57,9 +114,11 @@ func openSource(ctx context.Context, c *cli.Context, e *env, arg string) (*resto
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--identity FILE, as hactl backup key printed it")
 	}
-	name, src, err := openBackup(ctx, c, e, arg)
-	if err != nil {
-		return nil, err
+	name := arg
+	if src == nil {
+		if name, src, err = openBackup(ctx, c, e, arg); err != nil {
+			return nil, err
+		}
 	}
 	r, err := backup.NewReader(src, ids...)
 	if err != nil {
@@ -102,34 +161,30 @@ func (p *pipe) Close() error {
 	return err
 }
 
-// boltMagic is at byte 16 of every etcd database, in the byte order of the machine that wrote it.
-var boltMagic = []byte{0xed, 0xda, 0x0c, 0xed}
-
-// isPlainSnapshot reports whether arg is a file in the format of etcd's snapshots.
-func isPlainSnapshot(arg string) (bool, error) {
+// isSnapshotFile reports whether arg is a regular file that looks like an etcd snapshot.
+func isSnapshotFile(arg string) bool {
+	if fi, err := os.Stat(arg); err != nil || !fi.Mode().IsRegular() {
+		return false
+	}
 	f, err := os.Open(arg)
-	if arg == "" || err != nil {
-		return false, nil //nolint:nilerr // the reader of backups will say what is wrong
+	if err != nil {
+		return false
 	}
 	defer f.Close()
-	head := make([]byte, 20)
-	if _, err := io.ReadFull(f, head); err != nil {
-		return false, nil //nolint:nilerr // as above
-	}
-	return bytes.Equal(head[16:], boltMagic), nil
+	head, _ := bufio.NewReader(f).Peek(snapshot.HeadSize) // a short file has less
+	return snapshot.Recognize(head)
 }
+
+// encryptionFlag names the file with the key that encrypts Secrets.
+const encryptionFlag = "encryption-config"
 
 // snapshotSource is a snapshot that etcdctl, etcdutl or hactl etcd snapshot save made. The
 // cluster's keys come from folder, in kubeadm's layout, or from this machine, and the one for
 // Secrets from encryption, if that is not empty.
-func snapshotSource(file, folder, encryption string, l layout.Layout) (*restoreSource, error) {
-	fi, err := os.Stat(file)
+func snapshotSource(name string, file *snapshot.File, folder, encryption string, l layout.Layout) (*restoreSource, error) {
+	id, err := file.ID()
 	if err != nil {
-		return nil, err
-	}
-	id, err := snapshotID(file, fi.Size())
-	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	if folder == "" {
 		folder = l.PKI()
@@ -139,56 +194,15 @@ func snapshotSource(file, folder, encryption string, l layout.Layout) (*restoreS
 		return nil, exitcode.Errorf(exitcode.Usage, "an etcd snapshot contains no keys, and %s does not have all of its cluster's: %w", folder, err).
 			WithHint("--pki FOLDER with the cluster's /etc/kubernetes/pki")
 	}
-	if err := checkReadable(file, secrets); err != nil {
-		return nil, err
-	}
 	return &restoreSource{
-		name: file, id: id, files: map[string][]byte{}, secrets: secrets,
-		manifest: backup.Manifest{Made: fi.ModTime().UTC().Truncate(time.Second), Size: fi.Size()},
-		database: func() (io.ReadCloser, error) { return os.Open(file) },
-		plain:    etcdcluster.StripHash,
-		close:    func() {},
+		name: name, id: id, files: map[string][]byte{}, secrets: secrets,
+		manifest: backup.Manifest{Made: file.Made.UTC().Truncate(time.Second), Size: file.Size},
+		database: func() (io.ReadCloser, error) {
+			return piped(func(w io.Writer) error { _, err := io.Copy(w, file.Reader()); return err }), nil
+		},
+		plain: etcdcluster.StripHash,
+		close: func() { _ = file.Close() },
 	}, nil
-}
-
-// encryptionFlag names the file with the key that encrypts Secrets.
-const encryptionFlag = "encryption-config"
-
-// checkReadable refuses a snapshot whose Secrets the API servers could not read.
-func checkReadable(file string, secrets rendezvous.Secrets) error {
-	all, err := etcdcluster.SecretsIn(file)
-	if err != nil {
-		return nil //nolint:nilerr // it is damaged, and the restore says how, before it changes anything
-	}
-	for _, as := range all {
-		on, err := master.ReadsSecrets(secrets, as)
-		switch {
-		case err != nil:
-			return exitcode.Errorf(exitcode.Usage, "the encryption key for Secrets: %w", err)
-		case !on && as == "":
-			return exitcode.Errorf(exitcode.Refused, "%s has Secrets in plain text, which the API servers would not read with this cluster's encryption.yaml", file).
-				WithHint("add `- identity: {}` to the providers in a copy of it, and use that: --%s FILE", encryptionFlag)
-		case !on:
-			return exitcode.Errorf(exitcode.Refused, "%s has Secrets that are encrypted with another key than these API servers would have (%s)", file, strings.TrimSuffix(as, ":")).
-				WithHint("--%s FILE: the cluster's /etc/kubernetes/encryption.yaml, or what --encryption-provider-config of its API servers names", encryptionFlag)
-		}
-	}
-	return nil
-}
-
-// snapshotID identifies a snapshot without reading all of it: by its size and its last bytes,
-// which are etcd's own hash.
-func snapshotID(file string, size int64) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	end := make([]byte, 8)
-	if _, err := f.ReadAt(end, size-int64(len(end))); err != nil {
-		return "", fmt.Errorf("read the end of %s: %w", file, err)
-	}
-	return fmt.Sprintf("snapshot-%d-%s", size, hex.EncodeToString(end)), nil
 }
 
 // prepare copies the source's data to this machine, ready to be used.
@@ -215,6 +229,9 @@ func (s *restoreSource) prepare(ctx context.Context, cfg etcdcluster.Config) (*e
 
 // about says what is restored, and so what is lost.
 func (s *restoreSource) about(cluster string) string {
+	if s.manifest.Made.IsZero() {
+		return cluster + " from a snapshot of unknown age: everything written later is lost"
+	}
 	ago := time.Since(s.manifest.Made).Round(time.Second)
 	if ago > time.Hour {
 		ago = ago.Round(time.Minute)

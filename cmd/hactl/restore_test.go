@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
+	"encoding/base64"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +19,7 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/crypto/nacl/secretbox"
 
 	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/backup"
@@ -121,7 +124,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		if _, err := cl.Put(t.Context(), "/x/kept", "before"); err != nil {
 			t.Fatal(err)
 		}
-		old.writeSecret("k8s:enc:secretbox:v1:key1:text")
+		old.writeSecret()
 		if _, talk, err := hactl(t, "", "backup", "save", file, "--root", old.layout.Root, "--name", "m1"); err != nil {
 			t.Fatal(talk)
 		}
@@ -314,8 +317,18 @@ func (m onlyMaster) isToldItsConfiguration(piped, key, recipient string) {
 }
 
 // writeSecret writes a Secret to etcd, as only an API server may.
-func (m onlyMaster) writeSecret(value string) {
+func (m onlyMaster) writeSecret() {
 	m.Helper()
+	text, err := os.ReadFile(kube.EncryptionFile(m.layout))
+	if err != nil {
+		m.Fatal(err)
+	}
+	_, secret, _ := strings.Cut(strings.TrimRight(string(text), "}\n"), "secret: ")
+	key, err := base64.StdEncoding.DecodeString(secret)
+	if err != nil {
+		m.Fatal(err)
+	}
+	value := secretbox.Seal(make([]byte, 24), []byte(`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}}`), new([24]byte), (*[32]byte)(key))
 	cert := filepath.Join(m.layout.PKI(), "apiserver-etcd-client")
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: cert + ".crt", Key: cert + ".key", CA: etcdcluster.ClientFiles(m.layout).CA})
 	if err != nil {
@@ -326,7 +339,7 @@ func (m onlyMaster) writeSecret(value string) {
 		m.Fatal(err)
 	}
 	defer client.Close()
-	if _, err := client.Put(m.Context(), "/registry/secrets/default/s", value); err != nil {
+	if _, err := client.Put(m.Context(), "/registry/secrets/default/s", "k8s:enc:secretbox:v1:key1:"+string(value)); err != nil {
 		m.Fatal(err)
 	}
 }
@@ -474,9 +487,9 @@ func (m onlyMaster) restoreSnapshot(file string) {
 		m.Errorf("a snapshot without keys: %v\n%s", err, talk)
 	}
 	other := filepath.Join(m.TempDir(), "encryption.yaml")
-	text, err := os.ReadFile(kube.EncryptionFile(m.layout))
+	text, err := kube.NewEncryption() // its key has the same name
 	if err == nil {
-		err = os.WriteFile(other, bytes.ReplaceAll(text, []byte("key1"), []byte("key9")), 0o600)
+		err = os.WriteFile(other, text, 0o600)
 	}
 	if err != nil {
 		m.Fatal(err)
@@ -487,10 +500,19 @@ func (m onlyMaster) restoreSnapshot(file string) {
 			m.Errorf("a snapshot whose Secrets nobody could read: %v\n%s", err, talk)
 		}
 	}
-	if there, err := os.ReadDir(next.layout.Root); err != nil || len(there) > 0 {
-		m.Errorf("it left %v, %v", there, err)
+	for left := range strings.Lines(listing(m.T, next.layout.Root)) {
+		if !strings.Contains(left, ".lock ") {
+			m.Errorf("it left %s", left)
+		}
 	}
-	if _, talk, err := hactl(m.T, "", append(argv, "--encryption-config", kube.EncryptionFile(m.layout))...); err != nil {
+	var packed bytes.Buffer // as in: ssh old 'gzip < snapshot.db' | hactl restore -
+	plain, err := os.ReadFile(file)
+	z := gzip.NewWriter(&packed)
+	if _, werr := z.Write(plain); errors.Join(err, werr, z.Close()) != nil {
+		m.Fatal(err, werr)
+	}
+	argv[1] = "-"
+	if _, talk, err := hactl(m.T, packed.String(), append(argv, "--encryption-config", kube.EncryptionFile(m.layout))...); err != nil {
 		m.Fatalf("a snapshot: %v\n%s", err, talk)
 	}
 	next.run(func(cl *clientv3.Client) {

@@ -356,10 +356,16 @@ func (b *backups) rehearse(ctx context.Context) error {
 	}
 	var v struct {
 		Backup   string
-		Restored job.Rehearsed
+		Restored struct {
+			job.Rehearsed
+			APIServer string
+		}
 	}
 	if err == nil {
 		err = json.Unmarshal(out, &v)
+	}
+	if err == nil && v.Restored.APIServer == "" {
+		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.name)
 	}
 	r := &ledger.Rehearsal{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
 	if err != nil {

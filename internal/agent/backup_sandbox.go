@@ -26,7 +26,7 @@ func backupProperties(c *config.Cluster, l layout.Layout, self, command string) 
 // backupSandbox returns the sandbox of a backup command, and the configured paths that it can
 // access, including the targets of symbolic links. The command that makes a backup can read the
 // shared keys, which are part of it; the one that restores as a test can only read the recovery
-// key.
+// key, and run kube-apiserver.
 //
 // Both run as the host's root, so that they can write into other users' folders: a backup folder
 // may belong to anybody.
@@ -43,6 +43,7 @@ func backupSandbox(command string, c *config.Cluster, l layout.Layout) (systemd.
 		hide = append(hide, l.Rehearsal())
 	} else {
 		box.ReadWrite, box.Memory = nil, l.RehearsalInMemory()
+		box.Children = true // kube-apiserver
 		hide = append(hide, l.EtcdData(), l.Under(c.Token.File), kube.EncryptionFile(l))
 	}
 	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
@@ -58,9 +59,12 @@ func backupSandbox(command string, c *config.Cluster, l layout.Layout) (systemd.
 			box.Places = append(box.Places, backup.FollowLinks(l.Under(u.Path))...)
 		}
 	}
-	files := master.NamedFiles(c)
+	s3 := c.Etcd.Backup.S3
+	files := slices.DeleteFunc([]string{s3.CAFile, s3.CredentialsFile}, func(file string) bool { return file == "" })
 	if command == "save" {
-		files = append(files, l.Under(c.Token.File))
+		files = append(master.NamedFiles(c), l.Under(c.Token.File))
+	} else {
+		files = append(files, filepath.Join(c.Kubernetes.BinDir, master.APIServer))
 	}
 	named := slices.Clone(box.Places)
 	for _, file := range files {

@@ -61,7 +61,12 @@ func TestBackupUnits(t *testing.T) {
 	if args := unit("save"); slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "/mnt") }) {
 		t.Errorf("systemd is to look at a place: %q", args)
 	}
-	c.Etcd.Backup.S3.CredentialsFile = "/root/.aws/credentials"
+	// A file that only a flag names goes into the backup, and the test restore must take it from there.
+	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": "/root/key.yaml"}
+	if hidden := "--property=ProtectHome=yes"; slices.Contains(unit("save"), hidden) || !slices.Contains(unit("verify"), hidden) {
+		t.Errorf("only save is to see the key: %q, %q", unit("save"), unit("verify"))
+	}
+	c.APIServer.ExtraArgs, c.Etcd.Backup.S3.CredentialsFile = nil, "/root/.aws/credentials"
 	if args := unit("save"); slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "ProtectHome") }) {
 		t.Errorf("it cannot see the keys for S3: %q", args)
 	}

@@ -151,7 +151,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 		run: func(_ context.Context, args ...string) ([]byte, error) {
 			ran = append(ran, args[1])
 			if args[1] == "verify" {
-				return []byte(`{"backup": "s3://b/prod/new", "restored": {"keys": 7}}`), damaged
+				return []byte(`{"backup": "s3://b/prod/new", "restored": {"keys": 7, "apiServer": "v1.36.3"}}`), damaged
 			}
 			return []byte(`{"places": [{"place": "dir:///b"}, {"place": "s3://b", "error": "s3://b: away", "hint": "look"}]}`), nil
 		},
@@ -261,7 +261,7 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 				if !slices.Contains(args, c.there) {
 					return nil, said(c.none)
 				}
-				return []byte(`{"backup": "s3://b/new", "restored": {"keys": 7}}`), nil
+				return []byte(`{"backup": "s3://b/new", "restored": {"keys": 7, "apiServer": "v1.36.3"}}`), nil
 			},
 		}
 		err := book.Update(t.Context(), func(s *ledger.State) {

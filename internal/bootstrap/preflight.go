@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 
 	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/master"
@@ -68,6 +69,7 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 			Cluster: r.cluster, Name: r.self.Name, Layout: r.cfg.Layout, Hactl: r.cfg.Hactl, Podmaster: r.cfg.Podmaster,
 			Restoring: r.cfg.Restore != nil,
 		})
+		f.Refusals = slices.DeleteFunc(f.Refusals, r.cfg.Restore.mends)
 		c.facts, c.ways, c.shown = &f, map[string][]preflight.Way{}, map[string]bool{}
 	}
 	if r.standsBy() {

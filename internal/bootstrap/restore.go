@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/atomicfile"
@@ -19,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -51,6 +53,8 @@ type Restore struct {
 	Prepare func(context.Context, etcdcluster.Config) (*etcdcluster.Prepared, error)
 	// Install writes the backup's keys, and other files that this machine lacks.
 	Install func() error
+	// Brings are those other files.
+	Brings []string
 	// Generations asks the other masters for their generation.
 	Generations func(context.Context) []etcdcluster.Generation
 
@@ -58,6 +62,11 @@ type Restore struct {
 	Etcd etcdcluster.Restored
 	// Repeated is set by Run: an earlier command has completed this restore, so nothing was restored.
 	Repeated bool
+}
+
+// mends reports whether a component refuses to start for want of a file that the restore will write.
+func (r *Restore) mends(refusal kube.Refusal) bool {
+	return r != nil && slices.ContainsFunc(r.Brings, func(path string) bool { return strings.Contains(refusal.Why, path) })
 }
 
 // RestoreRecord is what the journal keeps of a restore, so that a later run can continue it.

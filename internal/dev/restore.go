@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/plain"
 	"github.com/hactl/hactl/internal/rendezvous"
@@ -29,6 +30,8 @@ type Restore struct {
 	Cluster *config.Cluster
 	Secrets rendezvous.Secrets
 	Prepare func(context.Context, etcdcluster.Config) (*etcdcluster.Prepared, error)
+	// Test returns an error, and discards the data, if the master would not serve them.
+	Test func(context.Context, *etcdcluster.Prepared, *config.Cluster, layout.Layout) error
 }
 
 // Restored is the part of it that dev.json keeps.
@@ -113,6 +116,9 @@ func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config
 		return err
 	}
 	p, err := cfg.Restore.Prepare(ctx, member)
+	if err == nil {
+		err = cfg.Restore.Test(ctx, p, c, l)
+	}
 	if err != nil {
 		return err
 	}

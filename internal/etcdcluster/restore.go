@@ -59,6 +59,9 @@ type Source struct {
 // Prepared is a new generation whose data are ready beside the old ones.
 type Prepared struct {
 	Restored
+	// AuthDisabled: etcd's own authentication was on without users for the control plane, and is off now.
+	AuthDisabled bool
+
 	cfg        Config
 	intent     Intent
 	generation Generation

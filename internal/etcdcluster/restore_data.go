@@ -30,6 +30,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hactl/hactl/internal/atomicfile"
@@ -60,8 +61,14 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 	if err := receiveDatabase(file, database, trial); err != nil {
 		return err
 	}
+	if err := checkIntegrity(file); err != nil {
+		return err
+	}
 	was, err := readDatabase(file)
 	if err != nil {
+		return err
+	}
+	if p.AuthDisabled, err = checkSettings(file); err != nil {
 		return err
 	}
 	p.Revision, p.Raised = was.revision, raised(was.revision, time.Now())
@@ -70,7 +77,7 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 	slices.Sort(p.generation.Ancestors)
 	p.generation.Ancestors = slices.Compact(p.generation.Ancestors)
 	p.generation.Number = 2 // preliminary; the member later finds out how many there were
-	if err := adopt(lg, file, cluster, p.Raised, p.generation); err != nil {
+	if err := p.adopt(lg, file, cluster); err != nil {
 		return err
 	}
 	return beginLog(lg, walDir, snapDir, cluster, self)
@@ -165,16 +172,23 @@ func foundedBy(members ...uint64) string {
 }
 
 // adopt makes the database that of cluster's first member. It removes the old members, their
-// alarms and log positions. It raises the revision, and marks everything before as compacted,
+// alarms, downgrade and log positions. It raises the revision, and marks everything before as compacted,
 // so that each watch from an old revision is told to list again. The record of the generation
 // is written at the new revision.
-func adopt(lg *zap.Logger, file string, cluster *membership.RaftCluster, revision int64, g Generation) error {
-	record, err := g.databaseRecord(revision)
+func (p *Prepared) adopt(lg *zap.Logger, file string, cluster *membership.RaftCluster) (err error) {
+	defer func() { // etcd's way of reporting what it cannot read
+		if r := recover(); r != nil {
+			err = damagedDatabase(fmt.Errorf("%v", r))
+		}
+	}()
+	revision := p.Raised
+	record, err := p.generation.databaseRecord(revision)
 	if err != nil {
 		return err
 	}
-	be := backend.NewDefaultBackend(lg, file)
+	be := backend.NewDefaultBackend(lg.WithOptions(zap.WithFatalHook(zapcore.WriteThenPanic)), file)
 	members := schema.NewMembershipBackend(lg, be)
+	members.MustCreateBackendBuckets()
 	if err := members.TrimMembershipFromBackend(); err != nil {
 		return errors.Join(err, be.Close())
 	}
@@ -186,6 +200,10 @@ func adopt(lg *zap.Logger, file string, cluster *membership.RaftCluster, revisio
 	tx.LockOutsideApply()
 	tx.UnsafeDeleteBucket(schema.Alarm)
 	tx.UnsafeCreateBucket(schema.Alarm)
+	tx.UnsafeDelete(schema.Cluster, schema.ClusterDowngradeKeyName)
+	if p.AuthDisabled {
+		tx.UnsafeDelete(schema.Auth, schema.AuthEnabledKeyName)
+	}
 	tx.UnsafePut(schema.Key, mvcc.RevToBytes(mvcc.Revision{Main: revision}, mvcc.NewRevBytes()), record)
 	mvcc.UnsafeSetScheduledCompact(tx, revision)
 	tx.Unlock()

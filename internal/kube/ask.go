@@ -117,7 +117,7 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 	for _, flag := range q.connect {
 		argv = append(argv, "--"+flag+"="+absent) // the last occurrence of a flag takes precedence
 	}
-	port, err := freePort()
+	port, err := FreePort()
 	if err != nil {
 		return "", err
 	}
@@ -131,7 +131,7 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
-	switch why := lastWords(string(out)); {
+	switch why := LastWords(string(out)); {
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("%s did not check its flags in time: %w", argv[0], ctx.Err())
 	case err != nil && !errors.As(err, &exit):
@@ -145,8 +145,8 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 	}
 }
 
-// freePort returns a port on which nobody on this machine listens.
-func freePort() (int, error) {
+// FreePort returns a port on which nobody on this machine listens.
+func FreePort() (int, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err

@@ -26,7 +26,7 @@ E1219 18:02:03.219216    4168 run.go:72] "command failed" err="[no \"a\", no b]"
 		{"a panic", "panic: oh\n\ngoroutine 1 [running]:\nexit status 2\n", "exit status 2"},
 		{"silence", "\n", ""},
 	} {
-		if got := lastWords(c.out); got != c.want {
+		if got := LastWords(c.out); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -38,7 +38,7 @@ func FuzzLastWords(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, out string) {
-		if lastWords("it says "+out+"\nlast") == "" {
+		if LastWords("it says "+out+"\nlast") == "" {
 			t.Errorf("nothing is told of %q", out)
 		}
 	})

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// lastWords returns the reason why one of Kubernetes' programs exited, from all of its output. In
+// LastWords returns the reason why one of Kubernetes' programs exited, from all of its output. In
 // a line such as
 //
 //	E1219 18:02:03.219216 4168 run.go:72] "command failed" err="no such thing"
 //
 // it is the error, and likewise in JSON logs. Before logging has started, it is what follows
 // "Error: ", otherwise the last line.
-func lastWords(out string) string {
+func LastWords(out string) string {
 	out = strings.TrimSpace(out)
 	last := out[strings.LastIndexByte(out, '\n')+1:]
 	var entry struct {

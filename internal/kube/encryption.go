@@ -7,10 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
-	"strings"
-
-	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/layout"
@@ -58,35 +54,6 @@ resources:
           keys:
             - {name: %s, secret: %s}
 %s`, name, base64.StdEncoding.EncodeToString(key), identity)
-}
-
-// Decrypts reports whether an API server with this EncryptionConfiguration can read Secrets whose
-// values in etcd begin with as (see etcdcluster.SecretsIn). If as is empty, they are plain text.
-func Decrypts(text []byte, as string) (bool, error) {
-	var file struct {
-		Resources []struct {
-			Providers []map[string]struct {
-				Name string // of a KMS plugin
-				Keys []struct{ Name string }
-			}
-		}
-	}
-	if err := yaml.Unmarshal(text, &file); err != nil {
-		return false, fmt.Errorf("no EncryptionConfiguration: %w", err)
-	}
-	kind, name := "identity", ""
-	if words := strings.Split(as, ":"); len(words) > 4 { // k8s:enc:KIND:VERSION:NAME:
-		kind, name = words[2], words[4]
-	}
-	for _, r := range file.Resources {
-		for _, providers := range r.Providers {
-			p, there := providers[kind]
-			if there && (p.Name == name || slices.ContainsFunc(p.Keys, func(k struct{ Name string }) bool { return k.Name == name })) {
-				return true, nil
-			}
-		}
-	}
-	return false, nil
 }
 
 // EnsureEncryption creates the EncryptionFile on the first master of a new cluster, or keeps the

@@ -20,6 +20,11 @@ import (
 // key and a gossip key. Missing ones are derived from the CA's key, so that every machine with the
 // folder gets the same ones.
 func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
+	if _, err := os.Stat(filepath.Join(folder, "ca.crt")); err != nil {
+		if _, err := os.Stat(filepath.Join(folder, "pki", "ca.crt")); err == nil { // a copy of /etc/kubernetes
+			folder = filepath.Join(folder, "pki")
+		}
+	}
 	s := rendezvous.Secrets{}
 	for _, name := range pki.SharedFiles() {
 		data, err := os.ReadFile(filepath.Join(folder, filepath.FromSlash(name)))
@@ -68,13 +73,7 @@ func readEncryption(folder, file string) ([]byte, error) {
 	name := filepath.Base(kube.EncryptionFile(layout.Layout{}))
 	data, err := os.ReadFile(filepath.Join(folder, name)) // as MoveSecretsAside leaves it
 	if errors.Is(err, fs.ErrNotExist) {
-		data, err = os.ReadFile(filepath.Join(filepath.Dir(filepath.Clean(folder)), name))
+		data, err = os.ReadFile(filepath.Join(folder, "..", name))
 	}
 	return data, err
-}
-
-// ReadsSecrets reports whether a master with these secrets can read the Secrets in etcd that have
-// the prefix as (kube.Decrypts).
-func ReadsSecrets(s rendezvous.Secrets, as string) (bool, error) {
-	return kube.Decrypts(s[relative(kube.EncryptionFile(layout.Layout{}))], as)
 }

@@ -92,6 +92,15 @@ func (b *bench) open(t *testing.T) *backup.Reader {
 	return r
 }
 
+// refusing is a Judge that counts keys, and accepts nothing.
+type refusing struct{ seen int64 }
+
+var errRefused = errors.New("refused")
+
+func (r *refusing) See(_, _ []byte) { r.seen++ }
+
+func (*refusing) Try(context.Context, *etcdcluster.TestMember, string) error { return errRefused }
+
 // A backup of a running cluster is restored to a member, which must have every key. If one place
 // fails, the others still receive the backup.
 func TestSaveAndRehearse(t *testing.T) {
@@ -130,9 +139,10 @@ func TestSaveAndRehearse(t *testing.T) {
 	if _, err := restoreInto(stopped, t.TempDir(), b.open(t), nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("a test restore goes on after Ctrl-C: %v", err)
 	}
-	got, err := Rehearse(t.Context(), opened, scratch, Pace{Gentle: true})
-	if err != nil {
-		t.Fatal(err)
+	judge := &refusing{}
+	got, err := Rehearse(t.Context(), opened, scratch, Pace{Gentle: true}, judge)
+	if !errors.Is(err, errRefused) || judge.seen < got.Keys {
+		t.Fatalf("the judge saw %d of %d keys: %v", judge.seen, got.Keys, err)
 	}
 	if got.Keys != r.Manifest.Keys || got.Revision < r.Manifest.Revision {
 		t.Errorf("restored: %+v, saved were %d keys at revision %d", got, r.Manifest.Keys, r.Manifest.Revision)

@@ -2,22 +2,17 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
-	"net/url"
-	"os"
 	"path/filepath"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/embed"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
-	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/layout"
 )
 
 // Rehearsed is the result of a test restore.
@@ -33,10 +28,18 @@ type Pace struct {
 	Calm time.Duration
 }
 
-// Rehearse restores a backup into a temporary member, starts that member, and reads all its keys. The
-// member listens on no port, and is removed afterwards. etcd may exit on inconsistent data, so call this
-// in a separate program.
-func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace) (Rehearsed, error) {
+// Judge decides whether a restored member's data would serve.
+type Judge interface {
+	// See is called with every key.
+	See(key, value []byte)
+	// Try is called afterwards, with a private directory that is removed with the member.
+	Try(ctx context.Context, member *etcdcluster.TestMember, dir string) error
+}
+
+// Rehearse restores a backup into a temporary member, starts that member, reads all its keys, and lets
+// judge try it. The member listens on no port, and is removed afterwards. etcd may exit on inconsistent
+// data, so call this in a separate program.
+func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, judge Judge) (Rehearsed, error) {
 	var p *pacer // nil: without pauses
 	if pace.Gentle {
 		p = newPacer(ctx, pace.Calm)
@@ -48,25 +51,55 @@ func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace) (
 	if err != nil {
 		return Rehearsed{}, err
 	}
-	scratch, err := os.MkdirTemp(dir, scratchPrefix)
+	scratch, remove, err := scratchIn(dir)
 	if err != nil {
-		return Rehearsed{}, fmt.Errorf("prepare a test restore: %w", err)
-	}
-	lock, err := lockFolder(scratch)
-	if err != nil {
-		return Rehearsed{}, errors.Join(fmt.Errorf("lock %s: %w", scratch, err), os.RemoveAll(scratch))
+		return Rehearsed{}, err
 	}
 	defer func() {
 		if pace.Gentle && ctx.Err() == nil {
 			emptySlowly(scratch)
 		}
-		_ = errors.Join(os.RemoveAll(scratch), lock.Close())
+		remove()
 	}()
 	restored, err := restoreInto(ctx, scratch, r, p)
 	if err != nil {
 		return Rehearsed{}, err
 	}
-	return readMember(ctx, filepath.Join(scratch, dataDir), restored.Revision, p)
+	member, err := etcdcluster.StartTestMember(ctx, filepath.Join(scratch, dataDir))
+	if err != nil {
+		return Rehearsed{}, err
+	}
+	defer member.Close()
+	out := Rehearsed{Revision: restored.Revision}
+	if out.Keys, err = readMember(ctx, member, restored.Revision, p, judge); err != nil {
+		return out, err
+	}
+	return out, judge.Try(ctx, member, scratch)
+}
+
+// RehearsePrepared is the test restore that precedes a real one: judge tries a copy of p's data.
+func RehearsePrepared(ctx context.Context, p *etcdcluster.Prepared, l layout.Layout, judge Judge) error {
+	where, err := DefaultScratch(l)
+	if err == nil {
+		err = clearScratch(where.Folder)
+	}
+	if err != nil {
+		return fmt.Errorf("prepare a test restore: %w", err)
+	}
+	scratch, remove, err := scratchIn(where.Folder)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	member, err := p.StartCopy(ctx)
+	if err != nil {
+		return err
+	}
+	defer member.Close()
+	if _, err := readMember(ctx, member, p.Revision, nil, judge); err != nil {
+		return err
+	}
+	return judge.Try(ctx, member, scratch)
 }
 
 const (
@@ -107,42 +140,16 @@ const (
 	mostKeys = 500
 )
 
-// readMember starts the member whose data are in dir, and reads all keys that the backup
-// contained, up to the revision last.
-func readMember(ctx context.Context, dir string, last int64, pace *pacer) (out Rehearsed, err error) {
-	cfg := embed.NewConfig()
-	u, err := url.Parse(trialURL)
-	if err != nil {
-		return out, err
-	}
-	cfg.Name, cfg.Dir, cfg.InitialCluster = trial, dir, trial+"="+trialURL
-	cfg.AdvertisePeerUrls = []url.URL{*u}
-	cfg.ListenPeerUrls, cfg.ListenClientUrls, cfg.ListenClientHttpUrls, cfg.AdvertiseClientUrls = nil, nil, nil, nil
-	cfg.UnsafeNoFsync = true // the data are temporary
-	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
-	e, err := embed.StartEtcd(cfg)
-	if err != nil {
-		return out, fmt.Errorf("start a member with its data: %w", err)
-	}
-	defer e.Close()
-	select {
-	case <-e.Server.ReadyNotify():
-	case err := <-e.Err():
-		return out, fmt.Errorf("the restored member ended: %w", err)
-	case <-ctx.Done():
-		return out, fmt.Errorf("start a member with its data: %w", ctx.Err())
-	case <-time.After(time.Minute):
-		return out, errors.New("the restored member has not elected itself after a minute")
-	}
+// readMember shows all of member's keys to judge, and returns how many of them the backup contained,
+// whose revision was last.
+func readMember(ctx context.Context, member *etcdcluster.TestMember, last int64, pace *pacer, judge Judge) (count int64, err error) {
 	if pace != nil {
 		pace.begin() // etcd's start cannot be interrupted, and a pause for all of it would take minutes
 	}
-	kv := v3client.New(e.Server)
-	out.Revision = last
 	for from, at, keys := "\x00", int64(0), int64(1); ; {
-		resp, err := kv.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(keys), clientv3.WithRev(at))
+		resp, err := member.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(keys), clientv3.WithRev(at))
 		if err != nil {
-			return out, fmt.Errorf("read the restored member after %d keys: %w", out.Keys, err)
+			return count, fmt.Errorf("read the restored member after %d keys: %w", count, err)
 		}
 		if at == 0 {
 			at = resp.Header.Revision
@@ -150,12 +157,13 @@ func readMember(ctx context.Context, dir string, last int64, pace *pacer) (out R
 		size := int64(1)
 		for _, kv := range resp.Kvs {
 			if size += int64(len(kv.Value)); kv.CreateRevision <= last { // the restore itself writes one
-				out.Keys++
+				count++
 			}
+			judge.See(kv.Key, kv.Value)
 		}
 		keys = min(mostKeys, max(1, int64(len(resp.Kvs))*readStep/size))
 		if !resp.More {
-			return out, nil
+			return count, nil
 		}
 		from = string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
 		if pace != nil {

@@ -2,6 +2,7 @@ package job
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -89,6 +90,19 @@ func clearScratch(dir string) error {
 		}
 	}
 	return nil
+}
+
+// scratchIn creates the directory of one test restore in dir. clearScratch removes it if the program
+// is killed before it calls remove.
+func scratchIn(dir string) (path string, remove func(), err error) {
+	if path, err = os.MkdirTemp(dir, scratchPrefix); err != nil {
+		return "", nil, fmt.Errorf("prepare a test restore: %w", err)
+	}
+	lock, err := lockFolder(path)
+	if err != nil {
+		return "", nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), os.RemoveAll(path))
+	}
+	return path, func() { _ = errors.Join(os.RemoveAll(path), lock.Close()) }, nil
 }
 
 // lockFolder locks a folder until the returned file is closed or the program ends.
