@@ -25,6 +25,7 @@ func (p *podmaster) makeWork(ctx context.Context, e *env) (err error) {
 		}
 	}
 	events := singleton.NewMetrics(p.gather, p.elector).Events()
+	events.Failed = p.notifier.Failed
 	switch {
 	case o.source != "":
 		return p.makeManifest(probe, events)

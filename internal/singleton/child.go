@@ -79,6 +79,8 @@ type Events struct {
 	Started func(pid int)
 	Ended   func(how string)
 	Health  func(err error)
+	// Failed gets the status with which the work has exited by itself, unless that is 0 or it runs only once.
+	Failed func(code int)
 	// Suspended gets true when the command is suspended, and false before it may continue.
 	Suspended func(bool)
 }
@@ -148,7 +150,7 @@ func (c *Child) PID() int {
 
 // Lead runs the command for one term: see lease.Elector.Run.
 func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
-	p := policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger}
+	p := policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
 	return p.lead(ctx, term, "the command", c.runOnce)
 }
 

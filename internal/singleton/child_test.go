@@ -212,13 +212,16 @@ func TestRestartInPlaceKeepsTheTerm(t *testing.T) {
 }
 
 func TestCrashBudgetHandsOver(t *testing.T) {
-	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; exit 1`, func(c *ChildConfig) { c.CrashBudget = 2 })
+	var failures atomic.Int32
+	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; exit 1`, func(c *ChildConfig) {
+		c.CrashBudget, c.Events.Failed = 2, func(int) { failures.Add(1) }
+	})
 	s.run()
 	s.lines(3)
 	testwait.For(t, "the hand-over", 10*time.Second, func() error {
 		rec, _ := s.mem.Read(context.Background())
-		if !rec.Ended || !strings.Contains(rec.Reason, "3 ends within") {
-			return fmt.Errorf("%+v", rec)
+		if !rec.Ended || !strings.Contains(rec.Reason, "3 ends within") || failures.Load() < 3 {
+			return fmt.Errorf("%+v after %d failures", rec, failures.Load())
 		}
 		return nil
 	})

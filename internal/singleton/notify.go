@@ -30,6 +30,34 @@ type Notifier struct {
 	status    string
 	pinged    time.Duration // Status.Renewed of the last ping
 	loops     int
+	failures  int           // of the work, each within failingFor of the one before
+	failedAt  time.Duration // the last of them
+}
+
+// The status line says that the work keeps failing after so many exits, until it has not exited for
+// failingFor, which is longer than the longest pause before a restart.
+const (
+	failingAfter = 3
+	failingFor   = 20 * time.Second
+)
+
+// Failed records that the work has exited with an error. The lock is renewed all the same, so only the
+// status line can tell hactl status that nothing works.
+func (n *Notifier) Failed(int) {
+	if n.Send == nil {
+		return
+	}
+	n.mu.Lock()
+	n.failed(n.Elector.Config().Clock.Now())
+	n.mu.Unlock()
+	n.tell()
+}
+
+func (n *Notifier) failed(now time.Duration) {
+	if now-n.failedAt >= failingFor {
+		n.failures = 0
+	}
+	n.failures, n.failedAt = n.failures+1, now
 }
 
 // Run sends READY=1 once the store has answered, STATUS at each change, and pings to the
@@ -87,7 +115,11 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 		n.ready = true
 		out = append(out, "READY=1")
 	}
-	if text := n.text(s); text != n.status {
+	text := n.text(s)
+	if n.failures >= failingAfter && now-n.failedAt < failingFor {
+		text += ", keeps failing" // status.KeepsFailing
+	}
+	if text != n.status {
 		n.status = text
 		out = append(out, "STATUS="+text)
 	}

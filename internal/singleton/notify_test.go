@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/testwait"
 )
 
@@ -20,6 +21,22 @@ func notifier(t *testing.T) *Notifier {
 		t.Fatal(err)
 	}
 	return &Notifier{Elector: e, Watchdog: 2500 * time.Millisecond}
+}
+
+// Work that exits at every start shows in the status line for as long as that lasts.
+func TestStatusLineOfFailingWork(t *testing.T) {
+	n, s := notifier(t), lease.Status{Role: lease.Holding, Token: 7}
+	for _, step := range []struct {
+		at             time.Duration
+		exits, failing bool
+	}{{100, true, false}, {200, true, false}, {300, true, false}, {301, true, false}, {302, true, true}, {321, false, true}, {322, false, false}} {
+		if step.exits {
+			n.failed(step.at * time.Second)
+		}
+		if n.lines(s, step.at*time.Second); (n.status == "holding, token 7"+status.KeepsFailing) != step.failing {
+			t.Errorf("after %d s: %q", step.at, n.status)
+		}
+	}
 }
 
 // While holding, only answered renewals ping the watchdog, each for what is left of the term.

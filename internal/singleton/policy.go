@@ -21,6 +21,7 @@ type policy struct {
 	margin  time.Duration // the work may only start that long before the deadline
 	clock   lease.Clock
 	log     *slog.Logger
+	failed  func(code int) // Events.Failed
 }
 
 // ending is how one run of the work ended.
@@ -59,6 +60,9 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 			return nil
 		case p.oneShot:
 			return &ExitError{Exit: end.Exit, Why: end.why}
+		}
+		if end.why == "" && end.Code > 0 {
+			call(p.failed, end.Code)
 		}
 		now := p.clock.Now()
 		if now-start > p.window {

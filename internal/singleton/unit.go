@@ -112,7 +112,7 @@ func (u *Unit) Clean(ctx context.Context) error {
 
 // Lead runs the unit for one term: see lease.Elector.Run.
 func (u *Unit) Lead(ctx context.Context, term *lease.Term) error {
-	p := policy{oneShot: u.cfg.OneShot, budget: u.cfg.CrashBudget, window: u.cfg.CrashWindow, clock: u.cfg.Clock, log: u.cfg.Logger}
+	p := policy{oneShot: u.cfg.OneShot, budget: u.cfg.CrashBudget, window: u.cfg.CrashWindow, clock: u.cfg.Clock, log: u.cfg.Logger, failed: u.cfg.Events.Failed}
 	return p.lead(ctx, term, "the unit", u.runOnce)
 }
 

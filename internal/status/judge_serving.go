@@ -141,6 +141,9 @@ func (j *judge) singletons() {
 			j.add(Warning, CodeSingletonPaused, s.Name, j.hint.anywhere("singleton resume "+s.Name), "%s is paused", s.Name)
 		case s.Holder == "":
 			j.add(LevelDegraded, CodeSingletonNoHolder, s.Name, j.hint.anyProcess("podmaster@"+s.Name), "%s runs on no master%s", s.Name, missed(s.Name))
+		case j.failsOn(&s) != "":
+			j.add(LevelDegraded, CodeSingletonNoHolder, s.Name, j.hint.process(j.failsOn(&s), "podmaster@"+s.Name),
+				"%s exits at every start on %s%s", s.Name, j.failsOn(&s), missed(s.Name))
 		case j.silence(&s) > 2*s.TTL.Duration()+SilentSlack:
 			j.add(LevelDegraded, CodeSingletonSilent, s.Name, j.hint.process(s.Holder, "podmaster@"+s.Name),
 				"%s on %s was last renewed %s ago, and no other master took over", s.Name, s.Holder, age(j.silence(&s)))
