@@ -128,6 +128,12 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	if err := os.WriteFile(db, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := StartReplay(within(t), m.cfg, filepath.Join(t.TempDir(), "copy")); err == nil || Fault(m.cfg.StateDir) == "" {
+		t.Fatalf("a recovery from these data: %v, and no fault is recorded", err)
+	}
+	if err := removeNote(m.cfg.StateDir, faultFile); err != nil {
+		t.Fatal(err)
+	}
 	if err := writeNote(m.cfg.StateDir, startingFile, "as etcd leaves it that ended there"); err != nil {
 		t.Fatal(err)
 	}
