@@ -87,7 +87,7 @@ func prepare(cfg Config, src Source) (*Prepared, error) {
 	}
 	p.intent = NewIntent(cfg.Cluster, cfg.Name, []Peer{{cfg.Name, cfg.PeerURL}})
 	p.intent.Token = cfg.Cluster + "-" + strings.ToLower(rand.Text()[:10])
-	p.generation = Generation{Began: generationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Ancestors: src.Ancestors}
+	p.generation = Generation{Began: generationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: true, Ancestors: src.Ancestors}
 	if old, err := ReadGeneration(cfg.StateDir); err == nil {
 		p.generation.Ancestors = append(append(p.generation.Ancestors, old.ClusterID), old.Ancestors...)
 	}
@@ -251,6 +251,9 @@ func exchange(cfg Config, in Intent, staging string) (aside string, err error) {
 	}
 	if err := in.write(cfg.StateDir); err != nil {
 		return aside, fmt.Errorf("record the intent: %w", err)
+	}
+	if err := noteExchange(cfg.StateDir, true); err != nil {
+		return aside, err
 	}
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return aside, err
