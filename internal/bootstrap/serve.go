@@ -87,6 +87,11 @@ func notServing(r *status.Report, self string) []string {
 		add("", "the status of %s's API server is not known", self)
 	case r.APIServers[i].Ready != status.Yes:
 		add(r.APIServers[i].Why, "the API server is not ready")
+		for _, reason := range r.Reasons {
+			if reason.Code == status.CodeAdmissionBlocked && reason.Object == status.TaskStart {
+				add("", "%s", reason.Text)
+			}
+		}
 	}
 	j := slices.IndexFunc(r.Balancers, func(b status.Balancer) bool { return b.Name == self })
 	switch {
