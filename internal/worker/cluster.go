@@ -259,7 +259,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		}
 	}
 	r.data = data
-	if err := tooNew(r.version, data[joining.KeyVersion]); err != nil {
+	if err := checkSkew(r.version, data[joining.KeyVersion]); err != nil {
 		return "", err
 	}
 	if !joined {
@@ -284,16 +284,6 @@ func sameCA(a, b []byte) bool {
 		}
 	}
 	return false
-}
-
-// tooNew refuses a kubelet that is newer than the API servers, which Kubernetes does not support.
-func tooNew(kubelet, cluster string) error {
-	have, want := config.Kubernetes{Version: kubelet}.Minor(), config.Kubernetes{Version: cluster}.Minor()
-	if have > want && want > 0 {
-		return exitcode.Errorf(exitcode.Refused, "kubelet is %s, newer than the cluster's Kubernetes %s", kubelet, cluster).
-			WithHint("install kubelet v1.%d, or upgrade the masters first", want)
-	}
-	return nil
 }
 
 // checkName refuses a name that another node has.

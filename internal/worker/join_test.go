@@ -394,12 +394,12 @@ func TestJoinRefuses(t *testing.T) {
 	}
 }
 
-func TestTooNew(t *testing.T) {
+func TestKubeletSkew(t *testing.T) {
 	for _, c := range []struct {
 		kubelet, cluster string
 		refused          bool
-	}{{"v1.36.1", "v1.36.3", false}, {"v1.33.0", "v1.36.3", false}, {"v1.37.0", "v1.36.3", true}, {"", "v1.36.3", false}} {
-		if err := tooNew(c.kubelet, c.cluster); (err != nil) != c.refused {
+	}{{"v1.36.1", "v1.36.3", false}, {"v1.33.0", "v1.36.3", false}, {"v1.32.13", "v1.36.3", true}, {"v1.37.0", "v1.36.3", true}, {"", "v1.36.3", false}} {
+		if err := checkSkew(c.kubelet, c.cluster); (err != nil) != c.refused {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
