@@ -45,7 +45,7 @@ var looks = []look{
 	{pattern: regexp.MustCompile(`()\b(eyJ[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*)`), words: []string{"eyj"}}, // a service account's token
 	{pattern: regexp.MustCompile(`(?i)(\b(?:bearer|basic) +)([A-Za-z0-9+/=._~-]{8,})`), words: []string{"bearer ", "basic "}},
 	{pattern: regexp.MustCompile(`(://)([^/\s"]+@)`), words: []string{"@"}}, // a URL's user and password, or token
-	{regexp.MustCompile(`(?i)(` + named + assigned + `)` + value), secretWords, harmless(filePath)},
+	{regexp.MustCompile(`(?i)(` + named + assigned + `)` + value), secretWords, harmless(filePath + `|true|false`)},
 	{regexp.MustCompile(`(?i)(tokens?` + assigned + `)` + value), []string{"token"}, harmless(filePath + `|[0-9]+[)}\]]*|.{0,7}`)}, // a fencing token is a number
 	{ // --name value, also in a list of arguments
 		regexp.MustCompile(`(?i)(\B--?[a-z0-9_-]*(?:` + named + `|token)["']?(?:,\s*|\s+)(?:- +)?)` + `("[^"\n]+"|'[^'\n]+'|[^\s"'\\,;-][^\s"'\\,;]*)`),

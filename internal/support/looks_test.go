@@ -28,6 +28,7 @@ func TestWhatLooksLikeASecret(t *testing.T) {
 		"--kubelet-client-key=/etc/kubernetes/pki/a.key":       "",
 		"--secret-key-file=key --client-key /data/pki/a.key":   "",
 		`{"token":4001,"key":"/registry/pods"} token=17 pid=3`: "",
+		"--use-service-account-credentials=true":               "",
 		`password="" --password --pace`:                        "",
 	} {
 		if want = strings.ReplaceAll(want, "#", Removed); want == "" {
