@@ -219,7 +219,7 @@ func (m *masters) bootstrap(t *testing.T, names []string, args ...string) {
 	}
 	wg.Wait()
 	for _, o := range results {
-		if o.code != 0 {
+		if o.code != 0 || strings.Contains(o.stderr, "memberlist") {
 			t.Error(o)
 		}
 	}

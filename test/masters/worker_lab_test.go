@@ -74,6 +74,11 @@ func TestWorker(t *testing.T) {
 		t.Errorf("the token still lies on the machine: %v", o)
 	}
 
+	if o := m.must(t, "w1", "status"); !strings.Contains(o.stdout, "worker w1 of cluster") {
+		t.Errorf("status on the worker: %v", o)
+	}
+	m.must(t, "w1", "preflight")
+
 	m.write(t, "m1", "/root/web.yaml", servingPod, 0o600)
 	m.kubectlOn(t, "m1", "apply", "-f", "/root/web.yaml")
 	m.podAnswers(t, "m1")
