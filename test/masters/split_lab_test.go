@@ -1,0 +1,143 @@
+//go:build lab
+
+package masters
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/testwait"
+)
+
+// A master that is only cut off is recovered, and the cut heals. Each front door stays in its cluster.
+// After the command that status prints, all API servers serve the one that was kept.
+func TestTwoClustersDoNotMix(t *testing.T) {
+	all := []string{"m1", "m2", "m3"}
+	m := shared(t)
+	if err := m.Partition(t.Context(), all[:1], all[1:]); err != nil {
+		t.Fatal(err)
+	}
+	m.eventually(t, "m1", "recover", "--yes", "--lost", "m2,m3")
+	m.create(t, "m1", "discarded")
+	if err := m.Heal(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	m.awaitReason(t, "m2", status.CodeEtcdTwoClusters, "hactl recover --keep m2")
+	for host, foreign := range map[string]int{"m1": 2, "m2": 1} {
+		testwait.For(t, "the balancer of "+host+" to see the other cluster", patience, func() error {
+			if o := m.run(t.Context(), host, "lb", "status"); strings.Count(o.stdout, "foreign") != foreign {
+				return errors.New(o.String())
+			}
+			return nil
+		})
+	}
+	var want []string
+	for i := range 6 {
+		want = append(want, fmt.Sprint("kept-", i))
+		m.create(t, "m2", want[i])
+	}
+	m.must(t, "m1", "recover", "--keep", "m2", "--yes")
+	m.create(t, "m2", "later")
+	m.healthy(t, all...)
+	m.allServe(t, append(want, "later"), "discarded")
+}
+
+// Masters return with older images of their disks: one, which is rebuilt; then two, which go on while the
+// third is off. That one keeps the writes that they lack, and one command makes them the cluster's again.
+func TestOlderDiskImages(t *testing.T) {
+	all := []string{"m1", "m2", "m3"}
+	m := shared(t)
+	stopped := func(script string, hosts ...string) {
+		t.Helper()
+		for _, host := range hosts {
+			if o := m.command(t.Context(), host, "sh", "-ec", "systemctl stop hactl-agent hactl-etcd; cd /var/lib; "+script); o.code != 0 {
+				t.Fatal(o)
+			}
+		}
+	}
+	start := func(hosts ...string) {
+		t.Helper()
+		for _, host := range hosts {
+			if o := m.command(t.Context(), host, "systemctl", "start", "--no-block", "hactl-etcd", "hactl-agent"); o.code != 0 {
+				t.Fatal(o)
+			}
+		}
+	}
+	const (
+		save = "rm -rf image; mkdir image; cp -a --sparse=always hactl/etcd hactl/etcd-intent.json image"
+		back = "rm -rf hactl/etcd; cp -a image/* hactl"
+	)
+	stopped(save, "m3")
+	start("m3")
+	m.healthy(t, all...)
+	m.create(t, "m1", "one")
+	stopped(back, "m3")
+	start("m3")
+	m.healthy(t, all...)
+
+	stopped(save, "m1", "m2")
+	start("m1", "m2")
+	m.healthy(t, all...)
+	m.create(t, "m3", "only-on-m3")
+	stopped("", "m3")
+	stopped(back+"; systemctl kill -s KILL kube-apiserver", "m1", "m2")
+	start("m1", "m2")
+	m.create(t, "m1", "on-old-data")
+	start("m3")
+	m.awaitReason(t, "m1", status.CodeEtcdDiverged, "on m3: hactl recover --keep m3")
+	m.must(t, "m3", "recover", "--keep", "m3", "--yes")
+	m.healthy(t, all...)
+	m.allServe(t, []string{"one", "only-on-m3"}, "on-old-data")
+}
+
+// eventually runs a hactl command until it succeeds.
+func (m *masters) eventually(t *testing.T, host string, args ...string) {
+	t.Helper()
+	testwait.For(t, strings.Join(args, " ")+" on "+host, patience, func() error {
+		if o := m.run(t.Context(), host, args...); o.code != 0 {
+			return errors.New(o.String())
+		}
+		return nil
+	})
+}
+
+// create creates a ConfigMap through the front door of host.
+func (m *masters) create(t *testing.T, host, name string) {
+	t.Helper()
+	testwait.For(t, "a write on "+host, patience, func() error {
+		if o := m.admin(t, host, "create", "configmap", name); o.code != 0 && !strings.Contains(o.stderr, "already exists") {
+			return errors.New(o.String())
+		}
+		return nil
+	})
+}
+
+func (m *masters) awaitReason(t *testing.T, host, code, hint string) {
+	t.Helper()
+	testwait.For(t, "status to say "+code, patience, func() error {
+		r := m.report(t, host)
+		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool { return r.Code == code && strings.Contains(r.Hint, hint) }) {
+			return fmt.Errorf("%+v", r.Reasons)
+		}
+		return nil
+	})
+}
+
+// allServe checks the ConfigMaps in the cache of each API server.
+func (m *masters) allServe(t *testing.T, want []string, gone string) {
+	t.Helper()
+	for _, api := range m.report(t, "m2").APIServers {
+		testwait.For(t, "the cache of "+api.Master, patience, func() error {
+			o := m.admin(t, "m2", "--server", "https://"+api.Address, "get", "--raw", "/api/v1/namespaces/default/configmaps?resourceVersion=0")
+			has := func(name string) bool { return strings.Contains(o.stdout, `"name":"`+name+`"`) }
+			if has(gone) || slices.ContainsFunc(want, func(name string) bool { return !has(name) }) {
+				return errors.New(o.String())
+			}
+			return nil
+		})
+	}
+}
