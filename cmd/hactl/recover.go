@@ -127,6 +127,10 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 		return writeJSON(e.stdout, out)
 	}
 	cfg.Say("etcd serves on %s, after %.1fs. Its old data are in %s", cfg.Self, done.Took, done.Aside)
+	if !cfg.Cluster.Etcd.Uses(config.AutoRebuild) {
+		cfg.Say("autoRebuild is off, so the other masters do not join by themselves. hactl status shows the command for each")
+		return nil
+	}
 	if dev, dir := devMaster(cfg.Layout, e); dev != "" {
 		cfg.Say("The other masters that still have their files join automatically. For the rest: hactl dev up%s", dir)
 		return nil
