@@ -50,15 +50,20 @@ func TestWhatWeRelyOnInEtcd(t *testing.T) {
 
 // hasTexts looks for code in etcd's source, because most of these texts only appear in rare failures.
 func hasTexts(t *testing.T) {
-	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "go.etcd.io/etcd/server/v3").Output()
-	if err != nil {
-		t.Fatalf("find etcd's source: %v", err)
+	dirOf := func(module string) string {
+		dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+		if err != nil {
+			t.Fatalf("find the source of %s: %v", module, err)
+		}
+		return strings.TrimSpace(string(dir))
 	}
+	server, raft := dirOf("go.etcd.io/etcd/server/v3"), dirOf("go.etcd.io/raft/v3")
 	compact := func(code string) string { return strings.Join(strings.Fields(code), "") }
 	for _, c := range []struct{ ours, theirs, code string }{
 		{"zaplog.go", "etcdserver/server.go", `lg.Warn(` + strconv.Quote(serverErrorLine) + `, zap.Error(err))`},
 		{"zaplog.go", "etcdserver/server.go", `lg.Error(` + strconv.Quote(refusedChangeLine)},
 		{"zaplog.go", "etcdserver/server.go", `lg.Warn(` + strconv.Quote(unannouncedLine)},
+		{"zaplog.go", "raft/log.go", `logger.Panicf("` + forgottenLine},
 		{"history.go", "storage/wal/util.go", `"%016x-%016x.wal"`},
 		{"member.go", "etcdserver/server.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/api/rafthttp/util.go", `permanently removed from the cluster"`},
@@ -76,7 +81,11 @@ func hasTexts(t *testing.T) {
 		{"agent/trends.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "backend_commit_duration_seconds"`},
 		{"agent/trends.go", "storage/mvcc/metrics.go", `Subsystem: "mvcc", Name: "db_total_size_in_bytes"`},
 	} {
-		source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), c.theirs))
+		path := filepath.Join(server, c.theirs)
+		if file, is := strings.CutPrefix(c.theirs, "raft/"); is {
+			path = filepath.Join(raft, file)
+		}
+		source, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(compact(string(source)), compact(c.code)) {
 			t.Errorf("%s relies on %s in etcd's %s (%v)", c.ours, c.code, c.theirs, err)
 		}
