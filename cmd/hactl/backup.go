@@ -78,6 +78,7 @@ func backupCommand(e *env) *cli.Command {
 				Flags:  flags(identity),
 				Action: func(c *cli.Context) error { return printBackedUpConfig(c, e) },
 			},
+			backupCopyCommand(e, flags()),
 			{
 				Name: "prune", Usage: "remove the backups that the configuration does not keep", Flags: flags(dryRunFlag(), yesFlag()),
 				Description: "The newest complete backup is never removed, nor are backups of other clusters.",

@@ -190,7 +190,7 @@ func noBackup(c *cli.Context, e *env, places []backup.Target) string {
 	if name, _ := devMaster(l, e); name != "" {
 		others = "the same command with the --root of the other masters"
 	}
-	return fmt.Sprintf("%s; a folder that is not a share only has the backups that this master made\ntry: %s; %s", text, others, save)
+	return fmt.Sprintf("%s; a directory that is not a share only has the backups that this master made or has copied\ntry: %s; %s", text, others, save)
 }
 
 // backupSource is one backup that has not been opened yet.

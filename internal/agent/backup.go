@@ -64,10 +64,12 @@ type backups struct {
 	// restore.
 	lost func(ctx context.Context) []string
 
+	copies copying
+
 	calm        time.Duration // for how long a test restore uses hardly any processor time
 	testing     atomic.Bool
-	tests       sync.WaitGroup
-	neededSince time.Time // when that test restore was first found to be missing; zero: it is not
+	tests       sync.WaitGroup // test restores and copies
+	neededSince time.Time      // when that test restore was first found to be missing; zero: it is not
 }
 
 func (a *Agent) newBackups() (*backups, error) {
@@ -83,6 +85,7 @@ func (a *Agent) newBackups() (*backups, error) {
 		record: a.events.Record, log: a.cfg.Logger, metrics: a.registry,
 		isSpare: a.isSpare, lost: a.toReplace, calm: calmFor,
 	}
+	b.copies.wanted = len(a.cfg.Cluster.Masters) > 1
 	if a.cfg.Cluster.Etcd.ReplaceAfter > 0 {
 		b.calm = 0 // a spare may wait for the result
 	}
@@ -174,6 +177,7 @@ func (b *backups) check(ctx context.Context) error {
 	if b.isSpare {
 		return nil
 	}
+	b.copyIfDue(ctx, s)
 	if saveDue(s, b.plan, now) {
 		if b.leads(short) && !saveDue(s, b.plan, now.Add(-backupHeadStart)) {
 			return nil // a follower's agent tries first

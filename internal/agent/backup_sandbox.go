@@ -26,22 +26,26 @@ func backupProperties(c *config.Cluster, l layout.Layout, self, command string) 
 // backupSandbox returns the sandbox of a backup command, and the configured paths that it can
 // access, including the targets of symbolic links. The command that makes a backup can read the
 // shared keys, which are part of it; the one that restores as a test can only read the recovery
-// key, and run kube-apiserver.
+// key, and run kube-apiserver; the one that copies only talks to etcd and the other agents.
 //
-// Both run as the host's root, so that they can write into other users' folders: a backup folder
+// All run as the host's root, so that they can write into other users' folders: a backup folder
 // may belong to anybody.
 func backupSandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbox, []string) {
 	own := filepath.Dir(filepath.Join(l.PKI(), pki.RecoveryKeyFile))
 	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", Shares: true, Nice: 19, OOMScoreAdjust: 500}
 	needs := []string{own}
 	hide := []string{"/run/dbus", "/run/systemd/private", l.Run(), l.Logs(), filepath.Dir(l.BackendsFile())}
-	if command == "save" {
+	switch command {
+	case "save":
 		needs = append(needs, etcdcluster.ClientFiles(l).Key)
 		for _, name := range pki.SharedFiles() {
 			needs = append(needs, filepath.Join(l.PKI(), filepath.FromSlash(name)))
 		}
 		hide = append(hide, l.Rehearsal())
-	} else {
+	case "copy":
+		box.ReadWrite, needs = nil, append(needs, etcdcluster.ClientFiles(l).Key)
+		hide = append(hide, l.Rehearsal(), l.Under(c.Token.File), kube.EncryptionFile(l))
+	default:
 		box.ReadWrite, box.Memory = nil, l.RehearsalInMemory()
 		box.Children = true // kube-apiserver
 		hide = append(hide, l.EtcdData(), l.Under(c.Token.File), kube.EncryptionFile(l))

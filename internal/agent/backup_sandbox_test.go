@@ -30,6 +30,10 @@ func TestBackupUnits(t *testing.T) {
 			"/etc/kubernetes/encryption.yaml": true, "/etc/hactl/token": true, "/var/lib/hactl/etcd": true, // the disk that it checks
 			theirs + "apiserver.key": false, theirs + "etcd/peer.key": false, "/etc/kubernetes/admin.conf": false, "/run/dbus": false, "/var/lib/hactl/rehearsal": false,
 		},
+		"copy": {
+			theirs + "hactl": true, theirs + "etcd/healthcheck-client.key": true, "/var/lib/hactl/etcd": true,
+			theirs + "ca.key": false, theirs + "sa.key": false, "/etc/kubernetes/encryption.yaml": false, "/etc/hactl/token": false, "/etc/kubernetes/admin.conf": false,
+		},
 		"verify": {
 			theirs + "hactl": true, "/var/lib/hactl/rehearsal": true,
 			theirs + "ca.key": false, theirs + "sa.key": false, theirs + "etcd/healthcheck-client.key": false, "/etc/kubernetes/encryption.yaml": false,

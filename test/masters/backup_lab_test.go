@@ -83,7 +83,9 @@ func TestBackupsOnSchedule(t *testing.T) {
 			if !ok {
 				t.Errorf("on %s lies %q", n, name)
 			}
-			stored = append(stored, e)
+			if !slices.Contains(stored, e) { // the others copy it
+				stored = append(stored, e)
+			}
 		}
 	}
 	slices.SortFunc(stored, func(a, b backup.Entry) int { return a.Made.Compare(b.Made) })

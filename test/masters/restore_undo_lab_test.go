@@ -3,11 +3,18 @@
 package masters
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/testwait"
 )
 
+// With default settings every master has the backup, so one command line restores it everywhere.
 // A restore that was a mistake is undone as docs/disaster.md says, each step on all masters before the
 // next one. What was written after the backup is there again, although the keys were rotated in between.
 func TestUndoARestore(t *testing.T) {
@@ -16,10 +23,24 @@ func TestUndoARestore(t *testing.T) {
 	m.configure(t, all...)
 	m.bootstrap(t, all)
 	m.healthy(t, all...)
-	m.save(t, "m1", "m2", "m3")
-	m.must(t, "m1", "cert", "rotate-sa", "--at-once", "--yes")
+	name := m.saved(t, "m1")
+	testwait.For(t, "the agents to copy the backup", 3*patience, func() error {
+		for _, n := range all {
+			if o := m.run(t.Context(), n, "backup", "ls"); !strings.Contains(o.stdout, name) {
+				return errors.New(o.String())
+			}
+		}
+		return nil
+	})
+	// hactl cert rotate-sa leaves the same files, but takes minutes.
 	const signer = "/etc/kubernetes/pki/sa.pub"
-	rotated := m.checked(t, "m1", "cat", signer)
+	next := newTokenKeys(t)
+	rotated := next["sa.pub"]
+	for _, n := range all {
+		for file, text := range next {
+			m.write(t, n, "/etc/kubernetes/pki/"+file, text, 0o600)
+		}
+	}
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "later", "--from-literal=word=after")
 	everywhere := func(do func(host string)) {
 		t.Helper()
@@ -33,7 +54,7 @@ func TestUndoARestore(t *testing.T) {
 		}
 	}
 	everywhere(func(n string) {
-		if o := m.restore(t, n); o.code != 0 || !strings.Contains(o.stderr, "hactl cert rotate-sa") {
+		if o := m.run(t.Context(), n, "restore", "--yes", name); o.code != 0 || !strings.Contains(o.stderr, "hactl cert rotate-sa") {
 			t.Error(o)
 		}
 	})
@@ -55,6 +76,22 @@ func TestUndoARestore(t *testing.T) {
 			t.Errorf("%s still has the backup's keys", n)
 		}
 	}
+}
+
+// newTokenKeys returns a new pair of keys for service account tokens, by their file names.
+func newTokenKeys(t *testing.T) map[string]string {
+	t.Helper()
+	dir := t.TempDir()
+	store, err := pki.New(pki.Config{Dir: dir, Cluster: "next"})
+	if err == nil {
+		_, err = store.EnsureCAs()
+	}
+	key, err2 := os.ReadFile(filepath.Join(dir, "sa.key"))
+	public, err3 := os.ReadFile(filepath.Join(dir, "sa.pub"))
+	if err := errors.Join(err, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	return map[string]string{"sa.key": string(key), "sa.pub": string(public)}
 }
 
 // checked runs a command and returns what it prints. It may be called by any goroutine.
