@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/rendezvous"
@@ -193,10 +194,8 @@ func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, er
 // prepareMaster writes the files of one master. joins: it will join a restored cluster.
 func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
 	l := f.Layout(name)
-	if old, err := etcdcluster.ReadGeneration(l.State()); joins && err == nil {
-		if err := checkpoint.Begin(l, old.ClusterID, ""); err != nil {
-			return err
-		}
+	if err := keepForUndo(l, joins); err != nil {
+		return err
 	}
 	if joins && errors.Is(master.CheckSecrets(l, secrets), master.ErrEarlierSecrets) {
 		aside, err := master.MoveSecretsAside(l)
@@ -228,6 +227,17 @@ func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvou
 		return err
 	}
 	return writeUnits(l.UnitsFile(), units)
+}
+
+// keepForUndo copies the files of a master that is about to give up its data, for restore --undo.
+func keepForUndo(l layout.Layout, joins bool) error {
+	if old, err := etcdcluster.ReadGeneration(l.State()); joins && err == nil {
+		return checkpoint.Begin(l, old.ClusterID, "")
+	}
+	if change, _ := checkpoint.Pending(l); !joins && change.Stage == checkpoint.Restoring && change.Backup == "" {
+		return checkpoint.Finish(l) // it has joined, and dev up was interrupted right after that
+	}
+	return nil
 }
 
 // intent gives a master the permission to create the cluster together with the others, unless it
