@@ -147,7 +147,7 @@ func (b *bench) compare(ctx context.Context, repeats int) error {
 	took := map[string][]float64{}
 	for i := range repeats {
 		for name, argv := range map[string][]string{
-			"hactl":   {b.hactl, "restore", "--yes", "--identity", filepath.Join(b.dir, "key"), "--name", "m1", "--allow-even", "--root", filepath.Join(b.dir, "to"), filepath.Join(b.dir, "backup.age")},
+			"hactl":   {b.hactl, "restore", "--yes", "--skip-test-restore", "--identity", filepath.Join(b.dir, "key"), "--name", "m1", "--allow-even", "--root", filepath.Join(b.dir, "to"), filepath.Join(b.dir, "backup.age")},
 			"etcdutl": {b.etcdutl, "snapshot", "restore", filepath.Join(b.dir, "snapshot.db"), "--data-dir", filepath.Join(b.dir, "to")},
 		} {
 			began := time.Now()

@@ -31,6 +31,9 @@ const (
 	etcdSocket = "etcd.sock"
 	egressFile = "egress.yaml"
 	logFile    = "kube-apiserver.log"
+	// processName is a link to kube-apiserver. Under its own name, preflight would take it for another
+	// installation.
+	processName = "test-apiserver"
 )
 
 // noEgress sends all connections to webhooks, aggregated APIs and nodes to a socket that does not exist.
@@ -145,7 +148,11 @@ func (t *Test) run(ctx context.Context, dir string, args []string) error {
 		return err
 	}
 	defer log.Close()
-	program, err := filepath.Abs(t.cfg.APIServer)
+	program := filepath.Join(dir, processName)
+	target, err := filepath.Abs(t.cfg.APIServer)
+	if err == nil {
+		err = os.Symlink(target, program)
+	}
 	if err != nil {
 		return err
 	}
