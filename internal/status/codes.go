@@ -71,6 +71,9 @@ const (
 
 	CodeRestoreUnfinished = "restore-unfinished" // a restore, or the undoing of one, has not finished on a master
 
+	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
+	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
+
 	CodeBackupFailing  = "backup-failing"   // backups fail, or a place does not receive them
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason
 	CodeBackupBroken   = "backup-broken"    // the newest one could not be restored as a test

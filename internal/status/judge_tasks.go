@@ -5,12 +5,6 @@ import (
 	"strings"
 )
 
-// Codes of reasons about the agents' tasks in Kubernetes.
-const (
-	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
-	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
-)
-
 // TaskStart is the name of the notice that a webhook keeps an API server from becoming ready.
 const TaskStart = "kube-apiserver"
 
