@@ -214,6 +214,7 @@ func (s *restoreSource) prepare(ctx context.Context, cfg etcdcluster.Config) (*e
 	defer from.Close()
 	defer context.AfterFunc(ctx, func() { _ = from.Close() })()
 	src := etcdcluster.Source{Database: s.plain(from), Size: s.manifest.Size, Cause: etcdcluster.Restoring, From: s.id, Trial: s.trial}
+	src.Unlabelled = master.CAElsewhereIn(s.secrets)
 	if s.manifest.EtcdID != "" {
 		src.Ancestors = []string{s.manifest.EtcdID}
 	}

@@ -44,7 +44,8 @@ type Generation struct {
 	On        string    `json:"on,omitempty"`        // the master where it began
 	Ancestors []string  `json:"ancestors,omitempty"` // cluster IDs of all earlier generations, as far as they are known
 	// Labelled says that its API servers have ClusterID in their certificates. Those of the first
-	// generation do not, nor those of one that an older release began.
+	// generation do not, nor those of one that an older release began. Nor do they if the CA's key is
+	// kept elsewhere: no balancer would use them until its owner has signed new ones.
 	Labelled bool `json:"labelled,omitempty"`
 }
 

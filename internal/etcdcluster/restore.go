@@ -54,6 +54,8 @@ type Source struct {
 	// Ancestors are the IDs of clusters that the new one replaces. Those in this machine's
 	// files and in the database are added automatically.
 	Ancestors []string
+	// Unlabelled is for masters that cannot sign certificates; see Generation.Labelled.
+	Unlabelled bool
 }
 
 // Prepared is a new generation whose data are ready beside the old ones.
@@ -87,7 +89,7 @@ func prepare(cfg Config, src Source) (*Prepared, error) {
 	}
 	p.intent = NewIntent(cfg.Cluster, cfg.Name, []Peer{{cfg.Name, cfg.PeerURL}})
 	p.intent.Token = cfg.Cluster + "-" + strings.ToLower(rand.Text()[:10])
-	p.generation = Generation{Began: generationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: true, Ancestors: src.Ancestors}
+	p.generation = Generation{Began: generationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors}
 	if old, err := ReadGeneration(cfg.StateDir); err == nil {
 		p.generation.Ancestors = append(append(p.generation.Ancestors, old.ClusterID), old.Ancestors...)
 	}

@@ -34,7 +34,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	}
 	restore := func(from string) (Restored, Generation) {
 		t.Helper()
-		r, err := Restore(m.cfg, Source{Database: open(t, file), Cause: Restoring, From: from})
+		r, err := Restore(m.cfg, Source{Database: open(t, file), Cause: Restoring, From: from, Unlabelled: from == "two"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,6 +43,9 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	founded := own()
 	first, one := restore("one")
 	second, two := restore("two")
+	if one.Label() != first.ClusterID || two.Label() != "" {
+		t.Errorf("labels %q and %q; want only the first", one.Label(), two.Label())
+	}
 	expect := func(want ...string) {
 		t.Helper()
 		all := ListAside(m.cfg.DataDir)

@@ -78,6 +78,9 @@ func SecretsIn(files map[string][]byte) rendezvous.Secrets {
 // GossipKeyIn returns the gossip key among the shared secrets.
 func GossipKeyIn(s rendezvous.Secrets) []byte { return s[inPKI(pki.GossipKeyFile)] }
 
+// CAElsewhereIn reports whether masters with s lack the key of the Kubernetes CA.
+func CAElsewhereIn(s rendezvous.Secrets) bool { return pki.IsElsewhere(s[inPKI("ca.key")]) }
+
 func readSecrets(l layout.Layout) (s rendezvous.Secrets, missing []string, err error) {
 	s = rendezvous.Secrets{}
 	for _, name := range secretFiles() {

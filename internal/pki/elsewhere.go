@@ -37,6 +37,9 @@ func Elsewhere(dir, file string) bool {
 	return errors.Is(err, errElsewhere)
 }
 
+// IsElsewhere is Elsewhere for the content of a key's file.
+func IsElsewhere(key []byte) bool { return string(key) == elsewhere }
+
 // RequestsFolder contains the requests for the CA's owner, below Config.Dir.
 const RequestsFolder = "requests"
 

@@ -359,7 +359,8 @@ func (r *run) prepare(old etcdcluster.Holding) (*etcdcluster.Prepared, error) {
 	defer db.Close()
 	p, err := etcdcluster.Prepare(r.etcd, etcdcluster.Source{
 		Database: db, Cause: etcdcluster.Recovering, From: r.Self, Written: old.Written,
-		Ancestors: append([]string{old.ClusterID}, old.Ancestors...),
+		Ancestors:  append([]string{old.ClusterID}, old.Ancestors...),
+		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
 	})
 	if err == nil {
 		err = os.RemoveAll(scratchDir(r.Layout)) // the new member needs the space
