@@ -39,7 +39,8 @@ const caPlan = `A new CA for %s, in stages that every master confirms:
   trust   certificates of either CA are accepted; %s
   issue   every master issues its certificates again, by the new CA
   alone   certificates of the old CA are refused; all start again as before
-After trust and after issue the command pauses, by default for ten minutes (--pause-between; none: --at-once).
+After trust and after issue the command pauses, by default for ten minutes, or a sixth of --timeout if that is
+less (--pause-between; none: --at-once).
 Kubeconfigs, workers and pods need nothing. What users have to do:
 %s
   after issue   replace certificates of this CA that hactl did not issue`
@@ -92,6 +93,7 @@ func certRotateCA(c *cli.Context, e *env) error {
 	}
 	return rotate{
 		what: name, pause: pause, plan: ca.plan, done: "only certificates of the new CA are accepted",
+		oneCall: name != master.KubernetesRotation,
 		begin: func(r *rotating) (rotation.Order, error) {
 			store, err := r.pki()
 			if err != nil {
@@ -105,7 +107,7 @@ func certRotateCA(c *cli.Context, e *env) error {
 			if name == master.KubernetesRotation {
 				return o.WithServe(), nil
 			}
-			o.Pause, o.Overlap = learnTime, true
+			o.Pause, o.Overlap = defaultPause(c.Duration("timeout")), true
 			return o, nil
 		},
 		renew: func(ctx context.Context, r *rotating, o rotation.Order) (string, error) {
@@ -124,6 +126,9 @@ func certRotateCA(c *cli.Context, e *env) error {
 // learnTime is how long pods may take to trust an added CA: their kubelet delivers the file
 // within two minutes, and client-go reads it every five.
 const learnTime = 10 * time.Minute
+
+// defaultPause is the length of each of two pauses that leave most of timeout for the work.
+func defaultPause(timeout time.Duration) time.Duration { return min(learnTime, timeout/6) }
 
 // oldKubelets names the nodes whose certificates were issued by the old CA. While pods may not
 // trust the new one yet, it returns a rotation.PostponedError.

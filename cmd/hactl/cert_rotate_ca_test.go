@@ -3,8 +3,11 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/rotation"
 )
 
 // Prometheus and remote dashboards depend on two CAs, and are cut off if nobody acts.
@@ -15,5 +18,21 @@ func TestCAPlansNameTheReaders(t *testing.T) {
 				t.Errorf("the plan for %s lacks %q", ca, command)
 			}
 		}
+	}
+}
+
+// Scripts take exit code 0 for a finished rotation, unless it always needs two calls.
+func TestPausesAndTheTimeout(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{12 * time.Minute: 2 * time.Minute, time.Hour: learnTime, 24 * time.Hour: learnTime} {
+		if got := defaultPause(timeout); got != want {
+			t.Errorf("--timeout %v: pauses of %v, want %v", timeout, got, want)
+		}
+	}
+	later, say := &rotation.PostponedError{Why: "it pauses"}, func(string) {}
+	if err := (rotate{oneCall: true}).outcome(later, say); exitcode.Of(err) != exitcode.TimedOut {
+		t.Errorf("unfinished: %v", err)
+	}
+	if err := (rotate{}).outcome(later, say); err != nil {
+		t.Errorf("the first of two calls: %v", err)
 	}
 }

@@ -214,6 +214,8 @@ type rotate struct {
 	renew func(context.Context, *rotating, rotation.Order) (left string, err error)
 	done  string
 	pause *time.Duration // before the new key is used; nil: none, or that with which the rotation began
+	// oneCall says that exit code 0 means a finished rotation, so a pause beyond --timeout is an error.
+	oneCall bool
 }
 
 // ownFlags returns the flags that the user has set and that only this rotation has, as words of a command.
@@ -295,10 +297,18 @@ func (k rotate) move(ctx context.Context, r *rotating, o rotation.Order) error {
 		Begin: func() (rotation.Order, error) { return o, nil },
 		Renew: func(ctx context.Context, o rotation.Order) (string, error) { return k.renew(ctx, r, o) },
 	}.Run(ctx)
+	return k.outcome(err, say)
+}
+
+// outcome reports how a run of the rotation has ended, and returns the command's error.
+func (k rotate) outcome(err error, say func(string)) error {
 	later := (*rotation.PostponedError)(nil)
 	switch {
 	case err == nil:
 		say(k.done)
+	case errors.As(err, &later) && k.oneCall:
+		return exitcode.Errorf(exitcode.TimedOut, "the rotation is not finished, because its pause outlasts --timeout: %w", err).
+			WithHint("a longer --timeout, a shorter --pause-between, or --at-once; meanwhile both keys are accepted")
 	case errors.As(err, &later): // everything that can be done now is done
 		say(later.Why)
 		return nil
