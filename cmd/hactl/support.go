@@ -59,8 +59,8 @@ func runSupport(c *cli.Context, e *env) error {
 	if patience <= 0 {
 		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", patience)
 	}
-	if err := mastersOnly(l, "run it on a master"); err != nil {
-		return err
+	if onlyWorker(l) {
+		warn(e, "this machine is a worker, which cannot ask the masters' agents or etcd: for their state, run hactl support on a master")
 	}
 	cluster, err := config.Load(l)
 	if err != nil {

@@ -30,9 +30,12 @@ func TestAWorkerIsNotJudgedAsAMaster(t *testing.T) {
 			t.Errorf("%s: %v, want %q in\n%s", command, err, want, out)
 		}
 	}
-	for _, command := range []string{"dashboard", "support"} {
-		if _, err := run(t.Context(), command, "--root", l.Root); err == nil || !strings.Contains(err.Error(), "is a worker") {
-			t.Errorf("%s: %v", command, err)
-		}
+	if _, err := run(t.Context(), "dashboard", "--root", l.Root); err == nil || !strings.Contains(err.Error(), "is a worker") {
+		t.Errorf("dashboard: %v", err)
+	}
+	archive := filepath.Join(t.TempDir(), "support.tar.gz")
+	_, err := run(t.Context(), "support", "--root", l.Root, archive)
+	if _, missing := os.Stat(archive); err != nil || missing != nil {
+		t.Errorf("support: %v, %v", err, missing)
 	}
 }
