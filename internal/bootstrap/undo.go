@@ -161,9 +161,14 @@ func (u *Undo) Run(ctx context.Context, name string, systemd Systemd) (done Undo
 		}
 	}
 	if done.NeedsBootstrap = l.Root == "" && (systemd != nil || pending || u.Files != nil && u.Files.Config); done.NeedsBootstrap {
-		return done, checkpoint.AwaitStart(l)
+		err = checkpoint.AwaitStart(l)
+	} else {
+		err = checkpoint.Finish(l)
 	}
-	return done, checkpoint.Finish(l)
+	if err != nil || u.Files == nil {
+		return done, err
+	}
+	return done, checkpoint.Drop(l, u.back)
 }
 
 // refuseMixedState refuses to start a master's old data with the keys that an unfinished restore has

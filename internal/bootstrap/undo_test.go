@@ -84,6 +84,9 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		if err != nil {
 			t.Fatalf("undo at %s: %v", c.until, err)
 		}
+		if _, err := checkpoint.Open(l, undo.back); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("undo at %s: a copy stays, whose keys a later --put-back would take for the data's: %v", c.until, err)
+		}
 		if _, err := m.run(t.Context(), Config{}, started); err != nil {
 			t.Fatalf("bootstrap after the undo at %s: %v", c.until, err)
 		}

@@ -42,6 +42,20 @@ func save(l layout.Layout, clusterID string) error {
 	return errors.Join(atomicfile.MoveAside(next.Root, dir), atomicfile.SyncDir(filepath.Dir(dir)))
 }
 
+// Drop removes the copy for the etcd cluster that the machine has returned to. The cluster's keys may
+// be rotated from now on, and the copy would no longer fit its data.
+func Drop(l layout.Layout, clusterID string) error {
+	dir := Dir(l, clusterID)
+	gone := dir + ".new" // a part of a copy must not be taken for one
+	if err := os.RemoveAll(gone); err != nil {
+		return err
+	}
+	if err := os.Rename(dir, gone); err != nil {
+		return err
+	}
+	return os.RemoveAll(gone)
+}
+
 // Checkpoint is a copy, compared with the machine's present files.
 type Checkpoint struct {
 	// Keys and Config say what differs, and so what PutBack replaces. Certificates that were only
