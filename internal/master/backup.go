@@ -58,7 +58,7 @@ func BackupFiles(l layout.Layout, c *config.Cluster) (map[string][]byte, error) 
 // Larger ones are a program's data, and must not make the backup fail.
 const largestOptional = 1 << 20
 
-// notAFile is the reason for leaving out a directory, a socket, or nothing at all.
+// notAFile is the reason for leaving out a socket, a device, or nothing at all.
 const notAFile = "there is no such file"
 
 // leftOut returns why a backup does not get the file; empty: it does.
@@ -67,6 +67,8 @@ func leftOut(r Reference) string {
 	switch {
 	case r.Needed && errors.Is(err, fs.ErrPermission):
 		return "" // reading it fails the backup
+	case err == nil && fi.IsDir():
+		return "it is a directory"
 	case err != nil || !fi.Mode().IsRegular():
 		return notAFile
 	case r.Needed:

@@ -87,17 +87,6 @@ func NamedFiles(c *config.Cluster) (paths []string) {
 	return paths
 }
 
-// NamedFilesIn returns the paths of References that a backup with these files has. The token, the
-// configuration itself and the shared secrets are not among them, unless a flag names them.
-func NamedFilesIn(c *config.Cluster, files Archived) (paths []string) {
-	for _, r := range References(c, files) {
-		if _, ok := files.Read(r.Path); ok {
-			paths = append(paths, r.Path)
-		}
-	}
-	return paths
-}
-
 // References returns every file that c names, sorted by path: in a field, in a component's extraArgs,
 // in a singleton's command, or through another such file, as an admission configuration names a
 // kubeconfig and that a key. It leaves out the certificates and kubeconfigs that each master issues

@@ -61,13 +61,13 @@ func TestBackupFollowsEveryReference(t *testing.T) {
 	}
 	slices.Sort(want)
 	files["etc/cron.d/extra"] = []byte("named by nothing")
-	if got := NamedFilesIn(c, files); !slices.Equal(got, want) {
-		t.Errorf("the backup has\n%q, want\n%q", got, want)
+	if plan, err := PlanFiles(l, c, files, false); err != nil || !slices.Equal(plan.Missing, want) {
+		t.Errorf("a restore writes\n%q (%v), want\n%q", plan.Missing, err, want)
 	}
 	lacks := NotBackedUp(c)
-	for i, name := range []string{"/binary (named by b's command)", "/data", "/gone.yaml (named by apiServer.extraArgs.audit-policy-file)"} {
-		if len(lacks) != 3 || !strings.Contains(lacks[i], name) {
-			t.Errorf("want %s among three: %q", name, lacks)
+	for i, name := range []string{"it is a directory", "/binary (named by b's command)", "/data", "/gone.yaml (named by apiServer.extraArgs.audit-policy-file)"} {
+		if len(lacks) != 4 || !strings.Contains(lacks[i], name) {
+			t.Errorf("want %s among four: %q", name, lacks)
 		}
 	}
 }

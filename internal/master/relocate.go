@@ -49,7 +49,8 @@ func ConfigIn(files Archived) (*config.Cluster, error) {
 }
 
 // Relocate copies the files that c names to the same paths below l's root. It returns a copy of c
-// whose API server reads nothing else: the paths in its flags, and in the files, lead there.
+// whose API server reads nothing else: the paths in its flags, and in the files, lead there. It leaves
+// the shared secrets below l as they are: those in from may have been rotated since.
 func Relocate(c *config.Cluster, from FileSource, l layout.Layout) (*config.Cluster, error) {
 	move := func(path string) string {
 		if path == "" {
@@ -59,7 +60,7 @@ func Relocate(c *config.Cluster, from FileSource, l layout.Layout) (*config.Clus
 	}
 	for _, r := range References(c, from) {
 		text, ok := from.Read(r.Path)
-		if !ok {
+		if !ok || slices.Contains(secretFiles(), relative(r.Path)) {
 			continue
 		}
 		doc := editPaths(text, func(_, path string) string {

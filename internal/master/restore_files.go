@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/config"
@@ -25,6 +26,8 @@ type FilePlan struct {
 
 	layout layout.Layout
 	files  Archived
+	// carried are named files that only this machine has, among the keys that are moved aside.
+	carried Archived
 }
 
 // recoveryKey is written with the other keys, whatever the configuration says.
@@ -34,8 +37,21 @@ var recoveryKey = filepath.Join(layout.Layout{}.PKI(), pki.RecoveryKeyFile)
 // keysMove: the machine's directory of keys is moved aside first, with all that is in it.
 func PlanFiles(l layout.Layout, c *config.Cluster, files Archived, keysMove bool) (FilePlan, error) {
 	var zero layout.Layout
-	p := FilePlan{layout: l, files: files}
-	named := append(NamedFilesIn(c, files), filepath.Clean(c.Token.File))
+	p := FilePlan{layout: l, files: files, carried: Archived{}}
+	moves := func(path string) bool { return keysMove && strings.HasPrefix(path, zero.PKI()+"/") }
+	replacing := maps.Clone(files)
+	maps.DeleteFunc(replacing, func(name string, _ []byte) bool { return !moves("/" + name) })
+	named := []string{filepath.Clean(c.Token.File)}
+	for _, r := range References(c, Layers{replacing, Disk(l), files}) { // the files that the machine will have
+		named = append(named, r.Path)
+		name := relative(r.Path)
+		if _, inBackup := files[name]; inBackup || !moves(r.Path) || slices.Contains(secretFiles(), name) {
+			continue
+		}
+		if data, ok := Disk(l).Read(r.Path); ok {
+			p.carried[name] = data
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		path := "/" + name
 		if slices.Contains(secretFiles(), name) || path == recoveryKey || path == zero.ConfigFile() || filepath.Dir(path) == zero.ConfigDropIns() {
@@ -45,9 +61,8 @@ func PlanFiles(l layout.Layout, c *config.Cluster, files Archived, keysMove bool
 			p.Unnamed = append(p.Unnamed, path)
 			continue
 		}
-		inKeys, _ := filepath.Rel(zero.PKI(), path) // both are absolute
 		switch _, err := os.Lstat(l.Under(path)); {
-		case errors.Is(err, fs.ErrNotExist), keysMove && filepath.IsLocal(inKeys):
+		case errors.Is(err, fs.ErrNotExist), moves(path):
 			p.Missing = append(p.Missing, path)
 		case err != nil:
 			return p, err
@@ -60,11 +75,12 @@ func PlanFiles(l layout.Layout, c *config.Cluster, files Archived, keysMove bool
 	return p, nil
 }
 
-// Write writes the missing files, and the recovery key.
+// Write writes the missing files, the recovery key, and the named files that left with the old keys.
 func (p FilePlan) Write() error {
-	for _, path := range append(slices.Clone(p.Missing), recoveryKey) {
-		data, inBackup := p.files.Read(path)
-		if _, err := os.Lstat(p.layout.Under(path)); !inBackup || err == nil {
+	for _, path := range slices.Concat(p.Missing, []string{recoveryKey}, slices.Sorted(maps.Keys(p.carried))) {
+		path = filepath.Join("/", path)
+		data, ok := Layers{p.files, p.carried}.Read(path)
+		if _, err := os.Lstat(p.layout.Under(path)); !ok || err == nil {
 			continue
 		}
 		if err := atomicfile.MkdirWrite(p.layout.Under(path), data, RestoredMode(data), 0o700); err != nil {

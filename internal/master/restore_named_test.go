@@ -1,0 +1,55 @@
+package master
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/layout"
+)
+
+// Older backups and etcd snapshots lack the files that flags name, and users keep these among the keys.
+func TestANamedFileOutlivesTheKeysBesideIt(t *testing.T) {
+	const own = "/etc/kubernetes/pki/own/encryption.yaml"
+	l, _ := newSecrets(t)
+	c := prod()
+	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": own}
+	if err := atomicfile.MkdirWrite(l.Under(own), []byte("the key"), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	plan, err := PlanFiles(l, c, Archived{}, true)
+	_, err2 := MoveSecretsAside(l)
+	if err := errors.Join(err, err2, plan.Write()); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := Disk(l).Read(own); string(got) != "the key" {
+		t.Errorf("after the restore it has %q", got)
+	}
+}
+
+func TestAFileThatIsNotRestoredNamesNothing(t *testing.T) {
+	const admission = "/etc/admission.yaml"
+	l, c := layout.Layout{Root: t.TempDir()}, prod()
+	c.APIServer.ExtraArgs = map[string]string{"admission-control-config-file": admission}
+	if err := atomicfile.MkdirWrite(l.Under(admission), []byte("plugins: []"), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	plan, err := PlanFiles(l, c, Archived{relative(admission): []byte("plugins: [{path: /etc/cron.d/extra}]"), "etc/cron.d/extra": []byte("a job")}, false)
+	if err != nil || len(plan.Missing) > 0 || !slices.Equal(plan.Unnamed, []string{"/etc/cron.d/extra"}) {
+		t.Errorf("written: %q, ignored: %q, %v", plan.Missing, plan.Unnamed, err)
+	}
+}
+
+// A test restore uses the backup's keys, even if a flag names one that the machine has rotated since.
+func TestRelocateLeavesTheSharedSecrets(t *testing.T) {
+	file := kube.EncryptionFile(layout.Layout{})
+	l, _ := newSecrets(t)
+	c := prod()
+	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": file}
+	_, err := Relocate(c, Archived{relative(file): []byte("rotated")}, l)
+	if got, ok := Disk(l).Read(file); err != nil || !ok || string(got) == "rotated" {
+		t.Errorf("the backup's key was replaced: %v", err)
+	}
+}
