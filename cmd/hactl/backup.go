@@ -283,6 +283,7 @@ func missingFolder(place string) string {
 
 func (t backupTool) saved(r job.Result) error {
 	if t.json {
+		r.Warnings = master.NotBackedUp(t.cluster)
 		return writeJSON(t.env.stdout, r)
 	}
 	rows := plain.Rows{{"NAME", "SIZE", "REVISION", "KEYS", "PLACE", "RESULT"}}

@@ -64,7 +64,8 @@ type backups struct {
 	// restore.
 	lost func(ctx context.Context) []string
 
-	copies copying
+	copies  copying
+	leftOut []string // the warnings of the last backup
 
 	calm        time.Duration // for how long a test restore uses hardly any processor time
 	testing     atomic.Bool
@@ -283,9 +284,22 @@ func (b *backups) save(ctx context.Context, tried time.Time) {
 		return
 	}
 	if err == nil {
+		b.warnOfLeftOut(out)
 		err = incomplete(out)
 	}
 	b.recordResult("save", began, err)
+}
+
+// warnOfLeftOut logs the named files that a backup lacks, unless this agent's last one lacked them, too.
+func (b *backups) warnOfLeftOut(out []byte) {
+	var r job.Result
+	_ = json.Unmarshal(out, &r) // incomplete reports that
+	for _, w := range r.Warnings {
+		if !slices.Contains(b.leftOut, w) {
+			b.log.Warn("a backup lacks a file that the configuration names", "detail", w)
+		}
+	}
+	b.leftOut = r.Warnings
 }
 
 // incomplete returns what went wrong with a backup that was stored in at least one place.

@@ -140,6 +140,8 @@ type Result struct {
 	Manifest backup.Manifest `json:"manifest"`
 	Took     float64         `json:"tookSeconds"`
 	Places   []Stored        `json:"places"`
+	// Warnings describe the named files that are not in it.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Save makes a backup, stores it in all configured places at the same time, and removes old ones
