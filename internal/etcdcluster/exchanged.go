@@ -62,7 +62,7 @@ func (a *Admin) become(ctx context.Context, cfg Config, in Intent) error {
 	if err := in.write(cfg.StateDir); err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{removeNote(cfg.StateDir, discardFile)} // or it would apply again if the old data were put back
 	if was {
 		errs = append(errs, noteExchange(cfg.StateDir, diverged || old.ClusterID != in.ClusterID))
 	}

@@ -150,7 +150,7 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 	if err != nil || own.ClusterID == "" {
 		return s, 0
 	}
-	s = historySight{own: own, forgot: Outdated(m.cfg.StateDir) != ""}
+	s = historySight{own: own, forgot: Outdated(m.cfg.StateDir) != "", diverged: Diverged(m.cfg.StateDir)}
 	told, led := m.cfg.Histories(ctx, own), false
 	for _, h := range told {
 		if h.ClusterID == own.ClusterID && h.MemberID != own.MemberID {
@@ -158,7 +158,7 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 			s.peers, led, withVoters = append(s.peers, p), led || p.Led, withVoters || p.conflicts
 		}
 	}
-	if !led || withVoters {
+	if !led || withVoters || s.diverged != "" {
 		end, _ := readLogEnd(datadir.ToWALDir(m.cfg.DataDir))
 		for id := range end.voters {
 			s.voters = append(s.voters, idString(id))

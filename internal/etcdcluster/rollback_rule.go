@@ -32,6 +32,8 @@ type historySight struct {
 	peers  []peerHistory // those of the same cluster that have answered
 	voters []string      // their IDs, according to its own log; nil: several, and it does not matter which
 	forgot bool          // a leader has counted on entries that it does not have
+	// diverged is why it was last found to have diverged; empty: it was not.
+	diverged string
 }
 
 // decide returns the member's course, and why.
@@ -43,6 +45,8 @@ func (s historySight) decide() (course, string) {
 	switch {
 	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Led }), len(foes) > 0 && 1+len(friends) < quorum:
 		return diverged, fmt.Sprintf("it has acknowledged writes that are missing on %s, which went on from older data", mastersOf(foes))
+	case s.diverged != "" && !s.isConfirmed():
+		return diverged, s.diverged
 	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Runs }):
 		return holdBack, "the data on " + mastersOf(foes) + " have another history"
 	case s.forgot && len(led) > 0:
@@ -59,6 +63,16 @@ func (s historySight) decide() (course, string) {
 		}
 	}
 	return goOn, ""
+}
+
+// isConfirmed reports whether a quorum, or a member with a leader, is known to share this member's
+// history. Silence does not show that, nor does a log that no longer reaches back to this one's end.
+func (s historySight) isConfirmed() bool {
+	hasAll := func(p peerHistory) bool { return p.Asked.Index != 0 && !p.conflicts }
+	alike := s.which(func(p peerHistory) bool {
+		return s.votes(p.History) && (hasAll(p) || !p.conflicts && p.Acknowledged.Index <= s.own.Acknowledged.Index)
+	})
+	return 1+len(alike) >= quorum(len(s.voters)) || slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Led && hasAll(p) })
 }
 
 const forgotWhy = "its data are older than what it had confirmed to the others, as after a return to an older disk image"

@@ -78,6 +78,29 @@ func TestCourses(t *testing.T) {
 	}
 }
 
+func TestADivergedMemberNeedsProofToReturn(t *testing.T) {
+	withOwn := func(p peerHistory) peerHistory {
+		p.Asked = logAt("a", 10, "").Acknowledged
+		return p
+	}
+	for name, tt := range map[string]struct {
+		voters string
+		peers  []peerHistory
+		want   course
+	}{
+		"nobody answers":             {"abc", nil, diverged},
+		"their logs have moved on":   {"abc", []peerHistory{logAt("b", 900, "led"), logAt("c", 900, "led")}, diverged},
+		"a minority shares its past": {"abcde", []peerHistory{withOwn(logAt("b", 10, ""))}, diverged},
+		"a quorum does":              {"abc", []peerHistory{logAt("b", 8, ""), logAt("c", 20, "conflicts")}, goOn},
+		"a member with a leader":     {"abcde", []peerHistory{withOwn(logAt("b", 20, "led"))}, goOn},
+	} {
+		s := historySight{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), peers: tt.peers, diverged: "as before"}
+		if got, why := s.decide(); got != tt.want {
+			t.Errorf("%s: %d (%s), want %d", name, got, why, tt.want)
+		}
+	}
+}
+
 // A deposed leader's last entries stay in its files when it gets a snapshot. They were never committed.
 func TestEntriesBeforeAForeignSnapshotDoNotCount(t *testing.T) {
 	var tail logTail
@@ -208,11 +231,25 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	if why := ReadHolding(ms[2].cfg.StateDir, ms[2].cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
 		t.Errorf("it says %q", why)
 	}
+	ms[2].cfg.Histories = func(context.Context, History) []History { return nil } // the agents fall silent
+	ms[2].start()
+	wantErr(t, ms[2].wait(), ErrDiverged)
+
+	old, err := ReadIntent(ms[2].cfg.StateDir)
+	if err == nil {
+		err = Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Order(ms[2].cfg.StateDir)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	if _, err := adminOf(ms[:2]).Replace(within(t), ms[2].cfg); err != nil {
 		t.Fatal(err)
 	}
 	if e, _ := LastExchange(ms[2].cfg.StateDir); !e.OtherHistory || !e.At.Saw(os.Getpid()) || Diverged(ms[2].cfg.StateDir) != "" {
 		t.Errorf("after the replacement: %+v", e)
+	}
+	if err := old.write(ms[2].cfg.StateDir); err != nil || Discarded(ms[2].cfg.StateDir) != nil {
+		t.Errorf("data that are put back would be discarded again: %v", err)
 	}
 }
 
