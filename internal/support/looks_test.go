@@ -46,12 +46,12 @@ func TestWhatLooksLikeASecret(t *testing.T) {
 func TestCredentialsAreKnown(t *testing.T) {
 	h, _ := planted(t)
 	h.Cluster.Etcd.Backup.S3.CredentialsFile = "/etc/s3"
-	const file = "[default]\r\nregion = eu-west-1\r\naws_secret_access_key = \"minio/admin\"\r\nwrapped+rest\r\n"
+	const file = "[default]\r\nregion = eu-west-1\r\naws_secret_access_key = \"minio/admin\"\r\nwrapped+rest\r\nproxy_password = tr0ub4dor\r\n"
 	if err := os.WriteFile(h.Layout.Under("/etc/s3"), []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := NewScrubber(h.Layout, h.Cluster).Clean([]byte("[default] eu-west-1 minio/admin wrapped+rest"))
-	if want := "[default] eu-west-1 " + Removed + " " + Removed; string(got) != want {
+	got := NewScrubber(h.Layout, h.Cluster).Clean([]byte("[default] eu-west-1 minio/admin wrapped+rest tr0ub4dor"))
+	if want := "[default] eu-west-1 " + Removed + " " + Removed + " " + Removed; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

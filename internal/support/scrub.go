@@ -72,7 +72,7 @@ var setting = regexp.MustCompile(`^\s*(?:[\[#;]|(?:export )?(\w+)\s*[=:]\s*[^\s=
 func credentials(text string) (secrets []string) {
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		if m := setting.FindStringSubmatch(line); m != nil {
-			if name := strings.ToLower(m[1]); !strings.Contains(name, "secret") && !strings.Contains(name, "token") {
+			if name := strings.ToLower(m[1]); !strings.Contains(name, "secret") && !strings.Contains(name, "token") && !strings.Contains(name, "password") {
 				continue
 			}
 			line = line[len(m[0])-1:]
