@@ -62,6 +62,15 @@ func renderMonitoring(c *cli.Context, e *env) error {
 		return err
 	}
 	for _, f := range append(keys, files...) {
+		if f.Name == monitoring.ConfigFile { // the only name that others use, too
+			kept, err := atomicfile.KeepIfOther(filepath.Join(dir, f.Name), f.Text)
+			if err != nil {
+				return err
+			}
+			if kept != "" {
+				fmt.Fprintf(e.stderr, "the previous %s is kept as %s\n", f.Name, kept)
+			}
+		}
 		perm := os.FileMode(0o644)
 		if f.Name == monitoring.KeyFile {
 			perm = 0o600

@@ -15,20 +15,34 @@ const copySuffix = ".before-hactl"
 // KeepCopy copies a file that is about to be replaced to PATH.before-hactl, for its owner only.
 // Earlier copies stay: a different content gets a number. A missing file needs no copy.
 func KeepCopy(path string) error {
+	_, err := keepCopy(path)
+	return err
+}
+
+// KeepIfOther is KeepCopy for a file that is about to get the content next. It returns the path of
+// the copy; empty if the file is missing, or has that content.
+func KeepIfOther(path string, next []byte) (kept string, err error) {
+	if now, err := os.ReadFile(path); err == nil && bytes.Equal(now, next) {
+		return "", nil
+	}
+	return keepCopy(path)
+}
+
+func keepCopy(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return "", nil
 	}
 	for n, to := 2, path+copySuffix; err == nil; n, to = n+1, path+copySuffix+"."+strconv.Itoa(n) {
 		var earlier []byte
 		switch earlier, err = os.ReadFile(to); {
 		case errors.Is(err, fs.ErrNotExist):
-			return Write(to, data, 0o600)
+			return to, Write(to, data, 0o600)
 		case err == nil && bytes.Equal(earlier, data):
-			return nil
+			return to, nil
 		}
 	}
-	return err
+	return "", err
 }
 
 // Copies lists the copies that KeepCopy has made in dir.

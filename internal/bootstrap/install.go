@@ -59,20 +59,30 @@ func (r *run) installConfig(context.Context) (string, error) {
 		return "", err
 	}
 	for name, file := range from {
-		if err := copyFile(file, filepath.Join(r.cfg.Layout.ConfigDropIns(), name)); err != nil {
+		if err := r.installFile(file, filepath.Join(r.cfg.Layout.ConfigDropIns(), name)); err != nil {
 			return "", err
 		}
 	}
-	return note + "; " + r.cfg.File + " installed as " + place, copyFile(r.cfg.File, place)
+	return note + "; " + r.cfg.File + " installed as " + place, r.installFile(r.cfg.File, place)
 }
 
-func copyFile(from, to string) error {
+// installFile copies a configuration file, and keeps the one that it replaces.
+func (r *run) installFile(from, to string) error {
 	if same(from, to) {
 		return nil
 	}
 	text, err := os.ReadFile(from)
 	if err != nil {
 		return err
+	}
+	if r.cfg.Restore == nil { // a restore makes its own copies
+		kept, err := atomicfile.KeepIfOther(to, text)
+		if err != nil {
+			return err
+		}
+		if kept != "" {
+			r.say("the previous %s is kept as %s", to, kept)
+		}
 	}
 	return atomicfile.Write(to, text, 0o644)
 }
