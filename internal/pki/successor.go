@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -48,17 +49,25 @@ func algorithm(key crypto.PublicKey) (x509.SignatureAlgorithm, crypto.Hash) {
 	return x509.UnknownSignatureAlgorithm, 0
 }
 
-// succeeds reports whether old has endorsed next.
+// succeeds reports whether next is old, was signed anew with old's own key, or is endorsed by old.
 func succeeds(next, old *x509.Certificate) bool {
+	switch {
+	case next.Equal(old):
+		return true
+	case next.CheckSignatureFrom(next) != nil:
+		return false
+	case bytes.Equal(next.RawSubjectPublicKeyInfo, old.RawSubjectPublicKeyInfo):
+		return true
+	}
 	how, _ := algorithm(old.PublicKey)
-	return next.CheckSignatureFrom(next) == nil && slices.ContainsFunc(next.URIs, func(u *url.URL) bool {
+	return slices.ContainsFunc(next.URIs, func(u *url.URL) bool {
 		text, ok := strings.CutPrefix(u.Opaque, endorsed)
 		signature, err := base64.RawURLEncoding.DecodeString(text)
 		return ok && err == nil && old.CheckSignature(how, endorsementText(next.RawSubjectPublicKeyInfo), signature) == nil
 	})
 }
 
-// CheckSuccession returns an error unless each CA in offered is one of trusted, or was made by
+// CheckSuccession returns an error unless each CA in offered has the key of one of trusted, or was made by
 // ChangeCA to replace one of them. Both are PEM. It lets a machine learn CAs from a source that
 // others can write to. No CA endorses its predecessor, so a retired one does not come back.
 func CheckSuccession(trusted, offered []byte) error {
@@ -71,9 +80,19 @@ func CheckSuccession(trusted, offered []byte) error {
 		return err
 	}
 	for _, next := range all {
-		if !slices.ContainsFunc(have, func(old *x509.Certificate) bool { return next.Equal(old) || succeeds(next, old) }) {
+		if !slices.ContainsFunc(have, func(old *x509.Certificate) bool { return succeeds(next, old) }) {
 			return fmt.Errorf("the CA %q is not endorsed by any CA that this machine trusts", next.Subject)
 		}
 	}
 	return nil
+}
+
+// Related reports whether each CA in a is in b too, or is the predecessor or successor of one there.
+// Both are PEM.
+func Related(a, b []byte) bool {
+	these, errA := parseCerts(a)
+	those, errB := parseCerts(b)
+	return errA == nil && errB == nil && !slices.ContainsFunc(these, func(x *x509.Certificate) bool {
+		return !slices.ContainsFunc(those, func(y *x509.Certificate) bool { return succeeds(x, y) || succeeds(y, x) })
+	})
 }

@@ -42,6 +42,14 @@ func TestCheckSuccession(t *testing.T) {
 	unsigned, err := x509.CreateCertificate(rand.Reader, template, template, genuine[0].PublicKey, key)
 	ok(err)
 
+	oldKey, err := parseKey(ours.Now["ca.key"])
+	ok(err)
+	extended, err := store.selfSign(oldKey, "kubernetes")
+	ok(err)
+	if !Related(both, next) || !Related(both, old) || Related(slices.Concat(old, theirs.Now["ca.crt"]), both) {
+		t.Error("only the CAs of a rotation are related")
+	}
+
 	for name, c := range map[string]struct {
 		trusted, offered []byte
 		accepted         bool
@@ -49,6 +57,8 @@ func TestCheckSuccession(t *testing.T) {
 		"nothing changes":           {old, old, true},
 		"a rotation begins":         {old, both, true},
 		"it ends":                   {both, next, true},
+		"the same key, signed anew": {old, encodeCert(extended), true},
+		"the same key, not signed":  {next, encodeCert(unsigned), false},
 		"it was missed":             {old, next, true},
 		"another CA":                {old, theirs.Now["ca.crt"], false},
 		"another CA beside ours":    {old, slices.Concat(old, theirs.Now["ca.crt"]), false},

@@ -168,12 +168,24 @@ func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]s
 		if err := c.try(ctx, cluster, []byte(data[joining.KeyCA])); err != nil {
 			return changed, err
 		}
+		if f.path == caFile(l) && foreignCA(l, []byte(f.text)) {
+			if err := atomicfile.KeepCopy(f.path); err != nil {
+				return changed, err
+			}
+		}
 		if err := atomicfile.MkdirWrite(f.path, []byte(f.text), 0o644, 0o755); err != nil {
 			return changed, err
 		}
 		changed = append(changed, f.path)
 	}
 	return changed, nil
+}
+
+// foreignCA reports whether the CA file has something that the masters have not published, now or
+// during a rotation.
+func foreignCA(l layout.Layout, published []byte) bool {
+	have, err := os.ReadFile(caFile(l))
+	return err == nil && !pki.Related(have, published)
 }
 
 // checkCA refuses published CAs that do not descend from the trusted ones.

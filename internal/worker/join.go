@@ -160,11 +160,11 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 		}
 		return "this master's own at " + r.cfg.Door, r.follow(ctx)
 	}
-	foreign := "\x00" // no earlier run has written the existing file
-	if r.known {
-		foreign = ""
+	ca, mark := []byte(r.data[joining.KeyCA]), "" // any file begins with this
+	if !r.known || foreignCA(l, ca) {
+		mark = "\x00" // and none with this
 	}
-	if _, err := r.place(caFile(l), []byte(r.data[joining.KeyCA]), 0o644, foreign); err != nil {
+	if _, err := r.place(caFile(l), ca, 0o644, mark); err != nil {
 		return "", err
 	}
 	if _, err := r.place(l.ConfigFile(), []byte(r.data[joining.KeyCluster]), 0o644, joining.Mark); err != nil {

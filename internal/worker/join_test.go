@@ -464,6 +464,32 @@ func TestFetchRefusesForgeries(t *testing.T) {
 	}
 }
 
+func TestAnAddedCAIsKept(t *testing.T) {
+	for name, replace := range map[string]func(*world) error{
+		"join":  (*world).join,
+		"fetch": func(w *world) error { _, err := Fetch(w.Context(), w.cfg.Layout, w); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.quick()
+			w.ok(w.join())
+			if name == "fetch" {
+				w.serveAsAPIServer()
+			}
+			file, edited := caFile(w.cfg.Layout), w.data[joining.KeyCA]+newWorld(t).data[joining.KeyCA]
+			w.ok(os.WriteFile(file, []byte(edited), 0o644))
+			w.ok(replace(w))
+			copies, _ := filepath.Glob(file + ".before-hactl*")
+			if len(copies) != 1 {
+				t.Fatalf("copies: %v", copies)
+			}
+			if text, err := os.ReadFile(copies[0]); err != nil || string(text) != edited {
+				t.Errorf("%q, %v", text, err)
+			}
+		})
+	}
+}
+
 // The file from the masters is recognised by its beginning, so that it is replaced later, and
 // removed by reset.
 func TestTheMastersListIsKnown(t *testing.T) {
