@@ -59,7 +59,7 @@ lint: $(LINT)
 
 .PHONY: unit
 unit:
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p 5 ./... # most of them wait: for elections, for time-outs
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
 .PHONY: e2e

@@ -22,7 +22,7 @@ import (
 // changing are the commands with which people change a cluster. Each takes --reason, and is
 // recorded as an event on the master where it was typed.
 var changing = []string{
-	"backup prune", "backup save", "bootstrap", "cert renew", "cert rotate-ca", "cert rotate-sa",
+	"backup prune", "backup save", "bootstrap", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
 	"dev down", "dev drill run", "dev kill", "dev pause", "dev recover", "dev resume", "dev start", "dev stop", "dev up", "drill run",
 	"etcd alarm disarm", "etcd alarm repair", "etcd defrag", "etcd member add", "etcd member promote", "etcd member remove",
 	"etcd member replace", "etcd move-leader", "join", "lb drain", "lb undrain", "leave", "recover", "reset", "restore",
