@@ -243,3 +243,17 @@ func TestHactlKubeLeavesAMasterAlone(t *testing.T) {
 		}
 	}
 }
+
+// Removing an older package deletes a master's links.
+func TestHactlKubeReplacesLostLinks(t *testing.T) {
+	m := newMachine(t)
+	m.write(t, "/etc/systemd/system/kube-apiserver.service", "# Rendered by hactl\nExecStart=/opt/hactl/kube/kube-apiserver --secure-port=6444\n")
+	for _, path := range []string{"/usr/libexec/hactl/kube/kube-apiserver", "/usr/libexec/hactl/kube/kubectl", "/opt/hactl/kube/kubectl"} {
+		m.write(t, path, "")
+	}
+	for _, want := range []string{"had lost: kube-apiserver. ", "keeps its version"} {
+		if out := m.run(t, "hactl-kube.postinst", "configure"); !strings.Contains(out, want) || !m.has("/opt/hactl/kube/kube-apiserver") {
+			t.Errorf("want a link and %q: %s", want, out)
+		}
+	}
+}
