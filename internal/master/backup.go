@@ -2,12 +2,14 @@ package master
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/layout"
@@ -43,8 +45,10 @@ func BackupFiles(l layout.Layout, c *config.Cluster) (map[string][]byte, error) 
 			return nil, err
 		}
 	}
-	for _, r := range References(c, Disk{}) {
-		if leftOut(r) != "" {
+	named := References(c, Disk{})
+	omitted := omissions(named)
+	for _, r := range named {
+		if omitted[r.Path] != "" {
 			continue
 		}
 		if err := addFile(files, r.Path, r.Path); err != nil {
@@ -60,6 +64,43 @@ const largestOptional = 1 << 20
 
 // notAFile is the reason for leaving out a socket, a device, or nothing at all.
 const notAFile = "there is no such file"
+
+// The room for named files: what an archive takes (16 MiB, 1000 files), less a reserve for the keys
+// and the configuration.
+const (
+	roomInBytes = 15 << 20
+	roomInFiles = 900
+)
+
+// omissions returns why a backup does not get a file, by its path. Optional files get the room that
+// the needed ones leave, the smallest first.
+func omissions(named []Reference) map[string]string {
+	omitted, sizes := map[string]string{}, map[string]int64{}
+	var needed, optional []Reference
+	for _, r := range named {
+		if why := leftOut(r); why != "" {
+			omitted[r.Path] = why
+			continue
+		}
+		if fi, err := os.Stat(r.Path); err == nil {
+			sizes[r.Path] = fi.Size()
+		}
+		if r.Needed {
+			needed = append(needed, r)
+		} else {
+			optional = append(optional, r)
+		}
+	}
+	slices.SortStableFunc(optional, func(a, b Reference) int { return cmp.Compare(sizes[a.Path], sizes[b.Path]) })
+	var total int64
+	for i, r := range slices.Concat(needed, optional) {
+		total += sizes[r.Path]
+		if !r.Needed && (total > roomInBytes || i >= roomInFiles) {
+			omitted[r.Path] = "the other files leave no room for it"
+		}
+	}
+	return omitted
+}
 
 // leftOut returns why a backup does not get the file; empty: it does.
 func leftOut(r Reference) string {
@@ -87,8 +128,10 @@ func leftOut(r Reference) string {
 
 // NotBackedUp describes each file that the configuration names and BackupFiles leaves out.
 func NotBackedUp(c *config.Cluster) (lines []string) {
-	for _, r := range References(c, Disk{}) {
-		if why := leftOut(r); why != "" && (r.Needed || why != notAFile) {
+	named := References(c, Disk{})
+	omitted := omissions(named)
+	for _, r := range named {
+		if why := omitted[r.Path]; why != "" && (r.Needed || why != notAFile) {
 			lines = append(lines, fmt.Sprintf("%s (named by %s) is not in the backup: %s", r.Path, r.By, why))
 		}
 	}

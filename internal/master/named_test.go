@@ -71,3 +71,30 @@ func TestBackupFollowsEveryReference(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionalFilesNeverOverfillABackup(t *testing.T) {
+	l, _ := newSecrets(t)
+	c, dir := prod(), t.TempDir()
+	write := func(name string, size int) string {
+		path := filepath.Join(dir, name)
+		if err := atomicfile.MkdirWrite(path, []byte(strings.Repeat("#", size)), 0o600, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	c.APIServer.TokenAuthFile = write("tokens", roomInBytes-largestOptional)
+	large, small := write("large", largestOptional), write("small", 10)
+	c.Singletons = []config.Singleton{{Name: "a", Command: []string{"run", large, small}}}
+	files, err := BackupFiles(l, c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{c.APIServer.TokenAuthFile: true, small: true, large: false} {
+		if _, got := files[relative(path)]; got != want {
+			t.Errorf("%s is in the backup: %v", path, got)
+		}
+	}
+	if lacks := NotBackedUp(c); len(lacks) != 1 || !strings.HasPrefix(lacks[0], large) || !strings.Contains(lacks[0], "no room") {
+		t.Errorf("warnings: %q", lacks)
+	}
+}
