@@ -16,7 +16,7 @@ import (
 // start starts everything else. The agent needs the rendezvous's port, so that is closed first.
 func (r *run) start(ctx context.Context) (string, error) {
 	r.closeRendezvous()
-	if err := checkpoint.Finish(r.cfg.Layout); err != nil { // its member votes, and its units are enabled
+	if err := r.settleRestore(); err != nil { // its member votes, and its units are enabled
 		return "", err
 	}
 	// First restart the running units that changed, one after the other; then start the rest
@@ -46,6 +46,19 @@ func (r *run) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "all units are running", r.awaitActive(ctx)
+}
+
+// settleRestore ends a pending restore, whether it was completed or abandoned.
+func (r *run) settleRestore() error {
+	l := r.cfg.Layout
+	if _, pending := checkpoint.Pending(l); !pending {
+		return checkpoint.Finish(l) // the record may be unreadable
+	}
+	own, err := ownGeneration(l)
+	if err != nil {
+		return err
+	}
+	return checkpoint.Settle(l, own.ClusterID)
 }
 
 // bringUp makes one unit run with its current file, and returns when it is active.

@@ -85,6 +85,17 @@ func Finish(l layout.Layout) error {
 	return errors.Join(err, atomicfile.SyncDir(l.State()))
 }
 
+// Settle is Finish for a machine that starts in the etcd cluster current. It also removes the copy
+// for that cluster, which an abandoned restore leaves, and the next rotation would make stale.
+func Settle(l layout.Layout, current string) error {
+	if current != "" {
+		if err := Drop(l, current); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return Finish(l)
+}
+
 func (c Change) write(l layout.Layout) error {
 	text, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {

@@ -112,3 +112,14 @@ func TestWhatIsNotPutBack(t *testing.T) {
 		t.Errorf("services can read the copy: %v, %v", fi, err)
 	}
 }
+
+func TestOnlyAnAbandonedRestoreLosesItsCopy(t *testing.T) {
+	for startsIn, kept := range map[string]bool{"a": false, "restored": true, "": true} {
+		m := newMaster(t)
+		m.must(errors.Join(Begin(m.Layout, "a", "backup"), Settle(m.Layout, startsIn)))
+		_, pending := Pending(m.Layout)
+		if _, err := Open(m.Layout, "a"); (err == nil) != kept || pending {
+			t.Errorf("started in %q: the copy: %v; pending: %v", startsIn, err, pending)
+		}
+	}
+}
