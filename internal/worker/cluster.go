@@ -158,7 +158,7 @@ func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]s
 	if err != nil {
 		return nil, err
 	}
-	if err := checkCA(c.CA, data); err != nil {
+	if err := checkCA(c.CA, data, true); err != nil {
 		return nil, err
 	}
 	for _, f := range []struct{ path, text string }{{caFile(l), data[joining.KeyCA]}, {l.ConfigFile(), data[joining.KeyCluster]}} {
@@ -189,10 +189,14 @@ func foreignCA(l layout.Layout, published []byte) bool {
 }
 
 // checkCA refuses published CAs that do not descend from the trusted ones.
-func checkCA(trusted []byte, data map[string]string) error {
+func checkCA(trusted []byte, data map[string]string, joined bool) error {
 	if err := pki.CheckSuccession(trusted, []byte(data[joining.KeyCA])); err != nil {
+		join := "hactl join --worker TOKEN"
+		if joined { // a node takes the token of an unrelated CA for another cluster's
+			join = "hactl reset, which stops this node's pods; then " + join
+		}
 		return exitcode.Errorf(exitcode.Refused, "ConfigMap kube-system/%s may be forged: %w", joining.ConfigMap, err).
-			WithHint("if the masters do have a new CA: hactl token create --worker, on a master; then hactl join --worker TOKEN")
+			WithHint("if the masters do have a new CA: hactl token create --worker, on a master; then %s", join)
 	}
 	return nil
 }
@@ -266,7 +270,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		trusted = slices.Concat(trusted, []byte("\n"), r.cfg.Ticket.CA)
 	}
 	if r.cfg.Door == "" { // a master keeps its own CA
-		if err := checkCA(trusted, data); err != nil {
+		if err := checkCA(trusted, data, joined); err != nil {
 			return "", err
 		}
 	}

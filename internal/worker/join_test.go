@@ -24,6 +24,7 @@ import (
 	runtime "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/layout"
@@ -580,5 +581,16 @@ func TestDrain(t *testing.T) {
 	}
 	if !strings.Contains(w.talk.String(), "waiting: pod held in default cannot be evicted yet") {
 		t.Errorf("it said\n%s", w.talk.String())
+	}
+}
+
+// A node refuses the token of an unrelated CA until it is reset.
+func TestTheHintAfterAnUnendorsedCA(t *testing.T) {
+	trusted, published := []byte(newWorld(t).data[joining.KeyCA]), newWorld(t).data
+	for _, joined := range []bool{false, true} {
+		coded, ok := errors.AsType[*exitcode.Error](checkCA(trusted, published, joined))
+		if !ok || strings.Contains(coded.Hint, "hactl reset") != joined {
+			t.Errorf("joined: %v: %+v", joined, coded)
+		}
 	}
 }
