@@ -83,6 +83,9 @@ var (
 func (c *Client) explain(ctx context.Context, path string, err error) *Obstacle {
 	at := targetOf(path)
 	if errors.Is(err, context.DeadlineExceeded) || Is(err, http.StatusGatewayTimeout) {
+		if c.etcdFails(ctx) {
+			return nil
+		}
 		return c.slowWebhooks(ctx, at)
 	}
 	answer, ok := errors.AsType[*Error](err)
@@ -96,6 +99,15 @@ func (c *Client) explain(ctx context.Context, path string, err error) *Obstacle 
 		return c.webhookNamed(ctx, m[1], false)
 	}
 	return namedIn(answer.Message, at)
+}
+
+// etcdFails reports whether the API server says that it cannot use etcd, or does not answer at all.
+// Either explains a timeout better than a webhook does.
+func (c *Client) etcdFails(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
+	defer cancel()
+	err := c.Do(ctx, http.MethodGet, "/readyz/etcd", nil, nil)
+	return Is(err, http.StatusInternalServerError) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // namedIn returns the object that the message itself names, or nil.

@@ -61,3 +61,19 @@ func TestWriteNamesTheObstacle(t *testing.T) {
 		}
 	}
 }
+
+func TestALostQuorumIsNotBlamedOnAWebhook(t *testing.T) {
+	api := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method != http.MethodGet:
+			refuse(w, http.StatusGatewayTimeout, "Timeout: request did not complete within requested timeout")
+		case r.URL.Path == "/readyz/etcd":
+			http.Error(w, "internal server error: context deadline exceeded", http.StatusInternalServerError)
+		default:
+			fmt.Fprint(w, `{"items": [{"metadata": {"name": "all"}, "webhooks": [{"rules": [{"apiGroups": ["*"], "resources": ["*"]}]}]}]}`)
+		}
+	})
+	if err := api.Write(t.Context(), http.MethodPatch, "/api/v1/namespaces/shop/secrets/db", struct{}{}, nil); !Is(err, http.StatusGatewayTimeout) {
+		t.Errorf("want the timeout itself: %v", err)
+	}
+}
