@@ -78,7 +78,7 @@ func (c *Cluster) apiServerFlagFault(name, value string) string {
 		return "kube-apiserver no longer has this flag"
 	case name == "anonymous-auth" && !ownAuthentication:
 		return "hactl limits anonymous requests to the health checks; apiServer.authenticationFile can allow more"
-	case (name == "advertise-address" || name == "peer-advertise-ip") && c.several() && (aMaster || c.Discovery != nil):
+	case (name == "advertise-address" || name == "peer-advertise-ip") && c.several() && (aMaster || c.isSeed(a)):
 		return "all masters would advertise the address of one; without the flag, each has its own"
 	case name == "bind-address" && !a.IsUnspecified() && (c.several() || !aMaster):
 		return "each API server must listen on its own master's address; without the flag, it does"
@@ -86,6 +86,15 @@ func (c *Cluster) apiServerFlagFault(name, value string) string {
 		return fmt.Sprintf("the balancers connect to apiServer.port, %d; set that instead", c.APIServer.Port)
 	}
 	return ""
+}
+
+// isSeed reports whether discovery names a as the address of a master.
+func (c *Cluster) isSeed(a netip.Addr) bool {
+	return c.Discovery != nil && a.IsValid() && slices.ContainsFunc(c.Discovery.Seeds, func(seed string) bool {
+		alone, _ := netip.ParseAddr(seed)
+		withPort, _ := netip.ParseAddrPort(seed)
+		return alone == a || withPort.Addr() == a
+	})
 }
 
 // several reports whether the cluster has more than one machine.

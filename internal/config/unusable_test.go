@@ -56,3 +56,12 @@ func TestDurationsInDays(t *testing.T) {
 		t.Errorf("%+v: %v, %v", c.Etcd.Backup, every, err)
 	}
 }
+
+func TestAdvertiseAddressWithDiscovery(t *testing.T) {
+	c := &Cluster{Discovery: &Discovery{Seeds: []string{"192.0.2.21", "192.0.2.22:7946", "m3.example.org"}, Expect: 3}}
+	for address, refused := range map[string]bool{"192.0.2.21": true, "192.0.2.22": true, "192.0.2.10": false} {
+		if why := c.FlagFault(KubeAPIServer, "advertise-address", address); (why != "") != refused {
+			t.Errorf("%s: %q", address, why)
+		}
+	}
+}
