@@ -24,7 +24,7 @@ func certRotateCACommand(e *env) *cli.Command {
 			"run it again on any master. Refused (exit code 3) while a master is unavailable.",
 		Flags: append(rotateFlags(time.Hour),
 			&cli.DurationFlag{
-				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, DefaultText: learnTime.String(),
+				Name: "pause-between", EnvVars: []string{"HACTL_CA_PAUSE_BETWEEN"}, DefaultText: learnTime.String(),
 				Usage: "how long each pause lasts in which others learn the new CA, or replace their certificates",
 			},
 			&cli.BoolFlag{

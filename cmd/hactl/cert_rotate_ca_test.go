@@ -36,3 +36,12 @@ func TestPausesAndTheTimeout(t *testing.T) {
 		t.Errorf("the first of two calls: %v", err)
 	}
 }
+
+// Users have set HACTL_PAUSE_BETWEEN for rotate-sa and upgrades, often to a day.
+func TestRotateCAIgnoresThePauseOfOtherCommands(t *testing.T) {
+	for _, f := range certRotateCACommand(&env{}).Flags {
+		if strings.Contains(f.String(), "$HACTL_PAUSE_BETWEEN") {
+			t.Errorf("%s", f)
+		}
+	}
+}
