@@ -229,3 +229,22 @@ func TestWithoutAMajorityAPersonDecides(t *testing.T) {
 	testwait.For(t, "the end of the alarm", patience, func() error { return admin.Disarm(within(t)) })
 	mustPut(t, good[0], "other", "v")
 }
+
+// Each start of an outvoted member would make the others hash all their data.
+func TestAnOutvotedMemberWaitsUntilItsVoteIsNeeded(t *testing.T) {
+	t.Parallel()
+	bad, good := withDamagedLeader(t)
+	mustStop(t, bad)
+	leaderOf(t, good)
+	bad.start()
+	wantErr(t, bad.wait(), ErrCorrupt)
+
+	leaderOf(t, good)
+	tellHistories([]*master{{cfg: good[0].cfg}, {cfg: good[1].cfg}, bad}) // copies, since those two run
+	bad.start()
+	bad.waitSaid("a quorum without it")
+
+	mustStop(t, good[1])
+	bad.waitSaid("starting: member")
+	mustPut(t, good[0], "other", "v")
+}

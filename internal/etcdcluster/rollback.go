@@ -23,6 +23,8 @@ const (
 	// holdPause is the mean pause before it asks again. It varies, so that of two members that hold back
 	// for each other, one goes first.
 	holdPause = 500 * time.Millisecond
+	// damagedPause replaces holdPause for a damaged member, which may wait for days.
+	damagedPause = 4 * time.Second
 )
 
 // Outdated returns why this machine's member has to be rebuilt although its data are whole, or "".
@@ -80,10 +82,14 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		}
 		m.askForTime()
 		m.status("waiting: %s", why)
+		pause := holdPause
+		if s.damaged {
+			pause = damagedPause
+		}
 		select {
 		case <-ctx.Done():
 			return leave, nil
-		case <-time.After(holdPause/2 + rand.N(holdPause)):
+		case <-time.After(pause/2 + rand.N(pause)):
 		}
 	}
 }
@@ -146,6 +152,9 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 	if m.cfg.Histories == nil {
 		return s, 0
 	}
+	if differs(m.cfg.StateDir) {
+		return m.damagedSight(ctx), 0
+	}
 	own, err := ReadHistory(m.cfg.StateDir, m.cfg.DataDir, 0)
 	if err != nil || own.ClusterID == "" {
 		return s, 0
@@ -165,6 +174,21 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 		}
 	}
 	return s, m.cfg.Others - len(told)
+}
+
+// damagedSight is what an outvoted member sees. It has no history to compare, and only asks who has a leader.
+func (m *Member) damagedSight(ctx context.Context) historySight {
+	s := historySight{damaged: true}
+	in, err := ReadIntent(m.cfg.StateDir)
+	if err != nil {
+		return s
+	}
+	for _, h := range m.cfg.Histories(ctx, History{ClusterID: in.ClusterID, MemberID: in.MemberID}) {
+		if h.ClusterID == in.ClusterID {
+			s.peers = append(s.peers, peerHistory{History: h})
+		}
+	}
+	return s
 }
 
 // conflicts compares the two logs at the last acknowledged entry of the one that is behind.

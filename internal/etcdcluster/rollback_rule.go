@@ -32,6 +32,8 @@ type historySight struct {
 	peers  []peerHistory // those of the same cluster that have answered
 	voters []string      // their IDs, according to its own log; nil: several, and it does not matter which
 	forgot bool          // a leader has counted on entries that it does not have
+	// damaged says that a majority has found its data to differ from theirs.
+	damaged bool
 	// diverged is why it was last found to have diverged; empty: it was not.
 	diverged string
 }
@@ -51,6 +53,8 @@ func (s historySight) decide() (course, string) {
 		return holdBack, "the data on " + mastersOf(foes) + " have another history"
 	case s.forgot && len(led) > 0:
 		return outdated, forgotWhy
+	case s.damaged && len(led) > 0: // it would only make them hash all their data, and be outvoted again
+		return holdBack, "its data differ from the majority's, and the others have a quorum without it; it has to be replaced"
 	}
 	for _, ahead := range s.which(func(p peerHistory) bool { return !p.conflicts && s.own.Last.before(p.Acknowledged) }) {
 		alike := s.which(func(p peerHistory) bool { return p.Runs && s.votes(p.History) && p.Last.before(ahead.Acknowledged) })
