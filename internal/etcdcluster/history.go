@@ -42,6 +42,8 @@ type History struct {
 	Runs   bool `json:"runs,omitempty"`   // the member takes part in elections, or is about to
 	Serves bool `json:"serves,omitempty"` // it has been ready since its start
 	Led    bool `json:"led,omitempty"`    // it has a leader
+	// Diverged says that the member was found to have diverged, and stays out.
+	Diverged bool `json:"diverged,omitempty"`
 }
 
 // Settles reports whether h is all that the member with the history own needs to hear.
@@ -68,7 +70,7 @@ func ReadHistory(stateDir, dataDir string, asked uint64) (History, error) {
 	}
 	h := History{
 		ClusterID: idString(t.cluster), MemberID: idString(t.member), Last: t.last(), Acknowledged: t.acknowledged(), Asked: t.committedAt(asked),
-		Runs: partLocked(stateDir, runningPart), Serves: Serves(stateDir),
+		Diverged: Diverged(stateDir) != "", Runs: partLocked(stateDir, runningPart), Serves: Serves(stateDir),
 	}
 	if h.Asked.Index == 0 && asked != 0 && asked <= t.committed {
 		h.Asked, err = committedEntry(files, asked)

@@ -44,8 +44,10 @@ func (s historySight) decide() (course, string) {
 	foes := s.which(func(p peerHistory) bool { return p.conflicts })
 	led := s.which(func(p peerHistory) bool { return p.Led })
 	friends := s.which(func(p peerHistory) bool { return !p.conflicts && s.votes(p.History) })
+	// A minority that is known to have diverged, and stays out, says nothing against this member.
+	opposed := len(foes) >= quorum || slices.ContainsFunc(foes, func(p peerHistory) bool { return !p.Diverged })
 	switch {
-	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Led }), len(foes) > 0 && 1+len(friends) < quorum:
+	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Led }), opposed && 1+len(friends) < quorum:
 		return diverged, fmt.Sprintf("it has acknowledged writes that are missing on %s, which went on from older data", mastersOf(foes))
 	case s.diverged != "" && !s.isConfirmed():
 		return diverged, s.diverged

@@ -22,7 +22,7 @@ import (
 func logAt(id string, index uint64, state string) peerHistory {
 	e := Entry{Term: 2, Index: index, Sum: 1}
 	has := func(word string) bool { return strings.Contains(state, word) }
-	return peerHistory{History{Master: id, MemberID: id, Last: e, Acknowledged: e, Runs: has("runs") || has("led"), Led: has("led")}, has("conflicts")}
+	return peerHistory{History{Master: id, MemberID: id, Last: e, Acknowledged: e, Runs: has("runs") || has("led"), Led: has("led"), Diverged: has("out")}, has("conflicts")}
 }
 
 var courses = map[string]struct {
@@ -46,6 +46,9 @@ var courses = map[string]struct {
 	"the others went on without it":      {"abc", true, []peerHistory{logAt("b", 20, "led conflicts"), logAt("c", 5, "")}, diverged},
 	"and are starting, too":              {"abc", false, []peerHistory{logAt("b", 20, "conflicts"), logAt("c", 20, "conflicts")}, diverged},
 	"it is one of those that went on":    {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "conflicts")}, goOn},
+	"one stays out, the other reboots":   {"abc", false, []peerHistory{logAt("c", 20, "conflicts out")}, goOn},
+	"one against one":                    {"abc", false, []peerHistory{logAt("c", 20, "conflicts")}, diverged},
+	"a quorum stays out because of it":   {"abc", false, []peerHistory{logAt("b", 20, "conflicts out"), logAt("c", 20, "conflicts out")}, diverged},
 	"while the other history still runs": {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "runs conflicts")}, holdBack},
 }
 
@@ -68,9 +71,10 @@ func TestCourses(t *testing.T) {
 		t.Error(fault)
 	}
 	for what, mistake := range map[string]func(*peerHistory){
-		"old members may form a quorum": func(p *peerHistory) { p.Runs = false },
-		"two histories meet in Raft":    func(p *peerHistory) { p.conflicts = false },
-		"a leader does not count":       func(p *peerHistory) { p.Led = false },
+		"old members may form a quorum":    func(p *peerHistory) { p.Runs = false },
+		"two histories meet in Raft":       func(p *peerHistory) { p.conflicts = false },
+		"a diverged member accuses others": func(p *peerHistory) { p.Diverged = false },
+		"a leader does not count":          func(p *peerHistory) { p.Led = false },
 	} {
 		if courseFault(mistake) == "" {
 			t.Errorf("no case fails if %s", what)
@@ -230,6 +234,9 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	}
 	if why := ReadHolding(ms[2].cfg.StateDir, ms[2].cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
 		t.Errorf("it says %q", why)
+	}
+	if h, err := ReadHistory(ms[2].cfg.StateDir, ms[2].cfg.DataDir, 0); err != nil || !h.Diverged {
+		t.Errorf("the others are told %+v, %v", h, err)
 	}
 	ms[2].cfg.Histories = func(context.Context, History) []History { return nil } // the agents fall silent
 	ms[2].start()
