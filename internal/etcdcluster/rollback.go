@@ -67,7 +67,7 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		s, silent := m.compareHistories(ctx, len(plan.at.others) == 0)
 		next, why := s.decide()
 		settled := slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Serves || p.Led })
-		if next == goOn && silent > 0 && !settled && len(s.voters) > 1 && time.Since(began) < bootWait {
+		if next == goOn && silent > 0 && !settled && s.mayBeOutdated() && time.Since(began) < bootWait {
 			next, why = holdBack, "not all masters have said how recent their data are"
 		}
 		if next == goOn {
@@ -92,6 +92,12 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		case <-time.After(pause/2 + rand.N(pause)):
 		}
 	}
+}
+
+// mayBeOutdated reports whether silent masters may have newer data. That includes a sole voter, whose
+// disk may be from before the others joined, but not its first start after a restore or a recovery.
+func (s historySight) mayBeOutdated() bool {
+	return len(s.voters) > 1 || s.own.Last.Index > firstIndex
 }
 
 // guardHistory returns why a running member must stop, or nil when ctx ends. Others may have gone on

@@ -328,3 +328,19 @@ func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 		t.Errorf("its own: %v", err)
 	}
 }
+
+// Its disk may be from before the others joined.
+func TestASoleVoterWaitsOnlyIfThereAreOtherMasters(t *testing.T) {
+	t.Parallel()
+	ms := newMasters(t, 1)
+	startAll(ms)
+	tellHistories(ms)
+	for _, others := range []int{0, 2} {
+		stopEach(ms...)
+		ms[0].cfg.Others = others
+		startEach(ms...)
+		if waited := strings.Contains(fmt.Sprint(ms[0].said()), "not all masters"); waited != (others > 0) {
+			t.Errorf("with %d silent masters it said %q", others, ms[0].said())
+		}
+	}
+}
