@@ -45,6 +45,9 @@ func recoverKeep(ctx context.Context, c *cli.Context, e *env, cfg recovery.Confi
 	}
 	out, discard := keepJSON{ms, choice, c.Bool("dry-run")}, strings.Join(choice.Discard, ", ")
 	cfg.Say("Keep the data of %s. Discard what was written only on %s; it stays there, in etcd.replaced-*", strings.Join(choice.Keep, ", "), discard)
+	for _, ahead := range recovery.Ahead(ms, name) {
+		cfg.Say("Warning: %[1]s has diverged too, and has later writes than %[2]s, which this discards. To keep them, on %[1]s: hactl recover --keep %[1]s", ahead, name)
+	}
 	if len(choice.Silent) > 0 {
 		cfg.Say("No answer from %s: run hactl status when it is back", strings.Join(choice.Silent, ", "))
 	}

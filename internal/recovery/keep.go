@@ -60,6 +60,18 @@ func Choose(ms []Master, name string) (Choice, error) {
 	return c, nil
 }
 
+// Ahead returns the masters that have diverged like the one called name, but have a newer log. To keep
+// that one's data discards their later writes.
+func Ahead(ms []Master, name string) []string {
+	i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == name && m.Diverged != "" })
+	if i < 0 {
+		return nil
+	}
+	return names(slices.DeleteFunc(slices.Clone(ms), func(m Master) bool {
+		return m.Diverged == "" || m.ClusterID != ms[i].ClusterID || !m.Newer(ms[i].Holding)
+	}))
+}
+
 // Keep carries out c, which Choose has returned for ms. It returns when the other masters have
 // joined. Once they have their orders, their agents go on even if it is interrupted.
 func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {

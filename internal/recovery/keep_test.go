@@ -33,3 +33,15 @@ func TestChoose(t *testing.T) {
 		}
 	}
 }
+
+func TestAhead(t *testing.T) {
+	at := func(name string, index uint64, diverged string) Master {
+		return Master{Name: name, Holding: etcdcluster.Holding{ClusterID: "a", Term: 2, Index: index, Diverged: diverged}}
+	}
+	ms := []Master{at("m1", 90, ""), at("m2", 90, ""), at("m3", 5, ""), at("m4", 10, "it has writes"), at("m5", 20, "it has writes")}
+	for keep, want := range map[string]string{"m3": "[]", "m4": "[m5]", "m5": "[]"} {
+		if got := fmt.Sprint(Ahead(ms, keep)); got != want {
+			t.Errorf("--keep %s: %s, want %s", keep, got, want)
+		}
+	}
+}
