@@ -144,7 +144,11 @@ func (r *rejoiner) check(ctx context.Context) error {
 		}
 		return etcdcluster.EndRejoin(r.etcd.StateDir)
 	}
-	r.why.Store(&why)
+	shown := why
+	if s.keep != nil {
+		shown += "; if that cluster is lost, cancel this on " + r.master.Name + ": " + etcdcluster.CancelDiscard(r.etcd.StateDir)
+	}
+	r.why.Store(&shown)
 	return r.rejoin(ctx, why, s)
 }
 

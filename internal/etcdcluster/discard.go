@@ -1,6 +1,9 @@
 package etcdcluster
 
-import "fmt"
+import (
+	"fmt"
+	"path/filepath"
+)
 
 // Discard is a person's decision that a machine gives up its data for those of other masters.
 type Discard struct {
@@ -33,4 +36,10 @@ func Discarded(stateDir string) []string {
 		return nil
 	}
 	return d.Keep
+}
+
+// CancelDiscard returns the commands with which a person withdraws the order, on its machine.
+func CancelDiscard(stateDir string) string {
+	return fmt.Sprintf("systemctl stop hactl-agent; rm -f %s %s; systemctl start hactl-agent hactl-etcd",
+		filepath.Join(stateDir, discardFile), filepath.Join(stateDir, rejoinFile))
 }

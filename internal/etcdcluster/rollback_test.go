@@ -249,6 +249,11 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, file := range []string{discardFile, rejoinFile} { // either makes the agent stop the member again
+		if how := CancelDiscard(ms[2].cfg.StateDir); !strings.Contains(how, ms[2].cfg.StateDir+"/"+file) {
+			t.Errorf("%q leaves %s", how, file)
+		}
+	}
 	if _, err := adminOf(ms[:2]).Replace(within(t), ms[2].cfg); err != nil {
 		t.Fatal(err)
 	}
