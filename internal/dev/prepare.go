@@ -46,9 +46,6 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	if err != nil {
 		return joining{}, err
 	}
-	if faults := loaded.Unusable(); len(faults) > 0 && cfg.DropIn != "" {
-		return joining{}, exitcode.Errorf(exitcode.Usage, "--drop-in: %w", faults[0]).WithHint("correct %s, and run the same command again", cfg.DropIn)
-	}
 	if cfg.Restore != nil {
 		if err := master.WriteSecrets(first, loaded, cfg.Restore.Secrets); err != nil {
 			return joining{}, err
@@ -101,6 +98,11 @@ func (f *Folder) writeCommon(cfg Config) error {
 	if err != nil {
 		return err
 	}
+	if cfg.DropIn != "" {
+		if err := f.checkDropIn(text, cfg.DropIn); err != nil {
+			return err
+		}
+	}
 	for _, h := range f.Hosts() {
 		l := f.Layout(h)
 		if err := l.MkdirAll(); err != nil {
@@ -121,6 +123,38 @@ func (f *Folder) writeCommon(cfg Config) error {
 		if err := keep(l.TokenFile(), []byte(token+"\n"), 0o600); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkDropIn refuses the user's file before it replaces a drop-in that works.
+func (f *Folder) checkDropIn(generated []byte, file string) error {
+	scratch, err := os.MkdirTemp("", "hactl-dev-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	base := filepath.Join(scratch, "cluster.yaml")
+	if err := os.WriteFile(base, generated, 0o600); err != nil {
+		return err
+	}
+	dir := f.Layout(f.MasterNames()[0]).ConfigDropIns()
+	dropIns, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
+	if err != nil {
+		return err
+	}
+	if at, found := slices.BinarySearch(dropIns, filepath.Join(dir, dropInFile)); found {
+		dropIns[at] = file
+	} else {
+		dropIns = slices.Insert(dropIns, at, file)
+	}
+	const hint = "correct %s, and run the same command again"
+	loaded, err := config.LoadFiles(base, dropIns...)
+	if err != nil {
+		return exitcode.Errorf(exitcode.Of(err), "--drop-in: %w", err).WithHint(hint, file)
+	}
+	if faults := loaded.Unusable(); len(faults) > 0 {
+		return exitcode.Errorf(exitcode.Usage, "--drop-in: %w", faults[0]).WithHint(hint, file)
 	}
 	return nil
 }

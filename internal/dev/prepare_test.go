@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
@@ -101,6 +102,30 @@ func TestChangedDropInsAreKept(t *testing.T) {
 	for host, want := range map[string]string{"m1": given, "m2": changed, "m3": given, FrontDoorHost: ""} {
 		if text, err := os.ReadFile(file(host)); string(text) != want || err != nil && want != "" {
 			t.Errorf("%s has %q, %v; want %q", host, text, err, want)
+		}
+	}
+}
+
+func TestARefusedDropInReplacesNothing(t *testing.T) {
+	f, cfg := prepared(t)
+	cfg.DropIn = filepath.Join(t.TempDir(), "mine.yaml")
+	up := func(text string) error {
+		if err := os.WriteFile(cfg.DropIn, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := f.prepare(t.Context(), f.Hosts(), cfg)
+		return err
+	}
+	const good = "etcd: {disable: [standIn]}\n"
+	if err := up(good); err != nil {
+		t.Fatal(err)
+	}
+	for _, bad := range []string{"etcd: {disable: [standin]}\n", "etcd: [\n", "apiServer: {extraArgs: {advertise-address: 127.0.91.1}}\n"} {
+		if err := up(bad); err == nil || !strings.Contains(err.Error(), "--drop-in") {
+			t.Errorf("%q: %v", bad, err)
+		}
+		if text, err := os.ReadFile(filepath.Join(f.Layout("m1").ConfigDropIns(), dropInFile)); string(text) != good {
+			t.Errorf("after %q the drop-in is %q, %v", bad, text, err)
 		}
 	}
 }
