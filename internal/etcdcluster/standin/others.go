@@ -192,7 +192,7 @@ func (s *others) search() (conn *grpc.ClientConn, client string, cluster uint64,
 			continue
 		}
 		go func() { // the slower ones are not needed
-			for range len(s.cfg.Others) - i - 1 {
+			for range cap(answers) - i - 1 {
 				if late := <-answers; late.err == nil {
 					_ = late.conn.Close()
 				}
