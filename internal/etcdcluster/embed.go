@@ -32,10 +32,9 @@ const (
 	// that is older than five minutes. Otherwise the history would grow for ever.
 	compactRetention = "8h"
 	// While etcd compacts its history, nothing can be written, and reads wait for that. It does this batch
-	// by batch. etcd's own 1,000 revisions would keep clients waiting for more than a second if the objects
+	// by batch. etcd's own 1,000 revisions can keep clients waiting for more than a second if the objects
 	// are large. But each batch costs a commit and a pause, and a full database accepts no writes until it
-	// is compacted. So the pause is short: four commits and pauses take about as long as etcd's one commit
-	// and 10 ms, if a commit takes 2 ms.
+	// is compacted. So the pause is short. BenchmarkCompaction compares the two.
 	compactionBatch = 250
 	compactionPause = time.Millisecond
 
