@@ -90,7 +90,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if c.Bool("dry-run") {
 		return err
 	}
-	return bootstrap.WithWayOut(layoutOf(c), c.Context.Err() != nil, err)
+	return bootstrap.WithWayOut(layoutOf(c), c.Err() != nil, err)
 }
 
 func restoreBackup(c *cli.Context, e *env, asJSON bool) error {
