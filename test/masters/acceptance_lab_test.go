@@ -26,8 +26,11 @@ import (
 
 // The steps of docs/acceptance.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := shared(t)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
+	m.configure(t, all...)
+	m.bootstrap(t, all)
+	m.healthy(t, all...)
 	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), EtcdGet: m.etcdGet(t, "m1")}
 	cfg.KWOK, cfg.KWOKStages = kwok(t)
 	for _, n := range all {

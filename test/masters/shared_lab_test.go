@@ -16,7 +16,8 @@ import (
 var running *masters
 
 // shared returns three healthy masters with the default configuration, for a test that leaves them
-// so. The next such test gets the same cluster, with its history, unless this one fails.
+// so. The next such test gets the same cluster, with its history, unless this one fails. The test
+// must have no parallel subtests: while it waits for them, go would start the next one.
 func shared(t *testing.T) *masters {
 	t.Helper()
 	t.Parallel() // after all tests with clusters of their own
