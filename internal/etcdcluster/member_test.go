@@ -267,8 +267,16 @@ func TestDamagedMemberServesNobody(t *testing.T) {
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
 	ms := newMasters(t, 3)
+	// Only the leader to which the member has acknowledged the entries misses them: a later one would
+	// send them again. So the member is a follower, and nobody is quick to elect.
+	for _, m := range ms {
+		m.cfg.Heartbeat, m.cfg.Election = calm.Heartbeat, calm.Election
+	}
 	startAll(ms)
 	bad := ms[2]
+	stopEach(bad)
+	leaderOf(t, ms[:2])
+	startEach(bad)
 	mustPut(t, ms[0], "a", "said before")
 	mustPut(t, ms[0], "b", "said at last")
 	if got, err := bad.client().Get(t.Context(), "b"); err != nil || len(got.Kvs) != 1 { // it has both entries
