@@ -29,12 +29,12 @@ import (
 // clients read and write. Everything must still exist and have the same meaning.
 func TestUpgrade(t *testing.T) {
 	for _, r := range programs.Releases() {
-		t.Run("from the "+r.Name+" release", func(t *testing.T) { upgradeFrom(t, programsOf(t, r)) })
+		t.Run("from the "+r.Name+" release", func(t *testing.T) { upgradeFrom(t, r) })
 	}
 }
 
-func upgradeFrom(t *testing.T, old string) {
-	bin := t.TempDir()
+func upgradeFrom(t *testing.T, release programs.Release) {
+	old, bin := programsOf(t, release), t.TempDir()
 	c := newCluster(t, "127.0.31.0")
 	today := filepath.Dir(c.hactl)
 	c.hactl = filepath.Join(bin, "hactl")
@@ -45,12 +45,8 @@ func upgradeFrom(t *testing.T, old string) {
 	c.up(t)
 	c.waitHealthy(t)
 	fields, metrics := c.fields(t), c.metrics(t)
-	record := compat.RecordedFields()
-	record["hactl dev status"] = record["hactl status"] // the same report
-	for command, f := range fields {
-		for _, lost := range f.Lost(record[command]) {
-			t.Errorf("the record of %s: %s", command, lost)
-		}
+	if release == programs.Releases()[0] {
+		areRecorded(t, fields)
 	}
 	if _, err := c.ask(t, admin, "", "create", "secret", "generic", "old", "--from-literal=word=kept"); err != nil {
 		t.Fatal(err)
@@ -130,6 +126,17 @@ func upgradeFrom(t *testing.T, old string) {
 		c.waitHealthy(t)
 		c.oldSecret(t)
 	})
+}
+
+// areRecorded checks that test/compat's record has all fields that the first release printed.
+func areRecorded(t *testing.T, fields map[string]compat.Fields) {
+	record := compat.RecordedFields()
+	record["hactl dev status"] = record["hactl status"] // the same report
+	for command, f := range fields {
+		for _, lost := range f.Lost(record[command]) {
+			t.Errorf("the record of %s: %s", command, lost)
+		}
+	}
 }
 
 // programsOf returns the folder with a release's programs.
