@@ -100,9 +100,9 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 			}
 			for command, now := range c.fields(t) {
 				for _, l := range fields[command].Lost(now) {
-					// The fields of a decision depend on what happened. The tests of cmd/hactl
-					// cover all of them.
-					if !strings.Contains(l, " watchdogs[].decisions[].") {
+					// The fields of a decision depend on what happened, and sick on how busy the machine
+					// was. The tests of cmd/hactl cover all of them.
+					if !strings.Contains(l, " watchdogs[].decisions[].") && !strings.Contains(l, " watchdogs[].sick") {
 						lost = append(lost, command+": "+l)
 					}
 				}
