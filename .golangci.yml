@@ -45,7 +45,7 @@ linters:
     depguard:
       rules:
         podmaster-stays-small:
-          files: ["**/cmd/podmaster/*.go", "**/internal/lease/**/*.go", "**/internal/singleton/**/*.go", "!$test"]
+          files: ["**/cmd/podmaster/*.go", "**/internal/lease/**/*.go", "!$test"]
           deny:
             - pkg: go.etcd.io/etcd/server/v3
               desc: podmaster must stay small; only hactl embeds etcd

@@ -7,7 +7,7 @@ GO       ?= go
 GOLANGCI ?= v2.15.0
 TOOLS    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)
-KUBEBIN  := $(GO) run ./internal/kubebin/cmd/kubebin
+KUBEBIN  := $(GO) run ./tools/kubebin
 TAGS     := e2e,upgrade,alerts,lab,faults,systemd,browser,prometheus
 
 # One way of compiling for all but the race detector, which needs cgo: what one
@@ -16,7 +16,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # The commit, also where go may not look for it (-buildvcs=false).
-STAMP = -s -w -X github.com/hactl/hactl/internal/version.commit=$(shell git rev-parse HEAD 2>/dev/null)
+STAMP = -s -w -X github.com/hactl/hactl/internal/base/version.commit=$(shell git rev-parse HEAD 2>/dev/null)
 
 .PHONY: help
 help: ## this list
@@ -49,7 +49,7 @@ $(LINT):
 	@mv $(TOOLS)/new/golangci-lint $@
 
 .PHONY: check
-check: lint unit ## the quick loop: format, vet, lint, floors, unit tests with the race detector
+check: lint unit ## the quick loop: format, vet, lint, layers, unit tests with the race detector
 
 # The linter's govet is go vet, so that neither it nor the tests' own run is needed.
 .PHONY: lint
@@ -113,17 +113,17 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
-	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/dashboard ./internal/monitoring
+	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/status/dashboard ./internal/status/monitoring
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures
 	@deploy/vagrant/lxc/packages chromium fonts-dejavu-core
-	$(GO) test -tags browser -count=1 ./internal/dashboard
+	$(GO) test -tags browser -count=1 ./internal/status/dashboard
 
 .PHONY: monitoring
 monitoring: ## the alerts, as Prometheus' own tool tests them
 	@deploy/vagrant/lxc/packages prometheus
-	$(GO) test -tags prometheus -count=1 ./internal/monitoring
+	$(GO) test -tags prometheus -count=1 ./internal/status/monitoring
 
 .PHONY: alerts
 alerts: build kube ## a real Prometheus sees each alert fire for its fault, and end after it; a full etcd is repaired (8 min)

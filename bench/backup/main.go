@@ -26,8 +26,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/devcluster"
 )

@@ -13,10 +13,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // cluster consists of three members with mutual TLS, which sync their files.

@@ -4,8 +4,8 @@
 // writes, and one reads, without pauses. The command prints the longest time that each of them
 // waited.
 //
-//	make build && go run ./internal/kubebin/cmd/kubebin peers
-//	go run ./bench/defrag -peers "$(go run ./internal/kubebin/cmd/kubebin --where peers)"
+//	make build && go run ./tools/kubebin peers
+//	go run ./bench/defrag -peers "$(go run ./tools/kubebin --where peers)"
 //
 // `make bench-defrag` does all of this.
 package main

@@ -22,7 +22,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/test/devcluster"
 )
 

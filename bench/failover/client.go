@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -47,8 +47,8 @@ func newClient(ctx context.Context, m *masters, address string) (*client, error)
 }
 
 // api returns a client that keeps its connection like client-go, or opens one for each request.
-func (c *client) api(keep bool) *kubeapi.Client {
-	return kubeapi.Over(&http.Client{Transport: c.transport(keep)}, c.server)
+func (c *client) api(keep bool) *apiclient.Client {
+	return apiclient.Over(&http.Client{Transport: c.transport(keep)}, c.server)
 }
 
 func (c *client) transport(keep bool) *http.Transport {
@@ -104,7 +104,7 @@ func (c *client) bindPod(ctx context.Context) (time.Duration, error) {
 	}
 	if err := insist(ctx, "create a pod", func(ctx context.Context) error {
 		err := c.do(ctx, http.MethodPost, pods, pod, nil)
-		if kubeapi.Is(err, http.StatusConflict) { // an earlier attempt has created it
+		if apiclient.Is(err, http.StatusConflict) { // an earlier attempt has created it
 			return nil
 		}
 		return err

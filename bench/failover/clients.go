@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const (
@@ -134,7 +134,7 @@ func crowd(ctx context.Context, c *client, n int) (stop func()) {
 	var wg sync.WaitGroup
 	for range n {
 		wg.Go(func() {
-			kubelet := kubeapi.Over(&http.Client{Transport: asKubelet{c.transport(true)}}, c.server)
+			kubelet := apiclient.Over(&http.Client{Transport: asKubelet{c.transport(true)}}, c.server)
 			follow(ctx, kubelet, "/api/v1/services", &served{})
 		})
 	}
@@ -143,7 +143,7 @@ func crowd(ctx context.Context, c *client, n int) (stop func()) {
 
 // follow follows the objects at path like an informer until ctx ends, and returns the times at which
 // news arrived.
-func follow(ctx context.Context, api *kubeapi.Client, path string, s *served) []time.Time {
+func follow(ctx context.Context, api *apiclient.Client, path string, s *served) []time.Time {
 	var came []time.Time
 	defer api.Close()
 	news := func() {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/hactl/hactl/internal/kubebin"
+	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -19,7 +19,7 @@ func (p *plane) informer(ctx context.Context) (end func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, _, err := programs.Find(ctx, kubebin.KWOK)
+	dir, _, err := programs.Find(ctx, binaries.KWOK)
 	if err != nil {
 		return nil, err
 	}

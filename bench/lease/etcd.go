@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // hosts is the number of etcd members, and of candidates in a group.

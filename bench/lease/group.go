@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/history"
-	"github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // The contestants.

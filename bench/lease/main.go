@@ -8,7 +8,7 @@
 //	go run ./bench/lease -podmaster /tmp/podmaster -etcd BIN/etcd -etcdctl BIN/etcdctl -kube BIN \
 //	  -out bench-lease
 //
-// `go run ./internal/kubebin/cmd/kubebin --where peers` (or kube) prints where the programs are.
+// `go run ./tools/kubebin --where peers` (or kube) prints where the programs are.
 // -list shows the rows and how long each takes; -only and -repeats measure less. With -quick,
 // podmaster has quick terms, as hactl sets them for kube-scheduler (docs/guarantees.md).
 //
@@ -33,7 +33,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 type options struct {

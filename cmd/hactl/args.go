@@ -6,7 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // flagsFirst moves flags that follow a command's arguments in front of them: urfave/cli stops

@@ -19,13 +19,13 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master/testrestore"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 // backupRow is one row of `backup ls -o json`: a contract, see docs/backup.md.

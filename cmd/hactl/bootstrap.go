@@ -12,14 +12,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/bootstrap"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/preflight"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 const bootstrapTimeout = 10 * time.Minute

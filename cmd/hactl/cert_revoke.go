@@ -9,11 +9,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/revoke"
-	"github.com/hactl/hactl/internal/kubeapi"
 )
 
 func certRevokeNodeCommand(e *env) *cli.Command {
@@ -70,7 +70,7 @@ func certRevokeNode(c *cli.Context, e *env) error {
 		fmt.Fprintf(e.stderr, "\nNothing was changed. To deny the node's writes, and delete it with its pods: %s %s%s --yes\n", c.Command.HelpName, node, rootWords(l))
 		return nil
 	}
-	servers := map[string]*kubeapi.Client{}
+	servers := map[string]*apiclient.Client{}
 	for _, m := range cluster.Masters {
 		servers[m.Name] = api.At("https://" + cluster.APIServerAddress(m))
 	}

@@ -8,11 +8,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/nodecert"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 func certRotateCACommand(e *env) *cli.Command {

@@ -9,12 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/frontdoor"
 	"github.com/hactl/hactl/internal/config/kubeadm"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/lenient"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 func configImportCommand(e *env) *cli.Command {

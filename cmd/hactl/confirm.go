@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/hactl/hactl/internal/bounded"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/bounded"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // confirm asks on the terminal before something is destroyed. Without a terminal it refuses: a

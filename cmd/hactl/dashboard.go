@@ -16,13 +16,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/dashboard"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/trend"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/dashboard"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/status/trend"
 )
 
 func dashboardListenFlag() cli.Flag {

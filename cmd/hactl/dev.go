@@ -17,14 +17,14 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/recovery"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/recovery"
 	"github.com/hactl/hactl/internal/status"
 )
 

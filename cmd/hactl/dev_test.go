@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/workload/child"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // Without a configuration on this machine, a user probably means the cluster of hactl dev.

@@ -16,13 +16,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/status"
 )
 

@@ -7,9 +7,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 

@@ -13,12 +13,12 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // etcdTestMaster creates a master's files for a real etcd cluster of three members.

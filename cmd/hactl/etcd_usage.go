@@ -5,9 +5,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 func etcdUsageCommand(e *env) *cli.Command {

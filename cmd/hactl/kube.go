@@ -13,12 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 func kubeCommand(e *env) *cli.Command {
@@ -91,7 +91,7 @@ func ownKube(getenv func(string) string) string {
 // has them: the folder kube beside hactl, then the user's own, then the masters'.
 func devKube(hactl string, getenv func(string) string) string {
 	masters := config.Default().Kubernetes
-	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), masters.BinDir, kubebin.Kept(masters.BinDir, masters.Version)}
+	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version)}
 	for _, dir := range folders {
 		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
 			return dir
@@ -108,7 +108,7 @@ func kubeGet(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	o := kubebin.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")}
+	o := binaries.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")}
 	if o.Version == "" && (o.From == "" || o.Remote()) {
 		o.Version = cluster.Kubernetes.Version
 	}
@@ -130,14 +130,14 @@ func kubeGet(c *cli.Context, e *env) error {
 	o.ByVersion = there && sameDir(o.To, cluster.Kubernetes.BinDir) && (isMember(l) || bootstrap.ReadSpare(l) != nil)
 	if c.Bool("dry-run") {
 		if o.ByVersion {
-			o.To = kubebin.Kept(o.To, cmp.Or(o.Version, "VERSION"))
+			o.To = binaries.Kept(o.To, cmp.Or(o.Version, "VERSION"))
 		}
 		fmt.Fprintf(e.stderr, "would put %s for %s/%s from %s into %s\n",
-			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, kubebin.Redacted(o.From), o.To)
+			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From), o.To)
 		return nil
 	}
-	store, err := kubebin.New(kubebin.Config{
-		Name: "hactl", Cache: o.To, Stderr: e.stderr, Terminal: kubebin.IsTerminal(os.Stderr, e.getenv), Getenv: e.getenv,
+	store, err := binaries.New(binaries.Config{
+		Name: "hactl", Cache: o.To, Stderr: e.stderr, Terminal: binaries.IsTerminal(os.Stderr, e.getenv), Getenv: e.getenv,
 	})
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func kubeGet(c *cli.Context, e *env) error {
 		return err
 	}
 	if o.ByVersion {
-		o.To = kubebin.Kept(o.To, version)
+		o.To = binaries.Kept(o.To, version)
 	}
 	fmt.Fprintf(e.stderr, "Kubernetes %s is in %s\n", version, o.To)
 	switch {
@@ -174,7 +174,7 @@ func sameDir(a, b string) bool {
 
 // kubeFolder is one folder of `kube ls -o json`: a contract.
 type kubeFolder struct {
-	kubebin.Folder
+	binaries.Folder
 	UsedBy []string `json:"usedBy"` // bootstrap, dev
 }
 
@@ -203,15 +203,15 @@ func kubeLs(c *cli.Context, e *env) error {
 	if there { // the master runs the programs that cluster.yaml names, even outside --root
 		folders = slices.Insert(folders, 0, cluster.Kubernetes.BinDir)
 	}
-	for _, version := range kubebin.Versions(folders[0]) {
-		folders = append(folders, kubebin.Kept(folders[0], version))
+	for _, version := range binaries.Versions(folders[0]) {
+		folders = append(folders, binaries.Kept(folders[0], version))
 	}
 	found := []kubeFolder{}
 	for i, dir := range folders {
 		if slices.ContainsFunc(found, func(f kubeFolder) bool { return f.Path == dir }) {
 			continue
 		}
-		f := kubeFolder{Folder: kubebin.Look(c.Context, dir), UsedBy: []string{}}
+		f := kubeFolder{Folder: binaries.Look(c.Context, dir), UsedBy: []string{}}
 		if dir == cluster.Kubernetes.BinDir {
 			f.UsedBy = append(f.UsedBy, "bootstrap")
 		}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 func lbCommand(e *env) *cli.Command {

@@ -21,10 +21,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // writeTestPair writes a certificate and its key.

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // hactlLB runs `hactl lb ARGS…` in this process.

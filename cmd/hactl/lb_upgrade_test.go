@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // installHactl puts this program at path like a package manager: it writes a new file beside it,

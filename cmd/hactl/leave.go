@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/bootstrap"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/worker"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/worker"
 )
 
 func leaveCommand(e *env) *cli.Command {

@@ -17,10 +17,10 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // Names that come from others can neither control the terminal nor forge a row.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // looking lists commands that change no cluster, or that no person types.

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/recovery"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/recovery"
 )
 
 // Users who name masters as lost have to confirm it. Masters that themselves report lost data

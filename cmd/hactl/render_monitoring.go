@@ -7,11 +7,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/monitoring"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/monitoring"
 )
 
 func renderMonitoringCommand(e *env) *cli.Command {

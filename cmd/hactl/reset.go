@@ -5,7 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 func resetCommand(e *env) *cli.Command {

@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 // planChanges finds out what the restore does to this machine's keys and files.

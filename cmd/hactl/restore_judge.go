@@ -10,14 +10,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/backup/job"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 const skipTestName = "skip-test-restore"
@@ -86,7 +86,7 @@ func warn(e *env, warnings ...string) {
 // hactl dev; empty: there is none.
 func findAPIServer(ctx context.Context, e *env, c *config.Cluster, l layout.Layout) string {
 	self, _ := os.Executable() // without it there is one place less
-	bin := kubebin.Bin{Dir: c.Kubernetes.BinDir, Packaged: l.Under(kubebin.Packaged)}
+	bin := binaries.Bin{Dir: c.Kubernetes.BinDir, Packaged: l.Under(binaries.Packaged)}
 	for _, dir := range []string{bin.Source(ctx, c.Kubernetes.Version), devKube(self, e.getenv)} {
 		path := filepath.Join(dir, "kube-apiserver")
 		if _, err := os.Stat(path); err == nil {

@@ -18,12 +18,12 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/snapshot"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/rendezvous"
 )
 
 // restoreSource is what a restore reads: a backup, or an etcd snapshot with the keys from a

@@ -21,17 +21,17 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/crypto/nacl/secretbox"
 
-	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // onlyMaster is a cluster's only master, with its real keys and etcd member.

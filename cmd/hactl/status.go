@@ -13,12 +13,12 @@ import (
 	"golang.org/x/term"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
 )
 
 // statusOptions is what runStatus shows, and whom it asks.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/version"
+	"github.com/hactl/hactl/internal/base/version"
 )
 
 // strict makes every command answer wrong use with an error, exit code 2 and the right command.

@@ -5,14 +5,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/child"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // The supervisors that a master's units may have.
@@ -30,7 +30,7 @@ func supervisorFlag() cli.Flag {
 
 // closingManager is a manager that must be closed after use.
 type closingManager interface {
-	workload.Manager
+	units.Manager
 	Close()
 }
 

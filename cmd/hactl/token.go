@@ -12,13 +12,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/token"
+	"github.com/hactl/hactl/internal/pki/token"
 )
 
 // defaultTokenTTL is long enough to set up a cluster, and short enough that a forgotten token is

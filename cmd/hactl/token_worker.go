@@ -11,13 +11,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 // workerTokenFlags are the flags of hactl token create for workers' tokens.
@@ -114,11 +114,11 @@ func tokenRevokeWorkers(c *cli.Context, e *env) error {
 }
 
 func revokeFailed(err error) error {
-	var answer *kubeapi.Error
+	var answer *apiclient.Error
 	switch {
 	case errors.Is(err, joining.ErrNoToken):
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl token ls")
-	case errors.As(err, &answer) || kubeapi.ObstacleOf(err) != nil:
+	case errors.As(err, &answer) || apiclient.ObstacleOf(err) != nil:
 		return err
 	}
 	return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status; then the same command again")

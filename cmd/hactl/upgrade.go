@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/preflight"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/internal/ops/upgrade/turn"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/upgrade/plan"
-	"github.com/hactl/hactl/internal/upgrade/turn"
 )
 
 func upgradeCommand(e *env) *cli.Command {
@@ -210,7 +210,7 @@ func withPrograms(c *cli.Context, f func(dir string) error) error {
 		}
 	}
 	if _, err := os.Stat(from); err != nil {
-		return exitcode.Errorf(exitcode.Usage, "--from: %s: %w", kubebin.Redacted(from), errors.Unwrap(err)).WithHint(hint)
+		return exitcode.Errorf(exitcode.Usage, "--from: %s: %w", binaries.Redacted(from), errors.Unwrap(err)).WithHint(hint)
 	}
 	if from, err = filepath.Abs(from); err != nil {
 		return err
@@ -219,7 +219,7 @@ func withPrograms(c *cli.Context, f func(dir string) error) error {
 	if !managed || unix.Access(scratch, unix.W_OK) != nil {
 		scratch = os.TempDir()
 	}
-	dir, done, err := kubebin.Open(c.Context, from, scratch)
+	dir, done, err := binaries.Open(c.Context, from, scratch)
 	if err != nil {
 		return err
 	}

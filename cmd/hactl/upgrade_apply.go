@@ -9,14 +9,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/upgrade"
-	"github.com/hactl/hactl/internal/upgrade/plan"
-	"github.com/hactl/hactl/internal/upgrade/turn"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/internal/ops/upgrade/turn"
 )
 
 // upgradeTool is what the commands that read or write the upgrade's record share.
@@ -131,13 +131,13 @@ func (t upgradeTool) begin(ctx context.Context, r upgrade.Record, from string) e
 	if err != nil {
 		return err
 	}
-	kept := kubebin.Kept(dir, r.To)
+	kept := binaries.Kept(dir, r.To)
 	if from != kept {
-		if _, err := store.Get(ctx, kubebin.Order{From: from, To: kept}); err != nil {
+		if _, err := store.Get(ctx, binaries.Order{From: from, To: kept}); err != nil {
 			return err
 		}
 	}
-	if r.Sums, err = kubebin.Sums(kept); err != nil {
+	if r.Sums, err = binaries.Sums(kept); err != nil {
 		return err
 	}
 	return t.write(ctx, r)
@@ -156,8 +156,8 @@ func (t upgradeTool) write(ctx context.Context, r upgrade.Record) error {
 	return err
 }
 
-func programStore(e *env, dir string) (*kubebin.Store, error) {
-	return kubebin.New(kubebin.Config{Name: "hactl", Cache: dir, Stderr: e.stderr, Getenv: e.getenv})
+func programStore(e *env, dir string) (*binaries.Store, error) {
+	return binaries.New(binaries.Config{Name: "hactl", Cache: dir, Stderr: e.stderr, Getenv: e.getenv})
 }
 
 // goOn continues an upgrade that was paused or has failed.
@@ -168,7 +168,7 @@ func (t upgradeTool) goOn(ctx context.Context, c *cli.Context, now upgrade.Recor
 	}
 	if c.String("from") != "" && now.Program == "" {
 		err := withPrograms(c, func(from string) error {
-			if version := kubebin.Look(ctx, from).Version(); version != now.To {
+			if version := binaries.Look(ctx, from).Version(); version != now.To {
 				return exitcode.Errorf(exitcode.Refused, "an upgrade to %s is in progress, but %s has %s", now.To, c.String("from"), dash(version)).
 					WithHint("hactl upgrade apply continues it, hactl upgrade rollback undoes it")
 			}

@@ -17,15 +17,15 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/upgrade"
-	"github.com/hactl/hactl/internal/upgrade/plan"
-	"github.com/hactl/hactl/internal/upgrade/turn"
-	"github.com/hactl/hactl/internal/version"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // applyHactl upgrades all masters to the hactl that runs this command, and returns when they have it.

@@ -12,21 +12,21 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/turn"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/pressure"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/upgrade"
-	"github.com/hactl/hactl/internal/upgrade/turn"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // healthyWithin is how long the cluster may take to recover from the previous master's upgrade.
@@ -218,7 +218,7 @@ func (w upgradeWorker) prove(ctx context.Context, r upgrade.Record, part upgrade
 	if part == upgrade.APIServer {
 		k.Server = "https://" + w.cluster.APIServerAddress(w.self)
 	}
-	client, err := kubeapi.New(kubeapi.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
+	client, err := apiclient.New(apiclient.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/version"
+	"github.com/hactl/hactl/internal/base/version"
 )
 
 func versionCommand(e *env) *cli.Command {

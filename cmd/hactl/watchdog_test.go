@@ -13,20 +13,20 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // nobody is a supervisor whose units have no processes.
 type nobody struct{}
 
 func (nobody) Processes(context.Context) (map[string]watchdog.Process, error) { return nil, nil }
-func (nobody) Restart(context.Context, string, bool) error                    { return workload.ErrNoUnit }
+func (nobody) Restart(context.Context, string, bool) error                    { return units.ErrNoUnit }
 
 // watchedMaster serves the API of a real watchdog, at the socket and over the network, and returns
 // its port and the file with its state.

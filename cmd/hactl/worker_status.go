@@ -12,13 +12,13 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/worker"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // onlyWorker reports whether this machine is a worker and not a master. Any user can tell that by

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 func TestAWorkerIsNotJudgedAsAMaster(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/singleton"
-	"github.com/hactl/hactl/internal/version"
+	"github.com/hactl/hactl/internal/lease/singleton"
 )
 
 // env has the standard streams, so that tests can replace them.

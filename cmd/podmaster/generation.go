@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/clusterid"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 const (

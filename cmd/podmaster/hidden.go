@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/hactl/hactl/internal/singleton"
+	"github.com/hactl/hactl/internal/lease/singleton"
 )
 
 // stoppedArg is the argument with which the ExecStopPost= of podmaster's own unit calls it.

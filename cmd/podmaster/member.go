@@ -12,10 +12,10 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/clusterid"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/singleton"
+	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 const (

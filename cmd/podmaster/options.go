@@ -16,7 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/singleton"
+	"github.com/hactl/hactl/internal/lease/singleton"
 )
 
 // options is the checked command line.

@@ -18,15 +18,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/history"
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/singleton"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // run runs podmaster from its command line to its exit code. cluster is the ID of the etcd cluster

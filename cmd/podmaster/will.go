@@ -11,11 +11,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/history"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // will is what the guard needs to release the lock after podmaster's death, so that the others

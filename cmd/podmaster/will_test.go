@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // A will releases only the term for which it was made, even if it has no receipt, like one of an

@@ -8,10 +8,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/singleton"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // makeWork makes the work for which the lock is held: a static pod's manifest, a systemd unit
@@ -100,7 +100,7 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 // unitError adds to an error of NewUnit what to do about it.
 func unitError(unit string, err error) error {
 	switch {
-	case errors.Is(err, workload.ErrNoUnit):
+	case errors.Is(err, units.ErrNoUnit):
 		return exitcode.Errorf(exitcode.Failed, "--unit: %w", err).WithHint("systemctl list-unit-files --type=service")
 	case errors.Is(err, systemd.ErrEnabled):
 		return exitcode.Errorf(exitcode.Refused, "--unit: %w", err).WithHint("systemctl disable --now %s", unit)

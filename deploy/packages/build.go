@@ -104,7 +104,7 @@ func versionOf(tree string, tags []string, changed bool, commit string, at time.
 		case changed:
 			return "", fmt.Errorf("there are changes that are in no commit: git status")
 		case len(tags) > 0:
-			return "", fmt.Errorf("the tag is %s, but Release in internal/version/version.go says %s", strings.Join(tags, ", "), plain)
+			return "", fmt.Errorf("the tag is %s, but Release in internal/base/version/version.go says %s", strings.Join(tags, ", "), plain)
 		default:
 			return "", fmt.Errorf("this commit has no tag; for a release: git tag -a %s", tree)
 		}
@@ -126,7 +126,7 @@ func (b *build) compile(ctx context.Context, arch string) error {
 	}
 	fmt.Fprintf(os.Stderr, "packages: compiling hactl and podmaster for %s\n", arch)
 	env := []string{"GOARCH=" + arch, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOAMD64=", "GOARM64="}
-	stamp := "-s -w -buildid= -X github.com/hactl/hactl/internal/version.commit=" + b.commit
+	stamp := "-s -w -buildid= -X github.com/hactl/hactl/internal/base/version.commit=" + b.commit
 	for program, tags := range map[string]string{"hactl": "", "podmaster": "grpcnotrace,urfave_cli_no_docs"} {
 		if _, err := b.output(ctx, env, "go", "build", "-buildvcs=false", "-tags", tags, "-ldflags", stamp, "-o", filepath.Join(bin, program), "./cmd/"+program); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (b *build) fill(ctx context.Context, arch string) error {
 		return err
 	}
 	if b.wants("hactl-kube") {
-		kube, err := b.output(ctx, nil, "go", "run", "./internal/kubebin/cmd/kubebin", "--arch", arch)
+		kube, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch)
 		if err != nil {
 			return err
 		}

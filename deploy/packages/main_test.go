@@ -258,7 +258,7 @@ func TestVersionOf(t *testing.T) {
 		"a tag, but changes":      {[]string{"v1.2.3"}, true, false, "1.2.3-git20261219180028.g0123456", ""},
 		"a release with changes":  {[]string{"v1.2.3"}, true, true, "", "changes that are in no commit"},
 		"a release without a tag": {nil, false, true, "", "git tag -a v1.2.3"},
-		"a release of another":    {[]string{"v1.3.0"}, false, true, "", "the tag is v1.3.0, but Release in internal/version/version.go says 1.2.3"},
+		"a release of another":    {[]string{"v1.3.0"}, false, true, "", "the tag is v1.3.0, but Release in internal/base/version/version.go says 1.2.3"},
 	} {
 		got, err := versionOf("v1.2.3", tc.tags, tc.changed, "0123456789abcdef", at, tc.release)
 		if got != tc.want || (err == nil) != (tc.err == "") || err != nil && !strings.Contains(err.Error(), tc.err) {

@@ -67,7 +67,7 @@ func TestRemoveHactl(t *testing.T) {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
 			m := newMachine(t)
 			for _, path := range []string{etcd, apiserver} {
-				unit, err := os.ReadFile(filepath.Join("../../internal/workload/systemd/testdata", filepath.Base(path)))
+				unit, err := os.ReadFile(filepath.Join("../../internal/units/systemd/testdata", filepath.Base(path)))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -15,25 +15,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/gossip"
-	"github.com/hactl/hactl/internal/health"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/gossip"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/supervise"
-	"github.com/hactl/hactl/internal/version"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // Config is the configuration of an Agent.
@@ -42,7 +42,7 @@ type Config struct {
 	Name    string // of the master
 	Layout  layout.Layout
 	// Manager supervises this master's units.
-	Manager workload.Manager
+	Manager units.Manager
 	// Notify sends the service's state in the format of sd_notify; nil: it is not sent.
 	Notify func(state string)
 	// WatchdogEvery is the pause between two WATCHDOG=1 notifications. They are only sent while

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 func TestEjections(t *testing.T) {

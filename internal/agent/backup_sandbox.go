@@ -7,12 +7,12 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // backupProperties are the properties of the unit that runs a backup command. It ends with the

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Each backup command sees only the keys that it needs.

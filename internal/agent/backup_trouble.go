@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/collect"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // recordTroubles records one event in the cluster when the backups begin to be late, to fail, or

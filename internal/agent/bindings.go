@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
+	"github.com/hactl/hactl/internal/base/backoff"
 )
 
 // bindingsEvery is the pause between two checks of the role bindings that the cluster needs.

@@ -13,11 +13,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // An API server answers most reads from a cache, which it keeps up to date by asking etcd for later
@@ -118,7 +118,7 @@ func (a *Agent) revisions(ctx context.Context) (cached, stored int64, err error)
 	if err != nil {
 		return 0, 0, err
 	}
-	api, err := kubeapi.New(kubeapi.Config{Server: "https://" + a.cfg.Cluster.APIServerAddress(a.self), CA: k.CA, Cert: k.Cert, Key: k.Key})
+	api, err := apiclient.New(apiclient.Config{Server: "https://" + a.cfg.Cluster.APIServerAddress(a.self), CA: k.CA, Cert: k.Cert, Key: k.Key})
 	if err != nil {
 		return 0, 0, err
 	}

@@ -11,14 +11,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // newIssuer returns the certificates of m1 in a separate folder.

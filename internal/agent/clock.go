@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
 )
 
 // clocks compares this master's clock with the others'.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // commandLimit is how long a hactl command may run.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // settleAgain is the pause between two comparisons for one alarm CORRUPT. Each reads every key.

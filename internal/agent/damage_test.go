@@ -12,19 +12,19 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // memberUnit runs a real member in this process, in place of the unit hactl-etcd.
 type memberUnit struct {
-	workload.Manager
+	units.Manager
 	cfg   etcdcluster.Config
 	stop  context.CancelFunc
 	ended chan error

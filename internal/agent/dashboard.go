@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/collect"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/dashboard"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/trend"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/dashboard"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/status/trend"
 )
 
 // masterTimeout is how long another master may take to return its events.

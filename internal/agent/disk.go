@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/hactl/hactl/internal/health"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

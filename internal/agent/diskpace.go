@@ -7,7 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/gossip"
+	"github.com/hactl/hactl/internal/mesh/gossip"
 )
 
 // Metrics for how often the member has synced its log to disk, and how long that took in total.

@@ -6,7 +6,7 @@ import (
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // newDrills returns what causes failures on this master on purpose, and repairs them.

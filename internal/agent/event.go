@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // Sources of this package's events.
@@ -60,7 +60,7 @@ func (a *Agent) followUnits(ctx context.Context) error {
 	if signals != nil {
 		pause = 10 * time.Second
 	}
-	var known map[string]workload.State
+	var known map[string]units.State
 	limit := eventLimit{}
 	for {
 		var changed <-chan struct{}
@@ -149,8 +149,8 @@ func (k *unitLimit) withDropped(e event.Event, left int) event.Event {
 
 // unitEvents returns the events that explain the differences between the known states and the new
 // ones. known is nil at first.
-func unitEvents(known map[string]workload.State, states []workload.State) (map[string]workload.State, []event.Event) {
-	now := make(map[string]workload.State, len(states))
+func unitEvents(known map[string]units.State, states []units.State) (map[string]units.State, []event.Event) {
+	now := make(map[string]units.State, len(states))
 	var events []event.Event
 	for _, s := range states {
 		now[s.Name] = s
@@ -166,8 +166,8 @@ func unitEvents(known map[string]workload.State, states []workload.State) (map[s
 				Source: sourceSupervisor, Unit: s.Name, Action: "ended", Reason: orUnknown(s.LastExit), Detail: "pid " + strconv.Itoa(before.MainPID),
 			})
 		}
-		active := s.Active == workload.Active
-		if active && (before.Active != workload.Active || before.MainPID != s.MainPID) {
+		active := s.Active == units.Active
+		if active && (before.Active != units.Active || before.MainPID != s.MainPID) {
 			events = append(events, event.Event{
 				Source: sourceSupervisor, Unit: s.Name, Action: "active", Reason: "serves",
 				Detail: fmt.Sprintf("pid %d, restarts %d", s.MainPID, s.Restarts), Result: "ok",
@@ -187,7 +187,7 @@ func unitEvents(known map[string]workload.State, states []workload.State) (map[s
 
 // dutyOf returns a unit's current role in the cluster, from its own status line: an etcd member
 // "leads" in "term 5", a podmaster "holds" its singleton with "token 4001".
-func dutyOf(s workload.State) (duty, which string) {
+func dutyOf(s units.State) (duty, which string) {
 	parts := strings.Split(s.Status, ", ")
 	switch {
 	case s.Name == master.Etcd && len(parts) == 3 && parts[0] == "leader": // leader, 3 members, term 5

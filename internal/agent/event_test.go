@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 func testCluster() *config.Cluster {
@@ -55,25 +55,25 @@ func TestDecisionEventIsComplete(t *testing.T) {
 }
 
 func TestUnitEvents(t *testing.T) {
-	running := workload.State{Name: "u", Active: workload.Active, MainPID: 7}
-	tell := func(before, now workload.State) string {
-		known, events := unitEvents(nil, []workload.State{before})
+	running := units.State{Name: "u", Active: units.Active, MainPID: 7}
+	tell := func(before, now units.State) string {
+		known, events := unitEvents(nil, []units.State{before})
 		if len(events) > 0 {
 			t.Errorf("the first look tells %+v", events)
 		}
-		_, events = unitEvents(known, []workload.State{now})
+		_, events = unitEvents(known, []units.State{now})
 		var words []string
 		for _, e := range events {
 			words = append(words, fmt.Sprintf("%s (%s)", e.Action, e.Reason))
 		}
 		return strings.Join(words, ", ")
 	}
-	for want, c := range map[string][2]workload.State{
-		"":                                       {running, {Name: "u", Active: workload.Active, MainPID: 7, Status: "busy"}},
-		"ended (signal: killed)":                 {running, {Name: "u", Active: workload.Activating, LastExit: "signal: killed"}},
-		"ended (watchdog), active (serves)":      {running, {Name: "u", Active: workload.Active, MainPID: 8, LastExit: "watchdog"}},
-		"active (serves)":                        {{Name: "u", Active: workload.Activating, MainPID: 7}, running},
-		"ended (not known why), active (serves)": {running, {Name: "u", Active: workload.Active, MainPID: 9}},
+	for want, c := range map[string][2]units.State{
+		"":                                       {running, {Name: "u", Active: units.Active, MainPID: 7, Status: "busy"}},
+		"ended (signal: killed)":                 {running, {Name: "u", Active: units.Activating, LastExit: "signal: killed"}},
+		"ended (watchdog), active (serves)":      {running, {Name: "u", Active: units.Active, MainPID: 8, LastExit: "watchdog"}},
+		"active (serves)":                        {{Name: "u", Active: units.Activating, MainPID: 7}, running},
+		"ended (not known why), active (serves)": {running, {Name: "u", Active: units.Active, MainPID: 9}},
 	} {
 		if got := tell(c[0], c[1]); got != want {
 			t.Errorf("%+v:\n got %q\nwant %q", c, got, want)
@@ -94,8 +94,8 @@ func TestMaintenanceIsRecorded(t *testing.T) {
 		{"podmaster@s", "holding, token 4, pid 12", "waiting; m2 holds, token 5", "yields token 4"},
 		{"hactl-lb", "holding, token 4", "leader, 3 members, term 7", ""},
 	} {
-		state := func(status string) []workload.State {
-			return []workload.State{{Name: c.unit, Active: workload.Active, MainPID: 7, Status: status}}
+		state := func(status string) []units.State {
+			return []units.State{{Name: c.unit, Active: units.Active, MainPID: 7, Status: status}}
 		}
 		known, first := unitEvents(nil, state(c.before))
 		if duty, _ := dutyOf(state(c.before)[0]); (duty != "") != (len(first) == 1 && first[0].Reason == "as found") {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/beat"
 )
 
 // runEvery runs task after each pause until ctx ends. It calls warn with task's error if that

@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {

@@ -14,14 +14,14 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 const (
@@ -66,7 +66,7 @@ type marker struct {
 	file       string // stores what must survive the agent
 	policy     watchdog.MarkPolicy
 	units      func() []watchdog.TargetStatus
-	manager    workload.Manager
+	manager    units.Manager
 	balancer   drainer
 	events     *event.Recorder
 	// reboot is called for a host that has been beyond repair for rebootAfter; nil: never. It
@@ -256,7 +256,7 @@ func (m *marker) running(ctx context.Context, unit string) bool {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	states, err := m.manager.Units(ctx)
-	return err == nil && slices.ContainsFunc(states, func(s workload.State) bool { return s.Name == unit && s.MainPID != 0 })
+	return err == nil && slices.ContainsFunc(states, func(s units.State) bool { return s.Name == unit && s.MainPID != 0 })
 }
 
 // awaited reports whether another master would take the singleton.

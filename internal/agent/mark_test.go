@@ -18,11 +18,11 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // A host that has recovered is not rebooted, even if etcd could not be told yet.
@@ -78,12 +78,12 @@ type host struct {
 	log     []string
 }
 
-func (h *host) Units(context.Context) ([]workload.State, error) {
-	var out []workload.State
+func (h *host) Units(context.Context) ([]units.State, error) {
+	var out []units.State
 	for u, runs := range h.units {
-		s := workload.State{Name: u, Active: workload.Inactive}
+		s := units.State{Name: u, Active: units.Inactive}
 		if runs {
-			s.Active, s.MainPID = workload.Active, 7
+			s.Active, s.MainPID = units.Active, 7
 		}
 		out = append(out, s)
 	}

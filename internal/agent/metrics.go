@@ -17,9 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/upgrade/turn"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/support"
-	"github.com/hactl/hactl/internal/upgrade/turn"
+	"github.com/hactl/hactl/internal/status/support"
 )
 
 // shownMetrics exposes the metrics of each of this master's programs, which listen on the

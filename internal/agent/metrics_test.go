@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/master"
 )
 

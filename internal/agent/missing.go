@@ -16,7 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/gossip"
+	"github.com/hactl/hactl/internal/mesh/gossip"
 	"github.com/hactl/hactl/internal/status"
 )
 

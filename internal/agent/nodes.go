@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // nodesEvery is the pause between two updates of what the cluster publishes for nodes.
@@ -69,7 +69,7 @@ func (n nodes) Run(ctx context.Context) error {
 	last := ""
 	for ctx.Err() == nil {
 		err := n.publish(ctx)
-		if o := kubeapi.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
+		if o := apiclient.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
 			err = errors.Join(err, n.remove(ctx))
 		}
 		pause := time.Second // an API server that is stopping ends every watch at once

@@ -14,14 +14,14 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/collect"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
 const (
@@ -42,7 +42,7 @@ type outsider struct {
 	layout  layout.Layout
 	units   []string // a master's units in the order of starting
 	client  *clientv3.Client
-	manager workload.Manager
+	manager units.Manager
 	record  func(event.Event)
 	local   func(netip.Addr) bool // reports whether an address is this machine's
 	follows func() bool           // reports whether its member follows a leader; nil: unknown
@@ -114,8 +114,8 @@ func (o *outsider) stopRunning(ctx context.Context, known collect.Outside) {
 	}
 	var running []string
 	for _, unit := range slices.Backward(o.units) {
-		at := slices.IndexFunc(states, func(s workload.State) bool { return s.Name == unit })
-		if unit != master.Agent && at >= 0 && states[at].Active != workload.Inactive {
+		at := slices.IndexFunc(states, func(s units.State) bool { return s.Name == unit })
+		if unit != master.Agent && at >= 0 && states[at].Active != units.Inactive {
 			running = append(running, unit)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/restartlock"
+	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // recent drops restarts that are older than window, and those in the future: after the clock was

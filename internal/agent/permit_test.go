@@ -11,9 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/restartlock"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

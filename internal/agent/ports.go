@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/preflight"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/watchdog"
 )

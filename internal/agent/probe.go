@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/watchdog"
 )

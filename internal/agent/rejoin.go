@@ -12,13 +12,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
 const sourceMembership = "membership"
@@ -46,7 +46,7 @@ type rejoiner struct {
 	adminOf     func(func(config.Master) bool) *etcdcluster.Admin // for some of the other members
 	generations func(ctx context.Context) []etcdcluster.ReportedGeneration
 	master      config.Master // this master, according to its own configuration
-	manager     workload.Manager
+	manager     units.Manager
 	record      func(event.Event)
 	log         *slog.Logger
 

@@ -15,18 +15,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/rendezvous"
+	"github.com/hactl/hactl/internal/pki/token"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/token"
-	"github.com/hactl/hactl/internal/version"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // recheckEvery is the mean pause between two checks of the token file, its expiry, and the

@@ -12,12 +12,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pressure"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/restartlock"
+	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // restartTime is how long it may take to restart a unit: an API server first finishes its
@@ -28,7 +28,7 @@ const restartTime = 5 * time.Minute
 // files in the folder of keys changed: their programs only read these files when they start. No
 // other master restarts anything at the same time, and the cluster keeps its quorum and a ready
 // API server.
-func (a *Agent) restartOutdated(ctx context.Context, files []string, units ...string) error {
+func (a *Agent) restartOutdated(ctx context.Context, files []string, all ...string) error {
 	changed, err := a.lastChange(files)
 	if err != nil {
 		return err
@@ -37,8 +37,8 @@ func (a *Agent) restartOutdated(ctx context.Context, files []string, units ...st
 	if err != nil {
 		return err
 	}
-	for _, unit := range units {
-		at := slices.IndexFunc(states, func(s workload.State) bool { return s.Name == unit })
+	for _, unit := range all {
+		at := slices.IndexFunc(states, func(s units.State) bool { return s.Name == unit })
 		if at < 0 || states[at].MainPID == 0 {
 			continue // it is not running, and will read them when it starts
 		}

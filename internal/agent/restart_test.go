@@ -9,22 +9,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/restartlock"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // podmasters are units that run a shell each.
 type podmasters struct {
-	workload.Manager
-	units     []workload.State
+	units.Manager
+	units     []units.State
 	restarted []string
 }
 
-func (p *podmasters) Units(context.Context) ([]workload.State, error) { return p.units, nil }
+func (p *podmasters) Units(context.Context) ([]units.State, error) { return p.units, nil }
 
 func (p *podmasters) Restart(_ context.Context, unit string, _ bool) error {
 	p.restarted = append(p.restarted, unit)
@@ -34,7 +34,7 @@ func (p *podmasters) Restart(_ context.Context, unit string, _ bool) error {
 // After a file has changed, only programs that started before it are restarted: not those of the
 // masters that stand by.
 func TestSingletonsThatReadOldFiles(t *testing.T) {
-	m := &podmasters{units: []workload.State{{Name: "podmaster@stopped"}}}
+	m := &podmasters{units: []units.State{{Name: "podmaster@stopped"}}}
 	for name, script := range map[string]string{"holder": "sleep 60; :", "standby": "read x <&0", "other": "sleep 60; :"} {
 		in, w, err := os.Pipe()
 		if err != nil {
@@ -47,7 +47,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = p.Kill(); p.Wait() }()
-		m.units = append(m.units, workload.State{Name: "podmaster@" + name, MainPID: p.PID()})
+		m.units = append(m.units, units.State{Name: "podmaster@" + name, MainPID: p.PID()})
 		if name == "standby" {
 			continue
 		}

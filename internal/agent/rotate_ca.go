@@ -10,8 +10,8 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // errRestartAgent is returned while this agent itself still uses the old CA: it exits, and its

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 // applyKubernetesCA returns an error while a program of this master uses other Kubernetes CAs than

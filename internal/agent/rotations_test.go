@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 // If somebody starts a key rotation and forgets it, the master on which it was started reports

@@ -3,9 +3,9 @@ package agent
 import (
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/event"
 	"github.com/hactl/hactl/internal/kube/serving"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // kubeletPKI is where a kubelet stores its certificates.

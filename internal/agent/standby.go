@@ -17,16 +17,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/backoff"
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/restartlock"
+	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 const (

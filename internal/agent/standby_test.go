@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/backoff"
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // A spare waits while something prevents the replacement. Then it runs the command that replaces

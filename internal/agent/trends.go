@@ -7,7 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/trend"
+	"github.com/hactl/hactl/internal/status/trend"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

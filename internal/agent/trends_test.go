@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/trend"
+	"github.com/hactl/hactl/internal/status/trend"
 )
 
 // Figures survive the agent, and what does not answer is missing, not zero.

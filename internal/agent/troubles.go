@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -40,7 +40,7 @@ func (t *troubles) set(task, code string, err error) {
 // admission records whether the cluster's contents are why the task has returned err, and returns
 // err. Other errors come from parts that the status reports anyway.
 func (t *troubles) admission(task string, err error) error {
-	if kubeapi.ObstacleOf(err) != nil {
+	if apiclient.ObstacleOf(err) != nil {
 		t.set(task, status.CodeAdmissionBlocked, err)
 	} else {
 		t.set(task, "", nil)

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/upgrade"
 )
 
 // upgradeEvery is the pause between two checks whether it is this master's turn.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/upgrade"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
 // Only the master whose turn it is starts its part.

@@ -15,9 +15,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/restartlock"
+	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

@@ -14,13 +14,13 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // keepers returns those of all members, and their recorded events. Their configuration also has a

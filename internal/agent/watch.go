@@ -11,15 +11,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/pressure"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
-	"github.com/hactl/hactl/internal/workload"
 )
 
 // client returns a client for the probes of one process.
@@ -148,7 +148,7 @@ func (a *Agent) supervisor() *supervisor { return &supervisor{Manager: a.cfg.Man
 // supervisor gives the watchdog the units' main processes, and records when it last asked, which
 // it does once a round.
 type supervisor struct {
-	workload.Manager
+	units.Manager
 	asked *atomic.Pointer[time.Time]
 }
 
@@ -177,10 +177,10 @@ func (s *supervisor) Processes(ctx context.Context) (map[string]watchdog.Process
 	out := make(map[string]watchdog.Process, len(states))
 	for _, st := range states {
 		pid := st.MainPID
-		if st.Active == workload.Deactivating { // it answers less and less, and its supervisor will end it
+		if st.Active == units.Deactivating { // it answers less and less, and its supervisor will end it
 			pid = 0
 		}
-		out[st.Name] = watchdog.Process{PID: pid, Since: st.Since, Off: st.Active == workload.Inactive, Again: st.Restarts}
+		out[st.Name] = watchdog.Process{PID: pid, Since: st.Since, Off: st.Active == units.Inactive, Again: st.Restarts}
 	}
 	return out, nil
 }

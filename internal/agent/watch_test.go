@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // fakeSupervisor is a supervisor whose units may have successors. It records its commands.
 type fakeSupervisor struct {
-	workload.Manager
+	units.Manager
 	succeedErr error
 	calls      []string
 }
@@ -49,10 +49,10 @@ func TestALeakingBalancerIsReplacedWithoutInterruption(t *testing.T) {
 	}
 }
 
-func (f *fakeSupervisor) Units(context.Context) ([]workload.State, error) {
-	return []workload.State{
-		{Name: "runs", MainPID: 7, Active: workload.Active},
-		{Name: "stops", MainPID: 8, Active: workload.Deactivating},
+func (f *fakeSupervisor) Units(context.Context) ([]units.State, error) {
+	return []units.State{
+		{Name: "runs", MainPID: 7, Active: units.Active},
+		{Name: "stops", MainPID: 8, Active: units.Deactivating},
 	}, nil
 }
 

@@ -3,9 +3,9 @@ package agent
 import (
 	"time"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/health"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

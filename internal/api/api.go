@@ -15,11 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/health"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // Limits of the server. The CLI gives a call one second, so AnswerTimeout only limits how long a

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/hactl/hactl/internal/bounded"
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/bounded"
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/status"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 const (

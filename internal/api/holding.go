@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 // PathHolding returns what etcd data are on a master's disk, whether or not its member runs.

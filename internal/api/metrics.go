@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/registry"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 type metrics struct {
@@ -34,7 +34,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 			Help: "When the certificate expires that a reader, such as Prometheus, last used.",
 		}, []string{"reader"}),
 	}
-	if err := registry.Add(reg, m.requests, m.seconds, m.readerEnds); err != nil {
+	if err := health.Register(reg, m.requests, m.seconds, m.readerEnds); err != nil {
 		return nil, fmt.Errorf("register the API's metrics: %w", err)
 	}
 	return m, nil

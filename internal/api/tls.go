@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/socketfile"
+	"github.com/hactl/hactl/internal/base/socketfile"
 )
 
 // ErrInUse is returned by ListenUnix if another process answers at the socket.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // NewRecoveryKey returns the content of a new key file, like age-keygen's but without the public

@@ -24,7 +24,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // objects is a fake S3 server with Object Lock, which demands Content-MD5; test/faults/backups

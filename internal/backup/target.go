@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // Target is a place for backups: a folder, or a prefix in a bucket.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/hactl/hactl/internal/bounded"
+	"github.com/hactl/hactl/internal/base/bounded"
 )
 
 // stallLimit is how long a download may deliver nothing, as in Amazon's tools.

@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // decoder reads YAML files one after the other into one Cluster, and remembers where each field

@@ -9,9 +9,9 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Load reads a master's cluster.yaml, and merges its drop-ins over it in the order of their

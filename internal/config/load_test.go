@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // install writes a cluster file and its drop-ins below a root.

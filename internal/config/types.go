@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // Cluster is the whole configuration of a cluster: one file, the same on every master.

@@ -17,10 +17,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // format is the version of a folder's layout. Folders with another version are refused, because

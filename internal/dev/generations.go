@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/plain"
 )
 
 // generations returns the generation of the cluster to which each master's member belongs.

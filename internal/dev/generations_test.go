@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
 )
 
 // Data are only given up if they are certainly of a cluster that a restored one replaced.

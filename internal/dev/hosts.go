@@ -18,14 +18,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/mounts"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/child"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // stopTimeout limits a clean stop of a host. The longest part is kube-apiserver's shutdown, which
@@ -181,7 +181,7 @@ func Supervise(ctx context.Context, l layout.Layout, logTo io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("read units: %w", err)
 	}
-	var units []workload.Unit
+	var units []units.Unit
 	if err := json.Unmarshal(data, &units); err != nil {
 		return fmt.Errorf("read units: %s: %w", l.UnitsFile(), err)
 	}

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/child"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // API servers that ignore SIGTERM, like one that waits for an etcd without a quorum, get their
@@ -28,7 +28,7 @@ func TestTheLastAPIServerDoesNotWait(t *testing.T) {
 		l := f.Layout(m)
 		s, err := child.New(child.Config{
 			Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler),
-			Units: []workload.Unit{
+			Units: []units.Unit{
 				{Name: master.Agent, Exec: []string{"/bin/sleep", "600"}},
 				{Name: master.APIServer, Exec: []string{"/bin/sh", "-c", "trap '' TERM; touch " + l.Root + "/trapped; while :; do sleep 0.1; done"}, StopTimeout: stopTimeout},
 			},
@@ -62,10 +62,10 @@ func TestTheLastAPIServerDoesNotWait(t *testing.T) {
 }
 
 // supervise runs the units on a master until the test ends.
-func supervise(t *testing.T, f *Folder, master string, units ...workload.Unit) {
+func supervise(t *testing.T, f *Folder, master string, all ...units.Unit) {
 	t.Helper()
 	l := f.Layout(master)
-	s, err := child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler), Units: units})
+	s, err := child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler), Units: all})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,8 +80,8 @@ func supervise(t *testing.T, f *Folder, master string, units ...workload.Unit) {
 
 func TestAProcessThatRunsElsewhere(t *testing.T) {
 	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 2}}
-	supervise(t, f, "m1", workload.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}})
-	supervise(t, f, "m2", workload.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
+	supervise(t, f, "m1", units.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}})
+	supervise(t, f, "m2", units.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
 	testwait.For(t, "the way to it", 30*time.Second, func() error {
 		_, err := f.Signal(t.Context(), "m1", "tail", syscall.SIGSTOP)
 		var coded *exitcode.Error
@@ -95,8 +95,8 @@ func TestAProcessThatRunsElsewhere(t *testing.T) {
 func TestPaused(t *testing.T) {
 	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 1}}
 	l := f.Layout("m1")
-	supervise(t, f, "m1", workload.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}},
-		workload.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
+	supervise(t, f, "m1", units.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}},
+		units.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
 	pausedAre := func(want string) {
 		t.Helper()
 		testwait.For(t, "what is paused", 30*time.Second, func() error {

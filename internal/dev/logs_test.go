@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 func TestLogs(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/hactl/hactl/internal/backstop"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 )
 
 // checkFree returns an error with every address on which another process listens, and the name of

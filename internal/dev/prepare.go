@@ -12,16 +12,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
 	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/rendezvous"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // dropInFile is the name of the user's drop-in on each host.
@@ -316,7 +316,7 @@ func (f *Folder) prepareFrontDoor(p master.Programs) error {
 			return err
 		}
 	}
-	return writeUnits(l.UnitsFile(), []workload.Unit{master.FrontDoor(l, p, f.Info.FrontDoor, f.frontDoorMetrics())})
+	return writeUnits(l.UnitsFile(), []units.Unit{master.FrontDoor(l, p, f.Info.FrontDoor, f.frontDoorMetrics())})
 }
 
 func (f *Folder) writeKubeconfig(c *config.Cluster) error {
@@ -335,7 +335,7 @@ func (f *Folder) writeKubeconfig(c *config.Cluster) error {
 	return keep(f.Kubeconfig(), text, 0o600)
 }
 
-func writeUnits(path string, units []workload.Unit) error {
+func writeUnits(path string, units []units.Unit) error {
 	text, err := json.MarshalIndent(units, "", "  ")
 	if err != nil {
 		return err

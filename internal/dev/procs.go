@@ -7,9 +7,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/workload/child"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // shortNames are short names for units and programs.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // waitReady waits until the cluster is healthy, and prints a line for each unit that becomes
@@ -87,13 +87,13 @@ func (f *Folder) notReady(ctx context.Context, cfg Config, active map[string]boo
 func (f *Folder) progress(ctx context.Context, active map[string]bool, became func(string)) (all bool, err error) {
 	all = true
 	for _, h := range f.Hosts() {
-		units, err := f.client(h).Units(ctx)
+		list, err := f.client(h).Units(ctx)
 		if err != nil {
 			return false, fmt.Errorf("%s: %w", h, err)
 		}
-		for _, u := range units {
+		for _, u := range list {
 			key := h + " " + u.Name
-			up := u.Active == workload.Active
+			up := u.Active == units.Active
 			if up && !active[key] {
 				became(key)
 			}

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/plain"
-	"github.com/hactl/hactl/internal/rendezvous"
 )
 
 // Restore is the backup from which a new folder's cluster is created. The first master restores

@@ -13,14 +13,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
-	"github.com/hactl/hactl/internal/kubeapi"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/plain"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Config is what Up needs.
@@ -121,7 +121,7 @@ func (f *Folder) bind(ctx context.Context, cfg Config) error {
 			return err
 		}
 		_, err = host.Bind(ctx)
-		if obstacle := kubeapi.ObstacleOf(err); obstacle != nil {
+		if obstacle := apiclient.ObstacleOf(err); obstacle != nil {
 			fmt.Fprintf(cfg.Progress, "warning: %s\n  next: %s\n", plain.Line(obstacle.Problem()), obstacle.WayOut())
 			break
 		}
@@ -302,12 +302,12 @@ func (f *Folder) frontDoorPort() int {
 // startStopped starts stopped units on running hosts.
 func (f *Folder) startStopped(ctx context.Context, undo *started, progress io.Writer) error {
 	for _, h := range f.Hosts() {
-		units, err := f.client(h).Units(ctx)
+		all, err := f.client(h).Units(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", h, err)
 		}
-		for _, u := range units {
-			if u.Active != workload.Inactive {
+		for _, u := range all {
+			if u.Active != units.Inactive {
 				continue
 			}
 			fmt.Fprintf(progress, "%s: starting %s, which was stopped\n", h, u.Name)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master"
 )
 

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/history/configmaps"
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/history/configmaps"
+	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const (
@@ -34,7 +34,7 @@ type Clients struct {
 	// Others are more front doors. Each gets a client whose answers are compared.
 	Others []string
 
-	api       *kubeapi.Client
+	api       *apiclient.Client
 	namespace string
 	path      string // of the namespace
 	past      *configmaps.Clients
@@ -77,7 +77,7 @@ var ErrUnderWay = errors.New("another drill is under way")
 //
 // If two begin at the same time, at least one of them finds the other's namespace.
 func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
-	c.api = kubeapi.Over(c.http(), c.Server)
+	c.api = apiclient.Over(c.http(), c.Server)
 	if err := c.alone(ctx); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (c *Clients) furnish(ctx context.Context) error {
 	// Otherwise the cluster's own rules for pods would look like an outage. The API server may need
 	// a moment until it knows the service account, and waits for that itself.
 	err := c.api.Do(ctx, http.MethodPost, c.path+"/pods?dryRun=All", pod(0), nil)
-	if kubeapi.Is(err, http.StatusBadRequest) || kubeapi.Is(err, http.StatusForbidden) || kubeapi.Is(err, http.StatusUnprocessableEntity) {
+	if apiclient.Is(err, http.StatusBadRequest) || apiclient.Is(err, http.StatusForbidden) || apiclient.Is(err, http.StatusUnprocessableEntity) {
 		return fmt.Errorf("the cluster does not accept the drill's pods, which never run; exempt namespaces with the label %s from that rule: %w", label, err)
 	}
 	return err
@@ -147,7 +147,7 @@ func (c *Clients) alone(ctx context.Context) error {
 		if time.Now().Before(end) {
 			return fmt.Errorf("%w, until %s at the latest. If its command was killed: kubectl delete namespace %s", ErrUnderWay, ends, name)
 		}
-		if err := c.api.Do(ctx, http.MethodDelete, namespaces+"/"+name, nil, nil); err != nil && !kubeapi.Is(err, http.StatusNotFound) {
+		if err := c.api.Do(ctx, http.MethodDelete, namespaces+"/"+name, nil, nil); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 			return fmt.Errorf("delete what an earlier drill has left: %w", err)
 		}
 	}
@@ -301,7 +301,7 @@ func judged(o json.RawMessage) string {
 
 // follow calls each for every object below path, and whenever it changes.
 func (c *Clients) follow(ctx context.Context, path string, each func(json.RawMessage)) {
-	api := kubeapi.Over(c.http(), c.Server)
+	api := apiclient.Over(c.http(), c.Server)
 	defer api.Close()
 	api.Follow(ctx, c.path+path, func(_ string, all []json.RawMessage) {
 		for _, o := range all {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // Only a namespace that a drill has certainly left behind is deleted.
@@ -29,7 +29,7 @@ func TestWhatIsLeftOfOtherDrills(t *testing.T) {
 			}
 			fmt.Fprintf(w, `{"items":[{"metadata":{"name":"other",%s}}]}`, k.metadata)
 		}))
-		c := &Clients{api: kubeapi.Over(api.Client(), api.URL)}
+		c := &Clients{api: apiclient.Over(api.Client(), api.URL)}
 		err := c.alone(t.Context())
 		api.Close()
 		if errors.Is(err, ErrUnderWay) != (what == "under way") || strings.Join(deleted, ", ") != k.deleted {
@@ -48,7 +48,7 @@ func TestPodsAreForbidden(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	}))
 	defer api.Close()
-	c := &Clients{api: kubeapi.Over(api.Client(), api.URL)}
+	c := &Clients{api: apiclient.Over(api.Client(), api.URL)}
 	if err := c.furnish(t.Context()); err == nil || !strings.Contains(err.Error(), "our registry") || !strings.Contains(err.Error(), label) {
 		t.Error(err)
 	}

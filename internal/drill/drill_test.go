@@ -20,42 +20,42 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
-// units records what was done to them.
-type units struct {
+// recorded is a supervisor that records what was done to its units.
+type recorded struct {
 	mu   sync.Mutex
 	done []string
 	fail error
 }
 
-func (u *units) did(what string) error {
+func (u *recorded) did(what string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.done = append(u.done, what)
 	return u.fail
 }
 
-func (u *units) told() string {
+func (u *recorded) told() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return strings.Join(u.done, ", ")
 }
 
-func (u *units) Units(context.Context) ([]workload.State, error) { return nil, nil }
-func (u *units) Start(_ context.Context, unit string) error      { return u.did("start " + unit) }
-func (u *units) Stop(_ context.Context, unit string) error       { return u.did("stop " + unit) }
-func (u *units) Restart(context.Context, string, bool) error     { return errors.New("no drill restarts") }
-func (u *units) Signal(_ context.Context, unit string, sig syscall.Signal) error {
+func (u *recorded) Units(context.Context) ([]units.State, error)  { return nil, nil }
+func (u *recorded) Start(_ context.Context, unit string) error  { return u.did("start " + unit) }
+func (u *recorded) Stop(_ context.Context, unit string) error   { return u.did("stop " + unit) }
+func (u *recorded) Restart(context.Context, string, bool) error { return errors.New("no drill restarts") }
+func (u *recorded) Signal(_ context.Context, unit string, sig syscall.Signal) error {
 	return u.did(sig.String() + " " + unit)
 }
 
 // hurt records what was done to it.
-type hurt struct{ *units }
+type hurt struct{ *recorded }
 
 func (h hurt) Harm(_ context.Context, a Action, atMost time.Duration) error {
 	return h.did(fmt.Sprintf("%s for %v", a, atMost.Round(time.Second)))
@@ -67,7 +67,7 @@ func (h hurt) DrainSafely(_ context.Context, backend string) error {
 }
 func (h hurt) Undrain(_ context.Context, backend string) error { return h.did("undrain " + backend) }
 
-func target(file string, u *units) *Target {
+func target(file string, u *recorded) *Target {
 	return NewTarget(Host{
 		File: file, Units: u, Own: "hactl-agent", Machine: hurt{u}, Balancer: hurt{u}, Record: func(event.Event) {}, Logger: logging.Discard(),
 	})
@@ -81,7 +81,7 @@ func TestHarmIsHealed(t *testing.T) {
 		{Action: Drain, Unit: "m2", Seconds: 9}:      "drain m2, undrain m2",
 		{Action: FillDisk, Unit: "host", Seconds: 9}: "fill-disk for 9s, no fill-disk",
 	} {
-		u := &units{}
+		u := &recorded{}
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
 		if err := x.Do(t.Context(), o); err != nil {
 			t.Fatal(err)
@@ -102,12 +102,12 @@ func TestHarmIsHealed(t *testing.T) {
 
 // podmaster is a supervisor with one unit, whose main process has this PID.
 type podmaster struct {
-	*units
+	*recorded
 	pid int
 }
 
-func (p podmaster) Units(context.Context) ([]workload.State, error) {
-	return []workload.State{{Name: "podmaster@x", MainPID: p.pid}}, nil
+func (p podmaster) Units(context.Context) ([]units.State, error) {
+	return []units.State{{Name: "podmaster@x", MainPID: p.pid}}, nil
 }
 
 // A singleton's program is killed, and neither podmaster nor its guard. An agent of an older release, which
@@ -138,15 +138,15 @@ func TestOnlyTheProgramIsKilled(t *testing.T) {
 			t.Fatalf("the guard says %q, want %q", lines.Text(), want)
 		}
 		if want == "begun" {
-			err = Host{Units: podmaster{&units{}, parent.Process.Pid}}.Harm(t.Context(), order)
+			err = Host{Units: podmaster{&recorded{}, parent.Process.Pid}}.Harm(t.Context(), order)
 		}
 	}
 	if err := errors.Join(err, orders.Close(), parent.Wait()); err != nil {
 		t.Errorf("podmaster or its guard was hit, too: %v", err)
 	}
-	u := &units{}
+	u := &recorded{}
 	for _, unit := range []string{"podmaster@x", "podmaster@y"} {
-		if err := (Host{Units: podmaster{u, 0}}).Harm(t.Context(), Order{Action: KillProgram, Unit: unit}); !errors.Is(err, workload.ErrNotRunning) || u.told() != "" {
+		if err := (Host{Units: podmaster{u, 0}}).Harm(t.Context(), Order{Action: KillProgram, Unit: unit}); !errors.Is(err, units.ErrNotRunning) || u.told() != "" {
 			t.Errorf("%s without a program: %v, and did %s", unit, err, u.told())
 		}
 	}
@@ -167,7 +167,7 @@ func TestOnlyPodmasterIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = syscall.Kill(child, syscall.SIGKILL) }()
-	if err := (Host{Units: podmaster{&units{}, parent.Process.Pid}}).Harm(t.Context(), Order{Action: KillPodmaster, Unit: "podmaster@x"}); err != nil {
+	if err := (Host{Units: podmaster{&recorded{}, parent.Process.Pid}}).Harm(t.Context(), Order{Action: KillPodmaster, Unit: "podmaster@x"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := parent.Wait(); err == nil || syscall.Kill(child, 0) != nil {
@@ -178,7 +178,7 @@ func TestOnlyPodmasterIsKilled(t *testing.T) {
 // If the command never ends the failure, the agent does, even if it was restarted meanwhile.
 func TestHarmIsHealedWhenItsTimeIsOver(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "drill.json")
-	u := &units{}
+	u := &recorded{}
 	synctest.Test(t, func(t *testing.T) {
 		if err := target(file, u).Do(t.Context(), Order{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
 			t.Fatal(err)
@@ -213,11 +213,11 @@ func TestHarmIsHealedWhenItsTimeIsOver(t *testing.T) {
 // A drill ends if its process is gone. One that cannot be ended says so once, however often it is tried.
 func TestARepairThatFails(t *testing.T) {
 	for fail, want := range map[error]string{
-		workload.ErrNotRunning: "freeze ok, heal ok",
-		workload.ErrNoUnit:     "freeze ok, heal ok",
-		errors.New("no bus"):   "freeze ok, heal no bus, heal ok",
+		units.ErrNotRunning:  "freeze ok, heal ok",
+		units.ErrNoUnit:      "freeze ok, heal ok",
+		errors.New("no bus"): "freeze ok, heal no bus, heal ok",
 	} {
-		u := &units{}
+		u := &recorded{}
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
 		var told []string
 		x.Record = func(e event.Event) { told = append(told, e.Action+" "+e.Result) }
@@ -229,7 +229,7 @@ func TestARepairThatFails(t *testing.T) {
 			_ = x.Heal(t.Context())
 		}
 		u.fail = nil
-		if errors.Is(fail, workload.ErrNotRunning) || errors.Is(fail, workload.ErrNoUnit) {
+		if errors.Is(fail, units.ErrNotRunning) || errors.Is(fail, units.ErrNoUnit) {
 			u.fail = fail
 		}
 		if err := x.Heal(t.Context()); err != nil || strings.Join(told, ", ") != want {
@@ -242,7 +242,7 @@ func TestOrdersThatAreRefused(t *testing.T) {
 	for what, o := range map[string]Order{
 		"no time": {Action: Kill, Unit: "a"}, "too long": {Action: Kill, Unit: "a", Seconds: 1e9}, "no action": {Action: "burn", Unit: "a", Seconds: 1},
 	} {
-		u := &units{}
+		u := &recorded{}
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
 		body, err := json.Marshal(o)
 		if err != nil {

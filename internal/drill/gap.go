@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // Split says how a client's longest gap was spent, in seconds, as far as the masters' events show it.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // Machine causes failures of a whole host with systemd. They end even without this process: the firewall
@@ -66,7 +66,7 @@ func (m *Machine) Harm(ctx context.Context, a Action, atMost time.Duration) erro
 func (m *Machine) Heal(ctx context.Context, a Action) error {
 	switch a {
 	case CutNetwork, SlowNetwork:
-		if err := m.Systemd.Stop(ctx, unit); err != nil && !errors.Is(err, workload.ErrNoUnit) { // it has ended by itself
+		if err := m.Systemd.Stop(ctx, unit); err != nil && !errors.Is(err, units.ErrNoUnit) { // it has ended by itself
 			return err
 		}
 	case FillDisk:
@@ -127,7 +127,7 @@ func rules(ports []int, which string) string {
 
 // Shared is a machine with several masters, as in hactl dev. It can only kill all of one master's processes.
 type Shared struct {
-	Units workload.Manager
+	Units units.Manager
 	Own   string // the unit of this process
 }
 
@@ -140,7 +140,7 @@ func (s Shared) Harm(ctx context.Context, a Action, _ time.Duration) error {
 	if err != nil {
 		return err
 	}
-	last := slices.IndexFunc(states, func(u workload.State) bool { return u.Name == s.Own })
+	last := slices.IndexFunc(states, func(u units.State) bool { return u.Name == s.Own })
 	if last >= 0 {
 		states = append(slices.Delete(slices.Clone(states), last, last+1), states[last])
 	}

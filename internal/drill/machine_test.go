@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // pid1 records what it was asked to do.
 type pid1 struct{ got systemd.Helper }
 
 func (p *pid1) StartHelper(_ context.Context, h systemd.Helper) error { p.got = h; return nil }
-func (p *pid1) Stop(context.Context, string) error                    { return workload.ErrNoUnit }
+func (p *pid1) Stop(context.Context, string) error                    { return units.ErrNoUnit }
 
 // systemd ends a network failure, whatever happens to this process.
 func TestTheNetworkHealsByItself(t *testing.T) {
@@ -48,14 +48,14 @@ func TestTheNetworkHealsByItself(t *testing.T) {
 }
 
 // running is a supervisor with three units, of which one is off.
-type running struct{ *units }
+type running struct{ *recorded }
 
-func (running) Units(context.Context) ([]workload.State, error) {
-	return []workload.State{{Name: "hactl-agent", MainPID: 1}, {Name: "a", MainPID: 2}, {Name: "b"}}, nil
+func (running) Units(context.Context) ([]units.State, error) {
+	return []units.State{{Name: "hactl-agent", MainPID: 1}, {Name: "a", MainPID: 2}, {Name: "b"}}, nil
 }
 
 func TestAMachineForSeveralMasters(t *testing.T) {
-	u := &units{}
+	u := &recorded{}
 	s := Shared{Units: running{u}, Own: "hactl-agent"}
 	if err := s.Harm(t.Context(), FillDisk, time.Minute); err == nil || u.told() != "" {
 		t.Errorf("everybody's disk: %v, and did %s", err, u.told())

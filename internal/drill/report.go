@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 //go:embed report.html

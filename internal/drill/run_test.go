@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // The failure is ended whenever the user interrupts the command; before it has begun, there is none to end.
@@ -22,7 +22,7 @@ func TestInterrupted(t *testing.T) {
 		quiet + 5*time.Second + 40*look: "work, harm, heal, look, look, look, rest",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			u := &units{}
+			u := &recorded{}
 			looks := 0
 			ctx, cancel := context.WithTimeout(t.Context(), after)
 			defer cancel()

@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/event"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // Path is where an agent accepts an Order (POST), and ends its failure (DELETE).
@@ -70,7 +70,7 @@ type Order struct {
 // Host is the master of a Target.
 type Host struct {
 	File  string // stores the order until the failure has ended
-	Units workload.Manager
+	Units units.Manager
 	// Balancer is the one of this master.
 	Balancer interface {
 		DrainSafely(ctx context.Context, backend string) error
@@ -172,18 +172,18 @@ func signalOne(pid int, sig syscall.Signal) (int, error) { return 1, syscall.Kil
 
 // signalFrom calls send for the main process of a unit. send returns how many processes got the signal.
 func (h Host) signalFrom(ctx context.Context, unit string, send func(pid int, sig syscall.Signal) (int, error), sig syscall.Signal) error {
-	units, err := h.Units.Units(ctx)
+	all, err := h.Units.Units(ctx)
 	if err != nil {
 		return err
 	}
 	sent := 0
-	for _, u := range units {
+	for _, u := range all {
 		if u.Name == unit && u.MainPID != 0 {
 			sent, err = send(u.MainPID, sig)
 		}
 	}
 	if sent == 0 && err == nil {
-		err = fmt.Errorf("the program of %s: %w", unit, workload.ErrNotRunning)
+		err = fmt.Errorf("the program of %s: %w", unit, units.ErrNotRunning)
 	}
 	return err
 }
@@ -194,7 +194,7 @@ func (h Host) Heal(ctx context.Context, o Order) error {
 	case Freeze, FreezeProgram, FreezePodmaster:
 		return unlessGone(h.Units.Signal(ctx, o.Unit, syscall.SIGCONT))
 	case Stop:
-		if err := h.Units.Start(ctx, o.Unit); !errors.Is(err, workload.ErrNoUnit) {
+		if err := h.Units.Start(ctx, o.Unit); !errors.Is(err, units.ErrNoUnit) {
 			return err
 		}
 		return nil
@@ -209,7 +209,7 @@ func (h Host) Heal(ctx context.Context, o Order) error {
 
 // unlessGone returns err, unless it says that there is no process to repair any more.
 func unlessGone(err error) error {
-	if errors.Is(err, workload.ErrNotRunning) || errors.Is(err, workload.ErrNoUnit) {
+	if errors.Is(err, units.ErrNotRunning) || errors.Is(err, units.ErrNoUnit) {
 		return nil
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // absenceFile is beside the intent. It records when the member was off, until the other masters

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 func adminOf(ms []*master) *Admin {

@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
 
-	"github.com/hactl/hactl/internal/backoff"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // A member compares its own data with the other voters', and stops if a majority has other data.

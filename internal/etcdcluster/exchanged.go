@@ -13,9 +13,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/clusterid"
-	proc "github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
+	proc "github.com/hactl/hactl/internal/units/process"
 )
 
 // exchangeFile is beside the intent.

@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // The records in etcd of a cluster that was restored, and then recovered.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // commandLock, in the state folder, is held by the only command that may change the machine's

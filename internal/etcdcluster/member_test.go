@@ -18,8 +18,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 func TestThreeMembers(t *testing.T) {

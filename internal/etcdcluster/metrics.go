@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/registry"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // DetourMetric exists if a member can be defragmented without making its clients wait.
@@ -43,7 +43,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 			Name: DetourMetric, Help: "1 while another member answers this one's clients, since it is being defragmented.",
 		}),
 	}
-	return m, registry.Add(reg, m.ready, m.selfRead, m.selfReadErrors, m.moves, m.held, m.detour)
+	return m, health.Register(reg, m.ready, m.selfRead, m.selfReadErrors, m.moves, m.held, m.detour)
 }
 
 func (m *metrics) heldWrite(d time.Duration) { m.held.Observe(d.Seconds()) }

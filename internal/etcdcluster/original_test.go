@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // A master's disk was copied to another machine, which has been that master since. Then the

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // The snapshot of a master's own member comes through its socket, and is like any other. A

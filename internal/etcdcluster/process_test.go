@@ -15,9 +15,9 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 const memberProcessEnv = "HACTL_ETCDCLUSTER_MEMBER"

@@ -15,7 +15,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // Replacement says what Replace will do, or has done.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // The names of folders with old data consist of the data folder's, one of these, and the time.

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/clusterid"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // logAt is the history of a member whose log ends, all committed, at index.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/hactl/hactl/internal/backstop"
+	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/mod/semver"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // checkSettings reads the settings that etcd keeps in the database in file. It refuses the database

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 func TestSaveSnapshot(t *testing.T) {

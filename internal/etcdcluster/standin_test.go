@@ -21,12 +21,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/standin"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // standIn runs a StandIn for m, which is among ms.

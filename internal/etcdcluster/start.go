@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // startPlan says how to start a member.

@@ -23,9 +23,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // TestWhatWeRelyOnInEtcd lists what hactl uses in etcd although etcd does not promise it. If it fails

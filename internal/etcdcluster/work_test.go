@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // While a member is defragmented, it answers no reads. Its metrics say so for hactl's watchdog,

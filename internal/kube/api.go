@@ -3,17 +3,17 @@ package kube
 import (
 	"fmt"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
 )
 
 // API returns a client for the API server in the kubeconfig at path, as its user.
-func API(path string) (*kubeapi.Client, error) {
+func API(path string) (*apiclient.Client, error) {
 	k, err := pki.ReadKubeconfig(path)
 	if err != nil {
 		return nil, err
 	}
-	api, err := kubeapi.New(kubeapi.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
+	api, err := apiclient.New(apiclient.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

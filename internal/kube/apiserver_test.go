@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 func TestUnknownMaster(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // standIns creates temporary certificates and keys for the questions, below the folder of keys.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 func TestReasonFromTheLastOutput(t *testing.T) {

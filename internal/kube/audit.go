@@ -4,7 +4,7 @@ import (
 	_ "embed"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // AuditLog is the API server's audit log. kube-apiserver rotates it itself.

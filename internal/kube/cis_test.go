@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // The items of the CIS Kubernetes benchmark (v1.12, sections 1.2 to 1.4) that depend on flags,

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // EncryptionFile has the key with which Secrets are encrypted in etcd. It is the same on all

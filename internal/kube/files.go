@@ -12,10 +12,10 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Names of the files that WriteFiles creates, in the folder of the kubeconfigs.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // flags is a command line under construction: each flag once, in the order in which it was first

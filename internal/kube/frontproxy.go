@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // frontProxyPath is where extension API servers find the CA for requests from API servers.
@@ -18,7 +18,7 @@ const frontProxyPath = "/api/v1/namespaces/kube-system/configmaps/extension-apis
 // servers themselves only add theirs, and remove none.
 func PublishFrontProxyCA(ctx context.Context, client *http.Client, server string, text []byte) error {
 	const key = "requestheader-client-ca-file"
-	api := kubeapi.Over(client, server)
+	api := apiclient.Over(client, server)
 	var have struct{ Data map[string]string }
 	err := api.Do(ctx, http.MethodGet, frontProxyPath, nil, &have)
 	if err == nil && !sameCerts([]byte(have.Data[key]), text) {

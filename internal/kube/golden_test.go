@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // BrokenWebhook returns the webhook that does not answer for one of the kinds of objects that a
@@ -12,7 +12,7 @@ import (
 //
 // An API server that cannot bring its built-in objects up to date, as it must after an upgrade,
 // never becomes ready, and exits. So does a controller manager without its service accounts.
-func BrokenWebhook(ctx context.Context, api *kubeapi.Client) *kubeapi.Obstacle {
+func BrokenWebhook(ctx context.Context, api *apiclient.Client) *apiclient.Obstacle {
 	type object = map[string]any
 	const rbac = "rbac.authorization.k8s.io"
 	// Kinds without a roleRef ignore it.
@@ -23,7 +23,7 @@ func BrokenWebhook(ctx context.Context, api *kubeapi.Client) *kubeapi.Obstacle {
 		"/api/v1/namespaces/kube-system/configmaps", "/api/v1/namespaces/kube-system/serviceaccounts",
 	} {
 		// A denial is about our object, and says nothing about those of Kubernetes.
-		if obstacle := kubeapi.ObstacleOf(api.Write(ctx, http.MethodPost, path+"?dryRun=All", o, nil)); obstacle != nil && obstacle.Broken {
+		if obstacle := apiclient.ObstacleOf(api.Write(ctx, http.MethodPost, path+"?dryRun=All", o, nil)); obstacle != nil && obstacle.Broken {
 			return obstacle
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // signedBy returns the id of the key that signed a token.
@@ -37,7 +37,7 @@ func OldTokens(ctx context.Context, client *http.Client, server, id string) ([]s
 		Data     map[string][]byte
 	}
 	query := url.Values{"fieldSelector": {"type=kubernetes.io/service-account-token"}}
-	secrets, err := kubeapi.List[secret](ctx, kubeapi.Over(client, server), "/api/v1/secrets", query)
+	secrets, err := apiclient.List[secret](ctx, apiclient.Over(client, server), "/api/v1/secrets", query)
 	if err != nil {
 		return nil, fmt.Errorf("list the tokens in Secrets: %w", err)
 	}

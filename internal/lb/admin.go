@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/socketfile"
+	"github.com/hactl/hactl/internal/base/socketfile"
 )
 
 // ErrAdminTaken is returned by New and Run if another balancer uses the admin socket.

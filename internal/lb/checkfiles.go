@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/beat"
 )
 
 // filesEvery is how often to check the files for changes.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
-	"github.com/hactl/hactl/internal/logging"
 )
 
 // CheckKind is a way to check whether backends are ready.

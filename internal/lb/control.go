@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/hactl/hactl/internal/beat"
+	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )

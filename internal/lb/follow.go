@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/probe"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/hactl/hactl/internal/clusterid"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // moveTo starts the server again, in another generation of the cluster.

@@ -20,8 +20,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"github.com/hactl/hactl/internal/socketfile"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/socketfile"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 const successorEnv = "LB_TEST_SUCCESSOR"

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
-	"github.com/hactl/hactl/internal/logging"
 )
 
 // A backend that answers neither of two questions hangs only if nothing else speaks against it.

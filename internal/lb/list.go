@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 const maxListBytes = 1 << 20

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/socketfile"
+	"github.com/hactl/hactl/internal/base/socketfile"
 )
 
 // ErrListenAddress is wrapped by the error for an invalid address to listen on.

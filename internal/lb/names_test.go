@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // dnsServer answers every query with its addresses, or with a failure if it has none.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
-	"github.com/hactl/hactl/internal/version"
 )
 
 // Status is the balancer's status in the admin API. Users depend on its JSON form.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
+	"github.com/hactl/hactl/internal/base/backoff"
 )
 
 // campaign is the part of an Elector that waits for the lock, and what it remembers from one

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // The defaults of Config. DESIGN.md shows how they add up.

@@ -17,7 +17,7 @@
 //   - The lock is released only when the work has stopped.
 //
 // The package depends only on a Lock and a Clock: etcdlock is the Lock on etcd, and leasetest
-// has one in memory and the test suite for both. It kills no process; internal/singleton does,
+// has one in memory and the test suite for both. It kills no process; internal/lease/singleton does,
 // with a guard process beside it. DESIGN.md has the safety argument, the timing budget, and the
 // cost of each decision.
 package lease

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hactl/hactl/internal/latest"
+	"github.com/hactl/hactl/internal/base/latest"
 )
 
 // Role is what an Elector is doing.

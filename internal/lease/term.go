@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/hactl/hactl/internal/latest"
+	"github.com/hactl/hactl/internal/base/latest"
 )
 
 // Term is one holder's time with the lock. lead gets it.

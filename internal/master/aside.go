@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 

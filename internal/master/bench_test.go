@@ -10,8 +10,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 // kubeBenchFinds searches like kube-bench: first with ps for the first word of the name, of which

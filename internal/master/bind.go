@@ -4,17 +4,17 @@ import (
 	"context"
 	"os"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/bindings"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 // Bind creates missing role bindings that nodes, API servers and administrators need, and returns
 // what it changed. It needs an API server, and does nothing on clusters without RBAC.
 //
 // If an administrator has removed hactl's rights to do so, it returns bindings.ErrNoRight, and
-// everything keeps working as before. The same goes for a *kubeapi.Obstacle, which must not stop a
+// everything keeps working as before. The same goes for a *apiclient.Obstacle, which must not stop a
 // start: nobody can remove it from a cluster that is down.
 //
 // The certificates to which the bindings give rights are taken out of system:masters only after

@@ -8,28 +8,28 @@ import (
 	"syscall"
 
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // DropCache restarts the master's API server if it ran before the exchange e, and reports whether it
 // did. One that has another history in its cache is killed: it must not finish its requests.
-func DropCache(ctx context.Context, m workload.Manager, e etcdcluster.Exchange) (bool, error) {
-	units, err := m.Units(ctx)
+func DropCache(ctx context.Context, m units.Manager, e etcdcluster.Exchange) (bool, error) {
+	all, err := m.Units(ctx)
 	if err != nil {
 		return false, fmt.Errorf("restart %s: %w", APIServer, err)
 	}
-	i := slices.IndexFunc(units, func(s workload.State) bool { return s.Name == APIServer && e.At.Saw(s.MainPID) })
+	i := slices.IndexFunc(all, func(s units.State) bool { return s.Name == APIServer && e.At.Saw(s.MainPID) })
 	switch {
 	case i < 0:
 		return false, nil
 	case e.OtherHistory:
 		err = m.Signal(ctx, APIServer, syscall.SIGKILL) // its supervisor starts it again
-	case units[i].Active == workload.Deactivating:
+	case all[i].Active == units.Deactivating:
 		return false, nil // somebody is stopping it
 	default:
 		err = m.Restart(ctx, APIServer, false)
 	}
-	if err != nil && !errors.Is(err, workload.ErrNotRunning) {
+	if err != nil && !errors.Is(err, units.ErrNotRunning) {
 		return true, fmt.Errorf("restart %s: %w", APIServer, err)
 	}
 	return true, nil

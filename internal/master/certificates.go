@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/hactl/hactl/internal/clusterid"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 	"github.com/hactl/hactl/internal/pki"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Names of a master's units. A singleton's is Podmaster and its name.
@@ -52,12 +52,12 @@ func (h *Host) WriteFiles() error {
 // Units returns the master's units in the order of starting; they are stopped in reverse. etcd
 // starts first and stops last, since all others need it. The agent starts last, so that its
 // watchdog stops before the units that it watches.
-func (h *Host) Units() ([]workload.Unit, error) {
+func (h *Host) Units() ([]units.Unit, error) {
 	apiserver, err := kube.APIServer(h.layout, h.config, h.self.Name)
 	if err != nil {
 		return nil, err
 	}
-	units := []workload.Unit{
+	units := []units.Unit{
 		h.hactl(Etcd, "etcd member", 30*time.Second, "etcd", "run"),
 		{
 			Name: APIServer, Description: "Kubernetes API server",
@@ -86,13 +86,13 @@ func (h *Host) Units() ([]workload.Unit, error) {
 const etcdStart = 10 * 365 * 24 * time.Hour
 
 // hactl returns a unit that runs one of hactl's own commands.
-func (h *Host) hactl(name, description string, watchdog time.Duration, command ...string) workload.Unit {
+func (h *Host) hactl(name, description string, watchdog time.Duration, command ...string) units.Unit {
 	args := append([]string{h.programs.Hactl}, command...)
 	args = append(args, "--name", h.self.Name)
 	if h.layout.Root != "" {
 		args = append(args, "--root", h.layout.Root)
 	}
-	u := workload.Unit{
+	u := units.Unit{
 		Name: name, Description: description, Exec: args,
 		Notify: true, WatchdogSec: watchdog, StopTimeout: 30 * time.Second,
 	}
@@ -103,10 +103,10 @@ func (h *Host) hactl(name, description string, watchdog time.Duration, command .
 }
 
 // singleton returns the podmaster of the i-th singleton, which runs the program as its child.
-func (h *Host) singleton(i int, s config.Singleton) (workload.Unit, error) {
+func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	command, err := kube.Singleton(h.layout, h.config, h.self.Name, s.Name)
 	if err != nil {
-		return workload.Unit{}, err
+		return units.Unit{}, err
 	}
 	args := []string{
 		h.programs.Podmaster,
@@ -126,7 +126,7 @@ func (h *Host) singleton(i int, s config.Singleton) (workload.Unit, error) {
 			args = append(args, "--health-insecure")
 		}
 	}
-	return workload.Unit{
+	return units.Unit{
 		Name: Podmaster + s.Name, Description: s.Name + ", on one master at a time",
 		Exec:   append(append(args, "--"), command...),
 		Env:    append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), "etcd-intent.json")),
@@ -182,12 +182,12 @@ func (h *Host) etcdServers() []string {
 
 // FrontDoor is an additional balancer in front of all API servers, as workers run it. It needs
 // none of the masters' secrets.
-func FrontDoor(l layout.Layout, p Programs, listen, metrics string) workload.Unit {
+func FrontDoor(l layout.Layout, p Programs, listen, metrics string) units.Unit {
 	args := []string{p.Hactl, "lb", "run"}
 	if l.Root != "" {
 		args = append(args, "--root", l.Root)
 	}
-	return workload.Unit{
+	return units.Unit{
 		Name: Balancer, Description: "load balancer",
 		Exec:   append(args, "--from-masters", "--listen", listen, "--listen-metrics", metrics),
 		Notify: true, WatchdogSec: 10 * time.Second, StopTimeout: 30 * time.Second,

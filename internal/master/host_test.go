@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/units"
 )
 
 func testHost(t *testing.T) *Host {
@@ -168,13 +168,13 @@ func TestFindNamesEverythingThatIsMissing(t *testing.T) {
 	}
 }
 
-func unit(t *testing.T, units []workload.Unit, name string) workload.Unit {
+func unit(t *testing.T, all []units.Unit, name string) units.Unit {
 	t.Helper()
-	i := slices.IndexFunc(units, func(u workload.Unit) bool { return u.Name == name })
+	i := slices.IndexFunc(all, func(u units.Unit) bool { return u.Name == name })
 	if i < 0 {
 		t.Fatalf("no unit %s", name)
 	}
-	return units[i]
+	return all[i]
 }
 
 // snapshot lists every file below dir with its size and time.

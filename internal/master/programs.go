@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/workload"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Programs are the paths of a master's programs.
@@ -27,7 +27,7 @@ type Programs struct {
 
 // CommandLines returns the units of the master called name for callers that read their command
 // lines without starting them: hactl's own programs have no path.
-func CommandLines(c *config.Cluster, name string, l layout.Layout) ([]workload.Unit, error) {
+func CommandLines(c *config.Cluster, name string, l layout.Layout) ([]units.Unit, error) {
 	h, err := New(c, name, l, Programs{Hactl: "hactl", Podmaster: "podmaster", KubeBin: c.Kubernetes.BinDir})
 	if err != nil {
 		return nil, err

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 // Older backups and etcd snapshots lack the files that flags name, and users keep these among the keys.

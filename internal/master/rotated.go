@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/rendezvous"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 )
 
 // RotatedKey is a key that differs between two sets of one cluster's secrets.

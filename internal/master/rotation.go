@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 // What can be rotated, by the names in etcd and on the command line.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/rotation"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 func change(t *testing.T, now []byte) rotation.Order {

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/rendezvous"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 )
 
 func prod() *config.Cluster {

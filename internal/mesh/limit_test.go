@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // caller is a connection with a chosen remote address.

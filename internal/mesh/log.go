@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // repeatAfter is how long lines of one kind are left out after the first. Otherwise packets

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // The CAs of a set, by file name without extension.

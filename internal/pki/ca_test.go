@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 func TestEnsureCAsRefusesABrokenSet(t *testing.T) {

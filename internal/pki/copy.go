@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // CASet contains the files of a CA set by name, such as "etcd/ca.key". It contains the cluster's

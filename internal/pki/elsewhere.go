@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // The key of a CA can be kept elsewhere. Then the key's file says so on every master, and

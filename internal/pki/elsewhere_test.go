@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // owner signs the requests in the folder of s, like somebody who keeps the CA's key elsewhere.

@@ -10,7 +10,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // EnsureLeaves keeps a master's valid certificates, and issues the others. It only reads a CA's

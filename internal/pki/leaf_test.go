@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // Every problem with a certificate causes it to be reissued, and no other file to change.

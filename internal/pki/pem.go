@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // PEM block types.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // Renewal says which certificates to reissue.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/lenient/lenienttest"
+	"github.com/hactl/hactl/internal/base/lenient/lenienttest"
 )
 
 func TestTokensAsPeopleSaveThem(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // Secret is a file with keys, or a folder of such files.

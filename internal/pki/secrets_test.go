@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // Secrets lists exactly the files that contain keys.

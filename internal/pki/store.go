@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // Periods of validity.

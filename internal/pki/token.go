@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // The printed format of a token is

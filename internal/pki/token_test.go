@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 func format(secret []byte) string { return token{secret: secret}.format() }

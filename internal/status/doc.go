@@ -3,7 +3,7 @@
 //	facts (collect, api) ──▶ Report ──▶ Judge ──▶ verdict + reasons ──▶ table, wide, json, yaml
 //
 // The package has the types, the rules and the output formats. It asks nothing itself:
-// internal/collect fills a Report, Judge is a pure function of it, and Render writes it. So every
+// internal/status/collect fills a Report, Judge is a pure function of it, and Render writes it. So every
 // rule can be tested without a cluster.
 //
 // Guarantees:

@@ -9,7 +9,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/plain"
 )
 
 // Formats for Render.

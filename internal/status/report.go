@@ -181,7 +181,7 @@ type Agent struct {
 	Latency Seconds `json:"latencySeconds,omitempty"`
 }
 
-// Process is one supervised process. Its fields are those of workload.State, so that one can be
+// Process is one supervised process. Its fields are those of units.State, so that one can be
 // converted to the other.
 type Process struct {
 	Name     string    `json:"name"`

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/plain"
+	"github.com/hactl/hactl/internal/base/plain"
 )
 
 // hints creates the next commands to type, for real masters or hactl dev.

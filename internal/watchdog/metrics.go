@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/registry"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 type metrics struct {
@@ -43,7 +43,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m.usage = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "hactl_watchdog_usage", Help: "What a unit's process uses: memory (bytes, without mapped files), files, goroutines.",
 	}, []string{"unit", "resource"})
-	return m, registry.Add(reg, m.probes, m.seconds, m.failures, m.actions, m.restarts, m.sick, m.usage)
+	return m, health.Register(reg, m.probes, m.seconds, m.failures, m.actions, m.restarts, m.sick, m.usage)
 }
 
 func result(err error) string {

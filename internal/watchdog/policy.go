@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/config"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // prober calls a check with a timeout. While a call hangs, further ones fail without calling

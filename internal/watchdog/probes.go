@@ -17,7 +17,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // HTTP returns a probe that expects status 200 from url, such as

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // A scenario is a text with what happens, and every decision that must follow, in order and

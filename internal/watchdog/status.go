@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // Decision is an action that differs from the last one, or the result of a restart.

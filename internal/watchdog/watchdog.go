@@ -12,10 +12,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/beat"
-	"github.com/hactl/hactl/internal/health"
-	"github.com/hactl/hactl/internal/latest"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // Process is the main process of a unit.

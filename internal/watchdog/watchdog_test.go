@@ -18,9 +18,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/health"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 func TestNewRefuses(t *testing.T) {

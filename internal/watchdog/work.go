@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // Working is the error of a probe if the process does not answer because of its work, and says

@@ -22,11 +22,11 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/child"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // Cluster is a dev cluster.
@@ -66,7 +66,7 @@ func (c *Cluster) Up(ctx context.Context) (time.Duration, error) {
 }
 
 // Manager returns the supervisor of one master.
-func (c *Cluster) Manager(host string) workload.Manager {
+func (c *Cluster) Manager(host string) units.Manager {
 	return child.NewClient(layout.Layout{Root: filepath.Join(c.Dir, host)}.SupervisorSocket())
 }
 

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/load"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/drill/load"
 )
 
 // fault is a failure that the test has caused.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // takesNewCertificates checks that a new name in the configuration appears in the certificate that

@@ -24,9 +24,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kubeapi"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const (
@@ -38,7 +38,7 @@ const (
 // contents is a cluster with a client that fills it.
 type contents struct {
 	*cluster
-	api *kubeapi.Client
+	api *apiclient.Client
 }
 
 // TestClusterContents fills a cluster with objects that are large, broken or hostile. It has a
@@ -61,7 +61,7 @@ func TestClusterContents(t *testing.T) {
 }
 
 // send sends an object in YAML.
-func send(t *testing.T, api *kubeapi.Client, method, path, format string, args ...any) error {
+func send(t *testing.T, api *apiclient.Client, method, path, format string, args ...any) error {
 	t.Helper()
 	text, err := yaml.YAMLToJSON(fmt.Appendf(nil, format, args...))
 	if err != nil {
@@ -80,13 +80,13 @@ func (c contents) create(t *testing.T, path, format string, args ...any) {
 func (c contents) has(t *testing.T, path string) bool {
 	t.Helper()
 	err := c.api.Do(t.Context(), http.MethodGet, path, nil, nil)
-	if err != nil && !kubeapi.Is(err, http.StatusNotFound) {
+	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		t.Fatal(err)
 	}
 	return err == nil
 }
 
-func (c contents) asNode(name string) *kubeapi.Client {
+func (c contents) asNode(name string) *apiclient.Client {
 	return c.api.As("system:node:"+name, "system:nodes")
 }
 
@@ -195,7 +195,7 @@ func (c contents) revokedNodeStaysOut(t *testing.T) {
 		}
 	}
 	testwait.For(t, "the node to lose the Secret", time.Minute, func() error {
-		if err := reads(); !kubeapi.Is(err, http.StatusForbidden) {
+		if err := reads(); !apiclient.Is(err, http.StatusForbidden) {
 			return fmt.Errorf("reading it: %v", err) //nolint:errorlint // it may be nil
 		}
 		return nil
@@ -261,7 +261,7 @@ func (c contents) servingCertificates(t *testing.T) {
 func (c contents) awaitObstacle(t *testing.T, words string, write func() error) {
 	t.Helper()
 	testwait.For(t, words, time.Minute, func() error {
-		if err := write(); kubeapi.ObstacleOf(err) == nil || !strings.Contains(err.Error(), words) {
+		if err := write(); apiclient.ObstacleOf(err) == nil || !strings.Contains(err.Error(), words) {
 			return fmt.Errorf("the write returns %v", err) //nolint:errorlint // it may be nil
 		}
 		return nil

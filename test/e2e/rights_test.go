@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // ask runs kubectl with a kubeconfig of the cluster's folder.

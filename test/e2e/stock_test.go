@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/history/once"
 )
 

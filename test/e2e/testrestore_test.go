@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // ownFiles is a configuration whose flags name files, one of them through another. KEY stands for a key,

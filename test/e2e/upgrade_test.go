@@ -20,7 +20,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/compat"
 	"github.com/hactl/hactl/test/programs"
 )

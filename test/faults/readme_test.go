@@ -16,7 +16,7 @@ import (
 // homes has the packages for the abbreviations in front of the tests' names.
 var homes = map[string]string{
 	"*lease*": "lease", "*hosts*": "lease", "*balancer*": "lb", "*units*": "lbsystemd", "*backups*": "backups",
-	"*masters*": "../masters", "*dev*": "../e2e", "*pairs*": "random", "*histories*": "../../internal/history", "*terms*": "../history/terms",
+	"*masters*": "../masters", "*dev*": "../e2e", "*pairs*": "random", "*histories*": "../../internal/drill/history", "*terms*": "../history/terms",
 }
 
 // source returns the content of all files of a package.

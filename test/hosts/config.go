@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/test/hosts/internal/wire"
 )
 

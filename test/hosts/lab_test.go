@@ -16,8 +16,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 )
 
 // If ownerEnv is set, the test binary only brings up a lab and waits to be killed.

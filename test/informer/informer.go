@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -30,7 +30,7 @@ type Informer struct {
 // Program returns the path of the program, which it builds if necessary.
 func Program(t testing.TB) string {
 	t.Helper()
-	dir, _, err := programs.Find(t.Context(), kubebin.KWOK)
+	dir, _, err := programs.Find(t.Context(), binaries.KWOK)
 	if err != nil {
 		t.Fatal(err)
 	}

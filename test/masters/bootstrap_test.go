@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/bootstrap"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 // Three machines become a cluster by the same command, run on all at the same time. Running it

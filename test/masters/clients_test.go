@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/test/informer"
 )
 

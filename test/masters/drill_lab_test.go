@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/hosts"
 )
 

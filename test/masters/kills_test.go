@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/bootstrap"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // entries returns all entries of a command's journal, as HACTL_TEST_KILL_AT names them.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
 )
 

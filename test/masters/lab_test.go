@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/hosts"
 )
 

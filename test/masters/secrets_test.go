@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/bootstrap"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // holdsKey is a pattern that finds files with keys by their content.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/hosts"
 )
 

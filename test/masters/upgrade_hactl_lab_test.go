@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
 )
 
@@ -103,7 +103,7 @@ func (m *masters) versionOf(t *testing.T, host, program string) string {
 func hactlOf(t *testing.T, commit string) string {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags", "-s -w -X github.com/hactl/hactl/internal/version.commit="+commit,
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags", "-s -w -X github.com/hactl/hactl/internal/base/version.commit="+commit,
 		"-o", filepath.Join(dir, "hactl"), "github.com/hactl/hactl/cmd/hactl")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/bootstrap"
-	"github.com/hactl/hactl/internal/upgrade"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
 // upgradeEntries returns everything that a part of an upgrade writes, in order, as HACTL_TEST_KILL_AT

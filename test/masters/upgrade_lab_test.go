@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubebin"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/upgrade"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
@@ -76,11 +76,11 @@ printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/before/%s "$@";; --ve
 // node with a pod. It returns that version, and the one in /opt/hactl/between.
 func upgradable(t *testing.T, withNode bool) (m *masters, before, between string) {
 	t.Helper()
-	old, before, err := programs.Find(t.Context(), kubebin.Before)
+	old, before, err := programs.Find(t.Context(), binaries.Before)
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, between, err := programs.Find(t.Context(), kubebin.Between)
+	next, between, err := programs.Find(t.Context(), binaries.Between)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/event"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 // events asks one host for all masters' events after the given time.

@@ -10,6 +10,6 @@
 // both disabled and stopped, as on a machine before kubeadm init. Their configurations only turn
 // off what the lab cannot provide, above all resource limits.
 //
-// `make kube` does not build the kubelet. To build it: `go run ./internal/kubebin/cmd/kubebin
+// `make kube` does not build the kubelet. To build it: `go run ./tools/kubebin
 // node`.
 package node

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
 )
 
@@ -103,7 +103,7 @@ func nextRelease(t *testing.T) string {
 	here := clone(t)
 	dir := filepath.Join(t.TempDir(), "hactl")
 	output(t, here, nil, "git", "clone", "--quiet", here, dir)
-	output(t, dir, nil, "sed", "-i", `s/^const Release = .*/const Release = "99.0.0"/`, "internal/version/version.go")
+	output(t, dir, nil, "sed", "-i", `s/^const Release = .*/const Release = "99.0.0"/`, "internal/base/version/version.go")
 	output(t, dir, nil, "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--quiet", "-am", "99.0.0")
 	output(t, dir, nil, "git", "tag", "v99.0.0")
 	return dir

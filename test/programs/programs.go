@@ -6,13 +6,13 @@ import (
 	"context"
 	"os"
 
-	"github.com/hactl/hactl/internal/kubebin"
+	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
-// Find returns the folder with the programs of a set, such as kubebin.KWOK, and their version. It
+// Find returns the folder with the programs of a set, such as binaries.KWOK, and their version. It
 // builds them if they are not in the cache.
-func Find(ctx context.Context, of func(root string) (kubebin.Set, error)) (dir, version string, err error) {
-	root, err := kubebin.FindRoot(".")
+func Find(ctx context.Context, of func(root string) (binaries.Set, error)) (dir, version string, err error) {
+	root, err := binaries.FindRoot(".")
 	if err != nil {
 		return "", "", err
 	}
@@ -20,7 +20,7 @@ func Find(ctx context.Context, of func(root string) (kubebin.Set, error)) (dir, 
 	if err != nil {
 		return "", "", err
 	}
-	store, err := kubebin.New(kubebin.Config{Stderr: os.Stderr})
+	store, err := binaries.New(binaries.Config{Stderr: os.Stderr})
 	if err != nil {
 		return "", "", err
 	}

@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"text/tabwriter"
 	"time"
-
-	"github.com/hactl/hactl/internal/floors"
 )
 
 // suite is one run.
@@ -168,7 +166,7 @@ func (s *suite) table(tests []test) error {
 			passed, result = passed+1, "passed"
 		}
 		sum += took
-		fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", strings.TrimPrefix(t.pkg, floors.Module), t.name, took, result)
+		fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/"), t.name, took, result)
 	}
 	if err := w.Flush(); err != nil {
 		return err

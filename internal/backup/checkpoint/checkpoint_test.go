@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 type master struct {

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // another returns a further master of b's cluster, with a disk of its own.

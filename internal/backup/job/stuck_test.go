@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // The next test restore removes what a killed one left, but not the folder of one that is still

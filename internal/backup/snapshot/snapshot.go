@@ -21,7 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // File is an unpacked snapshot, or a member's database. Close it after use.

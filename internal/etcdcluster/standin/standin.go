@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/hactl/hactl/internal/backstop"
+	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
 

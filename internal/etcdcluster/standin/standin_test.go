@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
 )
 
 // failing is a listener with one client, which then fails.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // ErrNoRight is returned, wrapped, if the bindings exist but the API server does not grant their
@@ -24,7 +24,7 @@ const (
 )
 
 // client creates and repairs bindings.
-type client struct{ *kubeapi.Client }
+type client struct{ *apiclient.Client }
 
 const resource = "/apis/" + rbacGroup + "/v1/clusterrolebindings"
 
@@ -32,7 +32,7 @@ const resource = "/apis/" + rbacGroup + "/v1/clusterrolebindings"
 // bindings exist, and the API server that was asked applies them. kubeconfig is the path of
 // super-admin.conf, whose user needs no binding. Several masters can call it at the same time.
 //
-// It returns a *kubeapi.Obstacle, wrapped, if the cluster's contents prevent a binding or the
+// It returns a *apiclient.Obstacle, wrapped, if the cluster's contents prevent a binding or the
 // question whether it counts.
 func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error) {
 	api, err := kube.API(kubeconfig)
@@ -42,7 +42,7 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 	defer api.Close()
 	c := client{api}
 	if changes, err = c.ensureAll(ctx); err != nil {
-		if o := kubeapi.ObstacleOf(err); o != nil {
+		if o := apiclient.ObstacleOf(err); o != nil {
 			o.Kubeconfig = kubeconfig // admin.conf may have no rights yet
 		}
 		return changes, err
@@ -68,7 +68,7 @@ func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
 		change, err := c.ensure(ctx, want)
 		if err != nil {
 			first = cmp.Or(first, fmt.Errorf("binding %s: %w", want.Metadata.Name, err))
-			if o := kubeapi.ObstacleOf(err); o == nil || o.Broken {
+			if o := apiclient.ObstacleOf(err); o == nil || o.Broken {
 				break
 			}
 		} else if change != "" {
@@ -83,7 +83,7 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 	path := resource + "/" + want.Metadata.Name
 	have := &binding{}
 	switch err := c.Do(ctx, http.MethodGet, path, nil, have); {
-	case kubeapi.Is(err, http.StatusNotFound):
+	case apiclient.Is(err, http.StatusNotFound):
 		have = nil
 	case err != nil:
 		return "", err
@@ -105,7 +105,7 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 		return "bound to " + want.RoleRef.Name + " again", c.Write(ctx, http.MethodPost, resource, want, nil)
 	default:
 		err := c.Write(ctx, http.MethodPost, resource, want, nil)
-		if kubeapi.Is(err, http.StatusConflict) {
+		if apiclient.Is(err, http.StatusConflict) {
 			return "", nil // another master was faster
 		}
 		return "made", err

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // LeftLabel is the label with which a node asks to be deleted, since it may not do that itself.
@@ -19,7 +19,7 @@ const nodes = "/api/v1/nodes"
 // RemoveLeft deletes nodes that ask for it, until the time lasting has passed, and calls gone for
 // each. Several masters can call it at the same time. Nodes with Restrictions are left to an
 // administrator.
-func RemoveLeft(ctx context.Context, api *kubeapi.Client, lasting time.Duration, gone func(name string)) error {
+func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duration, gone func(name string)) error {
 	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
 	defer cancel()
 	query := url.Values{"watch": {"true"}, "labelSelector": {LeftLabel + "=true"}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
@@ -32,7 +32,7 @@ func RemoveLeft(ctx context.Context, api *kubeapi.Client, lasting time.Duration,
 		same := object{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": object{"uid": n.Metadata.UID, "resourceVersion": n.Metadata.ResourceVersion}}
 		err := api.Write(ctx, http.MethodDelete, nodes+"/"+url.PathEscape(n.Metadata.Name), same, nil)
 		switch {
-		case kubeapi.Is(err, http.StatusConflict) || kubeapi.Is(err, http.StatusNotFound):
+		case apiclient.Is(err, http.StatusConflict) || apiclient.Is(err, http.StatusNotFound):
 		case err != nil:
 			return fmt.Errorf("delete node %s, which left: %w", n.Metadata.Name, err)
 		default:

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -69,7 +69,7 @@ func ReadCA(folder string) (ca CA, err error) {
 
 // Publish writes what nodes, and machines with a token, can read about the cluster. It creates
 // missing objects, and only updates those that hactl manages.
-func Publish(ctx context.Context, api *kubeapi.Client, c *config.Cluster, ca CA) error {
+func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca CA) error {
 	forNodes, err := forNodes(c)
 	if err != nil {
 		return err
@@ -98,22 +98,22 @@ func Publish(ctx context.Context, api *kubeapi.Client, c *config.Cluster, ca CA)
 	}
 	for _, r := range rights() {
 		err := api.Do(ctx, http.MethodGet, r.path+"/"+r.name, nil, nil)
-		if kubeapi.Is(err, http.StatusNotFound) {
+		if apiclient.Is(err, http.StatusNotFound) {
 			err = api.Write(ctx, http.MethodPost, r.path, r.object, nil)
 		}
-		if err != nil && !kubeapi.Is(err, http.StatusConflict) { // conflict: another master was faster
+		if err != nil && !apiclient.Is(err, http.StatusConflict) { // conflict: another master was faster
 			return fmt.Errorf("let nodes read their configuration: %s: %w", r.name, err)
 		}
 	}
 	return nil
 }
 
-func publish(ctx context.Context, api *kubeapi.Client, name string, data map[string]string, keep bool) error {
+func publish(ctx context.Context, api *apiclient.Client, name string, data map[string]string, keep bool) error {
 	want := configMap{"v1", "ConfigMap", metadata{Name: name, Labels: map[string]string{managed: "hactl"}}, data, false}
 	var have configMap
 	err := api.Do(ctx, http.MethodGet, configMaps+"/"+name, nil, &have)
 	switch {
-	case kubeapi.Is(err, http.StatusNotFound):
+	case apiclient.Is(err, http.StatusNotFound):
 		err = api.Write(ctx, http.MethodPost, configMaps, want, nil)
 	case err != nil || !keep || maps.Equal(have.Data, data):
 	case have.Metadata.Labels[managed] != "hactl" && name != ConfigMap: // it is kubeadm's, or the administrator's
@@ -125,7 +125,7 @@ func publish(ctx context.Context, api *kubeapi.Client, name string, data map[str
 		want.Metadata = have.Metadata
 		err = api.Write(ctx, http.MethodPut, configMaps+"/"+name, want, nil)
 	}
-	if kubeapi.Is(err, http.StatusConflict) {
+	if apiclient.Is(err, http.StatusConflict) {
 		return nil // another master was faster
 	}
 	return err

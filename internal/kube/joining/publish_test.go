@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // store is a fake API server that stores any object under its path. The lab's tests use a real
@@ -80,12 +80,12 @@ func (s *store) data(t *testing.T, name string) map[string]any {
 	return o["data"].(map[string]any)
 }
 
-func serve(t *testing.T) (*store, *kubeapi.Client) {
+func serve(t *testing.T) (*store, *apiclient.Client) {
 	t.Helper()
 	s := &store{objects: map[string]map[string]any{}}
 	server := httptest.NewTLSServer(s)
 	t.Cleanup(server.Close)
-	api, err := kubeapi.New(kubeapi.Config{Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})})
+	api, err := apiclient.New(apiclient.Config{Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/lenient"
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // Ticket has everything that a machine needs to become a node of a cluster, in one string:

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/lenient/lenienttest"
+	"github.com/hactl/hactl/internal/base/lenient/lenienttest"
 	"github.com/hactl/hactl/internal/pki"
 )
 

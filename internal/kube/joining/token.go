@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // group is the group of tokens that can get a node's certificate. It is kubeadm's, and package
@@ -43,7 +43,7 @@ type Token struct {
 
 // CreateToken creates a token that is valid until the given time (zero: for ever), and returns it
 // as ID.SECRET.
-func CreateToken(ctx context.Context, api *kubeapi.Client, until time.Time, note string) (string, error) {
+func CreateToken(ctx context.Context, api *apiclient.Client, until time.Time, note string) (string, error) {
 	id, key := strings.ToLower(rand.Text()[:6]), strings.ToLower(rand.Text()[:16])
 	s := secret{
 		APIVersion: "v1", Kind: "Secret", Type: tokenType, Metadata: metadata{Name: namePrefix + id},
@@ -63,8 +63,8 @@ func CreateToken(ctx context.Context, api *kubeapi.Client, until time.Time, note
 
 // Tokens lists all tokens that can get a node's certificate, whoever created them, sorted by
 // expiry.
-func Tokens(ctx context.Context, api *kubeapi.Client) ([]Token, error) {
-	all, err := kubeapi.List[secret](ctx, api, secrets, url.Values{"fieldSelector": {"type=" + tokenType}})
+func Tokens(ctx context.Context, api *apiclient.Client) ([]Token, error) {
+	all, err := apiclient.List[secret](ctx, api, secrets, url.Values{"fieldSelector": {"type=" + tokenType}})
 	if err != nil {
 		return nil, fmt.Errorf("list the worker tokens: %w", err)
 	}
@@ -88,12 +88,12 @@ func Tokens(ctx context.Context, api *kubeapi.Client) ([]Token, error) {
 var ErrNoToken = errors.New("there is no such worker token")
 
 // RevokeToken deletes the token with the id. Nodes that joined with it stay.
-func RevokeToken(ctx context.Context, api *kubeapi.Client, id string) error {
+func RevokeToken(ctx context.Context, api *apiclient.Client, id string) error {
 	if !tokenForm.MatchString(id + "." + strings.Repeat("0", 16)) {
 		return fmt.Errorf("%w: %q is not an id of six letters and digits", ErrNoToken, id)
 	}
 	err := api.Write(ctx, http.MethodDelete, secrets+"/"+namePrefix+id, nil, nil)
-	if kubeapi.Is(err, http.StatusNotFound) {
+	if apiclient.Is(err, http.StatusNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoToken, id)
 	}
 	return err

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // node contains the fields of a Node that matter here.
@@ -39,8 +39,8 @@ func (n node) address() string {
 const atOnce = 100
 
 // Behind lists the nodes whose kubelet does not use a certificate signed by ca, with the reason.
-func Behind(ctx context.Context, api *kubeapi.Client, ca *x509.Certificate) ([]string, error) {
-	all, err := kubeapi.List[node](ctx, api, "/api/v1/nodes", nil)
+func Behind(ctx context.Context, api *apiclient.Client, ca *x509.Certificate) ([]string, error) {
+	all, err := apiclient.List[node](ctx, api, "/api/v1/nodes", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // authority is a CA. All have the same name, like a cluster's old and new one.
@@ -92,7 +92,7 @@ func encode(kind string, der []byte) []byte {
 }
 
 // api signs a request the second time it is read, with the current signer.
-func api(t *testing.T, signer *authority) *kubeapi.Client {
+func api(t *testing.T, signer *authority) *apiclient.Client {
 	t.Helper()
 	type request struct {
 		Request    []byte `json:"request"`
@@ -123,7 +123,7 @@ func api(t *testing.T, signer *authority) *kubeapi.Client {
 		}})
 	}))
 	t.Cleanup(server.Close)
-	c, err := kubeapi.New(kubeapi.Config{Server: server.URL, CA: encode("CERTIFICATE", server.Certificate().Raw)})
+	c, err := apiclient.New(apiclient.Config{Server: server.URL, CA: encode("CERTIFICATE", server.Certificate().Raw)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestBehind(t *testing.T) {
 		fmt.Fprintf(w, `{"items": [`+node+`,`+node+`]}`, "w1", port, "away", "1")
 	}))
 	defer masters.Close()
-	c, err := kubeapi.New(kubeapi.Config{Server: masters.URL, CA: encode("CERTIFICATE", masters.Certificate().Raw)})
+	c, err := apiclient.New(apiclient.Config{Server: masters.URL, CA: encode("CERTIFICATE", masters.Certificate().Raw)})
 	if err != nil {
 		t.Fatal(err)
 	}

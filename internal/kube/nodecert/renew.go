@@ -16,8 +16,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hactl/hactl/internal/atomicfile"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // kind is one of a kubelet's two certificates.
@@ -39,7 +39,7 @@ const ours = "-changed-"
 
 // Renew requests, as the node itself, new certificates for those of the kubelet in dir that ca
 // has not signed. It skips certificates that the kubelet does not have.
-func Renew(ctx context.Context, api *kubeapi.Client, dir string, ca *x509.Certificate) error {
+func Renew(ctx context.Context, api *apiclient.Client, dir string, ca *x509.Certificate) error {
 	for _, k := range kinds {
 		have, err := read(k.current(dir))
 		if errors.Is(err, fs.ErrNotExist) || err == nil && have.CheckSignatureFrom(ca) == nil {
@@ -86,7 +86,7 @@ func parse(text []byte) (*x509.Certificate, error) {
 	}
 }
 
-func (k kind) renew(ctx context.Context, api *kubeapi.Client, dir string, have, ca *x509.Certificate) error {
+func (k kind) renew(ctx context.Context, api *apiclient.Client, dir string, have, ca *x509.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 const signedWithin = 30 * time.Second
 
 // signed returns the certificate, in PEM, that the cluster signed for a request.
-func (k kind) signed(ctx context.Context, api *kubeapi.Client, der []byte) ([]byte, error) {
+func (k kind) signed(ctx context.Context, api *apiclient.Client, der []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, signedWithin)
 	defer cancel()
 	type object = map[string]any

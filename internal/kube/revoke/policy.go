@@ -10,7 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 type object = map[string]any
@@ -35,7 +35,7 @@ func PolicyName(node string) string {
 }
 
 // deny creates the policy and its binding, unless they exist.
-func deny(ctx context.Context, api *kubeapi.Client, node string) error {
+func deny(ctx context.Context, api *apiclient.Client, node string) error {
 	name, all := PolicyName(node), []string{"*"}
 	for _, o := range []struct {
 		resource string
@@ -52,7 +52,7 @@ func deny(ctx context.Context, api *kubeapi.Client, node string) error {
 		{"validatingadmissionpolicybindings", object{"policyName": name, "validationActions": []string{"Deny"}}},
 	} {
 		err := api.Write(ctx, http.MethodPost, admission+o.resource, object{"metadata": object{"name": name}, "spec": o.spec}, nil)
-		if err != nil && !kubeapi.Is(err, http.StatusConflict) {
+		if err != nil && !apiclient.Is(err, http.StatusConflict) {
 			return fmt.Errorf("create %s/%s: %w", o.resource, name, err)
 		}
 	}
@@ -61,12 +61,12 @@ func deny(ctx context.Context, api *kubeapi.Client, node string) error {
 
 // awaitDenial waits until the API server refuses to register the node. It tries that as the node,
 // with a dry run.
-func awaitDenial(ctx context.Context, server *kubeapi.Client, node string) error {
+func awaitDenial(ctx context.Context, server *apiclient.Client, node string) error {
 	thief := server.As(userPrefix+node, "system:nodes")
 	for {
 		err := thief.Write(ctx, http.MethodPost, "/api/v1/nodes?dryRun=All", object{"metadata": object{"name": node}}, nil)
 		switch {
-		case err == nil || kubeapi.Is(err, http.StatusConflict): // admission has let it pass
+		case err == nil || apiclient.Is(err, http.StatusConflict): // admission has let it pass
 		case strings.Contains(err.Error(), refusal):
 			return nil
 		default:

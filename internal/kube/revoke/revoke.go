@@ -13,8 +13,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
@@ -27,19 +27,19 @@ type Exposure struct {
 }
 
 // Inspect returns what the node has access to now.
-func Inspect(ctx context.Context, api *kubeapi.Client, node string) (e Exposure, err error) {
+func Inspect(ctx context.Context, api *apiclient.Client, node string) (e Exposure, err error) {
 	if len(validation.IsDNS1123Subdomain(node)) > 0 {
 		return e, exitcode.Errorf(exitcode.Usage, "%q is not the name of a node", node).WithHint("kubectl get nodes")
 	}
 	err = api.Do(ctx, http.MethodGet, "/api/v1/nodes/"+node, nil, nil)
-	if e.Registered = err == nil; err != nil && !kubeapi.Is(err, http.StatusNotFound) {
+	if e.Registered = err == nil; err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return e, fmt.Errorf("ask for node %s: %w", node, err)
 	}
 	type pod struct {
 		Metadata struct{ Namespace, Name string }
 		Spec     any
 	}
-	pods, err := kubeapi.List[pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	pods, err := apiclient.List[pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
 	if err != nil {
 		return e, fmt.Errorf("list the pods of node %s: %w", node, err)
 	}
@@ -73,7 +73,7 @@ func eachSecret(field string, value any, found func(name string)) {
 // Node shuts the node out, and can be called again after an interruption. servers are the API
 // servers, by master. Each has to confirm the denial before anything is deleted, unless it is
 // unreachable: API servers read the policies when they start.
-func Node(ctx context.Context, api *kubeapi.Client, servers map[string]*kubeapi.Client, node string) error {
+func Node(ctx context.Context, api *apiclient.Client, servers map[string]*apiclient.Client, node string) error {
 	if err := deny(ctx, api, node); err != nil {
 		return err
 	}
@@ -96,12 +96,12 @@ func Node(ctx context.Context, api *kubeapi.Client, servers map[string]*kubeapi.
 }
 
 // removeRequests deletes the node's signing requests, which somebody might approve later.
-func removeRequests(ctx context.Context, api *kubeapi.Client, node string) error {
+func removeRequests(ctx context.Context, api *apiclient.Client, node string) error {
 	type request struct {
 		Metadata struct{ Name string }
 		Spec     struct{ Username string }
 	}
-	all, err := kubeapi.List[request](ctx, api, requests, nil)
+	all, err := apiclient.List[request](ctx, api, requests, nil)
 	for _, r := range all {
 		if r.Spec.Username == userPrefix+node {
 			err = errors.Join(err, remove(ctx, api, requests+"/"+url.PathEscape(r.Metadata.Name)))
@@ -111,7 +111,7 @@ func removeRequests(ctx context.Context, api *kubeapi.Client, node string) error
 }
 
 // removePods returns an error while anything is left that gives the node rights.
-func removePods(ctx context.Context, api *kubeapi.Client, node string) error {
+func removePods(ctx context.Context, api *apiclient.Client, node string) error {
 	e, err := Inspect(ctx, api, node)
 	for _, pod := range e.Pods {
 		namespace, name, _ := strings.Cut(pod, "/")
@@ -136,8 +136,8 @@ func removePods(ctx context.Context, api *kubeapi.Client, node string) error {
 }
 
 // remove deletes an object without waiting for a kubelet.
-func remove(ctx context.Context, api *kubeapi.Client, path string) error {
-	if err := api.Write(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil); err != nil && !kubeapi.Is(err, http.StatusNotFound) {
+func remove(ctx context.Context, api *apiclient.Client, path string) error {
+	if err := api.Write(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return fmt.Errorf("delete %s: %w", path, err)
 	}
 	return nil

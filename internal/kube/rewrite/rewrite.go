@@ -19,7 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const (
@@ -74,7 +74,7 @@ func (s *Secrets) Run(ctx context.Context, as string) (revision int64, err error
 
 // write makes an API server rewrite the Secrets with these keys.
 func (s *Secrets) write(ctx context.Context, keys []string) error {
-	api := kubeapi.Over(s.API, s.URL)
+	api := apiclient.Over(s.API, s.URL)
 	var group errgroup.Group
 	group.SetLimit(writers)
 	for _, key := range keys {
@@ -85,7 +85,7 @@ func (s *Secrets) write(ctx context.Context, keys []string) error {
 			}
 			// The patch is empty. A Secret that has been deleted needs nothing.
 			err := api.Write(ctx, http.MethodPatch, "/api/v1/namespaces/"+namespace+"/secrets/"+name, struct{}{}, nil)
-			if err != nil && !kubeapi.Is(err, http.StatusNotFound) {
+			if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 				return fmt.Errorf("rewrite Secret %s/%s: %w", namespace, name, err)
 			}
 			return nil

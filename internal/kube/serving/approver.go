@@ -21,9 +21,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hactl/hactl/internal/backoff"
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
@@ -114,7 +114,7 @@ func (a *Approver) Run(ctx context.Context) error {
 // stopping while no request waits, is reported by others.
 func (a *Approver) report(err error) {
 	_, away := errors.AsType[*net.OpError](err)
-	busy := kubeapi.Is(err, http.StatusTooManyRequests) || kubeapi.Is(err, http.StatusServiceUnavailable)
+	busy := apiclient.Is(err, http.StatusTooManyRequests) || apiclient.Is(err, http.StatusServiceUnavailable)
 	if a.failures++; err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
 		a.failures = 0
 	}
@@ -153,7 +153,7 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 		}
 		a.waited = true
 		why, err := a.decide(ctx, api, r)
-		if o := kubeapi.ObstacleOf(err); o != nil && !o.Broken { // the other requests may pass
+		if o := apiclient.ObstacleOf(err); o != nil && !o.Broken { // the other requests may pass
 			why, denied = err, err
 		} else if err != nil {
 			return err
@@ -179,7 +179,7 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 }
 
 // decide approves r, or returns why it does not.
-func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (why, err error) {
+func (a *Approver) decide(ctx context.Context, api *apiclient.Client, r Request) (why, err error) {
 	f, err := a.facts(ctx, api)
 	if err != nil {
 		return nil, err
@@ -198,7 +198,7 @@ func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (
 		}}},
 	}
 	err = api.Write(ctx, http.MethodPatch, requests+"/"+url.PathEscape(r.Metadata.Name)+"/approval", approval, nil)
-	if kubeapi.Is(err, http.StatusConflict) || kubeapi.Is(err, http.StatusNotFound) {
+	if apiclient.Is(err, http.StatusConflict) || apiclient.Is(err, http.StatusNotFound) {
 		return nil, nil
 	}
 	if err == nil {
@@ -209,7 +209,7 @@ func (a *Approver) decide(ctx context.Context, api *kubeapi.Client, r Request) (
 
 // checkPods returns why r is not approved if a pod has one of its addresses: network plugins may
 // give out addresses from outside the configured range.
-func checkPods(ctx context.Context, api *kubeapi.Client, r Request) (why, err error) {
+func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err error) {
 	csr, err := parse(r.Spec.Request)
 	if err != nil {
 		return nil, err
@@ -218,7 +218,7 @@ func checkPods(ctx context.Context, api *kubeapi.Client, r Request) (why, err er
 		Metadata struct{ Namespace, Name string }
 	}
 	for _, ip := range csr.IPAddresses {
-		pods, err := kubeapi.List[pod](ctx, api, "/api/v1/pods", url.Values{
+		pods, err := apiclient.List[pod](ctx, api, "/api/v1/pods", url.Values{
 			"fieldSelector":   {"status.podIP=" + ip.String() + ",spec.hostNetwork=false,status.phase!=Succeeded,status.phase!=Failed"},
 			"resourceVersion": {"0"}, // from the API server's cache, because etcd would have to send all pods
 			"limit":           {"0"},
@@ -234,14 +234,14 @@ func checkPods(ctx context.Context, api *kubeapi.Client, r Request) (why, err er
 }
 
 // list returns the facts that come from the API.
-func list(ctx context.Context, api *kubeapi.Client) (f Facts, err error) {
-	if f.Nodes, err = kubeapi.List[Node](ctx, api, "/api/v1/nodes", nil); err != nil {
+func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
+	if f.Nodes, err = apiclient.List[Node](ctx, api, "/api/v1/nodes", nil); err != nil {
 		return f, fmt.Errorf("list the nodes: %w", err)
 	}
-	if f.AllServices, err = kubeapi.List[Service](ctx, api, "/api/v1/services", nil); err != nil {
+	if f.AllServices, err = apiclient.List[Service](ctx, api, "/api/v1/services", nil); err != nil {
 		return f, fmt.Errorf("list the services: %w", err)
 	}
-	namespaces, err := kubeapi.List[struct{ Metadata struct{ Name string } }](ctx, api, "/api/v1/namespaces", nil)
+	namespaces, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, "/api/v1/namespaces", nil)
 	if err != nil {
 		return f, fmt.Errorf("list the namespaces: %w", err)
 	}
@@ -251,7 +251,7 @@ func list(ctx context.Context, api *kubeapi.Client) (f Facts, err error) {
 	return f, nil
 }
 
-func (a *Approver) facts(ctx context.Context, api *kubeapi.Client) (f Facts, err error) {
+func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
 	if time.Since(a.asked) > a.recent {
 		if a.lists, err = list(ctx, api); err != nil {
 			return f, err

@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/kubeapi"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/testwait"
 )
 
 // cluster is a fake API server with nodes and signing requests. The lab's tests use a real one.
@@ -173,7 +173,7 @@ func TestADeniedApprovalDoesNotHoldUpOthers(t *testing.T) {
 	c.ask(t, "second", asks(t, "w2", "10.0.0.12"))
 	a := approver(t, c, func(string, string) {})
 	_, err := a.round(t.Context(), time.Second)
-	if kubeapi.ObstacleOf(err) == nil {
+	if apiclient.ObstacleOf(err) == nil {
 		t.Errorf("the round ended with %v", err)
 	}
 	// On a slow machine the first round may end before it comes to the second request.
@@ -194,7 +194,7 @@ func TestTroubleIsReportedWhileItLasts(t *testing.T) {
 			t.Errorf("round %d: %v, trouble %v", round, err, trouble)
 		}
 	}
-	for _, err := range []error{nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}, &kubeapi.Error{Code: http.StatusTooManyRequests}} {
+	for _, err := range []error{nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}, &apiclient.Error{Code: http.StatusTooManyRequests}} {
 		a.failures, a.waited = patience, false
 		if a.report(err); trouble != nil {
 			t.Errorf("after a round with %v: %v", err, trouble)

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/clusterid"
-	"github.com/hactl/hactl/internal/health"
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // HTTPSConfig configures an HTTPS check. Network, Address and Roots are required.

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/hactl/hactl/internal/clusterid"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // DefaultHedgeAfter is how long an endpoint may take before the others are asked as well. It is

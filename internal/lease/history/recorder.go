@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/logging"
 )
 
 // Config says whose calls to record, and where.

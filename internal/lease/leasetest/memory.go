@@ -8,7 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 
-	"github.com/hactl/hactl/internal/latest"
+	"github.com/hactl/hactl/internal/base/latest"
 )
 
 // Memory is a lease.Lock in memory that follows the same rules as the one on etcd. The zero

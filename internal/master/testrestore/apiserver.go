@@ -17,11 +17,11 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/exitcode"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/layout"
 )
 
 const loopback = "127.0.0.1"

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/layout"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 

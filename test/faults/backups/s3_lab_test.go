@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // large is the size of a whole backup, which needs more than one part of an upload.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // If a share is read-only or not mounted, that is reported, and nothing is written to the disk

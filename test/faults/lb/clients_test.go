@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
 )
 
 const (

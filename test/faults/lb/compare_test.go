@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
 )
 
 // calmAddr is the address of a second balancer, which is not attacked.

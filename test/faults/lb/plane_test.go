@@ -24,9 +24,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/firewall"
 )
 

@@ -17,11 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/layout"
-	"github.com/hactl/hactl/internal/logging"
-	"github.com/hactl/hactl/internal/testwait"
-	"github.com/hactl/hactl/internal/workload"
-	"github.com/hactl/hactl/internal/workload/systemd"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/hosts"
 )
 
@@ -108,7 +108,7 @@ func (w *world) install(backends []string) {
 	l := layout.Layout{}
 	box := systemd.SandboxOf(l, unit)
 	box.SocketUnit = unit + ".socket"
-	service, err1 := systemd.Render(workload.Unit{
+	service, err1 := systemd.Render(units.Unit{
 		Name: unit, Description: "load balancer", Notify: true, WatchdogSec: watchdog, StopTimeout: 30 * time.Second,
 		Exec: append([]string{"/opt/hactl/bin/hactl", "lb", "run", "--check", "tcp", "--listen", ":6443", "--drain-timeout", "20s"}, backends...),
 	}, box, systemd.Options{Version: 252})

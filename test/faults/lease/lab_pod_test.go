@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"

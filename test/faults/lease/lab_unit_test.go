@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/hosts"
 
 	clientv3 "go.etcd.io/etcd/client/v3"

@@ -18,9 +18,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/testwait"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
 )
@@ -125,7 +125,7 @@ func (w *labWorld) programs(dir string) string {
 	if out, err := build.CombinedOutput(); err != nil {
 		w.t.Fatalf("build podmaster: %v\n%s", err, out)
 	}
-	out, err := exec.Command("go", "run", "../../../internal/kubebin/cmd/kubebin", "--where", "peers").Output()
+	out, err := exec.Command("go", "run", "../../../tools/kubebin", "--where", "peers").Output()
 	if err != nil {
 		w.t.Fatalf("where is stock etcd: %v", err)
 	}
@@ -135,7 +135,7 @@ func (w *labWorld) programs(dir string) string {
 	}
 	for name, from := range map[string]string{"etcd": filepath.Join(strings.TrimSpace(string(out)), "etcd"), "work": self} {
 		if err := copyFile(from, filepath.Join(bin, name)); err != nil {
-			w.t.Fatalf("%v; make the peers with: go run ./internal/kubebin/cmd/kubebin peers", err)
+			w.t.Fatalf("%v; make the peers with: go run ./tools/kubebin peers", err)
 		}
 	}
 	return bin

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/process"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 func TestMain(m *testing.M) {

@@ -19,11 +19,11 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/process"
-	"github.com/hactl/hactl/internal/testwait"
+	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/history/terms"
 )
 

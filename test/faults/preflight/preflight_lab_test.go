@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/preflight"
 	"github.com/hactl/hactl/test/hosts"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/load"
+	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/devcluster"
 	"github.com/hactl/hactl/test/history/once"

@@ -11,7 +11,7 @@
 //
 // The faults are those of `hactl drill`, caused by the same code, and some that need a sandbox. These
 // are checked: the API's history is that of a single store that has lost no acknowledged write, and a
-// watch reports each write once and in order (internal/history, as in a drill); no update that
+// watch reports each write once and in order (internal/drill/history, as in a drill); no update that
 // appends is applied or reported twice (test/history/once); a singleton never ran
 // twice at the same time, and its tokens grew (test/history/terms); and everything is healthy again without
 // help. Durations are printed, but not checked.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/layout"
 	"github.com/hactl/hactl/internal/lb"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/exitcode"
-	"github.com/hactl/hactl/internal/logging"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/hosts/internal/guard"
 	"github.com/hactl/hactl/test/hosts/internal/keeper"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 func lab(t *testing.T, args ...string) (stdout string, err error) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/exitcode"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/hosts"
 )
 

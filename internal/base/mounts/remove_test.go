@@ -1,0 +1,47 @@
+package mounts
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/mounts/mountstest"
+)
+
+func TestRemovalEntersNoMountAndFollowsNoLink(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	dir := filepath.Join(t.TempDir(), "ours")
+	own := mountstest.Volume(t, dir)
+	share, backups, elsewhere := filepath.Join(dir, "a/share"), filepath.Join(dir, "b/backups"), t.TempDir()
+	precious := []string{mountstest.Volume(t, share), filepath.Join(backups, "1"), filepath.Join(elsewhere, "1")}
+	if err := errors.Join(
+		os.MkdirAll(backups, 0o700), os.MkdirAll(filepath.Join(dir, "c/d"), 0o700), os.Symlink(elsewhere, filepath.Join(dir, "c/link")),
+		os.WriteFile(precious[1], nil, 0o600), os.WriteFile(precious[2], nil, 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := RemoveAll(dir); err != nil || !slices.Equal(kept, []string{dir}) {
+		t.Errorf("RemoveAll of a mount point kept %v, %v", kept, err)
+	}
+	kept, err := Wipe(dir, backups)
+	if slices.Sort(kept); err != nil || !slices.Equal(kept, []string{share, backups}) {
+		t.Errorf("Wipe kept %v, %v", kept, err)
+	}
+	for _, file := range precious {
+		if _, err := os.Stat(file); err != nil {
+			t.Error(err)
+		}
+	}
+	for _, path := range []string{own, filepath.Join(dir, "c")} {
+		if _, err := os.Lstat(path); err == nil {
+			t.Errorf("%s is left", path)
+		}
+	}
+	if kept, err := RemoveAll(filepath.Join(dir, "c/d")); err != nil || kept != nil {
+		t.Errorf("a path that does not exist: %v, %v", kept, err)
+	}
+}

@@ -1,0 +1,94 @@
+package configmaps
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/hactl/hactl/internal/drill/history"
+)
+
+// news is what an informer was told of the ConfigMaps that were written. It must have been told of
+// each one once, in order.
+type news struct {
+	mu    sync.Mutex
+	last  int64            // the newest revision that it has seen
+	known map[string]int64 // by name, the revision of each
+	wrong []string
+}
+
+// listed compares a list with what was told before it.
+func (n *news) listed(version string, objects []json.RawMessage) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	listed := map[string]int64{}
+	for _, text := range objects {
+		if name, at := n.read(text); strings.HasPrefix(name, prefix) {
+			listed[name] = at
+		}
+	}
+	for name, at := range n.known {
+		if listed[name] != at {
+			n.wrong = append(n.wrong, fmt.Sprintf("%s was told of at revision %d, and is listed as of %s at %d", name, at, version, listed[name]))
+		}
+	}
+	var err error
+	if n.last, err = strconv.ParseInt(version, 10, 64); err != nil {
+		n.wrong = append(n.wrong, err.Error())
+	}
+	n.known = listed
+}
+
+// changed is told of a change.
+func (n *news) changed(kind string, text json.RawMessage) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	name, at := n.read(text)
+	if at <= n.last {
+		n.wrong = append(n.wrong, fmt.Sprintf("%s %s at revision %d came after %d", name, kind, at, n.last))
+	}
+	n.last = at
+	if strings.HasPrefix(name, prefix) {
+		if kind != "ADDED" {
+			n.wrong = append(n.wrong, fmt.Sprintf("%s was %s, and nobody did that", name, kind))
+		}
+		n.known[name] = at
+	}
+}
+
+func (n *news) read(text json.RawMessage) (name string, revision int64) {
+	var o object
+	err := json.Unmarshal(text, &o)
+	if err == nil {
+		revision, err = o.revision()
+	}
+	if err != nil {
+		n.wrong = append(n.wrong, fmt.Sprintf("%.200s: %v", text, err))
+	}
+	return o.Metadata.Name, revision
+}
+
+// judge compares what the informer was told with a later read. late is an error until it has been told
+// of all of that.
+func (n *news) judge(seen history.Seen) (wrong, late error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := slices.Clone(n.wrong)
+	for name, at := range seen.Written {
+		switch {
+		case n.known[name] == at:
+		case at <= n.last:
+			all = append(all, fmt.Sprintf("the watch is at revision %d, and has not told of %s at %d", n.last, name, at))
+		default:
+			late = fmt.Errorf("the watch has not told of %s yet", name)
+		}
+	}
+	if len(all) > 0 {
+		wrong = errors.New(strings.Join(all, "\n"))
+	}
+	return wrong, late
+}

@@ -1,0 +1,64 @@
+package apiclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/backoff"
+)
+
+// The pauses before the next attempt, unless the server asks for a longer one. Each refusal in a row
+// doubles the pause, so that many clients do not keep a server busy with refusing them.
+const (
+	again      = 10 * time.Millisecond
+	againLater = time.Second
+)
+
+// Follow tells of the objects at path until ctx ends, like the informers of Kubernetes' own programs.
+// It lists them, then watches them, and continues from the last change when a watch ends, which
+// balancers and servers cause now and then. It only lists them again if the server no longer has
+// that change.
+//
+// listed gets each list and its resource version. changed gets each change after that: kind is
+// ADDED, MODIFIED or DELETED.
+func (c *Client) Follow(ctx context.Context, path string, listed func(version string, objects []json.RawMessage), changed func(kind string, object json.RawMessage)) {
+	version := ""
+	refusals := backoff.Backoff{Base: again, Max: againLater, Jitter: -1}
+	for ctx.Err() == nil {
+		var err error
+		if version == "" {
+			var all []json.RawMessage
+			if all, version, err = list[json.RawMessage](ctx, c, path, nil); err == nil {
+				listed(version, all)
+			}
+		}
+		if err == nil {
+			err = c.Watch(ctx, path+"?watch=1&allowWatchBookmarks=true&resourceVersion="+version, func(kind string, object json.RawMessage) error {
+				var o struct {
+					Metadata struct{ ResourceVersion string }
+				}
+				if err := json.Unmarshal(object, &o); err != nil {
+					return err
+				}
+				if version = o.Metadata.ResourceVersion; kind != "BOOKMARK" {
+					changed(kind, object)
+				}
+				return nil
+			})
+		}
+		pause := again
+		if refused := (*Error)(nil); !errors.As(err, &refused) {
+			refusals.Reset()
+		} else if pause = refusals.Next(); refused.After > 0 {
+			pause = refused.After
+		} else {
+			version = ""
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}

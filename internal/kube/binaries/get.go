@@ -1,0 +1,297 @@
+package binaries
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/sha512"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+// Order says which programs Get installs, from where, and to which folder.
+type Order struct {
+	// Version is a version of Kubernetes, such as v1.36.3. Empty: that of kube-apiserver in From.
+	Version string
+	// From is a folder, an archive, or the https address of a mirror. The default is the official release.
+	From string
+	// To is the folder for the programs, where they replace those of other versions.
+	To string
+	// ByVersion puts the programs into the subdirectory of their version instead: Kept(To, version).
+	ByVersion bool
+}
+
+var wholeVersion = regexp.MustCompile(`^v\d+\.\d+\.\d+(?:[-+][0-9A-Za-z.+-]+)?$`)
+
+// Check validates an order, and sets its defaults.
+func (o *Order) Check() error {
+	if o.Version != "" && !strings.HasPrefix(o.Version, "v") {
+		o.Version = "v" + o.Version
+	}
+	if o.Version != "" && !wholeVersion.MatchString(o.Version) {
+		return exitcode.Errorf(exitcode.Usage, "version %q: want a full version, such as v1.36.3", strings.TrimPrefix(o.Version, "v"))
+	}
+	if o.From == "" {
+		o.From = officialRelease
+	}
+	if o.Remote() {
+		if !secure(o.From) {
+			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(o.From)).
+				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a folder")
+		}
+		if strings.HasSuffix(o.From, ".tar.gz") {
+			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(o.From), officialRelease).WithHint("download it, and use --from FILE")
+		}
+		if o.Version == "" {
+			return exitcode.Errorf(exitcode.Usage, "which version from %s?", Redacted(o.From))
+		}
+		o.From = strings.TrimRight(o.From, "/")
+	}
+	return nil
+}
+
+// Remote reports whether the programs are downloaded.
+func (o *Order) Remote() bool { return strings.Contains(o.From, "://") }
+
+// Get installs the programs, and returns their version. It first verifies their checksums and
+// runs them. Running programs are not affected. If it returns an error, the programs in o.To are
+// unchanged.
+func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
+	if err := o.Check(); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(o.To, 0o755); err != nil {
+		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another folder with --to")
+	}
+	unlock, err := alone(o.To)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	old, err := filepath.Glob(filepath.Join(o.To, ".new-*"))
+	if err != nil {
+		return "", err
+	}
+	for _, d := range old {
+		if err := os.RemoveAll(d); err != nil {
+			return "", fmt.Errorf("remove stale temporary files: %w", err)
+		}
+	}
+	tmp, err := os.MkdirTemp(o.To, ".new-")
+	if err != nil {
+		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another folder with --to")
+	}
+	defer os.RemoveAll(tmp)
+	set := components("Kubernetes", o.Version, masterPrograms...)
+	if err := s.gather(ctx, o, set, tmp); err != nil {
+		return "", err
+	}
+	if set.Version == "" {
+		first := set.Programs[0]
+		if set.Version, err = versionOf(ctx, filepath.Join(tmp, first.Name), first); err != nil {
+			return "", fmt.Errorf("%s: %w", first.Name, notHere(err, o.To))
+		}
+	}
+	for _, p := range set.Programs {
+		if err := checkVersion(ctx, filepath.Join(tmp, p.Name), p, set.Version); err != nil {
+			return "", fmt.Errorf("%s: %w", p.Name, notHere(err, o.To))
+		}
+	}
+	return set.Version, o.install(tmp, set.Version)
+}
+
+// install moves the verified programs of a version from tmp to their place.
+func (o Order) install(tmp, version string) error {
+	to := o.To
+	if o.ByVersion {
+		if !wholeVersion.MatchString(version) {
+			return exitcode.Errorf(exitcode.Failed, "the programs report %q, which is not a version of Kubernetes", version)
+		}
+		to = Kept(to, version)
+	}
+	if named := filepath.Base(to); named != version && slices.Contains(linkedVersions(filepath.Dir(to)), named) {
+		return exitcode.Errorf(exitcode.Refused, "%s has the running version, and cannot take %s", to, version).WithHint("the same command without --to")
+	}
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
+	for _, name := range masterPrograms {
+		inheritLabel(filepath.Join(to, name), filepath.Join(tmp, name))
+		if err := place(filepath.Join(tmp, name), filepath.Join(to, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gather fills dir with the programs.
+func (s *Store) gather(ctx context.Context, o Order, set Set, dir string) error {
+	if !o.Remote() {
+		isArchive, err := isFile(o.From)
+		if err != nil {
+			return err
+		}
+		if isArchive {
+			s.say("unpacking %s", o.From)
+			return unpack(ctx, o.From, dir)
+		}
+		return s.copyFrom(ctx, o.From, set, dir)
+	}
+	err := s.downloadFrom(ctx, o.From, set, dir)
+	switch {
+	case errors.Is(err, errNotFound):
+		return exitcode.Errorf(exitcode.Failed, "%w", err).
+			WithHint("check whether %s has %s for %s/%s, or use a folder or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
+	case err != nil:
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a folder or a mirror; nothing was installed")
+	}
+	return nil
+}
+
+// notHere adds the usual reason why a program cannot be executed in dir.
+func notHere(err error, dir string) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return exitcode.Errorf(exitcode.Failed, "%w: is the file system of %s mounted noexec?", err, dir).WithHint("use another folder with --to")
+	}
+	return err
+}
+
+// alone makes sure that only one Get at a time writes into dir. The kernel releases the lock of a
+// process that dies.
+func alone(dir string) (unlock func(), err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, exitcode.Errorf(exitcode.Refused, "another command is putting programs into %s", dir).WithHint("run the same command again when it has ended")
+		}
+		return nil, fmt.Errorf("lock %s: %w", dir, err)
+	}
+	return func() { f.Close() }, nil
+}
+
+// place renames a program to its final name after syncing it to disk.
+func place(from, to string) error {
+	f, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", to, err)
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(to))
+}
+
+// archivePlaces are where the programs can be in a folder: directly in it, or where an archive of
+// Kubernetes unpacks them.
+var archivePlaces = []string{"", "kubernetes/server/bin", "server/bin"}
+
+// Unpacked returns the folder with the programs: from, or the one where an archive was unpacked
+// in it. If there are none, it returns from.
+func Unpacked(from string) string {
+	for _, place := range archivePlaces {
+		folder := filepath.Join(from, place)
+		if _, err := os.Stat(filepath.Join(folder, masterPrograms[0])); err == nil {
+			return folder
+		}
+	}
+	return from
+}
+
+// copyFrom fills dir with programs from a folder: they can be directly in it, in an unpacked
+// archive, or in a mirror of Kubernetes' releases.
+func (s *Store) copyFrom(ctx context.Context, from string, set Set, dir string) error {
+	places := slices.Clone(archivePlaces)
+	if set.Version != "" {
+		places = append(places, filepath.Join(set.Version, "bin", runtime.GOOS, s.cfg.Arch))
+	}
+	for _, place := range places {
+		folder := filepath.Join(from, place)
+		if _, err := os.Stat(filepath.Join(folder, set.Programs[0].Name)); err == nil {
+			return s.copyAll(ctx, folder, set, dir)
+		}
+	}
+	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", set.Programs[0].Name, from, strings.Join(places[1:], ", ")).
+		WithHint("use --from with the folder that contains Kubernetes' programs")
+}
+
+func (s *Store) copyAll(ctx context.Context, folder string, set Set, dir string) error {
+	for _, p := range set.Programs {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		how, err := copyChecked(filepath.Join(folder, p.Name), filepath.Join(dir, p.Name))
+		if err != nil {
+			return exitcode.Errorf(exitcode.Failed, "copy %s: %w", p.Name, err).WithHint("all of %s must be in %s", strings.Join(names(set), ", "), folder)
+		}
+		s.say("%s: copied from %s, %s", p.Name, folder, how)
+	}
+	return nil
+}
+
+// copyChecked copies a program. If there is a checksum beside it, it returns an error unless that
+// matches.
+func copyChecked(from, to string) (how string, err error) {
+	in, err := os.Open(from)
+	if err != nil {
+		return "", err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
+	if err != nil {
+		return "", err
+	}
+	defer out.Close()
+	if how, err = copyVerified(from, atomicfile.NewPacedWriter(out), in); err != nil {
+		return "", err
+	}
+	return how, out.Close()
+}
+
+// copyVerified copies in, the content of the file from, and compares a checksum beside that file.
+func copyVerified(from string, out io.Writer, in io.Reader) (how string, err error) {
+	for _, sum := range []struct {
+		ext string
+		new func() hash.Hash
+	}{{".sha512", sha512.New}, {".sha256", sha256.New}} {
+		text, err := os.ReadFile(from + sum.ext)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return "", err
+		}
+		h := sum.new()
+		want, err := parseSum(from+sum.ext, string(text), h.Size())
+		if err != nil {
+			return "", err
+		}
+		if _, err := io.Copy(io.MultiWriter(out, h), in); err != nil {
+			return "", err
+		}
+		if got := hexSum(h); got != want {
+			return "", fmt.Errorf("%s: its checksum is %s, but the file beside it says %s", from, got, want)
+		}
+		return "checksum right", nil
+	}
+	_, err = io.Copy(out, in)
+	return "no checksum is beside it", err
+}

@@ -1,0 +1,73 @@
+package binaries
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+)
+
+// Folder describes Kubernetes' programs in a folder.
+type Folder struct {
+	Path     string          `json:"folder"`
+	Programs []FolderProgram `json:"programs"` // those that exist
+	Missing  []string        `json:"missing"`
+}
+
+// FolderProgram is one of the programs in a Folder.
+type FolderProgram struct {
+	Name    string `json:"name"`
+	Version string `json:"version"` // as it reports it; empty: see problem
+	Problem string `json:"problem"`
+}
+
+// Version returns the version that all programs of a complete folder have; empty if there is
+// none.
+func (f Folder) Version() string {
+	if len(f.Missing) > 0 || len(f.Programs) == 0 {
+		return ""
+	}
+	for _, p := range f.Programs {
+		if p.Version != f.Programs[0].Version {
+			return ""
+		}
+	}
+	return f.Programs[0].Version
+}
+
+// Look asks the programs in dir for their versions.
+func Look(ctx context.Context, dir string) Folder {
+	f := Folder{Path: dir, Programs: []FolderProgram{}, Missing: []string{}}
+	for _, p := range components("", "", masterPrograms...).Programs {
+		path := filepath.Join(dir, p.Name)
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			f.Missing = append(f.Missing, p.Name)
+			continue
+		}
+		found := FolderProgram{Name: p.Name}
+		version, err := versionOf(ctx, path, p)
+		if err != nil {
+			found.Problem = err.Error()
+		}
+		found.Version = version
+		f.Programs = append(f.Programs, found)
+	}
+	return f
+}
+
+var versionWord = regexp.MustCompile(`\bv\d+\.\d+\.\d+\S*`)
+
+// versionOf asks a program for its version.
+func versionOf(ctx context.Context, path string, p Program) (string, error) {
+	said, err := ask(ctx, path, p)
+	if err != nil {
+		return "", err
+	}
+	if v := versionWord.FindString(said); v != "" {
+		return v, nil
+	}
+	return "", fmt.Errorf("says %q, which is not a version", said)
+}

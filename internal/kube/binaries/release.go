@@ -1,0 +1,215 @@
+package binaries
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+// officialRelease is where Kubernetes publishes its releases.
+const officialRelease = "https://dl.k8s.io/release"
+
+// maxProgram is the maximum size of a download; kube-apiserver has about 100 MB.
+const maxProgram = 1 << 30
+
+// errNotFound is returned for a 404.
+var errNotFound = errors.New("404 Not Found")
+
+// releaseURL returns the base address of the release, without a trailing slash.
+func (s *Store) releaseURL() (string, error) {
+	base := s.cfg.Getenv("HACTL_KUBE_RELEASE_URL")
+	if base == "" {
+		return officialRelease, nil
+	}
+	if !secure(base) {
+		return "", exitcode.Errorf(exitcode.Usage, "HACTL_KUBE_RELEASE_URL=%s: want an https address", Redacted(base)).
+			WithHint("unset it for %s", officialRelease)
+	}
+	return strings.TrimRight(base, "/"), nil
+}
+
+// secure reports whether downloads from address are allowed. The checksums come from the same
+// place, so only TLS protects them.
+func secure(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "https" || u.Host == "" {
+		return false
+	}
+	// An unescaped / ? or # in a password would make its first part the host, and the rest a path.
+	return !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") || u.User == nil && !strings.Contains(u.Host, ":")
+}
+
+// download fills dir with the official release of set.
+func (s *Store) download(ctx context.Context, set Set, dir string) error {
+	base, err := s.releaseURL()
+	if err != nil {
+		return err
+	}
+	switch err := s.downloadFrom(ctx, base, set, dir); {
+	case err == nil:
+		return nil
+	case errors.Is(err, errNotFound):
+		return exitcode.Errorf(exitcode.Failed, "%w", err).
+			WithHint("check whether %s has %s for %s/%s; KUBE=source builds it", Redacted(base), set.Version, runtime.GOOS, s.cfg.Arch)
+	default:
+		return exitcode.Errorf(exitcode.Failed, "%w", err).
+			WithHint("run the same command again, or use KUBE=source to build from source; nothing was installed")
+	}
+}
+
+// downloadFrom fills dir with the release of set from base, after verifying each program's
+// checksum.
+func (s *Store) downloadFrom(ctx context.Context, base string, set Set, dir string) error {
+	s.say("downloading %s %s from %s: %s", set.Name, set.Version, Redacted(base), strings.Join(names(set), ", "))
+	for i, p := range set.Programs {
+		path := strings.NewReplacer("VERSION", set.Version, "OS", runtime.GOOS, "ARCH", s.cfg.Arch, "PROGRAM", p.Name).Replace(set.ReleasePath)
+		bar := s.progress()
+		what := fmt.Sprintf("%s (%d of %d)", p.Name, i+1, len(set.Programs))
+		if err := s.fetchVerified(ctx, base+path, filepath.Join(dir, p.Name), func(n int64) {
+			bar.update("%s: %d MB downloaded", what, n>>20)
+		}); err != nil {
+			bar.abort()
+			return fmt.Errorf("download %s %s: %w", p.Name, set.Version, err)
+		}
+		bar.done("%s: downloaded, checksum right", what)
+	}
+	return nil
+}
+
+// fetchVerified downloads address to path. It returns an error unless the checksum from
+// address.sha512, or else address.sha256, matches.
+func (s *Store) fetchVerified(ctx context.Context, address, path string, tick func(int64)) error {
+	newHash, ext := sha512.New, ".sha512"
+	want, err := s.fetchSum(ctx, address+ext, sha512.Size)
+	if errors.Is(err, errNotFound) {
+		newHash, ext = sha256.New, ".sha256"
+		want, err = s.fetchSum(ctx, address+ext, sha256.Size)
+	}
+	if err != nil {
+		return fmt.Errorf("get its checksum: %w", err)
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	h := newHash()
+	if err := s.fetch(ctx, address, maxProgram, io.MultiWriter(atomicfile.NewPacedWriter(f), h, counter(tick))); err != nil {
+		return err
+	}
+	if got := hexSum(h); got != want {
+		return fmt.Errorf("%s: its %s is %s, the release says %s", Redacted(address), ext[1:], got, want)
+	}
+	return f.Close()
+}
+
+// fetchSum returns the checksum at address, in hex. It has size bytes.
+func (s *Store) fetchSum(ctx context.Context, address string, size int) (string, error) {
+	var b strings.Builder
+	if err := s.fetch(ctx, address, 4096, &b); err != nil {
+		return "", err
+	}
+	return parseSum(Redacted(address), b.String(), size)
+}
+
+// parseSum returns the checksum in a file: either alone, or in the format of sha512sum.
+func parseSum(where, text string, size int) (string, error) {
+	fields := strings.Fields(text)
+	if len(fields) == 0 {
+		return "", fmt.Errorf("%s is empty", where)
+	}
+	got := strings.ToLower(fields[0])
+	if raw, err := hex.DecodeString(got); err != nil || len(raw) != size {
+		return "", fmt.Errorf("%s contains no checksum of %d bytes, but %.60q", where, size, text)
+	}
+	return got, nil
+}
+
+// fetch copies the content of address to w, up to limit bytes.
+func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Writer) error {
+	// Give up if the server stops sending, but do not limit the total time.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle := time.AfterFunc(time.Minute, func() { cancel(errors.New("the server sent nothing for a minute")) })
+	defer idle.Stop()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	address = Redacted(address) // from here on it is only printed
+	if err != nil {
+		return fmt.Errorf("get %s: %w", address, withoutAddress(err))
+	}
+	resp, err := s.cfg.HTTP.Do(req)
+	if err != nil {
+		return fmt.Errorf("get %s: %w", address, orCause(ctx, withoutAddress(err)))
+	}
+	defer resp.Body.Close()
+	switch {
+	case resp.StatusCode == http.StatusNotFound:
+		return fmt.Errorf("get %s: %w", address, errNotFound)
+	case resp.StatusCode != http.StatusOK:
+		return fmt.Errorf("get %s: %s", address, resp.Status)
+	case resp.Request.URL.Scheme != "https":
+		return fmt.Errorf("get %s: it leads to %s, which is not https", address, Redacted(resp.Request.URL.String()))
+	}
+	n, err := io.Copy(w, &idleReader{r: io.LimitReader(resp.Body, limit+1), reset: func() { idle.Reset(time.Minute) }})
+	switch {
+	case err != nil:
+		return fmt.Errorf("get %s: after %d bytes: %w", address, n, orCause(ctx, err))
+	case n > limit:
+		return fmt.Errorf("get %s: it has more than %d bytes", address, limit)
+	case ctx.Err() != nil: // the server may have ended the answer because of that
+		return fmt.Errorf("get %s: %w", address, context.Cause(ctx))
+	}
+	return nil
+}
+
+func orCause(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); cause != nil {
+		return cause
+	}
+	return err
+}
+
+// idleReader calls reset after each read that returned data.
+type idleReader struct {
+	r     io.Reader
+	reset func()
+}
+
+func (r *idleReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
+	if n > 0 {
+		r.reset()
+	}
+	return n, err
+}
+
+// counter returns a writer that reports the number of bytes so far to tick.
+func counter(tick func(int64)) io.Writer {
+	var n int64
+	return writerFunc(func(p []byte) (int, error) {
+		n += int64(len(p))
+		tick(n)
+		return len(p), nil
+	})
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+func hexSum(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }

@@ -1,0 +1,302 @@
+package singleton
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// The defaults of ChildConfig.
+const (
+	DefaultStopGrace    = 10 * time.Second
+	DefaultCrashBudget  = 5
+	DefaultCrashWindow  = time.Minute
+	DefaultRestartPause = 50 * time.Millisecond
+)
+
+// ChildConfig is a command that runs while the lock is held.
+type ChildConfig struct {
+	Command []string // program and arguments
+	Env     []string // KEY=value added to podmaster's own environment
+	Dir     string
+	Stdin   *os.File // nil: /dev/null; stdout and stderr are those of podmaster
+
+	Key, Holder string // for the command's environment
+	// StopTime is that of the lease. When the lease is lost, the command gets SIGTERM at once,
+	// and SIGKILL after a quarter of StopTime; the guard kills after half of it.
+	StopTime time.Duration
+	// Suspend makes the guard suspend the command (SIGSTOP) when no renewal was answered in
+	// time, instead of killing it. It continues after the next renewal. If podmaster hangs, the
+	// guard kills it after Suspend. Set lease.Config.Suspends, too. Default 0: the command is
+	// killed.
+	Suspend time.Duration
+	// StopGrace is the time between SIGTERM and SIGKILL if the lease is not lost, because
+	// renewals go on meanwhile. Default 10s.
+	StopGrace time.Duration
+	// OneShot ends the term when the command exits, whatever its status.
+	OneShot bool
+	// CrashBudget is how often the command is restarted within CrashWindow. When it ends once
+	// more, the lock is handed over. Defaults 5 and 1m.
+	CrashBudget int
+	CrashWindow time.Duration
+	Health      *Health // nil: the command counts as healthy while it runs
+
+	// Guard is a command line that calls GuardMain. Default: this program with the argument
+	// GuardArg.
+	Guard []string
+	// Orphan returns the data that the guard passes to GuardMain's orphan if podmaster dies.
+	Orphan func(token int64) json.RawMessage
+
+	Clock  lease.Clock
+	Logger *slog.Logger
+	Events Events
+}
+
+// GuardArg is the argument that makes cmd/podmaster a guard.
+const GuardArg = "__guard"
+
+// UnitGuardArg is the argument that makes cmd/podmaster the guard of a unit.
+const UnitGuardArg = "__guard-unit"
+
+func defaultGuard() []string { return []string{"/proc/self/exe", GuardArg} }
+
+// Events are called when something happens to the work. Every field may be nil.
+type Events struct {
+	Started func(pid int)
+	Ended   func(how string)
+	Health  func(err error)
+	// Failed gets the status with which the work has exited by itself, unless that is 0 or it runs only once.
+	Failed func(code int)
+	// Suspended gets true when the command is suspended, and false before it may continue.
+	Suspended func(bool)
+}
+
+// Child runs a command under a guard. Its method Lead is for lease.Elector.Run.
+type Child struct {
+	cfg       ChildConfig
+	suspended atomic.Bool // the command is
+
+	mu      sync.Mutex
+	running *guarded // nil: the command does not run
+}
+
+// NewChild returns an error if the command cannot be found.
+func NewChild(cfg ChildConfig) (*Child, error) {
+	if len(cfg.Command) == 0 || cfg.Command[0] == "" {
+		return nil, errors.New("no command")
+	}
+	if cfg.Dir == "" || strings.HasPrefix(cfg.Command[0], "/") {
+		if _, err := exec.LookPath(cfg.Command[0]); err != nil {
+			return nil, fmt.Errorf("command: %w", err)
+		}
+	}
+	if cfg.StopGrace == 0 {
+		cfg.StopGrace = DefaultStopGrace
+	}
+	if cfg.StopTime == 0 {
+		cfg.StopTime = lease.DefaultStopTime
+	}
+	if cfg.CrashBudget == 0 {
+		cfg.CrashBudget = DefaultCrashBudget
+	}
+	if cfg.CrashWindow == 0 {
+		cfg.CrashWindow = DefaultCrashWindow
+	}
+	if cfg.Guard == nil {
+		cfg.Guard = defaultGuard()
+	}
+	if cfg.Clock == nil {
+		cfg.Clock = lease.Boottime{}
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = logging.Discard()
+	}
+	return &Child{cfg: cfg}, nil
+}
+
+// Signal sends a signal to the command's process group, if it runs.
+func (c *Child) Signal(sig syscall.Signal) {
+	c.mu.Lock()
+	g := c.running
+	c.mu.Unlock()
+	if g != nil {
+		_ = g.send(guardOrder{Signal: sig})
+	}
+}
+
+// PID is the command's process ID; 0 if it does not run.
+func (c *Child) PID() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running == nil {
+		return 0
+	}
+	return c.running.pid
+}
+
+// Lead runs the command for one term: see lease.Elector.Run.
+func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
+	p := policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
+	return p.lead(ctx, term, "the command", c.runOnce)
+}
+
+// margin is how long before the term's deadline the guard acts.
+func (c *Child) margin() time.Duration {
+	if c.cfg.Suspend > 0 {
+		return c.cfg.StopTime // if it cannot be suspended, half of that is left to kill it
+	}
+	return c.cfg.StopTime / 2
+}
+
+// runOnce runs the command until it ends. It returns when the command and all its descendants are
+// dead, or lease.ErrUnconfirmed if that is not certain.
+func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
+	deadline, _ := term.Deadline()
+	margin := c.margin()
+	command := c.command(term)
+	command.Slack, command.Suspend = margin-c.cfg.StopTime/16, c.cfg.Suspend
+	job := guardJob{Command: &command, Deadline: deadline - margin}
+	if command.Foreground {
+		defer func() {
+			if err := takeTerminal(c.cfg.Stdin); err != nil {
+				c.cfg.Logger.Warn("the terminal cannot be taken back", "err", err)
+			}
+		}()
+	}
+	if c.cfg.Orphan != nil {
+		job.Orphan = c.cfg.Orphan(term.Token())
+	}
+	g, err := startGuarded(ctx, c.cfg.Guard, job, c.cfg.Stdin)
+	if err != nil {
+		if errors.Is(err, lease.ErrUnconfirmed) {
+			return ending{}, err
+		}
+		return ending{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+	}
+	c.setRunning(g)
+	defer c.setRunning(nil)
+	c.cfg.Logger.Info("the command runs", "pid", g.pid, "token", term.Token())
+	call(c.cfg.Events.Started, g.pid)
+
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	followed := make(chan struct{})
+	defer func() { cancel(); <-followed }()
+	go func() {
+		defer close(followed)
+		g.follow(runCtx, term, margin, c.setSuspended)
+	}()
+	sick := make(chan error, 1)
+	if c.cfg.Health != nil {
+		go c.cfg.Health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
+	}
+	end, err := c.await(ctx, term, g, sick)
+	call(c.cfg.Events.Ended, end.String())
+	if err == nil && command.Foreground && end.why == "" && (end.Signal == syscall.SIGINT || end.Signal == syscall.SIGQUIT) {
+		// The signal came from the terminal, where the command is in the foreground. It was
+		// meant for podmaster, too.
+		return end, &ExitError{Exit: end.Exit}
+	}
+	return end, err
+}
+
+// setSuspended is called with true when the command is suspended, and with false before it may
+// continue.
+func (c *Child) setSuspended(yes bool) {
+	c.suspended.Store(yes)
+	if yes {
+		c.cfg.Logger.Warn("no renewal was answered in time: the command is suspended until the next one")
+	} else {
+		c.cfg.Logger.Info("the command is no longer suspended")
+	}
+	call(c.cfg.Events.Suspended, yes)
+}
+
+func call[T any](f func(T), v T) {
+	if f != nil {
+		f(v)
+	}
+}
+
+func (c *Child) setRunning(g *guarded) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running = g
+}
+
+// command returns the command with its environment, without the variables that are meant for
+// podmaster alone, such as those of the notify socket and the watchdog.
+func (c *Child) command(term *lease.Term) guardCommand {
+	var env []string
+	for _, kv := range os.Environ() {
+		switch name, _, _ := strings.Cut(kv, "="); name {
+		case "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES",
+			"PODMASTER_TOKEN", "PODMASTER_KEY", "PODMASTER_HOLDER":
+		default:
+			env = append(env, kv)
+		}
+	}
+	env = append(env, c.cfg.Env...)
+	env = append(env, "PODMASTER_TOKEN="+strconv.FormatInt(term.Token(), 10), "PODMASTER_KEY="+c.cfg.Key, "PODMASTER_HOLDER="+c.cfg.Holder)
+	return guardCommand{Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin)}
+}
+
+// await waits until the command has ended, and stops it if it is unhealthy or ctx ends.
+func (c *Child) await(ctx context.Context, term *lease.Term, g *guarded, sick <-chan error) (ending, error) {
+	why, grace, lost := "", c.cfg.StopGrace, term.Lost()
+	select {
+	case r, ok := <-g.ended:
+		return c.ended(g, r, ok)
+	case err := <-sick:
+		why = "unhealthy: " + err.Error()
+	case <-ctx.Done():
+		why = "stopped"
+		if errors.Is(context.Cause(ctx), lease.ErrLost) {
+			// The command gets a quarter of StopTime to react to SIGTERM. lost is closed already,
+			// and would cut that short.
+			why, grace, lost = "lease lost", c.cfg.StopTime/4, nil
+		}
+	}
+	_ = g.send(guardOrder{Stop: true})
+	timer := time.NewTimer(grace)
+	defer timer.Stop()
+	select {
+	case r, ok := <-g.ended:
+		end, err := c.ended(g, r, ok)
+		end.why = why
+		return end, err
+	case <-timer.C:
+	case <-lost:
+	}
+	end := ending{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed"}
+	return end, g.kill()
+}
+
+// ended cleans up after the guard has reported the command's end. If ok is false, the guard was
+// killed and reported nothing.
+func (c *Child) ended(g *guarded, r guardReport, ok bool) (ending, error) {
+	if !ok { // the command died with the guard, and its descendants are ours now
+		return ending{Exit: process.Exit{Code: -1}, why: "the guard was killed"}, g.kill()
+	}
+	if err := g.finish(c.cfg.StopTime); err != nil {
+		return ending{}, err
+	}
+	end := ending{Exit: process.Exit{Code: r.Code, Signal: r.Signal}}
+	if r.Expired {
+		end.why = "killed at the term's deadline"
+	}
+	return end, nil
+}

@@ -1,0 +1,674 @@
+package singleton
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == GuardArg {
+		err := GuardMain(func(_ context.Context, raw json.RawMessage) {
+			var file string
+			if json.Unmarshal(raw, &file) == nil {
+				_ = os.WriteFile(file, []byte("orphaned"), 0o600)
+			}
+		})
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	if len(os.Args) == 2 && os.Args[1] == GateArg {
+		if err := GateMain(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	if err := process.BecomeSubreaper(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	etcdtest.VerifyTestMain(m)
+}
+
+// childTest has one elector with a Child, on a lock in memory.
+type childTest struct {
+	t      *testing.T
+	mem    leasetest.Memory
+	e      *lease.Elector
+	child  *Child
+	out    string
+	cancel context.CancelFunc
+	res    chan error
+	mu     sync.Mutex
+	ends   []string
+}
+
+func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTest {
+	t.Helper()
+	s := &childTest{t: t, out: filepath.Join(t.TempDir(), "out"), res: make(chan error, 1)}
+	var err error
+	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := ChildConfig{
+		Command: []string{"sh", "-c", script}, Env: []string{"OUT=" + s.out}, Key: "k", Holder: "m1",
+		Guard: []string{os.Args[0], GuardArg}, StopGrace: 10 * time.Second,
+		Events: Events{Ended: func(how string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.ends = append(s.ends, how)
+		}},
+	}
+	if edit != nil {
+		edit(&cfg)
+	}
+	if s.child, err = NewChild(cfg); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func (s *childTest) run() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.res <- s.e.Run(ctx, s.child.Lead)
+	}()
+	s.t.Cleanup(func() { cancel(); <-done })
+}
+
+// lines waits for n lines of output of the script.
+func (s *childTest) lines(n int) []string {
+	s.t.Helper()
+	var got []string
+	testwait.For(s.t, fmt.Sprintf("%d lines of output", n), 20*time.Second, func() error {
+		data, _ := os.ReadFile(s.out)
+		got = strings.Fields(string(data))
+		if len(got) < n {
+			return fmt.Errorf("have %q, ends %q", got, s.ended())
+		}
+		return nil
+	})
+	return got
+}
+
+// pid returns the first line of output, a PID. It also waits until podmaster knows of the
+// start, because the command may be quicker than its guard's report.
+func (s *childTest) pid() int {
+	s.t.Helper()
+	pid := atoi(s.t, s.lines(1)[0])
+	testwait.For(s.t, "the start to be known", 20*time.Second, func() error {
+		if s.child.PID() == 0 {
+			return errors.New("no pid")
+		}
+		return nil
+	})
+	return pid
+}
+
+func (s *childTest) ended() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append([]string(nil), s.ends...)
+}
+
+func awaitDeath(t *testing.T, pid int) {
+	t.Helper()
+	testwait.For(t, fmt.Sprintf("pid %d to be dead", pid), 10*time.Second, func() error {
+		data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+		if err == nil && !strings.Contains(string(data), ") Z ") {
+			return errors.New(string(data))
+		}
+		return nil
+	})
+}
+
+func atoi(t *testing.T, s string) int {
+	t.Helper()
+	n, err := strconv.Atoi(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+const forever = `while :; do sleep 0.02; done`
+
+func TestChildsEnvironment(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", "/nowhere")
+	s := newChildTest(t, `echo "$PODMASTER_TOKEN/$PODMASTER_KEY/$PODMASTER_HOLDER/$NOTIFY_SOCKET/" >>$OUT; `+forever, nil)
+	s.run()
+	if got := s.lines(1)[0]; got != "1/k/m1//" {
+		t.Errorf("environment %q", got)
+	}
+}
+
+func TestPoliteStopConfirmsAndReleases(t *testing.T) {
+	s := newChildTest(t, `trap 'echo bye >>$OUT; exit 0' TERM; echo $$ >>$OUT; `+forever, nil)
+	s.run()
+	pid := s.pid()
+	s.cancel()
+	if err := <-s.res; err != nil {
+		t.Errorf("run: %v", err)
+	}
+	if got := s.lines(2)[1]; got != "bye" {
+		t.Errorf("the command did not get SIGTERM: %q", got)
+	}
+	awaitDeath(t, pid)
+	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+		t.Error("not released")
+	}
+}
+
+func TestStubbornChildIsKilledAfterTheGrace(t *testing.T) {
+	s := newChildTest(t, `trap '' TERM; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 50 * time.Millisecond })
+	s.run()
+	pid := s.pid()
+	s.cancel()
+	if err := <-s.res; err != nil {
+		t.Errorf("run: %v", err)
+	}
+	awaitDeath(t, pid)
+	if ends := s.ended(); len(ends) != 1 || ends[0] != "stopped, killed" {
+		t.Errorf("ends %q", ends)
+	}
+}
+
+func TestRestartInPlaceKeepsTheTerm(t *testing.T) {
+	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; [ $(wc -l <$OUT) -ge 3 ] && `+forever+`; exit 3`, nil)
+	s.run()
+	got := s.lines(3)
+	if got[0] != "1" || got[1] != "1" || got[2] != "1" {
+		t.Errorf("tokens %q", got)
+	}
+	if ends := s.ended(); len(ends) != 2 || ends[0] != "exit status 3" {
+		t.Errorf("ends %q", ends)
+	}
+}
+
+func TestCrashBudgetHandsOver(t *testing.T) {
+	var failures atomic.Int32
+	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; exit 1`, func(c *ChildConfig) {
+		c.CrashBudget, c.Events.Failed = 2, func(int) { failures.Add(1) }
+	})
+	s.run()
+	s.lines(3)
+	testwait.For(t, "the hand-over", 10*time.Second, func() error {
+		rec, _ := s.mem.Read(context.Background())
+		if !rec.Ended || !strings.Contains(rec.Reason, "3 ends within") || failures.Load() < 3 {
+			return fmt.Errorf("%+v after %d failures", rec, failures.Load())
+		}
+		return nil
+	})
+}
+
+func TestOneShot(t *testing.T) {
+	for code, want := range map[string]bool{"0": true, "7": false} {
+		s := newChildTest(t, `echo x >>$OUT; exit `+code, func(c *ChildConfig) { c.OneShot = true })
+		s.run()
+		err := <-s.res
+		var exit *ExitError
+		if want != (err == nil) || (!want && (!errors.As(err, &exit) || exit.Exit.ShellCode() != 7)) {
+			t.Errorf("exit %s: %v", code, err)
+		}
+		if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+			t.Errorf("exit %s: not released", code)
+		}
+	}
+}
+
+func TestLostRecordKillsTheChild(t *testing.T) {
+	s := newChildTest(t, `trap '' TERM; echo $$ >>$OUT; `+forever, nil)
+	s.run()
+	pid := s.pid()
+	s.mem.Delete()
+	if err := <-s.res; !errors.Is(err, lease.ErrLost) {
+		t.Errorf("run: %v", err)
+	}
+	awaitDeath(t, pid)
+}
+
+// A suspended command continues when a deadline arrives that is still ahead. If it is to stop,
+// it is killed, because it may not execute anything.
+func TestSuspendedCommand(t *testing.T) {
+	out := filepath.Join(t.TempDir(), "out")
+	clock := lease.Boottime{}
+	deadline := clock.Now() + 5*time.Second
+	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{Deadline: deadline, Command: &guardCommand{
+		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01; done`},
+		Env: []string{"OUT=" + out, "PATH=" + os.Getenv("PATH")}, Slack: time.Minute, Suspend: time.Minute,
+	}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := func() string {
+		b, err := os.ReadFile(out)
+		if err != nil {
+			t.Error(err)
+		}
+		return string(b)
+	}
+	order := func(o guardOrder) {
+		t.Helper()
+		if err := g.send(o); err != nil {
+			t.Error(err)
+		}
+	}
+	// suspended waits until the command is, and returns what it has written.
+	suspended := func() string {
+		t.Helper()
+		select {
+		case since := <-g.suspended:
+			if since != deadline {
+				t.Errorf("suspended since %v, want %v", since, deadline)
+			}
+		case r := <-g.ended:
+			t.Fatalf("it was killed instead: %+v", r)
+		}
+		return text()
+	}
+	suspended()
+	// Somebody continues it. The next order, which comes all the time, suspends it again.
+	idle := text()
+	if err := syscall.Kill(-g.pid, syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	testwait.For(t, "it to continue, because there is no order", time.Minute, func() error {
+		if text() == idle {
+			return errors.New("it writes nothing")
+		}
+		return nil
+	})
+	testwait.For(t, "it to be suspended again", time.Minute, func() error {
+		order(guardOrder{Deadline: deadline})
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", g.pid))
+		if err == nil && !strings.Contains(string(stat), ") T ") {
+			err = errors.New("it runs")
+		}
+		return err
+	})
+	deadline += time.Millisecond
+	order(guardOrder{Deadline: deadline})
+	before := suspended()
+	deadline += time.Millisecond
+	order(guardOrder{Deadline: deadline})
+	if now := suspended(); now != before {
+		t.Errorf("a deadline that had passed made it continue: %q", strings.TrimPrefix(now, before))
+	}
+	deadline = clock.Now() + 5*time.Second
+	order(guardOrder{Deadline: deadline})
+	if now := suspended(); now == before {
+		t.Error("a later deadline did not make it continue")
+	}
+	order(guardOrder{Stop: true})
+	if r, ok := <-g.ended; !ok || r.Signal != syscall.SIGKILL || strings.Contains(text(), "bye") {
+		t.Errorf("ended: %+v, %v; it wrote %q", r, ok, text())
+	}
+	if err := g.finish(10 * time.Second); err != nil {
+		t.Error(err)
+	}
+}
+
+// A suspended command is killed if podmaster hangs.
+func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
+	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{
+		Deadline: lease.Boottime{}.Now() + 5*time.Second,
+		Command:  &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r, ok := <-g.ended; !ok || len(g.suspended) == 0 || !r.Expired || r.Signal != syscall.SIGKILL {
+		t.Errorf("ended: %+v, %v", r, ok)
+	}
+	if err := g.finish(10 * time.Second); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDaemonDiesWithTheTerm(t *testing.T) {
+	s := newChildTest(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & `+forever, nil)
+	s.run()
+	pid := s.pid()
+	s.cancel()
+	<-s.res
+	awaitDeath(t, pid)
+}
+
+func TestKilledGuardTakesTheChildAlong(t *testing.T) {
+	s := newChildTest(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & echo $PPID >>$OUT; `+forever, nil)
+	s.run()
+	first := s.lines(2)
+	var guard, daemon int
+	for _, line := range first {
+		pid := atoi(t, line)
+		if cmd, _ := os.ReadFile("/proc/" + line + "/cmdline"); strings.Contains(string(cmd), GuardArg) {
+			guard = pid
+		} else {
+			daemon = pid
+		}
+	}
+	if err := syscall.Kill(guard, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	awaitDeath(t, daemon)
+	s.lines(4) // the command is restarted
+}
+
+func TestStopWorksWithAStoppedGuard(t *testing.T) {
+	s := newChildTest(t, `echo $PPID >>$OUT; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 100 * time.Millisecond })
+	s.run()
+	got := s.lines(2)
+	s.pid()
+	if err := syscall.Kill(atoi(t, got[0]), syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	s.cancel()
+	<-s.res
+	awaitDeath(t, atoi(t, got[1]))
+	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+		t.Error("not released")
+	}
+}
+
+func TestUnhealthyIsRestarted(t *testing.T) {
+	var sick atomic.Bool
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if sick.Load() {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	defer srv.Close()
+	h, err := NewHealth(HealthConfig{URL: srv.URL, Every: 10 * time.Millisecond, Fails: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var probed atomic.Int32
+	s := newChildTest(t, `echo $$ >>$OUT; `+forever, func(c *ChildConfig) {
+		c.Health = h
+		c.Events.Health = func(err error) {
+			if err == nil {
+				probed.Add(1)
+			}
+		}
+	})
+	s.run()
+	s.lines(1)
+	testwait.For(t, "a good probe", 10*time.Second, func() error {
+		if probed.Load() == 0 {
+			return errors.New("none")
+		}
+		return nil
+	})
+	sick.Store(true)
+	testwait.For(t, "the end of the sick one", 10*time.Second, func() error {
+		data, _ := os.ReadFile(s.out)
+		if n := len(strings.Fields(string(data))); n < 2 {
+			return fmt.Errorf("%d starts", n)
+		}
+		return nil
+	})
+	sick.Store(false)
+}
+
+func TestOrphanedGuardKillsTheCommandAndCallsOrphan(t *testing.T) {
+	// The end of the pipe tells the guard that podmaster has died.
+	file := filepath.Join(t.TempDir(), "will")
+	will, err := json.Marshal(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}
+	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{Command: start, Orphan: will, Deadline: lease.Boottime{}.Now() + time.Hour}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.close()
+	g.guard.Wait()
+	awaitDeath(t, g.pid)
+	if got, err := os.ReadFile(file); err != nil || string(got) != "orphaned" {
+		t.Errorf("the will: %q, %v", got, err)
+	}
+}
+
+func TestGuardKeepsTheDeadline(t *testing.T) {
+	job := guardJob{Command: &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}}
+	clock := lease.Boottime{}
+	var (
+		g        *guarded
+		deadline time.Duration
+		err      = errors.New("ended before")
+	)
+	// On a busy machine the guard itself may take longer to start.
+	for d := 300 * time.Millisecond; err != nil && strings.Contains(err.Error(), "ended before") && d < time.Minute; d *= 2 {
+		deadline = clock.Now() + d
+		job.Deadline = deadline
+		g, err = startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, ok := <-g.ended
+	if !ok || !r.Expired || r.Signal != syscall.SIGKILL {
+		t.Errorf("report %+v, %v", r, ok)
+	}
+	if clock.Now() < deadline {
+		t.Error("killed before the deadline")
+	}
+	if err := g.finish(time.Second); err != nil {
+		t.Error(err)
+	}
+	// After the deadline it starts nothing.
+	job.Deadline = 1
+	if _, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil); err == nil || !strings.Contains(err.Error(), "ended before") {
+		t.Errorf("a start after the deadline: %v", err)
+	}
+}
+
+// If the guard is stopped and podmaster does nothing either, the kernel kills the guard soon
+// after the deadline, and the command with it. With each mistake, the command lives on.
+func TestStoppedGuardDiesAtTheDeadline(t *testing.T) {
+	for name, c := range map[string]struct {
+		suspend time.Duration
+		mistake func(*guardJob)
+	}{
+		"a command":                          {},
+		"a command that was suspended":       {suspend: time.Minute},
+		"the guard knows a later deadline":   {mistake: func(j *guardJob) { j.Deadline += time.Hour }},
+		"the kernel does not kill the guard": {mistake: func(j *guardJob) { j.Command.Slack = 0 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			patience := 5 * time.Second
+			if c.mistake != nil {
+				patience = time.Second
+			}
+			for !stopGuard(t, c.suspend, patience, c.mistake) {
+				if patience *= 2; patience > 2*time.Minute {
+					t.Fatal("the guard always ends before it is stopped")
+				}
+			}
+		})
+	}
+}
+
+// stopGuard stops a guard whose deadline is after patience, and checks when the command dies: with a
+// mistake, it must not. It returns false if the machine was so busy that the guard ended before that.
+func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guardJob)) bool {
+	t.Helper()
+	slack := patience / 10
+	file := filepath.Join(t.TempDir(), "pid")
+	script := "sleep 1000 & echo $! >" + file + "; wait" // the work is not a child of the guard
+	deadline := lease.Boottime{}.Now() + patience
+	job := guardJob{Command: &guardCommand{Path: "sh", Args: []string{"-c", script}, Env: os.Environ(), Slack: slack, Suspend: suspend}, Deadline: deadline}
+	if mistake != nil {
+		mistake(&job)
+	}
+	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil)
+	if err != nil {
+		if !strings.Contains(err.Error(), "ended before") {
+			t.Fatal(err)
+		}
+		return false
+	}
+	defer func() {
+		if err := g.kill(); err != nil {
+			t.Error(err)
+		}
+	}()
+	gone := func() bool {
+		select {
+		case <-g.gone:
+			return true
+		default:
+			return false
+		}
+	}
+	var work int
+	testwait.For(t, "the script's own child", time.Minute+patience, func() error {
+		data, err := os.ReadFile(file)
+		switch {
+		case err == nil && strings.HasSuffix(string(data), "\n"):
+			work = atoi(t, strings.TrimSpace(string(data)))
+		case !gone():
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	if suspend > 0 {
+		select {
+		case <-g.suspended:
+		case <-g.gone:
+			return false
+		}
+		deadline = lease.Boottime{}.Now() + patience
+		if err := g.send(guardOrder{Deadline: deadline}); err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "the command to continue", time.Minute+patience, func() error {
+			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", work))
+			if err == nil && strings.Contains(string(stat), ") T ") && !gone() {
+				return errors.New("it is suspended")
+			}
+			return nil
+		})
+	}
+	if gone() || g.guard.Signal(syscall.SIGSTOP) != nil {
+		return false
+	}
+	if mistake != nil {
+		late, stop := lease.Boottime{}.At(deadline + 2*slack)
+		defer stop()
+		select {
+		case <-late:
+		case <-g.guard.Done():
+			t.Error("no test notices this mistake")
+		}
+		return true
+	}
+	select {
+	case <-g.guard.Done():
+	case <-time.After(time.Minute + patience):
+		t.Error("the stopped guard lives on")
+		return true
+	}
+	if _, ok := <-g.ended; ok {
+		return false // it has ended the command before it was stopped
+	}
+	end := g.guard.Wait()
+	if now := (lease.Boottime{}).Now(); end.Signal != syscall.SIGKILL || now < deadline+slack {
+		t.Errorf("ended by %v, %v after the deadline", end, now-deadline)
+	}
+	awaitDeath(t, g.pid)
+	awaitDeath(t, work)
+	return true
+}
+
+func TestNewChildRefuses(t *testing.T) {
+	for name, cmd := range map[string][]string{"nothing": nil, "empty": {""}, "not found": {"no-such-program-here"}} {
+		if _, err := NewChild(ChildConfig{Command: cmd}); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+func TestBudget(t *testing.T) {
+	b := budget{limit: 2, window: time.Minute}
+	for i, want := range []bool{false, false, true} {
+		if got := b.spend(time.Duration(i) * time.Second); got != want {
+			t.Errorf("failure %d: %v", i, got)
+		}
+	}
+	if b.spend(2*time.Minute) || b.used() != 1 {
+		t.Error("old failures still count")
+	}
+}
+
+func TestHealthRefuses(t *testing.T) {
+	for name, cfg := range map[string]HealthConfig{
+		"no scheme":        {URL: "127.0.0.1:10259/healthz"},
+		"ftp":              {URL: "ftp://127.0.0.1/"},
+		"insecure, remote": {URL: "https://10.0.0.1/healthz", Insecure: true},
+		"no CA":            {URL: "https://localhost/", CAFile: "/nowhere"},
+		"negative":         {URL: "http://localhost/", Every: -1},
+	} {
+		if _, err := NewHealth(cfg); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+	for _, cfg := range []HealthConfig{{URL: "https://127.0.1.1:10259/healthz", Insecure: true}, {URL: "https://localhost/", Insecure: true}, {URL: "http://10.0.0.1/x"}} {
+		if _, err := NewHealth(cfg); err != nil {
+			t.Errorf("%s: %v", cfg.URL, err)
+		}
+	}
+}
+
+func TestProbe(t *testing.T) {
+	hang := make(chan struct{})
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/bad":
+			http.Error(w, "broken", http.StatusServiceUnavailable)
+		case "/away":
+			http.Redirect(w, r, "/good", http.StatusFound)
+		case "/hang":
+			<-hang
+		}
+	}))
+	defer srv.Close()
+	defer close(hang)
+	for path, want := range map[string]string{"/good": "", "/bad": "broken", "/away": "302", "/hang": "deadline"} {
+		h, err := NewHealth(HealthConfig{URL: srv.URL + path, Timeout: 200 * time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = h.Probe(t.Context())
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package singleton
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// guardCommand is a command that a guard starts.
+type guardCommand struct {
+	Path string   `json:"path"`
+	Args []string `json:"args"`
+	Env  []string `json:"env"`
+	Dir  string   `json:"dir,omitempty"`
+	// Foreground makes the command's process group the foreground of the terminal at stdin.
+	Foreground bool `json:"foreground,omitempty"`
+	// Slack is how long after the deadline the kernel kills the guard, and with it the command,
+	// if the guard has not acted, because it is stopped or starved. 0: never.
+	Slack time.Duration `json:"slack,omitempty"`
+	// Suspend is how long the command is suspended at the deadline, and again after each order,
+	// until a later deadline arrives. Then it is killed. 0: it is killed at the deadline.
+	Suspend time.Duration `json:"suspend,omitempty"`
+}
+
+// runningCommand is a command that the guard has started.
+type runningCommand struct {
+	*process.Process
+	slack time.Duration
+	fuse  *process.Fuse // nil: none
+
+	suspends bool   // at the deadline it is suspended, not killed
+	resume   func() // continues it; nil: it is not suspended
+	stopping bool   // it was told to stop
+}
+
+// start starts the command, unless the deadline has passed.
+func (c guardCommand) start(clock lease.Clock, deadline time.Duration) (*runningCommand, error) {
+	r := &runningCommand{slack: c.Slack, suspends: c.Suspend > 0}
+	if c.Slack > 0 {
+		fuse, err := process.NewFuse()
+		if err != nil {
+			return nil, fmt.Errorf("guard: %w", err)
+		}
+		r.fuse = fuse
+		r.moveFuse(deadline)
+	}
+	// Check the clock as late as possible before the fork.
+	if clock.Now() >= deadline {
+		return nil, errors.New("the term had ended before the command could start")
+	}
+	p, err := process.Start(process.Config{
+		Path: c.Path, Args: c.Args, Env: c.Env, Dir: c.Dir,
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Foreground: c.Foreground,
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.Process = p
+	if err := tether(p.PID()); err != nil {
+		return nil, errors.Join(err, r.kill())
+	}
+	if c.Foreground {
+		go undoSuspend(p)
+	}
+	return r, nil
+}
+
+// tether makes the kernel send SIGKILL to the command's whole process group when the guard
+// dies. The parent-death signal would reach only the command itself, not the processes that it
+// started. It works through a pipe: only the guard has the writing end, and when that closes,
+// the kernel signals the owner of the reading end, which podmaster also keeps open.
+func tether(group int) error {
+	switch _, err := unix.FcntlInt(guardTetherR, unix.F_SETOWN, -group); {
+	case errors.Is(err, unix.ESRCH):
+		return nil // the command has ended already
+	case err != nil:
+		return fmt.Errorf("tether: own: %w", err)
+	}
+	if _, err := unix.FcntlInt(guardTetherR, unix.F_SETSIG, int(unix.SIGKILL)); err != nil {
+		return fmt.Errorf("tether: signal: %w", err)
+	}
+	flags, err := unix.FcntlInt(guardTetherR, unix.F_GETFL, 0)
+	if err == nil {
+		_, err = unix.FcntlInt(guardTetherR, unix.F_SETFL, flags|unix.O_ASYNC)
+	}
+	if err != nil {
+		return fmt.Errorf("tether: %w", err)
+	}
+	return nil
+}
+
+// obey sends the command the signals of an order. If the command is suspended, it stays so,
+// whatever signals it gets. obey returns false if the command must be killed instead, because it is
+// to stop while it is suspended and may not execute anything.
+func (r *runningCommand) obey(o guardOrder) bool {
+	if o.Signal != 0 {
+		_ = r.SignalGroup(o.Signal) // fails only if the command has ended, and then Done is closed
+	}
+	if o.Stop {
+		r.stopping = true
+		if r.resume != nil {
+			return false
+		}
+		_ = r.SignalGroup(syscall.SIGTERM)
+		_ = r.SignalGroup(syscall.SIGCONT)
+	}
+	return r.resume == nil || r.stopAll() // somebody may have sent it SIGCONT
+}
+
+// extend gives the command until a later deadline, and continues it if it is suspended, unless
+// that deadline has passed, too.
+func (r *runningCommand) extend(clock lease.Clock, deadline time.Duration) {
+	if r.resume == nil {
+		r.moveFuse(deadline)
+		return
+	}
+	if clock.Now() >= deadline {
+		return
+	}
+	// Move the fuse first, and then check the clock again: if this process is stopped after the
+	// check, the kernel kills it, and the command with it.
+	r.moveFuse(deadline)
+	if clock.Now() < deadline {
+		r.resume()
+		r.resume = nil
+	}
+}
+
+// suspend suspends the command and its descendants. It returns false if they must be killed,
+// because they do not stop in time, or have been suspended for as long as they may.
+func (r *runningCommand) suspend() bool {
+	return r.suspends && !r.stopping && r.resume == nil && r.stopAll()
+}
+
+// stopAll stops all that runs of the command and its descendants. It returns false if they do not
+// stop in time.
+func (r *runningCommand) stopAll() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), r.slack/2)
+	defer cancel()
+	resume, err := process.SuspendDescendants(ctx)
+	if err != nil {
+		return false
+	}
+	if before := r.resume; before != nil {
+		r.resume = func() { before(); resume() }
+	} else {
+		r.resume = resume
+	}
+	return true
+}
+
+// moveFuse makes the kernel kill the guard if it has not acted soon after the deadline. Moving an
+// existing fuse cannot fail.
+func (r *runningCommand) moveFuse(deadline time.Duration) {
+	if r.fuse != nil {
+		_ = r.fuse.Light(deadline + r.slack)
+	}
+}
+
+// kill kills the command and its descendants, which are also those of the guard.
+func (r *runningCommand) kill() error {
+	_ = r.Kill()
+	if r.fuse != nil {
+		_ = r.fuse.Light(0) // put it out: the guard is acting, which may take longer
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), killWithin)
+	defer cancel()
+	return process.KillDescendants(ctx)
+}

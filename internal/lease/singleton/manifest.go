@@ -1,0 +1,273 @@
+package singleton
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// The defaults of ManifestConfig.
+const (
+	DefaultManifestEvery     = 5 * time.Second
+	DefaultManifestLockDelay = 30 * time.Second
+)
+
+// ManifestConfig is a file that exists while the lock is held: a static pod's manifest in
+// kubelet's folder.
+type ManifestConfig struct {
+	Source, Dest string
+	// Every is how often Dest is compared with Source, and written again if they differ.
+	// Default 5s.
+	Every time.Duration
+	// Stopped returns nil once the manifest's pod has stopped, which takes longer than the
+	// removal of the file. If it is nil, a stop is never confirmed, and the next holder waits
+	// for the lock delay.
+	Stopped func(ctx context.Context) error
+	// StopGrace is how long the pod may take to stop if the lease is not lost, because renewals
+	// go on meanwhile. Default 40s: a pod has 30s to stop unless its manifest says otherwise.
+	StopGrace time.Duration
+	Health    *Health       // of the pod; if it is unhealthy, the lock is handed over. nil: no probes
+	StopTime  time.Duration // the lease's
+	Guard     []string      // see ChildConfig
+	// Systemd starts the guard in its own unit, so that it survives if our unit is frozen or
+	// killed. nil: the guard is a child process.
+	Systemd   *systemd.Manager
+	UnitGuard []string // with Systemd: see UnitConfig.Guard
+	Logger    *slog.Logger
+	Events    Events
+}
+
+// Manifest installs and removes a file. Its method Lead is for lease.Elector.Run.
+type Manifest struct{ cfg ManifestConfig }
+
+// NewManifest returns an error if the source cannot be read, or if no file can be written to the
+// folder of the destination.
+func NewManifest(cfg ManifestConfig) (*Manifest, error) {
+	if cfg.Source == "" || cfg.Dest == "" {
+		return nil, errors.New("manifest: give both the source and the destination file")
+	}
+	src, err := filepath.Abs(cfg.Source)
+	if err != nil {
+		return nil, fmt.Errorf("manifest: %w", err)
+	}
+	dst, err := filepath.Abs(cfg.Dest)
+	if err != nil {
+		return nil, fmt.Errorf("manifest: %w", err)
+	}
+	if src == dst {
+		return nil, errors.New("manifest: source and destination are the same file")
+	}
+	if data, err := os.ReadFile(src); err != nil {
+		return nil, fmt.Errorf("manifest: source: %w", err)
+	} else if len(bytes.TrimSpace(data)) == 0 {
+		return nil, fmt.Errorf("manifest: source %s: empty", src)
+	}
+	if err := writable(filepath.Dir(dst)); err != nil {
+		return nil, fmt.Errorf("manifest: destination: %w", err)
+	}
+	setDefault(&cfg.Every, DefaultManifestEvery)
+	setDefault(&cfg.StopGrace, 40*time.Second)
+	setDefault(&cfg.StopTime, lease.DefaultStopTime)
+	if cfg.Guard == nil {
+		cfg.Guard = defaultGuard()
+	}
+	if cfg.UnitGuard == nil && cfg.Systemd != nil {
+		self, err := systemd.Executable()
+		if err != nil {
+			return nil, err
+		}
+		cfg.UnitGuard = []string{self, UnitGuardArg}
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = logging.Discard()
+	}
+	cfg.Source, cfg.Dest = src, dst
+	if dir := filepath.Dir(dst); !volatile(dir) {
+		cfg.Logger.Warn("a power cut leaves the manifest, and kubelet starts its pod at the next boot before podmaster can take it away",
+			"path", dst, "hint", "a staticPodPath below /run, and tmpfiles.d to make it")
+	}
+	return &Manifest{cfg: cfg}, nil
+}
+
+// volatile reports whether the contents of dir are lost at a power cut.
+func volatile(dir string) bool {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return false
+	}
+	return fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC
+}
+
+// writable returns an error if no file can be created in dir. Its test file begins with a dot,
+// because kubelet ignores such files.
+func writable(dir string) error {
+	f, err := os.CreateTemp(dir, ".podmaster-*")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
+// Clean removes the file of an earlier podmaster, because it may exist only where the lock is
+// held. It returns lease.ErrUnconfirmed if the pod may still be running.
+func (m *Manifest) Clean(ctx context.Context) error { return m.remove(ctx) }
+
+// Lead installs the file for one term; see lease.Elector.Run. A guard removes it at the term's
+// deadline, or when podmaster dies.
+func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
+	margin := m.cfg.StopTime / 2
+	deadline, _ := term.Deadline()
+	g, err := m.startGuard(ctx, deadline-margin)
+	if err != nil {
+		return errors.Join(&lease.Yield{Reason: err.Error()}, err)
+	}
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	go g.follow(background, term, margin, nil)
+	why := m.keepInstalled(ctx, background, term, g)
+	err = m.stop(ctx, term)
+	// The guard removes the file once more and exits. If it hangs in its own unit, it may
+	// remove the file of a later term, which is then written again.
+	if err := g.finish(m.cfg.StopTime / 4); err != nil {
+		m.cfg.Logger.Warn("the guard of the manifest does not exit", "err", err)
+	}
+	call(m.cfg.Events.Ended, why.Error())
+	if err != nil || errors.Is(why, errStopped) {
+		return err
+	}
+	return why
+}
+
+// startGuard starts the guard, in its own unit if possible.
+func (m *Manifest) startGuard(ctx context.Context, deadline time.Duration) (*guarded, error) {
+	job := guardJob{File: guardFile(m.cfg.Dest), Deadline: deadline}
+	if m.cfg.Systemd != nil {
+		g, err := armGuard(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+			return nil, m.cfg.Systemd.StartHelper(ctx, systemd.Helper{
+				Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's guard of " + m.cfg.Dest,
+				Exec: m.cfg.UnitGuard, Stdin: orders, Stdout: reports,
+			})
+		})
+		if err == nil || ctx.Err() != nil {
+			return g, err
+		}
+		m.cfg.Logger.Warn("the manifest's guard has no unit of its own: what freezes podmaster's freezes it too", "err", err)
+	}
+	return startGuarded(ctx, m.cfg.Guard, job, nil)
+}
+
+// keepInstalled installs the file and keeps it up to date until there is a reason to stop, which it
+// returns. background lasts longer than ctx, for the probes.
+func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Term, g *guarded) error {
+	install := func() error {
+		deadline, _ := term.Deadline()
+		return m.install(deadline - m.cfg.StopTime/2)
+	}
+	if err := install(); err != nil {
+		return &lease.Yield{Reason: err.Error()}
+	}
+	m.cfg.Logger.Info("the manifest is installed", "path", m.cfg.Dest)
+	call(m.cfg.Events.Started, 0)
+	sick := make(chan error, 1)
+	if m.cfg.Health != nil {
+		go m.cfg.Health.watch(background, sick, m.cfg.Events.Health, nil)
+	}
+	tick := time.NewTicker(m.cfg.Every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			// If the source cannot be read for a moment, the pod may continue.
+			if err := install(); err != nil {
+				m.cfg.Logger.Warn("the manifest cannot be refreshed", "err", err)
+			}
+		case err := <-sick:
+			return &lease.Yield{Reason: "unhealthy: " + err.Error()}
+		case <-g.ended:
+			return &lease.Yield{Reason: "the guard ended and took the manifest away"}
+		case <-ctx.Done():
+			return errStopped
+		}
+	}
+}
+
+var errStopped = errors.New("stopped")
+
+// stop removes the file and waits until the pod has stopped: for StopGrace, but only for a quarter
+// of StopTime once the term is lost, because the elector needs an answer then.
+func (m *Manifest) stop(ctx context.Context, term *lease.Term) error {
+	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.cfg.StopGrace)
+	defer cancel()
+	go func() {
+		select {
+		case <-term.Lost():
+			if sleep(wait, m.cfg.StopTime/4) {
+				cancel()
+			}
+		case <-wait.Done():
+		}
+	}()
+	return m.remove(wait)
+}
+
+// install copies the source to the destination if they differ, but not after until: a process
+// that was frozen must not write the file after its term. It writes a temporary file and
+// renames it. The mode is 0600, because a manifest may contain secrets.
+func (m *Manifest) install(until time.Duration) error {
+	want, err := os.ReadFile(m.cfg.Source)
+	if err != nil {
+		return fmt.Errorf("read manifest: %w", err)
+	}
+	have, err := os.ReadFile(m.cfg.Dest)
+	switch {
+	case err == nil && bytes.Equal(have, want):
+		return nil
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("read installed manifest: %w", err)
+	}
+	if (lease.Boottime{}).Now() >= until {
+		return errors.New("install manifest: the term has ended")
+	}
+	if err := atomicfile.Write(m.cfg.Dest, want, 0o600); err != nil {
+		return fmt.Errorf("install manifest: %w", err)
+	}
+	return nil
+}
+
+// remove removes the file and waits until the pod has stopped.
+func (m *Manifest) remove(ctx context.Context) error {
+	err := os.Remove(m.cfg.Dest)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: remove manifest: %w", lease.ErrUnconfirmed, err)
+	}
+	if err := atomicfile.SyncDir(filepath.Dir(m.cfg.Dest)); err != nil {
+		return fmt.Errorf("%w: remove manifest: %w", lease.ErrUnconfirmed, err)
+	}
+	if m.cfg.Stopped == nil {
+		return fmt.Errorf("%w: no health URL tells when the pod has stopped", lease.ErrUnconfirmed)
+	}
+	for {
+		err := m.cfg.Stopped(ctx)
+		if err == nil {
+			return nil
+		}
+		if !sleep(ctx, 100*time.Millisecond) {
+			return fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
+		}
+	}
+}

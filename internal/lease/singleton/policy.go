@@ -1,0 +1,126 @@
+package singleton
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// policy decides what to do when the work has ended: restart it after a pause, or hand the lock
+// over if it has ended too often. With oneShot, the term ends.
+type policy struct {
+	oneShot bool
+	budget  int
+	window  time.Duration
+	margin  time.Duration // the work may only start that long before the deadline
+	clock   lease.Clock
+	log     *slog.Logger
+	failed  func(code int) // Events.Failed
+}
+
+// ending is how one run of the work ended.
+type ending struct {
+	process.Exit
+	why string // set if podmaster ended it, or it could not start
+}
+
+func (e ending) String() string {
+	if e.why != "" {
+		return e.why
+	}
+	return e.Exit.String()
+}
+
+// OK reports whether the work ended by itself and successfully.
+func (e ending) OK() bool { return e.why == "" && e.Exit.OK() }
+
+// lead calls runOnce again and again during one term. If one-shot work ends because podmaster was
+// stopped, lead returns how it ended, because the caller must know whether the work was finished.
+func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce func(context.Context, *lease.Term) (ending, error)) error {
+	crashes := budget{limit: p.budget, window: p.window}
+	pause := backoff.Backoff{Base: DefaultRestartPause, Max: 10 * time.Second}
+	log := p.log.With("token", term.Token())
+	for {
+		start := p.clock.Now()
+		end, err := runOnce(ctx, term)
+		if err != nil {
+			return err
+		}
+		stopped := ctx.Err() != nil
+		switch {
+		case stopped && (!p.oneShot || !errors.Is(context.Cause(ctx), lease.ErrStopped)):
+			return nil
+		case p.oneShot && (end.OK() || stopped && end.Exit.OK()):
+			return nil
+		case p.oneShot:
+			return &ExitError{Exit: end.Exit, Why: end.why}
+		}
+		if end.why == "" && end.Code > 0 {
+			call(p.failed, end.Code)
+		}
+		now := p.clock.Now()
+		if now-start > p.window {
+			pause.Reset()
+		}
+		if crashes.spend(now) {
+			log.Warn("the crash budget is used up: the term is handed over", "work", what, "how", end.String(), "ends", crashes.used(), "within", p.window)
+			return &lease.Yield{Reason: fmt.Sprintf("crashed: %d ends within %v, the last one: %s", crashes.used(), p.window, end)}
+		}
+		wait := pause.Next()
+		if term.Valid() {
+			log.Warn("the work ended and is restarted", "work", what, "how", end.String(), "pause", wait)
+		} else { // after a freeze beyond the deadline, this may run before the elector has noticed
+			log.Warn("the work ended with its term", "work", what, "how", end.String())
+		}
+		if !sleep(ctx, wait) || !p.awaitTerm(ctx, term) {
+			return nil
+		}
+	}
+}
+
+// awaitTerm waits until the work may start. If it can be suspended, the term continues for a while
+// after its deadline, and the next renewal extends it. awaitTerm returns false if ctx ends first.
+func (p policy) awaitTerm(ctx context.Context, term *lease.Term) bool {
+	for {
+		deadline, moved := term.Deadline()
+		if p.clock.Now() < deadline-p.margin {
+			return true
+		}
+		select {
+		case <-moved:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// ExitError is returned when one-shot work did not end successfully.
+type ExitError struct {
+	Exit process.Exit
+	Why  string // if the exit status does not say enough
+}
+
+func (e *ExitError) Error() string {
+	if e.Why != "" {
+		return "the work ended: " + e.Why
+	}
+	return "the work ended: " + e.Exit.String()
+}
+
+// sleep waits for d, or until ctx ends. It reports whether it waited for all of d.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,197 @@
+package bootstrap
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// command is what all commands of this package share while they run.
+type command struct {
+	cfg        Config
+	cluster    *config.Cluster
+	self       config.Master
+	journal    *journal
+	began      time.Time
+	lastReason string   // the last reason for waiting that was printed
+	late       sync.Map // the members that sayLate has named during this step
+	result     Result
+}
+
+func newCommand(cfg Config) command {
+	if cfg.Progress == nil {
+		cfg.Progress = io.Discard
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = logging.Discard()
+	}
+	if cfg.File == "" {
+		cfg.File = cfg.Layout.ConfigFile()
+	}
+	if cfg.Witnesses == nil {
+		cfg.Witnesses = func(ctx context.Context, c *config.Cluster) api.Witnesses {
+			return api.AskWitnesses(ctx, c, cfg.Layout, cfg.Logger)
+		}
+	}
+	return command{cfg: cfg, began: time.Now()}
+}
+
+// openJournal starts the journal of the command called name, and returns the previous command's
+// record.
+func (c *command) openJournal(name string) (last Record, err error) {
+	if c.journal, last, err = openJournal(c.cfg.Layout, name); err != nil {
+		return Record{}, err
+	}
+	c.journal.Master, c.journal.onEntry = c.self.Name, c.cfg.Journaled
+	return last, nil
+}
+
+// sayResuming says so if the previous run of this command was interrupted.
+func (c *command) sayResuming(last Record) {
+	if cut := last.InterruptedAt(); cut != "" && last.Command == c.journal.Command {
+		c.say("continuing: the previous run was interrupted at the step %s", cut)
+	}
+}
+
+// step is one step of a command, recorded in the journal.
+type step struct {
+	name string
+	do   func(context.Context) (note string, err error)
+}
+
+func names(steps []step) []string {
+	var names []string
+	for _, s := range steps {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+// runSteps runs the steps in order. It stops if this machine turns out to be a spare: the
+// remaining steps follow when it replaces a master.
+func (c *command) runSteps(ctx context.Context, steps []step) error {
+	for _, s := range steps {
+		if err := c.runStep(ctx, s); err != nil || c.result.Spare {
+			return err
+		}
+	}
+	return nil
+}
+
+// runStep runs one step, and records its beginning and its end in the journal.
+func (c *command) runStep(ctx context.Context, s step) error {
+	if err := ctx.Err(); err != nil {
+		return context.Cause(ctx)
+	}
+	began := time.Now()
+	c.late.Clear()
+	if err := c.journal.begin(s.name); err != nil {
+		return err
+	}
+	note, err := s.do(ctx)
+	if err != nil {
+		if !strings.HasPrefix(err.Error(), s.name+": ") {
+			err = fmt.Errorf("%s: %w", s.name, err)
+		}
+		return fmt.Errorf("%s: %w", c.self.Name, err)
+	}
+	if err := c.journal.done(note); err != nil {
+		return err
+	}
+	c.result.Steps = append(c.result.Steps, StepResult{s.name, note, time.Since(began).Seconds()})
+	if note != "" {
+		c.say("%s: %s", s.name, note)
+	}
+	return nil
+}
+
+// say prints a line that begins with the elapsed time, and indents further lines.
+func (c *command) say(format string, args ...any) {
+	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
+	fmt.Fprintf(c.cfg.Progress, "%6.1fs  %s\n", time.Since(c.began).Seconds(), text)
+}
+
+// sayWaiting prints the reason for waiting, unless it is the one printed last.
+func (c *command) sayWaiting(why string) {
+	if why != c.lastReason {
+		c.lastReason = why
+		c.say("waiting: %s", why)
+	}
+}
+
+// sayLate says that the command waits for the answer of an etcd member, once in each step.
+func (c *command) sayLate(endpoint string) {
+	if _, said := c.late.LoadOrStore(endpoint, true); said {
+		return
+	}
+	for _, m := range c.cluster.Masters {
+		if m.EtcdClientURL() == endpoint {
+			endpoint = m.Name + " (" + endpoint + ")"
+		}
+	}
+	c.say("waiting: no answer yet from the etcd member of %s", endpoint)
+}
+
+// timedOut returns the error of a wait that ended without success.
+func timedOut(ctx context.Context, why, hint string) error {
+	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
+		return context.Cause(ctx)
+	}
+	e := exitcode.Errorf(exitcode.TimedOut, "timed out: %s", why)
+	if hint == "" {
+		hint = "run the same command again to continue, with a longer --timeout if needed"
+	}
+	return e.WithHint("%s", hint)
+}
+
+// pauseTime is the pause between two attempts at something that depends on others.
+const pauseTime = 300 * time.Millisecond
+
+// pause waits for pauseTime. It returns false if ctx ends.
+func pause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pauseTime):
+		return true
+	}
+}
+
+func (c *command) etcdTLS() (*tls.Config, error) {
+	files := etcdcluster.ClientFiles(c.cfg.Layout)
+	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+}
+
+// admin returns an etcd client that can change members. It uses this machine's certificate.
+func (c *command) admin() (*etcdcluster.Admin, error) {
+	tlsConfig, err := c.etcdTLS()
+	if err != nil {
+		return nil, err
+	}
+	return etcdcluster.NewAdmin(etcdcluster.AdminConfig{
+		Endpoints: c.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: c.cfg.Logger, Late: c.sayLate,
+	}), nil
+}
+
+func (c *command) etcdClient() (*clientv3.Client, error) {
+	tlsConfig, err := c.etcdTLS()
+	if err != nil {
+		return nil, err
+	}
+	return clientv3.New(clientv3.Config{Endpoints: c.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: zap.NewNop(), DialTimeout: 2 * time.Second})
+}

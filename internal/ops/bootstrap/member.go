@@ -1,0 +1,286 @@
+package bootstrap
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// intent gets this machine the permission to start a member: to create the cluster, or to take
+// the place that the cluster has added for it.
+func (r *run) intent(ctx context.Context) (string, error) {
+	own, err := readLocalState(r.cfg.Layout, r.cluster)
+	if err != nil {
+		return "", err
+	}
+	if own.Phase == rendezvous.Member {
+		return r.resume(ctx, own)
+	}
+	if r.standsBy() { // the cluster exists, and its agent is at the rendezvous
+		return r.joinOrStandBy(ctx)
+	}
+	n, err := r.agree(ctx)
+	if err != nil {
+		return "", err
+	}
+	switch n.Do {
+	case Create:
+		if err := r.createCluster(); err != nil {
+			return "", err
+		}
+		r.enterPhase(rendezvous.Member)
+		return "this machine creates the cluster: " + n.Why, nil
+	case Join:
+		return r.joinOrStandBy(ctx)
+	default:
+		return "", fmt.Errorf("this machine is not a member, but was told to %s", n.Do)
+	}
+}
+
+// joinOrStandBy makes this machine a member, or a spare if all places are taken.
+func (r *run) joinOrStandBy(ctx context.Context) (string, error) {
+	note, err := r.join(ctx)
+	if err == nil && !r.result.Spare {
+		r.enterPhase(rendezvous.Member)
+		r.journal.Spare = nil
+	}
+	return note, err
+}
+
+// createCluster writes the permission to start the first member of a new cluster. The cluster's
+// token is unique, so that no member of an earlier cluster with the same name can join.
+func (r *run) createCluster() error {
+	self := etcdcluster.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}
+	in := etcdcluster.NewIntent(r.cluster.Name, r.self.Name, []etcdcluster.Peer{self})
+	in.Token = r.cluster.Name + "-" + strings.ToLower(rand.Text()[:10])
+	return etcdcluster.WriteIntent(r.cfg.Layout.State(), r.cfg.Layout.EtcdData(), in)
+}
+
+// resume is for a machine that already has its permission. It checks whether the cluster still
+// lists its member, if anybody answers.
+func (r *run) resume(ctx context.Context, own localState) (string, error) {
+	if own.HasIntent && own.Intent.Action == etcdcluster.Create && own.Intent.State == etcdcluster.Pending {
+		return "this machine creates the cluster, as decided earlier", nil
+	}
+	known, err := r.isMember(ctx, own)
+	switch {
+	case exitcode.Of(err) == exitcode.Refused: // this disk is a copy
+		return "", err
+	case errors.Is(err, etcdcluster.ErrUnreachable) && !own.Lost():
+		return "this machine is a member", nil // according to its own data, and nobody contradicts
+	case err != nil && !own.Lost():
+		return "", err
+	case !known && own.HasData:
+		return "", exitcode.Errorf(exitcode.Refused, "the cluster has removed this machine's member (%s), and it cannot return", own.Intent.MemberID).
+			WithHint("hactl reset on this machine, then hactl join, makes it a new master")
+	case !known || own.Lost():
+		return r.join(ctx) // its place or its data are gone
+	}
+	return "this machine is a member", nil
+}
+
+// isMember reports whether the cluster lists this machine's member. It refuses a copy of a running
+// master.
+func (r *run) isMember(ctx context.Context, own localState) (bool, error) {
+	admin, err := r.admin()
+	if err != nil {
+		return false, err
+	}
+	ms, err := admin.Members(ctx)
+	if err != nil {
+		return false, err
+	}
+	if i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID }); i >= 0 {
+		if at, err := r.checkOriginal(ms[i]); at == elsewhere {
+			return true, err
+		}
+	}
+	return listsMember(ms, own), nil
+}
+
+// listsMember reports whether ms has the member of own. It returns true if no member of the same
+// cluster has answered.
+func listsMember(ms []etcdcluster.MemberStatus, own localState) bool {
+	if own.Intent.MemberID == "" {
+		return true
+	}
+	listed := false
+	for _, m := range ms {
+		if m.IDText == own.Intent.MemberID {
+			return true
+		}
+		// Only members of the same cluster can tell.
+		listed = listed || m.IDText != "" && m.ClusterID == own.Intent.ClusterID
+	}
+	return !listed
+}
+
+// join gets this machine a place as a learner. A cluster can only have one learner at a time, so
+// this may have to wait for other machines.
+func (r *run) join(ctx context.Context) (string, error) {
+	admin, err := r.admin()
+	if err != nil {
+		return "", err
+	}
+	for {
+		note, err := r.takePlace(ctx, admin)
+		if err == nil {
+			return note, nil
+		}
+		if errors.Is(err, errNoPlace) {
+			return r.standBy(ctx)
+		}
+		var final *exitcode.Error
+		if errors.As(err, &final) {
+			return "", err
+		}
+		r.sayWaiting(why(err))
+		if !pause(ctx) {
+			return "", waitError(ctx, err)
+		}
+	}
+}
+
+// why returns the reason to wait in words that stay the same from one attempt to the next.
+func why(err error) string {
+	if errors.Is(err, etcdcluster.ErrUnreachable) {
+		return "no etcd member of the cluster answers yet"
+	}
+	return err.Error()
+}
+
+// waitError is the error of a wait for etcd that ended with ctx: etcd's refusal, if that was the
+// reason, or else timedOut.
+func waitError(ctx context.Context, err error) error {
+	var refused *etcdcluster.RefusedError
+	if errors.As(err, &refused) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
+	}
+	return timedOut(ctx, err.Error(), "hactl status on a running master")
+}
+
+// takePlace tries to join once. An *exitcode.Error is final; the causes of other errors may pass.
+func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, error) {
+	ms, err := admin.Members(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := duplicate(ms, r.self.Name, r.self.EtcdPeerURL()); err != nil {
+		return "", err
+	}
+	_, err = etcdcluster.ReadIntent(r.cfg.Layout.State())
+	wasMember := err == nil
+	switch {
+	case r.cfg.InPlaceOf != "":
+		return r.takeOver(ctx, admin)
+	case hasPlace(ms, r.cluster, r.self, wasMember):
+	case wasMember:
+		return "", exitcode.Errorf(exitcode.Refused, "a spare has taken the place of %s", r.self.Name).WithHint("hactl reset, then hactl join, makes this machine a spare")
+	default:
+		return "", errNoPlace
+	}
+	steps, err := etcdcluster.MakeRoom(ms, etcdcluster.Peers(r.cluster))
+	if err != nil {
+		return "", err
+	}
+	var removed []string
+	for _, s := range steps {
+		r.say("%s", s)
+		if _, err := admin.Do(ctx, s); err != nil {
+			return "", err
+		}
+		removed = append(removed, s.Peer.Name)
+	}
+	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
+	if err != nil {
+		return "", err
+	}
+	done, err := admin.Replace(ctx, cfg)
+	if err != nil {
+		return "", err
+	}
+	note := "this machine joins the cluster as a learner"
+	if slices.ContainsFunc(done.Steps, func(s etcdcluster.Step) bool { return s.Kind == etcdcluster.Remove }) {
+		note += ", and replaces the member of the same name, whose data are lost"
+	}
+	if len(removed) > 0 {
+		note += "; removed before, since dead and not in the configuration: " + list(removed)
+	}
+	return note, nil
+}
+
+// duplicate refuses a machine whose name or address belongs to a member that answers, which must
+// be another machine.
+func duplicate(ms []etcdcluster.MemberStatus, name, peerURL string) error {
+	for _, m := range ms {
+		if m.IDText == "" || !m.Reachable || m.Name == "" {
+			continue
+		}
+		if m.Name == name || slices.Contains(m.PeerURLs, peerURL) {
+			return exitcode.Errorf(exitcode.Refused, "another machine is already the member %s at %s, and answers", m.Name, strings.Join(m.PeerURLs, ", ")).
+				WithHint("give this machine its own name and address in cluster.yaml; to replace the other one, stop it first")
+		}
+	}
+	return nil
+}
+
+// etcd starts the member and waits until it is active.
+func (r *run) etcd(ctx context.Context) (string, error) {
+	if r.cluster.HasSpares() { // until now only the agent would have started at boot
+		want, _, err := r.unitFiles(ctx)
+		if err == nil {
+			err = r.cfg.Systemd.Install(ctx, want)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	if err := r.cfg.Systemd.Enable(ctx, r.order...); err != nil {
+		return "", err
+	}
+	finishAnnouncing := r.announceAddress(ctx)
+	err := r.bringUp(ctx, systemd.FileName(master.Etcd))
+	return "", errors.Join(err, finishAnnouncing(err == nil))
+}
+
+// vote waits until the member is a voter. The voters' agents also promote learners; it does not
+// matter who is first.
+func (r *run) vote(ctx context.Context) (string, error) {
+	admin, err := r.admin()
+	if err != nil {
+		return "", err
+	}
+	own, err := readLocalState(r.cfg.Layout, r.cluster)
+	if err != nil {
+		return "", err
+	}
+	for {
+		m, err := admin.Member(ctx, own.Intent.MemberID)
+		if err == nil {
+			if m.Role == etcdcluster.Voter || m.Role == etcdcluster.Leader {
+				return fmt.Sprintf("member %s is a voter", m.IDText), nil
+			}
+			err = fmt.Errorf("the role of member %s is not known yet", m.IDText)
+			if m.Role == etcdcluster.Learner {
+				r.sayWaiting("the member is fetching the data, then it becomes a voter")
+				step := etcdcluster.Step{Kind: etcdcluster.Promote, Peer: etcdcluster.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
+				if _, err = admin.Do(ctx, step); err == nil {
+					continue
+				}
+			}
+		}
+		r.cfg.Logger.Debug("the member does not vote yet", "err", err)
+		if !pause(ctx) {
+			return "", waitError(ctx, err)
+		}
+	}
+}

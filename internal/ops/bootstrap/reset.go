@@ -1,0 +1,292 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// The steps of reset.
+const (
+	StepStop  = "stop"  // stop all units
+	StepUndo  = "undo"  // remove their files
+	StepKeys  = "keys"  // remove certificates, keys and kubeconfigs
+	StepState = "state" // remove everything else
+)
+
+// ResetSteps lists the names of reset's steps in order.
+func ResetSteps() []string { return names((&resetting{}).steps()) }
+
+func (r *resetting) steps() []step {
+	return []step{
+		{StepStop, r.stopAll},
+		{StepUndo, r.removeUnits},
+		{StepKeys, r.removeKeys},
+		{StepState, r.removeState},
+	}
+}
+
+// resetting is a reset in progress.
+type resetting struct{ command }
+
+// ResetConfig is what Reset needs.
+type ResetConfig struct {
+	Config
+	// Force wipes even a voter of a cluster.
+	Force bool
+	// Confirm asks the user before anything is removed; nil: do not ask.
+	Confirm func(question string) (bool, error)
+}
+
+// Reset removes what hactl put on this machine: units, keys, state. The configuration, the token
+// and backups stay; it warns about a token that may still be valid. It refuses while the machine
+// is a voter, since that would leave its cluster with a dead member. The Result is nil if the
+// user declined.
+func Reset(ctx context.Context, cfg ResetConfig) (*Result, error) {
+	r := &resetting{newCommand(cfg.Config)}
+	r.result = Result{DryRun: cfg.DryRun, Steps: []StepResult{}}
+	if err := r.mayReset(ctx, cfg.Force); err != nil {
+		return nil, err
+	}
+	paths, units, err := r.leftovers()
+	if err != nil {
+		return nil, err
+	}
+	if cfg.DryRun {
+		fmt.Fprintf(r.cfg.Progress, "would stop and remove %s\nwould remove %s\n", orNothing(units), orNothing(paths))
+		return &r.result, nil
+	}
+	if cfg.Confirm != nil && len(paths)+len(units) > 0 {
+		yes, err := cfg.Confirm(fmt.Sprintf("Wipe this machine: %s and %s?%s", orNothing(units), orNothing(paths), recoveryKeyWarning(cfg.Layout)))
+		if err != nil || !yes {
+			return nil, err
+		}
+	}
+	if _, err := r.openJournal(CommandReset); err != nil {
+		return nil, err
+	}
+	defer r.journal.close()
+	r.journal.Restart, r.journal.InPlace, r.journal.Spare = nil, nil, nil
+	if err := r.runSteps(ctx, r.steps()); err != nil {
+		return &r.result, err
+	}
+	// The journal is removed last: until then, running the command again continues.
+	return &r.result, r.removeAll([]string{JournalFile(cfg.Layout), filepath.Join(cfg.Layout.State(), "bootstrap.lock")})
+}
+
+func orNothing(names []string) string {
+	if len(names) == 0 {
+		return "nothing"
+	}
+	return list(names)
+}
+
+// mayReset refuses to wipe a voter, or data that may be a voter's if nobody can tell: they may be
+// the only copy.
+func (r *resetting) mayReset(ctx context.Context, force bool) error {
+	var err error
+	if r.cluster, err = config.Load(r.cfg.Layout); err != nil {
+		if errors.Is(err, fs.ErrNotExist) || force {
+			return nil
+		}
+		return err
+	}
+	r.result.Cluster = r.cluster.Name
+	if force {
+		return nil
+	}
+	unknown := func(err error) error {
+		return exitcode.Errorf(exitcode.Refused, "cannot tell whether this machine is a voter of cluster %s: %w", r.cluster.Name, err).
+			WithHint("start etcd here and on the other masters; or, if nobody needs the data in %s: hactl reset --force", r.cfg.Layout.EtcdData())
+	}
+	own, err := readLocalState(r.cfg.Layout, r.cluster)
+	if err != nil {
+		return unknown(err)
+	}
+	if own.Phase != rendezvous.Member || own.HasIntent && own.Intent.State == etcdcluster.Pending && !own.HasData {
+		return nil // it was never started as a member
+	}
+	admin, err := r.admin()
+	if err != nil {
+		return unknown(err)
+	}
+	ms, err := admin.Members(ctx)
+	if err != nil {
+		return unknown(err)
+	}
+	if own.Intent.MemberID == "" {
+		return unknown(errors.New("it has etcd's data, but no record of which member they belong to"))
+	}
+	i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID })
+	if i < 0 {
+		return nil
+	}
+	switch at, err := r.checkOriginal(ms[i]); {
+	case at == elsewhere:
+		r.say("this machine has a copy of the disk of master %s, which runs at %s and is left alone", ms[i].Name, hostOf(ms[i].Endpoint))
+		return nil
+	case ms[i].Role == etcdcluster.Learner:
+		return nil
+	case err != nil:
+		return err
+	}
+	hint := "hactl leave first"
+	if leaveGuard(ms, etcdcluster.Step{Kind: etcdcluster.Remove, ID: own.Intent.MemberID}) != nil {
+		hint = "bring the other masters up, then hactl leave; to end the cluster: hactl reset --force"
+	}
+	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it", r.cluster.Name, own.Intent.MemberID).
+		WithHint("%s", hint)
+}
+
+// leftovers lists the files and units that there are to remove.
+func (r *resetting) leftovers() (paths, units []string, err error) {
+	for _, p := range append(keyPaths(r.cfg.Layout), r.cfg.Layout.State()) {
+		if _, err := os.Lstat(p); err == nil {
+			paths = append(paths, p)
+		}
+	}
+	paths = append(paths, r.interruptedWrites()...)
+	units, err = r.cfg.Systemd.Rendered()
+	return paths, units, err
+}
+
+// keyPaths are the certificates and keys, and the files that hactl wrote beside them.
+func keyPaths(l layout.Layout) []string {
+	paths := append(keyFolders(l), pki.Kubeconfigs(l.Kubernetes())...)
+	return append(append(paths, kube.EncryptionFile(l)), kube.OwnFiles(l)...)
+}
+
+// keyFolders are the folder of keys, and those into which restores moved other keys.
+func keyFolders(l layout.Layout) []string {
+	aside, _ := filepath.Glob(master.SecretsAsidePattern(l))
+	return append([]string{l.PKI()}, aside...)
+}
+
+// recoveryKeyWarning warns if keys that open backups are removed: they may be the last copies.
+func recoveryKeyWarning(l layout.Layout) string {
+	var files []string
+	for _, folder := range keyFolders(l) {
+		file := filepath.Join(folder, pki.RecoveryKeyFile)
+		if _, err := os.Stat(file); err == nil {
+			files = append(files, file)
+		}
+	}
+	if len(files) == 0 {
+		return ""
+	}
+	return " This removes a key that opens backups: copy " + strings.Join(files, " and ") + " first, if no other machine has it."
+}
+
+// tokenFile is the path of this master's token.
+func (r *resetting) tokenFile() string {
+	if r.cluster == nil {
+		return r.cfg.Layout.TokenFile()
+	}
+	return r.cfg.Layout.Under(r.cluster.Token.File)
+}
+
+// interruptedWrites lists temporary files that interrupted writes left. They can contain keys or
+// the token.
+func (r *resetting) interruptedWrites() (left []string) {
+	for _, p := range append(keyPaths(r.cfg.Layout), r.tokenFile()) {
+		left = append(left, atomicfile.Leftovers(p)...)
+	}
+	return left
+}
+
+func (r *resetting) removeKeys(context.Context) (string, error) {
+	return "keys are removed" + tokenWarning(r.tokenFile(), time.Now()), r.removeAll(append(keyPaths(r.cfg.Layout), r.interruptedWrites()...))
+}
+
+// tokenWarning warns if the token, which is not removed, may still let machines join.
+func tokenWarning(file string, now time.Time) string {
+	text, err := os.ReadFile(file)
+	token, _ := pki.FindToken(text)
+	if err != nil || pki.TokenValid(token, now) != nil {
+		return ""
+	}
+	until := ""
+	if t, err := pki.TokenUntil(token); err == nil && !t.IsZero() {
+		until = " until " + t.UTC().Format(time.RFC3339)
+	}
+	return fmt.Sprintf("; the token in %s stays: whoever has it may still get the cluster's keys%s (hactl token revoke, on a running master, ends that)", file, until)
+}
+
+// removeAll removes paths, except backups and what is mounted in them; it reports those. Only
+// hactl's own directories are emptied if they are mount points.
+func (r *resetting) removeAll(paths []string) error {
+	l := r.cfg.Layout
+	var errs []error
+	for _, p := range paths {
+		remove := mounts.RemoveAll
+		if slices.Contains([]string{l.EtcdData(), l.Rehearsal(), l.PKI(), l.Run()}, p) {
+			remove = mounts.Wipe
+		}
+		kept, err := remove(p, r.backupDirs()...)
+		for _, dir := range kept {
+			r.say("%s stays: it is a mount point, or has backups", dir)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// backupDirs are the backups' destinations on this machine.
+func (r *resetting) backupDirs() (dirs []string) {
+	if r.cluster == nil {
+		return nil
+	}
+	for _, to := range r.cluster.Etcd.Backup.To {
+		if u, err := url.Parse(to); err == nil && u.Scheme == "dir" {
+			dirs = append(dirs, r.cfg.Layout.Under(u.Path))
+		}
+	}
+	return dirs
+}
+
+func (r *resetting) removeUnits(ctx context.Context) (string, error) {
+	if r.cfg.Layout.Root == "" {
+		if err := r.cfg.Systemd.LeaveHardwareWatchdog(ctx); err != nil {
+			return "", err
+		}
+	}
+	names, err := r.cfg.Systemd.Rendered()
+	if err != nil || len(names) == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("%d unit files are removed", len(names)), r.cfg.Systemd.Remove(ctx, names...)
+}
+
+// removeState removes everything except the journal, which records that.
+func (r *resetting) removeState(context.Context) (string, error) {
+	l := r.cfg.Layout
+	entries, err := os.ReadDir(l.State())
+	if err != nil {
+		return "", err
+	}
+	var paths []string
+	for _, e := range entries {
+		if p := filepath.Join(l.State(), e.Name()); p != JournalFile(l) && e.Name() != "bootstrap.lock" {
+			paths = append(paths, p)
+		}
+	}
+	return "state is removed", r.removeAll(append(paths, l.Run()))
+}

@@ -1,0 +1,47 @@
+package bootstrap
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/mounts/mountstest"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// etcd's own disk is emptied. Other mounts stay, and so do backups, wherever they are.
+func TestResetKeepsMountsAndBackups(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	l, cluster := layout.Layout{Root: t.TempDir()}, testCluster()
+	cluster.Etcd.Backup.To = []string{"dir:///var/lib/hactl/etcd/backups"}
+	text, err := config.Marshal(cluster)
+	if err := errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	share, backup := filepath.Join(l.State(), "share"), filepath.Join(l.EtcdData(), "backups/1")
+	data, shared := mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share)
+	if err := errors.Join(os.Mkdir(filepath.Dir(backup), 0o700), os.WriteFile(backup, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var said bytes.Buffer
+	if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Systemd: bare{}, Progress: &said}, Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(data); err == nil {
+		t.Error("etcd's data is left")
+	}
+	for _, file := range []string{shared, backup} {
+		if _, err := os.Stat(file); err != nil {
+			t.Errorf("lost: %v", err)
+		}
+	}
+	if !strings.Contains(said.String(), share) {
+		t.Errorf("it does not name what stays: %s", &said)
+	}
+}

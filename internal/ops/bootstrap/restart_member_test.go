@@ -1,0 +1,84 @@
+package bootstrap
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// installer is a fake systemd whose unit files can be outdated.
+type installer struct {
+	recorder
+	outdated  []string
+	installed []string
+}
+
+func (i *installer) Version(context.Context) (int, error) { return 252, nil }
+
+func (i *installer) Changed(want map[string][]byte) ([]string, error) {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(name string) bool { return !slices.Contains(i.outdated, name) }), nil
+}
+
+func (i *installer) Install(_ context.Context, want map[string][]byte) error {
+	i.installed = slices.Sorted(maps.Keys(want))
+	return nil
+}
+
+// An API server's new flags may need an etcd member of the same release. If hactl was upgraded, but
+// the member not restarted, an upgrade of Kubernetes must restart that first, even if it is
+// interrupted in between.
+func TestTheMemberRestartsBeforeTheAPIServer(t *testing.T) {
+	for _, c := range []struct {
+		what      string
+		outdated  []string
+		journal   []string
+		units     []string
+		restarted []string
+	}{
+		{"all are of this release", nil, nil, []string{apiServerUnit}, []string{apiServerUnit}},
+		{"hactl was upgraded", []string{etcdUnit, apiServerUnit}, nil, []string{apiServerUnit}, []string{etcdUnit, apiServerUnit}},
+		{"the same, interrupted", nil, []string{etcdUnit}, []string{apiServerUnit}, []string{etcdUnit, apiServerUnit}},
+		{"both anyway", []string{etcdUnit}, nil, []string{apiServerUnit, etcdUnit}, []string{etcdUnit, apiServerUnit}},
+	} {
+		l := layout.Layout{Root: t.TempDir()}
+		if err := l.MkdirAll(); err != nil {
+			t.Fatal(err)
+		}
+		sd := &installer{outdated: c.outdated}
+		r := newRun(Config{Layout: l, Systemd: sd, Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"})
+		r.cluster = config.Default()
+		r.cluster.Name, r.cluster.Masters = "prod", []config.Master{{Name: m1, Address: "127.0.9.1"}}
+		r.self = r.cluster.Masters[0]
+		j, _ := open(t, l, CommandBootstrap)
+		r.journal = j
+		for _, u := range c.journal {
+			if err := j.mustRestart(u, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := r.renderAPIServer(t.Context(), c.units); err != nil {
+			t.Fatalf("%s: %v", c.what, err)
+		}
+		if !slices.Equal(r.order, c.restarted) || !slices.Equal(sd.installed, slices.Sorted(slices.Values(c.restarted))) {
+			t.Errorf("%s: restarted %v, installed %v, want %v", c.what, r.order, sd.installed, c.restarted)
+		}
+
+		// Nothing changes if the API server could not reach etcd afterwards.
+		other, err := net.Listen("tcp", r.cluster.EtcdLocalAddress(r.self))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sd.installed = nil
+		if err := r.renderAPIServer(t.Context(), c.units); exitcode.Of(err) != exitcode.Refused || sd.installed != nil {
+			t.Errorf("%s: the port is taken: %v, installed %v", c.what, err, sd.installed)
+		}
+		_ = other.Close()
+		j.close()
+	}
+}

@@ -1,0 +1,91 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
+)
+
+// The named units restart with the new programs, one at a time, and the others keep running.
+func TestRestartOfNamedUnits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
+		r := newRun(Config{Layout: l, Systemd: sd})
+		r.cluster = &config.Cluster{Masters: make([]config.Master, 3)}
+		r.takeTurn = func(_ context.Context, unit string) (func(), error) {
+			sd.calls = append(sd.calls, "turn of "+unit)
+			return func() { sd.calls = append(sd.calls, "end of turn") }, nil
+		}
+		j, _ := open(t, l, CommandBootstrap)
+		defer j.close()
+		r.journal = j
+		if err := r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		want := []string{
+			"turn of podmaster@a.service", "restart podmaster@a.service", "end of turn",
+			"turn of podmaster@b.service", "restart podmaster@b.service", "end of turn", "start " + Target,
+		}
+		if !slices.Equal(sd.calls, want) || len(j.Restart) > 0 {
+			t.Errorf("%q, want\n%q; to be restarted still: %v", sd.calls, want, j.Restart)
+		}
+	})
+}
+
+// A restart waits until a user's command on the same machine has ended, but not forever.
+func TestRestartWaitsForOtherCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout.Layout{Root: t.TempDir()}
+		r := newRun(Config{Layout: l})
+		other, _ := open(t, l, CommandLeave)
+		short, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := r.awaitJournal(short); !errors.Is(err, etcdcluster.ErrCommandRuns) {
+			t.Errorf("after a minute: %v", err)
+		}
+		time.AfterFunc(time.Minute, other.close)
+		if err := r.awaitJournal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.journal.close()
+	})
+}
+
+// A master that has left its cluster meanwhile is not started again.
+func TestNoRestartAfterLeave(t *testing.T) {
+	l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
+	text, err := config.Marshal(testCluster())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	in := etcdcluster.NewIntent("test", m1, []etcdcluster.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
+	if err := etcdcluster.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
+		t.Fatal(err)
+	}
+	if err := CheckMaster(l, testCluster()); err != nil {
+		t.Errorf("a master: %v", err)
+	}
+	if err := etcdcluster.MarkRemoved(l.State()); err != nil {
+		t.Fatal(err)
+	}
+	err = Restart(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Systemd: sd}, "podmaster@a.service")
+	if _, begun := ReadJournal(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
+		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
+	}
+}

@@ -1,0 +1,210 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// start starts everything else. The agent needs the rendezvous's port, so that is closed first.
+func (r *run) start(ctx context.Context) (string, error) {
+	r.closeRendezvous()
+	if err := r.settleRestore(); err != nil { // its member votes, and its units are enabled
+		return "", err
+	}
+	// First restart the running units that changed, one after the other; then start the rest
+	// together.
+	for _, name := range r.order {
+		s, err := r.cfg.Systemd.State(ctx, name)
+		if err != nil {
+			return "", err
+		}
+		switch {
+		case !slices.Contains(r.journal.Restart, name):
+		case s.Active == units.Active || s.Active == units.Activating:
+			err := r.bringUp(ctx, name)
+			if err != nil && r.lacksSpace(ctx, name) {
+				err = r.journal.restarted(name) // systemd keeps trying to start it, with the new file
+			}
+			if err != nil {
+				return "", err
+			}
+		default: // it will start with the new file
+			if err := r.journal.restarted(name); err != nil {
+				return "", err
+			}
+		}
+	}
+	if err := r.cfg.Systemd.Start(ctx, Target); err != nil {
+		return "", err
+	}
+	return "all units are running", r.awaitActive(ctx)
+}
+
+// settleRestore ends a pending restore, whether it was completed or abandoned.
+func (r *run) settleRestore() error {
+	l := r.cfg.Layout
+	if _, pending := checkpoint.Pending(l); !pending {
+		return checkpoint.Finish(l) // the record may be unreadable
+	}
+	own, err := ownGeneration(l)
+	if err != nil {
+		return err
+	}
+	return checkpoint.Settle(l, own.ClusterID)
+}
+
+// bringUp makes one unit run with its current file, and returns when it is active.
+func (r *run) bringUp(ctx context.Context, name string) error {
+	s, err := r.cfg.Systemd.State(ctx, name)
+	if err != nil {
+		return err
+	}
+	stopPrinting := r.printStatus(ctx, name)
+	defer stopPrinting()
+	// A unit that is still starting uses the old file, and may never become active.
+	if !slices.Contains(r.journal.Restart, name) || s.Active != units.Active && s.Active != units.Activating {
+		if err := r.cfg.Systemd.Start(ctx, name); err != nil {
+			return r.unitError(ctx, name, err)
+		}
+		return r.journal.restarted(name)
+	}
+	if slices.Contains(r.journal.InPlace, name) && s.Active == units.Active {
+		err := systemd.Succeed(ctx, r.cfg.Systemd, name)
+		if err == nil {
+			r.say("%s switched to the new settings without a restart", name)
+			return r.journal.restarted(name)
+		}
+		r.say("%s is restarted, since it could not switch to the new settings without: %v", name, err)
+	}
+	release, err := r.takeTurn(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	r.say("restarting %s, whose settings changed", name)
+	return r.restart(ctx, name)
+}
+
+// restart stops a unit and starts it with its current file.
+func (r *run) restart(ctx context.Context, name string) error {
+	service := systemd.FileName(master.Balancer)
+	// A balancer that stops first finishes its connections, for up to ten seconds. Its socket
+	// would keep accepting new ones, which would wait that long.
+	otherFrontDoors := len(r.cluster.Masters) > 1
+	if name != Socket && (name != service || !otherFrontDoors) {
+		if err := r.cfg.Systemd.Restart(ctx, name); err != nil {
+			return r.unitError(ctx, name, err)
+		}
+		return r.journal.restarted(name)
+	}
+	// So the socket is stopped as well, as it must be if its own address changed. Refused clients
+	// go to another master's front door at once.
+	for _, step := range []struct {
+		do   func(context.Context, string) error
+		unit string
+	}{{r.cfg.Systemd.Stop, Socket}, {r.cfg.Systemd.Stop, service}, {r.cfg.Systemd.Start, Socket}, {r.cfg.Systemd.Start, service}} {
+		if err := step.do(ctx, step.unit); err != nil {
+			return r.unitError(ctx, step.unit, err)
+		}
+	}
+	if err := r.journal.restarted(service); err != nil {
+		return err
+	}
+	return r.journal.restarted(Socket)
+}
+
+// unitError adds the unit's last status to a timeout.
+func (r *run) unitError(ctx context.Context, name string, err error) error {
+	if ctx.Err() != nil {
+		why := name + " is not active"
+		short, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+		defer cancel()
+		if s, serr := r.cfg.Systemd.State(short, name); serr == nil && s.Status != "" {
+			why += ": " + s.Status
+		}
+		return timedOut(ctx, why, "journalctl -u "+name)
+	}
+	return err
+}
+
+// printStatus prints the status that a starting unit reports, until the returned func is called.
+func (r *run) printStatus(ctx context.Context, name string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		last := ""
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(2 * time.Second):
+			}
+			if s, err := r.cfg.Systemd.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
+				last = s.Status
+				r.say("%s: %s", name, s.Status)
+			}
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// awaitActive waits until every unit is active, and reports each one.
+func (r *run) awaitActive(ctx context.Context) error {
+	waiting := slices.Clone(r.order)
+	for {
+		var last string
+		for _, name := range slices.Clone(waiting) {
+			s, err := r.cfg.Systemd.State(ctx, name)
+			switch {
+			case err != nil && ctx.Err() == nil:
+				return err
+			case err == nil && s.Active == units.Active:
+				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
+				if name != Target {
+					r.say("%s is active", name)
+				}
+				continue
+			case err == nil && s.LastExit != "" && r.lacksSpace(ctx, name):
+				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
+				r.say("%s will start when etcd has space again", name)
+				continue
+			case err == nil && (s.Active == units.Inactive || s.Active == units.Failed):
+				// The target has been started, so this unit's job failed or was cancelled.
+				if err := r.cfg.Systemd.Start(ctx, name); err != nil {
+					r.cfg.Logger.Debug("a unit does not start yet", "unit", name, "err", err)
+				}
+			}
+			last = fmt.Sprintf("%s is %s", name, s.Active)
+			for _, more := range []string{s.Status, s.LastExit} {
+				if more != "" {
+					last += ": " + more
+				}
+			}
+		}
+		if len(waiting) == 0 {
+			return nil
+		}
+		if !pause(ctx) {
+			return timedOut(ctx, last, "journalctl -u "+waiting[0])
+		}
+	}
+}
+
+// lacksSpace reports whether a unit cannot start because etcd has no space left. That lasts until
+// every master has a larger quota, which this command may be about to give it.
+func (r *run) lacksSpace(ctx context.Context, name string) bool {
+	if !strings.HasPrefix(name, master.Podmaster) {
+		return false
+	}
+	report, err := r.cfg.Report(ctx, r.cluster)
+	return err == nil && outOfSpace(report)
+}

@@ -1,0 +1,141 @@
+package bootstrap
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+)
+
+func hintOf(err error) string {
+	var coded *exitcode.Error
+	if !errors.As(err, &coded) {
+		return ""
+	}
+	return coded.Hint
+}
+
+// restoreAgain restores over a running master whose keys were rotated, until this journal entry.
+func (m *machine) restoreAgain(database []byte, secrets rendezvous.Secrets, until string) {
+	m.t.Helper()
+	restore := &Restore{
+		Backup: "prod-2", Secrets: secrets, Generations: m.others,
+		Prepare: func(_ context.Context, cfg etcdcluster.Config) (*etcdcluster.Prepared, error) {
+			cfg.NoFsync = true
+			return etcdcluster.Prepare(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-2"})
+		},
+		Install: func() error {
+			_, err := master.MoveSecretsAside(m.layout)
+			return errors.Join(err, master.WriteSecrets(m.layout, m.cluster, secrets))
+		},
+	}
+	if _, err := m.run(m.t.Context(), Config{Restore: restore}, until); err != nil {
+		m.t.Fatalf("until %s: %v", until, err)
+	}
+}
+
+// A restore from before a rotation is given up at each stage. One command returns the master to its
+// data and its keys.
+func TestAnAbandonedRestoreIsUndone(t *testing.T) {
+	t.Parallel()
+	database, ms := snapshot(t, 1), newMachines(t, 1)
+	m, l := ms[0], ms[0].layout
+	secrets := restoreOn(t, database, ms, 0)
+	elsewhere := layout.Layout{Root: t.TempDir()}
+	_, err := master.EnsureSecrets(elsewhere, m.cluster)
+	rotated, err2 := os.ReadFile(kube.EncryptionFile(elsewhere))
+	if err := errors.Join(err, err2, os.WriteFile(kube.EncryptionFile(l), rotated, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		until, says string
+		mixed       bool // it has the old data and the backup's keys
+	}{
+		{StepQuiet + ":" + Done, "unfinished", false},
+		{StepFiles + ":" + Done, "unfinished", true},
+		{StepIntent + ":" + Done, "unfinished", false},
+		{started, "in the restored cluster", false},
+	} {
+		m.restoreAgain(database, secrets, c.until)
+		err := WithWayOut(l, true, context.Canceled)
+		if hint := hintOf(err); !strings.Contains(err.Error(), c.says) || !strings.Contains(hint, "the same command again") || !strings.Contains(hint, "hactl restore --undo") {
+			t.Errorf("Ctrl-C at %s: %v; %s", c.until, err, hint)
+		}
+		if c.mixed {
+			if _, err := m.run(t.Context(), Config{}, started); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--undo") {
+				t.Fatalf("bootstrap with keys that do not fit the data: %v", err)
+			}
+		}
+		undo, err := PlanUndo(l, "")
+		if err == nil {
+			_, err = undo.Run(t.Context(), m.name, m)
+		}
+		if err != nil {
+			t.Fatalf("undo at %s: %v", c.until, err)
+		}
+		if _, err := checkpoint.Open(l, undo.back); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("undo at %s: a copy stays, whose keys a later --put-back would take for the data's: %v", c.until, err)
+		}
+		if _, err := m.run(t.Context(), Config{}, started); err != nil {
+			t.Fatalf("bootstrap after the undo at %s: %v", c.until, err)
+		}
+		areRestored(t, ms) // from the first backup
+		key, err := os.ReadFile(kube.EncryptionFile(l))
+		if _, pending := checkpoint.Pending(l); err != nil || !bytes.Equal(key, rotated) || pending {
+			t.Errorf("after the undo at %s: its own key: %v, pending: %v, %v", c.until, bytes.Equal(key, rotated), pending, err)
+		}
+	}
+	if err := WithWayOut(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {
+		t.Errorf("Ctrl-C during the download: %v", err)
+	}
+	// The command that restored this cluster, once more, and again after that was interrupted.
+	for range 2 {
+		if again, err := m.restore(t.Context(), database, secrets, started); err != nil || !again.Repeated {
+			t.Errorf("the same backup again: repeated: %v, %v", again.Repeated, err)
+		}
+	}
+}
+
+// --undo is typed on every master. One that the restore never reached must not undo an earlier one.
+func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
+	t.Parallel()
+	database, m := snapshot(t, 1), newMachines(t, 1)[0]
+	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, m.name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.NoFsync = true
+	for range 2 {
+		if _, err := etcdcluster.Restore(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-1"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if undo, err := PlanUndo(m.layout, ""); err != nil || undo.Data == nil {
+		t.Fatalf("right after the restore: %+v, %v", undo, err)
+	}
+	refused := func(when string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := PlanUndo(m.layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--put-back") {
+			t.Errorf("%s: %v", when, err)
+		}
+	}
+	cut := &journal{path: JournalFile(m.layout), Record: Record{Version: journalVersion, Command: CommandRestore}}
+	refused("another restore ended during its download", cut.begin(StepBackup))
+	own, err := etcdcluster.ReadGeneration(m.layout.State())
+	own.Began = time.Now().Add(-2 * undoWithin)
+	refused("long after it", errors.Join(err, os.Remove(cut.path), own.Save(m.layout.State())))
+}

@@ -1,0 +1,144 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// Choice is what follows from the decision to keep one master's data, when the masters have
+// different histories.
+type Choice struct {
+	Keep    []string `json:"keep"`             // the masters with these data
+	Discard []string `json:"discard"`          // those that give up their own, and join them
+	Silent  []string `json:"silent,omitempty"` // those about which nothing is known
+	// Recover says that the master has no quorum on its side, so it first begins a new generation.
+	Recover bool `json:"recover,omitempty"`
+}
+
+// Choose returns what it means to keep the data of the master called name, or a refusal.
+func Choose(ms []Master, name string) (Choice, error) {
+	i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == name })
+	if i < 0 {
+		return Choice{}, exitcode.Errorf(exitcode.Usage, "--keep %s: there is no such master", name).WithHint("--keep with one of %s", strings.Join(names(ms), ", "))
+	}
+	kept := ms[i]
+	c := Choice{Keep: []string{}, Discard: []string{}, Recover: kept.Diverged != ""}
+	switch {
+	case !kept.Answers || !hasData(kept):
+		return c, refused("%s does not answer, or its data are not whole", name).WithHint("hactl status")
+	case kept.Leader == "" && !c.Recover:
+		return c, refused("the cluster of %s has no quorum, so no master can join it", name).WithHint("hactl status, on %s", name)
+	}
+	for _, m := range ms {
+		switch {
+		case !m.Answers:
+			c.Silent = append(c.Silent, m.Name)
+		case m.MemberID == "": // a spare
+		case m.Name == name, !c.Recover && m.ClusterID == kept.ClusterID && m.Diverged == "":
+			c.Keep = append(c.Keep, m.Name)
+		default:
+			c.Discard = append(c.Discard, m.Name)
+		}
+	}
+	if len(c.Discard) == 0 && !c.Recover {
+		return c, refused("all masters that answer are in the cluster of %s: there is nothing to discard", name).WithHint("hactl status")
+	}
+	if c.Recover && len(c.Silent) > 0 {
+		return c, refused("%s would go on as a cluster of its own, unless it is told", strings.Join(c.Silent, ", ")).
+			WithHint("start it, or repair the network; then run the same command again")
+	}
+	return c, nil
+}
+
+// Ahead returns the masters that have diverged like the one called name, but have a newer log. To keep
+// that one's data discards their later writes.
+func Ahead(ms []Master, name string) []string {
+	i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == name && m.Diverged != "" })
+	if i < 0 {
+		return nil
+	}
+	return names(slices.DeleteFunc(slices.Clone(ms), func(m Master) bool {
+		return m.Diverged == "" || m.ClusterID != ms[i].ClusterID || !m.Newer(ms[i].Holding)
+	}))
+}
+
+// Keep carries out c, which Choose has returned for ms. It returns when the other masters have
+// joined. Once they have their orders, their agents go on even if it is interrupted.
+func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {
+	if c.Recover {
+		cfg.chosen = true
+		if _, err := Run(ctx, cfg); err != nil {
+			return err
+		}
+	}
+	was := map[string]string{}
+	var errs []error
+	for _, m := range ms {
+		to, ok := cfg.Cluster.MasterByName(m.Name)
+		if !ok || !slices.Contains(c.Discard, m.Name) {
+			continue
+		}
+		was[m.Name] = m.MemberID
+		if err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcdcluster.Discard{MemberID: m.MemberID, Keep: c.Keep}); err != nil {
+			errs = append(errs, fmt.Errorf("tell the agent of %s: %w", m.Name, err))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return exitcode.Errorf(exitcode.Unreachable, "%w", err).
+			WithHint("start that agent, and run the same command again; or on that master: systemctl stop hactl-etcd; hactl etcd member replace MASTER; systemctl start hactl-etcd")
+	}
+	return awaitJoined(ctx, cfg, was)
+}
+
+// joinedEvery is the pause between two surveys, each of which reads all logs.
+const joinedEvery = 2 * time.Second
+
+// awaitJoined waits until each master in was has a leader, as another member than the one named there.
+func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
+	for len(was) > 0 {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("not all masters have joined yet; their agents go on: %w", ctx.Err())
+		case <-time.After(joinedEvery):
+		}
+		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
+		if err != nil {
+			return err
+		}
+		for _, m := range ms {
+			if old, waits := was[m.Name]; waits && m.Leader != "" && m.MemberID != old {
+				cfg.Say("%s has joined", m.Name)
+				delete(was, m.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// dropCache restarts this master's API server with the new generation's certificate, before etcd
+// answers it. The agent would do the same, but may not be running.
+func (r *run) dropCache(ctx context.Context) error {
+	m, supervises := r.Manager.(units.Manager)
+	e, exchanged := etcdcluster.LastExchange(r.Layout.State())
+	if !supervises || !exchanged {
+		return nil
+	}
+	if _, err := master.DropCache(ctx, m, e); err != nil {
+		return err
+	}
+	host, err := master.New(r.Cluster, r.Self, r.Layout, master.Programs{})
+	if err == nil {
+		_, err = host.EnsureCertificates(false)
+	}
+	return err
+}

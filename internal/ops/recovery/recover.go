@@ -1,0 +1,453 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// Manager starts and stops this master's units.
+type Manager interface {
+	Start(ctx context.Context, unit string) error
+	Stop(ctx context.Context, unit string) error
+}
+
+// Config says what to recover, and on which master.
+type Config struct {
+	Cluster *config.Cluster
+	Layout  layout.Layout
+	Self    string                   // this master's name
+	Locals  map[string]layout.Layout // all masters with files on this machine; nil: only this one
+	Manager Manager
+	// Lost are the masters that, according to the user, are lost for good.
+	Lost []string
+	// UseDamaged accepts this master's data although they differ from those of other members.
+	UseDamaged bool
+	// BackupWait is how long a backup of the old data may take before the recovery continues
+	// without it. Zero: make none.
+	BackupWait time.Duration
+	Logger     *slog.Logger // etcd exits on inconsistent data, and says why here
+	// Say prints progress for people.
+	Say func(format string, args ...any)
+	// Reached is called when each of the Steps begins and when it is done; nil: not called.
+	Reached func(step, state string)
+
+	chosen bool // a person has chosen this master's data, whatever the others have; see Keep
+}
+
+// The steps of a recovery.
+const (
+	stepStop    = "stop"    // stop the member
+	stepReplay  = "replay"  // apply its log to a copy of the database, and back that up
+	stepPrepare = "prepare" // prepare the new cluster's data
+	stepRecord  = "record"  // record that the old data are about to be moved
+	stepMove    = "move"    // exchange the data
+	stepStart   = "start"   // start the member, as the first of the new cluster
+)
+
+// Steps lists the steps of a recovery in order.
+func Steps() []string {
+	return []string{stepStop, stepReplay, stepPrepare, stepRecord, stepMove, stepStart}
+}
+
+// Recovered is the result of a recovery.
+type Recovered struct {
+	etcdcluster.Restored
+	Backup string  `json:"backup,omitempty"` // the name of the backup that was made first
+	Took   float64 `json:"tookSeconds"`      // until etcd served
+}
+
+// run is a recovery in progress.
+type run struct {
+	Config
+	etcd etcdcluster.Config
+}
+
+// journal is recorded before the old data are moved.
+type journal struct {
+	From string `json:"from"` // the old cluster's id
+	To   string `json:"to"`   // the new one's
+}
+
+func newRun(cfg Config) (*run, error) {
+	if cfg.Locals == nil {
+		cfg.Locals = map[string]layout.Layout{cfg.Self: cfg.Layout}
+	}
+	etcd, err := etcdcluster.FromConfig(cfg.Cluster, cfg.Layout, cfg.Self)
+	etcd.Logger = cfg.Logger
+	return &run{Config: cfg, etcd: etcd}, err
+}
+
+// Find asks all masters and assesses their answers. If a recovery was interrupted, it first
+// restores the state in which the data can be judged.
+func Find(ctx context.Context, cfg Config) ([]Master, Finding, error) {
+	r, err := newRun(cfg)
+	if err != nil {
+		return nil, Finding{}, err
+	}
+	return r.find(ctx)
+}
+
+func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
+	// A leader that has lost its followers notices that within one to two election timeouts.
+	steppedDown := time.Now().Add(3 * r.Cluster.Etcd.Election)
+	for {
+		ms, err := Survey(ctx, r.Cluster, r.Layout, r.Locals)
+		if err != nil {
+			return nil, Finding{}, err
+		}
+		if !leadsWithoutQuorum(ms) || time.Now().After(steppedDown) {
+			f, err := r.assess(ctx, ms)
+			return ms, f, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, Finding{}, ctx.Err()
+		case <-time.After(servesEvery):
+		}
+	}
+}
+
+// leadsWithoutQuorum reports whether a master follows a leader although those that answer with
+// their data are not a quorum.
+func leadsWithoutQuorum(ms []Master) bool {
+	led, here, all := false, 0, 0
+	for _, m := range ms {
+		if m.Spare {
+			continue
+		}
+		all++
+		led = led || m.Leader != ""
+		if m.Answers && hasData(m) {
+			here++
+		}
+	}
+	return led && 2*here <= all
+}
+
+// Begun reports whether a recovery of this master was interrupted after it had started to move
+// the data. Then Run continues it without further questions.
+func Begun(l layout.Layout) bool {
+	j, err := readJournal(l)
+	return err == nil && j.interruption(l) != notInterrupted
+}
+
+func readJournal(l layout.Layout) (journal, error) {
+	var j journal
+	text, err := os.ReadFile(journalFile(l))
+	if err == nil {
+		err = json.Unmarshal(text, &j)
+	}
+	return j, err
+}
+
+// interruption is the point at which a recovery was interrupted, judged by the files on this
+// machine.
+type interruption int
+
+const (
+	notInterrupted interruption = iota // nothing was moved, or the recovery finished: the journal may be old
+	whileMoving                        // the old data were moved aside, but the new ones are not in place
+	beforeStart                        // the new data are in place, and as far as is known nobody has joined them
+)
+
+func (j journal) interruption(l layout.Layout) interruption {
+	h := etcdcluster.ReadHolding(l.State(), l.EtcdData())
+	switch {
+	case h.State == etcdcluster.DataWhole && h.ClusterID == j.To && len(h.Voters) == 1:
+		return beforeStart
+	case etcdcluster.HalfExchanged(l.State(), l.EtcdData()) && (h.ClusterID == j.From || h.ClusterID == j.To):
+		return whileMoving
+	}
+	return notInterrupted
+}
+
+func journalFile(l layout.Layout) string { return filepath.Join(l.State(), "recover.json") }
+
+func scratchDir(l layout.Layout) string { return filepath.Join(l.State(), "recover") }
+
+// Run makes this master, which must have the newest data, the first member of a new cluster. If
+// it returns an error before the old data are moved, everything is as it was.
+func Run(ctx context.Context, cfg Config) (Recovered, error) {
+	r, err := newRun(cfg)
+	if err != nil {
+		return Recovered{}, err
+	}
+	unlock, err := etcdcluster.LockCommands(r.Layout.State())
+	if err != nil {
+		return Recovered{}, err
+	}
+	defer unlock()
+	began := time.Now()
+	done, err := r.resume(ctx)
+	if err == nil && done.ClusterID == "" {
+		done, err = r.begin(ctx)
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return done, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("make room in %s: it takes twice the size of etcd's database", r.Layout.State())
+	}
+	if err != nil {
+		return done, err
+	}
+	if err := r.step(stepStart, func() error { return r.start(ctx) }); err != nil {
+		return done, fmt.Errorf("the data are recovered, but etcd does not serve yet: %w", err)
+	}
+	done.Took = time.Since(began).Seconds()
+	return done, errors.Join(os.RemoveAll(scratchDir(r.Layout)), os.Remove(journalFile(r.Layout)))
+}
+
+// resume continues an interrupted recovery. It returns the result, or nothing if everything has
+// to start over.
+func (r *run) resume(ctx context.Context) (Recovered, error) {
+	var none Recovered
+	j, err := readJournal(r.Layout)
+	if errors.Is(err, fs.ErrNotExist) {
+		return none, nil
+	}
+	if err != nil {
+		return none, fmt.Errorf("continue the interrupted recovery: %w", err)
+	}
+	switch j.interruption(r.Layout) {
+	case notInterrupted:
+		return none, os.Remove(journalFile(r.Layout))
+	case beforeStart:
+		r.Say("continuing the interrupted recovery")
+		h := etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+		return Recovered{Restored: etcdcluster.Restored{MemberID: h.MemberID, ClusterID: h.ClusterID, Aside: r.aside(j.From)}}, nil
+	}
+	aside := r.aside(j.From)
+	if aside == "" {
+		return none, exitcode.Errorf(exitcode.Failed, "the recovery was interrupted, but the old data are not at %s.before-restore-*", r.etcd.DataDir).
+			WithHint("hactl restore, from a backup")
+	}
+	if err := r.Manager.Stop(ctx, master.Etcd); err != nil {
+		return none, err
+	}
+	r.Say("the recovery was interrupted while the data were being moved: putting %s back first", aside)
+	if _, err := etcdcluster.PutBack(r.etcd, aside); err != nil {
+		return none, err
+	}
+	return none, os.Remove(journalFile(r.Layout))
+}
+
+// aside is the path of the cluster's data that were moved last; empty: there are none.
+func (r *run) aside(cluster string) (last string) {
+	dir := r.etcd.DataDir
+	for _, beside := range []string{dir, filepath.Join(dir, filepath.Base(dir))} { // the second for data on a mounted disk
+		all, _ := filepath.Glob(beside + ".before-restore-*") // their names end with the time
+		for _, data := range all {
+			if in, err := etcdcluster.ReadIntent(filepath.Join(data, "member")); err == nil && in.ClusterID == cluster {
+				last = data
+			}
+		}
+	}
+	return last
+}
+
+// step reports the beginning and the end of a step.
+func (r *run) step(name string, do func() error) error {
+	report := r.Reached
+	if report == nil {
+		report = func(string, string) {}
+	}
+	report(name, "begun")
+	err := do()
+	if err == nil {
+		report(name, "done")
+	}
+	return err
+}
+
+// begin does everything up to the exchange of the data.
+func (r *run) begin(ctx context.Context) (done Recovered, err error) {
+	if err := r.checkMayRecover(ctx); err != nil {
+		return done, err
+	}
+	var p *etcdcluster.Prepared
+	defer func() {
+		if err != nil && done.Aside == "" { // nothing was moved
+			err = errors.Join(err, p.Discard(), r.startAgain(ctx))
+		}
+	}()
+	r.Say("stopping etcd on %s", r.Self)
+	if err := r.step(stepStop, func() error { return r.Manager.Stop(ctx, master.Etcd) }); err != nil {
+		return done, fmt.Errorf("stop etcd: %w", err)
+	}
+	err = r.step(stepReplay, func() (err error) {
+		done.Backup, err = r.replay(ctx)
+		return err
+	})
+	if err != nil {
+		return done, err
+	}
+	old := etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+	err = r.step(stepPrepare, func() (err error) {
+		p, err = r.prepare(old)
+		return err
+	})
+	if err != nil {
+		return done, err
+	}
+	// This has taken time: a master may have come back with newer data.
+	if err := r.checkMayRecover(ctx); err != nil {
+		return done, err
+	}
+	if err := r.step(stepRecord, func() error { return r.record(journal{From: old.ClusterID, To: p.ClusterID}) }); err != nil {
+		return done, err
+	}
+	err = r.step(stepMove, func() (err error) {
+		done.Restored, err = p.Begin()
+		return err
+	})
+	return done, err
+}
+
+// startWait is how long to wait for the start of an old member. It only gets ready once it has a
+// quorum, and keeps starting in the background.
+const startWait = 5 * time.Second
+
+// startAgain deletes the copies and starts the old member again, even if the user interrupted
+// the command.
+func (r *run) startAgain(ctx context.Context) error {
+	err := os.RemoveAll(scratchDir(r.Layout))
+	r.Say("the old data are unchanged; starting etcd on %s with them", r.Self)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
+	defer cancel()
+	if started := r.Manager.Start(ctx, master.Etcd); ctx.Err() == nil {
+		err = errors.Join(err, started)
+	}
+	return err
+}
+
+// checkMayRecover returns an error unless recovery is the only way, and this is the right master
+// for it.
+func (r *run) checkMayRecover(ctx context.Context) error {
+	if r.chosen {
+		return nil
+	}
+	_, f, err := r.find(ctx)
+	if err == nil && f.Newest != r.Self {
+		err = Elsewhere(r.Config, f)
+	}
+	return err
+}
+
+func (r *run) prepare(old etcdcluster.Holding) (*etcdcluster.Prepared, error) {
+	db, err := etcdcluster.ReplayedDatabase(scratchDir(r.Layout))
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	p, err := etcdcluster.Prepare(r.etcd, etcdcluster.Source{
+		Database: db, Cause: etcdcluster.Recovering, From: r.Self, Written: old.Written,
+		Ancestors:  append([]string{old.ClusterID}, old.Ancestors...),
+		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
+	})
+	if err == nil {
+		err = os.RemoveAll(scratchDir(r.Layout)) // the new member needs the space
+	}
+	return p, err
+}
+
+func (r *run) record(j journal) error {
+	text, err := json.Marshal(j)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(journalFile(r.Layout), text, 0o600)
+}
+
+// Elsewhere returns the error that says on which other master to run the recovery.
+func Elsewhere(cfg Config, f Finding) error {
+	e := refused("the newest data are on %s", f.Newest)
+	lost := ""
+	if len(cfg.Lost) > 0 {
+		lost = " --lost " + strings.Join(cfg.Lost, ",")
+	}
+	if at, here := cfg.Locals[f.Newest]; here && at.Root != "" {
+		return e.WithHint("hactl recover%s --root %s", lost, at.Root)
+	}
+	return e.WithHint("on %s: hactl recover%s", f.Newest, lost)
+}
+
+// replay applies the whole log to a copy of the database, and makes a backup from that.
+func (r *run) replay(ctx context.Context) (backup string, err error) {
+	dir := scratchDir(r.Layout)
+	if err := os.RemoveAll(dir); err != nil {
+		return "", err
+	}
+	r.Say("reading the whole log of %s", r.Self)
+	replay, err := etcdcluster.StartReplay(ctx, r.etcd, dir)
+	if err != nil {
+		return "", r.explainReplay(err)
+	}
+	defer replay.Close()
+	if err := r.checkReplayed(replay); err != nil {
+		return "", err
+	}
+	if r.BackupWait <= 0 || len(r.Cluster.Etcd.Backup.To) == 0 {
+		return "", nil
+	}
+	name, err := r.backup(ctx, replay)
+	if err != nil {
+		r.Say("could not make a backup first (%v); the old data stay on this disk", err)
+		return "", ctx.Err()
+	}
+	r.Say("made a backup first: %s", name)
+	return name, nil
+}
+
+// servesEvery is the pause between two checks whether etcd serves.
+const servesEvery = 100 * time.Millisecond
+
+// start starts the member, and waits until it answers a read that needs a quorum.
+func (r *run) start(ctx context.Context) error {
+	if err := r.dropCache(ctx); err != nil {
+		r.Say("the API server is left to the agent: %v", err)
+	}
+	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
+		return err
+	}
+	files := etcdcluster.ClientFiles(r.Layout)
+	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+	if err != nil {
+		return err
+	}
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf, Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for {
+		asked, cancel := context.WithTimeout(ctx, 2*time.Second)
+		_, err := client.Get(asked, "/hactl/probe", clientv3.WithCountOnly())
+		cancel()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), err)
+		case <-time.After(servesEvery):
+		}
+	}
+}

@@ -1,0 +1,176 @@
+// Package restartlock has a lock in etcd that keeps two masters from restarting an API server or an
+// etcd member at the same time. The watchdog takes it, and so does hactl bootstrap when it applies
+// a changed configuration.
+package restartlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"github.com/hactl/hactl/internal/base/backoff"
+)
+
+// Key is the prefix of the mutex's keys in etcd.
+const Key = "/hactl/watchdog/restart"
+
+// TTL is how long the lock stays taken after its holder died during a restart: about as long as
+// a restart may take.
+const TTL = 90 * time.Second
+
+// ErrTaken is returned by Try when another master's restart is under way.
+var ErrTaken = errors.New("another master's restart is under way")
+
+// Lock is the lock, held until Release or until its holder stops renewing it.
+type Lock struct {
+	client  *clientv3.Client
+	session *concurrency.Session
+	mutex   *concurrency.Mutex
+	role    *roleLock // instead of session and mutex if etcd was out of space
+}
+
+// Try takes the lock, or returns ErrTaken if it is not free. Any other error is etcd's.
+func Try(ctx context.Context, client *clientv3.Client) (*Lock, error) {
+	l, err := take(ctx, client, (*concurrency.Mutex).TryLock)
+	if errors.Is(err, rpctypes.ErrNoSpace) {
+		return takeRole(ctx, client)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRoles(ctx, client, "", time.Now()); err != nil {
+		l.Release()
+		return nil, err
+	}
+	return l, nil
+}
+
+// Wait takes the lock as soon as it is free. Those who wait get it in the order in which they came,
+// unless etcd is out of space.
+func Wait(ctx context.Context, client *clientv3.Client) (*Lock, error) {
+	l, err := take(ctx, client, (*concurrency.Mutex).Lock)
+	if errors.Is(err, rpctypes.ErrNoSpace) {
+		return untilFree(ctx, func() (*Lock, error) { return takeRole(ctx, client) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, err := untilFree(ctx, func() (*Lock, error) { return l, checkRoles(ctx, client, "", time.Now()) }); err != nil {
+		l.Release()
+		return nil, err
+	}
+	return l, nil
+}
+
+// untilFree calls try until it returns anything but ErrTaken.
+func untilFree(ctx context.Context, try func() (*Lock, error)) (*Lock, error) {
+	// The jitter keeps two masters that blocked each other from trying at the same time again.
+	pause := backoff.Backoff{Base: 200 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5}
+	for {
+		l, err := try()
+		if !errors.Is(err, ErrTaken) {
+			return l, err
+		}
+		select {
+		case <-time.After(pause.Next()):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("restart lock: %w", ctx.Err())
+		}
+	}
+}
+
+func takeRole(ctx context.Context, client *clientv3.Client) (*Lock, error) {
+	r, err := newRoleLock(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	return &Lock{client: client, role: r}, nil
+}
+
+func take(ctx context.Context, client *clientv3.Client, lock func(*concurrency.Mutex, context.Context) error) (*Lock, error) {
+	lease, err := client.Grant(ctx, int64(TTL.Seconds()))
+	if err != nil {
+		return nil, fmt.Errorf("restart lock: %w", err)
+	}
+	session, err := concurrency.NewSession(client, concurrency.WithLease(lease.ID))
+	if err != nil {
+		return nil, fmt.Errorf("restart lock: %w", err)
+	}
+	l := &Lock{client: client, session: session, mutex: concurrency.NewMutex(session, Key)}
+	if err := lock(l.mutex, ctx); err != nil {
+		l.Release()
+		if errors.Is(err, concurrency.ErrLocked) {
+			return nil, ErrTaken
+		}
+		return nil, fmt.Errorf("restart lock: %w", err)
+	}
+	return l, nil
+}
+
+// holderKey has the name of the lock's holder, for those who wait.
+const holderKey = Key + "-holder"
+
+// SetHolder records the holder's name for as long as the lock is held. Nothing depends on it, so
+// errors are ignored.
+func (l *Lock) SetHolder(ctx context.Context, name string) {
+	if l.session != nil {
+		_, _ = l.client.Put(ctx, holderKey, name, clientv3.WithLease(l.session.Lease()))
+	}
+}
+
+// Holder returns the name with which the lock's holder called SetHolder, or "".
+func Holder(ctx context.Context, client *clientv3.Client) string {
+	got, err := client.Get(ctx, holderKey)
+	if err != nil || len(got.Kvs) == 0 {
+		return ""
+	}
+	return string(got.Kvs[0].Value)
+}
+
+// Held returns a transaction's condition that is true while the lock is held. It is never true
+// for a lock that was taken while etcd was out of space, since there is no key to compare.
+func (l *Lock) Held() clientv3.Cmp {
+	if l.role != nil {
+		return clientv3.Compare(clientv3.CreateRevision(Key), "<", 0)
+	}
+	return l.mutex.IsOwner()
+}
+
+// Release gives the lock back. If etcd does not answer, it leaves the lock to expire;
+// session.Close would wait for that.
+func (l *Lock) Release() {
+	if l.role != nil {
+		l.role.release()
+		return
+	}
+	l.session.Orphan()
+	retryDelete(func(ctx context.Context) error {
+		_, err := l.client.Revoke(ctx, l.session.Lease())
+		return err
+	})
+}
+
+// retryDelete calls del, which deletes the lock, until it succeeds or 3 s have passed. etcd may
+// refuse for a moment, because it has too many requests or elects a leader. If there is nothing
+// left to delete, that counts as success.
+func retryDelete(del func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	pause := backoff.Backoff{Base: 50 * time.Millisecond, Max: time.Second, Jitter: 0.5}
+	for {
+		err := del(ctx)
+		if err == nil || errors.Is(err, rpctypes.ErrLeaseNotFound) || errors.Is(err, rpctypes.ErrRoleNotFound) {
+			return
+		}
+		select {
+		case <-time.After(pause.Next()):
+		case <-ctx.Done():
+			return
+		}
+	}
+}

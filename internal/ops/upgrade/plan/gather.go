@@ -1,0 +1,210 @@
+package plan
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// Config is the configuration of Gather.
+type Config struct {
+	Cluster *config.Cluster
+	Layout  layout.Layout // where this machine's keys are
+	Master  string        // the master for whose flags the new programs are tested
+	From    string        // the folder of the new programs
+	Report  func(context.Context) (*status.Report, error)
+	// Agent returns an error if a master's agent cannot take part in an upgrade.
+	Agent func(context.Context, config.Master) error
+}
+
+// Gather collects the facts, all at the same time.
+func Gather(ctx context.Context, cfg Config) (Facts, error) {
+	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Servers: make([]Server, len(cfg.Cluster.Masters))}
+	admin, err := pki.ReadKubeconfig(cfg.Layout.Kubeconfig("admin"))
+	if err != nil {
+		return f, err
+	}
+	var reportErr error
+	var all sync.WaitGroup
+	all.Go(func() { f.Report, reportErr = cfg.Report(ctx) })
+	all.Go(func() {
+		f.Programs = binaries.Look(ctx, cfg.From)
+		if version := f.Programs.Version(); version != "" {
+			future := *cfg.Cluster
+			future.Kubernetes.Version, future.Kubernetes.BinDir = version, cfg.From
+			f.Refusals, f.RefusalsErr = kube.Ask(ctx, &future, cfg.Master)
+		}
+	})
+	for i, m := range cfg.Cluster.Masters {
+		all.Go(func() {
+			f.Servers[i] = serverOf(ctx, cfg.Cluster, m, admin)
+			f.Servers[i].AgentErr = cfg.Agent(ctx, m)
+		})
+	}
+	all.Go(func() {
+		f.NodesErr = ask(admin, func(c *apiclient.Client) (err error) { f.Nodes, err = nodes(ctx, c); return err })
+	})
+	all.Go(func() {
+		f.WebhooksErr = ask(admin, func(c *apiclient.Client) (err error) {
+			f.Webhooks, err = webhooks(ctx, c)
+			f.Obstacle = kube.BrokenWebhook(ctx, c)
+			return err
+		})
+	})
+	all.Wait()
+	return f, reportErr
+}
+
+func ask(k pki.Kubeconfig, what func(*apiclient.Client) error) error {
+	c, err := apiclient.New(apiclient.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return what(c)
+}
+
+// serverTimeout is how long an API server may take to answer: its metrics have several megabytes.
+const serverTimeout = 20 * time.Second
+
+// serverOf asks one master's API server.
+func serverOf(ctx context.Context, c *config.Cluster, m config.Master, admin pki.Kubeconfig) Server {
+	s := Server{Master: m.Name}
+	admin.Server = "https://" + c.APIServerAddress(m)
+	s.Err = ask(admin, func(c *apiclient.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, serverTimeout)
+		defer cancel()
+		var v struct{ GitVersion string }
+		if err := c.Do(ctx, http.MethodGet, "/version", nil, &v); err != nil {
+			return err
+		}
+		metrics, err := c.Open(ctx, "/metrics")
+		if err != nil {
+			return err
+		}
+		defer metrics.Close()
+		s.Version = v.GitVersion
+		s.Deprecated, err = deprecated(metrics)
+		return err
+	})
+	return s
+}
+
+var label = regexp.MustCompile(`(\w+)="((?:[^"\\]|\\.)*)"`)
+
+// deprecated returns the APIs that an API server counts in the metric
+// apiserver_requested_deprecated_apis.
+func deprecated(metrics io.Reader) ([]Deprecated, error) {
+	var found []Deprecated
+	lines := bufio.NewScanner(metrics)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
+		labels, is := strings.CutPrefix(lines.Text(), "apiserver_requested_deprecated_apis{")
+		if !is {
+			continue
+		}
+		of := map[string]string{}
+		for _, l := range label.FindAllStringSubmatch(labels, -1) {
+			of[l[1]] = l[2]
+		}
+		d := Deprecated{Group: of["group"], Version: of["version"], Resource: of["resource"], Removed: of["removed_release"]}
+		if !slices.Contains(found, d) { // there is one line for each subresource
+			found = append(found, d)
+		}
+	}
+	return found, lines.Err()
+}
+
+func nodes(ctx context.Context, c *apiclient.Client) ([]Node, error) {
+	type node struct {
+		Metadata struct{ Name string }
+		Status   struct {
+			NodeInfo struct{ KubeletVersion string }
+		}
+	}
+	list, err := apiclient.List[node](ctx, c, "/api/v1/nodes", nil)
+	var found []Node
+	for _, n := range list {
+		found = append(found, Node{n.Metadata.Name, n.Status.NodeInfo.KubeletVersion})
+	}
+	return found, err
+}
+
+// webhooks returns those that have to answer before certain objects can be written, but whose
+// service has no ready pod.
+func webhooks(ctx context.Context, c *apiclient.Client) ([]Webhook, error) {
+	var found []Webhook
+	ready := map[string]bool{} // by service
+	for _, kind := range []string{"validatingwebhookconfigurations", "mutatingwebhookconfigurations"} {
+		type configuration struct {
+			Metadata struct{ Name string }
+			Webhooks []struct {
+				Name          string
+				FailurePolicy string
+				ClientConfig  struct {
+					Service *struct{ Namespace, Name string }
+				}
+			}
+		}
+		all, err := apiclient.List[configuration](ctx, c, "/apis/admissionregistration.k8s.io/v1/"+kind, nil)
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range all {
+			for _, hook := range item.Webhooks {
+				service := hook.ClientConfig.Service
+				if hook.FailurePolicy != "Fail" || service == nil {
+					continue
+				}
+				name := service.Namespace + "/" + service.Name
+				if _, known := ready[name]; !known {
+					var err error
+					if ready[name], err = hasEndpoints(ctx, c, service.Namespace, service.Name); err != nil {
+						return nil, err
+					}
+				}
+				if !ready[name] {
+					found = append(found, Webhook{hook.Name, item.Metadata.Name, name})
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+func hasEndpoints(ctx context.Context, c *apiclient.Client, namespace, service string) (bool, error) {
+	var list struct {
+		Items []struct {
+			Endpoints []struct{ Conditions struct{ Ready *bool } }
+		}
+	}
+	path := fmt.Sprintf("/apis/discovery.k8s.io/v1/namespaces/%s/endpointslices?labelSelector=%s",
+		url.PathEscape(namespace), url.QueryEscape("kubernetes.io/service-name="+service))
+	if err := c.Do(ctx, http.MethodGet, path, nil, &list); err != nil {
+		return false, err
+	}
+	for _, slice := range list.Items {
+		for _, e := range slice.Endpoints {
+			if e.Conditions.Ready == nil || *e.Conditions.Ready { // unknown counts as ready
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,134 @@
+package turn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+const oldHactl, youngHactl = "v0.1.0+aaaaaaaaaaaa", "v0.2.0+bbbbbbbbbbbb"
+
+// ownPrograms puts scripts into dir that report a version of hactl.
+func ownPrograms(t *testing.T, dir, version string) {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	release, commit, _ := strings.Cut(version, "+")
+	for _, name := range OwnPrograms() {
+		text := fmt.Sprintf("#!/bin/sh\necho '{\"version\": %q, \"commit\": %q}'\n", release, commit)
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// hactlHost is m2, whose programs are in a folder. It can get the new ones from m1.
+type hactlHost struct {
+	Hactl
+	*memory
+	runs   string // what its units run since the last bootstrap
+	broken string // a version whose agent does not answer
+	giver  Shelf  // m1's
+	calls  []string
+}
+
+func newHactlHost(t *testing.T) (*hactlHost, Host) {
+	t.Helper()
+	m1 := Shelf{Dir: t.TempDir()}
+	ownPrograms(t, m1.folder(youngHactl), youngHactl)
+	mux := http.NewServeMux()
+	for pattern, h := range Handlers(t.TempDir(), m1) {
+		mux.Handle(pattern, h)
+	}
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	r := upgrade.NewHactl(oldHactl, youngHactl, []string{"m2"}, map[string]string{"m2": oldHactl})
+	r.Began = time.Now()
+	var err error
+	if r.Sums, err = m1.Sums(youngHactl); err != nil {
+		t.Fatal(err)
+	}
+	h := &hactlHost{memory: &memory{r}, runs: oldHactl, giver: m1}
+	in, running := t.TempDir(), t.TempDir()
+	ownPrograms(t, in, oldHactl)
+	h.Hactl = Hactl{
+		In: in,
+		Shelf: Shelf{Dir: filepath.Join(t.TempDir(), "programs"), Others: map[string]func(context.Context, string) (io.ReadCloser, error){
+			"m1": func(_ context.Context, path string) (io.ReadCloser, error) {
+				resp, err := http.Get(server.URL + path)
+				if err == nil && resp.StatusCode != http.StatusOK {
+					err = errors.Join(errors.New(resp.Status), resp.Body.Close())
+				}
+				if err != nil {
+					return nil, err
+				}
+				return resp.Body, nil
+			},
+		}},
+		Running: func(context.Context) (map[string]string, error) {
+			ownPrograms(t, running, h.runs)
+			return map[string]string{"hactl": filepath.Join(running, "hactl"), "podmaster": filepath.Join(running, "podmaster")}, nil
+		},
+		Try: func(context.Context, string) error { return nil },
+		Bootstrap: func(ctx context.Context, file string) (err error) {
+			h.runs, err = HactlVersion(ctx, file)
+			h.calls = append(h.calls, h.runs)
+			return err
+		},
+		Prove: func(_ context.Context, version string) error {
+			if h.runs != version || version == h.broken {
+				return errors.New("the agent does not answer")
+			}
+			return nil
+		},
+	}
+	return h, Host{
+		Name: "m2", Store: h.memory, Program: upgrade.ProgramHactl, Work: h.Hactl, Say: t.Logf, Record: func(event.Event) {},
+		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return nil },
+	}
+}
+
+func TestHactlUpAndBack(t *testing.T) {
+	h, host := newHactlHost(t)
+	if err := host.Run(t.Context()); err != nil || h.runs != youngHactl || h.UnderWay() || h.Failed != nil {
+		t.Fatalf("%v: it runs %s: %+v", err, h.runs, h.Record)
+	}
+	back, err := h.Back("somebody", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.Record = back
+	if err := host.Run(t.Context()); err != nil || h.runs != oldHactl || h.UnderWay() || h.Failed != nil {
+		t.Errorf("back: %v: it runs %s: %+v", err, h.runs, h.Record)
+	}
+	if want := []string{youngHactl, oldHactl}; !slices.Equal(h.calls, want) {
+		t.Errorf("bootstraps %q, want %q", h.calls, want)
+	}
+}
+
+func TestAHactlThatDoesNotWorkIsPutBack(t *testing.T) {
+	h, host := newHactlHost(t)
+	h.broken = youngHactl
+	if err := host.Run(t.Context()); err != nil || h.Failed == nil || !h.Failed.Back || h.runs != oldHactl {
+		t.Errorf("%v: it runs %s: %+v", err, h.runs, h.Failed)
+	}
+	// A program with the wrong checksum is rejected, too.
+	h, host = newHactlHost(t)
+	h.Sums["podmaster"] = "of another"
+	if err := host.Run(t.Context()); err != nil || h.Failed == nil || !strings.Contains(h.Failed.Why, "checksum") || len(h.calls) > 0 {
+		t.Errorf("another program: %v, %+v, %q", err, h.Failed, h.calls)
+	}
+}

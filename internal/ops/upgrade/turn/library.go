@@ -1,0 +1,99 @@
+package turn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/kube/binaries"
+)
+
+// Library stores Kubernetes' programs in the folder that keeps them by version.
+type Library struct {
+	Dir   string          // with the programs in use
+	Store *binaries.Store // checks and copies them
+	// Others has, for each other master by name, a function that opens a path of its agent.
+	Others map[string]func(ctx context.Context, path string) (io.ReadCloser, error)
+}
+
+// Gather makes sure that all programs of a version are stored. It copies the ones in use on this
+// master, or gets them from another one. sums has their SHA-256 by name; nil: it is enough that
+// they report that version.
+func (l Library) Gather(ctx context.Context, version string, sums map[string]string) error {
+	kept := binaries.Kept(l.Dir, version)
+	if sums == nil {
+		if binaries.Look(ctx, kept).Version() == version {
+			return nil
+		}
+		if binaries.Look(ctx, l.Dir).Version() == version {
+			return l.take(ctx, l.Dir, version)
+		}
+	} else if have, err := binaries.Sums(kept); err == nil && maps.Equal(have, sums) {
+		return nil
+	}
+	old, err := filepath.Glob(filepath.Join(l.Dir, ".fetched-*"))
+	if err != nil {
+		return err
+	}
+	for _, dir := range old { // left by a process that was killed
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
+	errs := []error{fmt.Errorf("Kubernetes %s is not available from any other master; to download it: hactl kube get %s --to %s", version, version, kept)}
+	for _, name := range slices.Sorted(maps.Keys(l.Others)) {
+		err := l.fetch(ctx, l.Others[name], version, sums)
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	}
+	return errors.Join(errs...)
+}
+
+// take copies the programs in a folder to their place, if they are complete, run, and have that
+// version.
+func (l Library) take(ctx context.Context, from, version string) error {
+	_, err := l.Store.Get(ctx, binaries.Order{Version: version, From: from, To: binaries.Kept(l.Dir, version)})
+	return err
+}
+
+// fetch gets the programs from one master.
+func (l Library) fetch(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), version string, sums map[string]string) error {
+	dir, err := os.MkdirTemp(l.Dir, ".fetched-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for _, name := range binaries.Names() {
+		if err := fetchFile(ctx, open, PathPrograms+"/"+version+"/"+name, filepath.Join(dir, name)); err != nil {
+			return err
+		}
+		if sum := sums[name]; sum != "" { // take compares it
+			if err := os.WriteFile(filepath.Join(dir, name+".sha256"), []byte(sum+"\n"), 0o600); err != nil {
+				return err
+			}
+		}
+	}
+	return l.take(ctx, dir, version)
+}
+
+func fetchFile(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), path, to string) error {
+	from, err := open(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	f, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(atomicfile.NewPacedWriter(f), from)
+	return errors.Join(err, f.Close())
+}

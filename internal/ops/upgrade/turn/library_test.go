@@ -1,0 +1,147 @@
+package turn
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/kube/binaries"
+)
+
+// programs puts scripts into dir that report a version.
+func programs(t *testing.T, dir, version string) {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range binaries.Names() {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func library(t *testing.T, others map[string]string) Library {
+	t.Helper()
+	l := Library{Dir: t.TempDir(), Others: map[string]func(context.Context, string) (io.ReadCloser, error){}}
+	programs(t, l.Dir, old)
+	var err error
+	if l.Store, err = binaries.New(binaries.Config{Cache: l.Dir}); err != nil {
+		t.Fatal(err)
+	}
+	for name, dir := range others {
+		mux := http.NewServeMux()
+		for pattern, h := range Handlers(dir, Shelf{}) {
+			mux.Handle(pattern, h)
+		}
+		s := httptest.NewServer(mux)
+		t.Cleanup(s.Close)
+		l.Others[name] = func(ctx context.Context, path string) (io.ReadCloser, error) {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL+path, nil)
+			if err != nil {
+				return nil, err
+			}
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				return nil, err
+			}
+			if resp.StatusCode != http.StatusOK {
+				return nil, errors.Join(errors.New(resp.Status), resp.Body.Close())
+			}
+			return resp.Body, nil
+		}
+	}
+	return l
+}
+
+func TestGather(t *testing.T) {
+	m2, m3 := t.TempDir(), t.TempDir()
+	programs(t, binaries.Kept(m3, young), young)
+	sums, err := binaries.Sums(binaries.Kept(m3, young))
+	if err != nil {
+		t.Fatal(err)
+	}
+	programs(t, m2, "v1.34.3") // in use there
+	l := library(t, map[string]string{"m2": m2, "m3": m3})
+	if err := l.Gather(t.Context(), "v1.34.3", nil); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second time they are there
+		if err := l.Gather(t.Context(), old, nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Gather(t.Context(), young, sums); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := binaries.Versions(l.Dir); !slices.Equal(got, []string{"v1.34.3", old, young}) {
+		t.Errorf("it keeps %v", got)
+	}
+	if got, err := binaries.Sums(binaries.Kept(l.Dir, young)); err != nil || got["kubectl"] != sums["kubectl"] {
+		t.Errorf("%v, %v", got, err)
+	}
+	if left, err := filepath.Glob(filepath.Join(l.Dir, ".*")); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// Programs with a wrong checksum or version are rejected, and the old ones stay.
+func TestOtherProgramsAreNotTaken(t *testing.T) {
+	m2 := t.TempDir()
+	programs(t, binaries.Kept(m2, young), young)
+	sums, err := binaries.Sums(binaries.Kept(m2, young))
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := library(t, map[string]string{"m2": m2})
+	if err := os.WriteFile(filepath.Join(binaries.Kept(m2, young), "kubectl"), []byte("#!/bin/sh\necho Kubernetes "+young+" # and more\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Gather(t.Context(), young, sums); err == nil || !strings.Contains(err.Error(), "m2: ") || !strings.Contains(err.Error(), "checksum") {
+		t.Errorf("with another sum: %v", err)
+	}
+	programs(t, binaries.Kept(m2, "v1.37.0"), "v1.36.9")
+	if err := l.Gather(t.Context(), "v1.37.0", nil); err == nil || !strings.Contains(err.Error(), "v1.36.9") {
+		t.Errorf("with another version: %v", err)
+	}
+	if err := l.Gather(t.Context(), "v1.38.0", nil); err == nil || !strings.Contains(err.Error(), "hactl kube get v1.38.0 --to ") {
+		t.Errorf("that nobody has: %v", err)
+	}
+}
+
+// Only the programs can be fetched.
+func TestOnlyProgramsAreServed(t *testing.T) {
+	dir := t.TempDir()
+	programs(t, binaries.Kept(dir, young), young)
+	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, young, "secret"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	for pattern, h := range Handlers(dir, Shelf{}) {
+		mux.Handle(pattern, h)
+	}
+	s := httptest.NewServer(mux)
+	t.Cleanup(s.Close)
+	for path, want := range map[string]int{
+		PathPrograms: 200, "/v1/programs/" + young + "/kubectl": 200, "/v1/programs/" + young + "/secret": 404, "/v1/programs/" + old + "/kubectl": 404,
+		"/v1/programs/%2e%2e/kubectl": 404, "/v1/programs/v1.36.1%2f..%2f../secret": 404, "/v1/programs/" + young + "/..%2f..%2fsecret": 404,
+	} {
+		resp, err := http.Get(s.URL + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("%s: %s, want %d", path, resp.Status, want)
+		}
+	}
+}

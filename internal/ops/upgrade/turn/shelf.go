@@ -1,0 +1,245 @@
+package turn
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/version"
+)
+
+// OwnPrograms returns the names of hactl's programs on a master, which always have the same version.
+func OwnPrograms() []string { return []string{"hactl", "podmaster"} }
+
+// Shelf keeps hactl's own programs, with a folder for each version.
+type Shelf struct {
+	Dir string
+	// Others has, for each other master by name, a function that opens a path of its agent.
+	Others map[string]func(ctx context.Context, path string) (io.ReadCloser, error)
+}
+
+// ShelfIn returns the Shelf in the folder of Kubernetes' programs.
+func ShelfIn(binDir string) Shelf { return Shelf{Dir: filepath.Join(binDir, "hactl")} }
+
+func (s Shelf) folder(version string) string { return filepath.Join(s.Dir, version) }
+
+// Has reports whether all programs of a version are there and, unless sums is nil, match it.
+func (s Shelf) Has(version string, sums map[string]string) bool {
+	have, err := s.Sums(version)
+	return err == nil && (sums == nil || maps.Equal(have, sums))
+}
+
+// Sums returns the SHA-256 of a version's programs, by name.
+func (s Shelf) Sums(version string) (map[string]string, error) {
+	sums := map[string]string{}
+	for _, name := range OwnPrograms() {
+		sum, err := sumOf(filepath.Join(s.folder(version), name))
+		if err != nil {
+			return nil, err
+		}
+		sums[name] = sum
+	}
+	return sums, nil
+}
+
+func sumOf(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), errors.Join(err, f.Close())
+}
+
+// KeepPackage stores the package from which the programs of a version were installed, and returns its
+// SHA-256. The programs must already be on the shelf.
+func (s Shelf) KeepPackage(version, name, file string) (sum string, err error) {
+	return s.putPackage(version, name, "", func(to string) error { return copyFile(file, to) })
+}
+
+// FetchPackage gets the package of a version from another master, unless it is already there.
+func (s Shelf) FetchPackage(ctx context.Context, version, name, sum string) error {
+	if have, err := sumOf(filepath.Join(s.folder(version), name)); err == nil && have == sum {
+		return nil
+	}
+	errs := []error{fmt.Errorf("the package of hactl %s is not available from any other master", version)}
+	for _, master := range slices.Sorted(maps.Keys(s.Others)) {
+		_, err := s.putPackage(version, name, sum, func(to string) error {
+			return fetchFile(ctx, s.Others[master], PathHactl+"/"+version+"/"+name, to)
+		})
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", master, err))
+	}
+	return errors.Join(errs...)
+}
+
+// putPackage stores the package that get writes, if its SHA-256 is want or want is empty.
+func (s Shelf) putPackage(version, name, want string, get func(to string) error) (sum string, err error) {
+	if !slices.Contains(packageNames(), name) {
+		return "", fmt.Errorf("%q is not a package of hactl", name)
+	}
+	to := filepath.Join(s.folder(version), name)
+	tmp := to + ".new"
+	if err := os.RemoveAll(tmp); err != nil { // left by a process that was killed
+		return "", err
+	}
+	defer os.Remove(tmp)
+	if err := get(tmp); err != nil {
+		return "", err
+	}
+	if sum, err = sumOf(tmp); err != nil {
+		return "", err
+	}
+	if want != "" && sum != want {
+		return "", errors.New("its package has a different checksum")
+	}
+	return sum, os.Rename(tmp, to)
+}
+
+// Fetch gets the programs of a version from another master. It rejects them if they do not match
+// sums.
+func (s Shelf) Fetch(ctx context.Context, version string, sums map[string]string) error {
+	errs := []error{fmt.Errorf("hactl %s is not available from any other master", version)}
+	for _, name := range slices.Sorted(maps.Keys(s.Others)) {
+		err := s.put(ctx, version, sums, func(program, to string) error {
+			return fetchFile(ctx, s.Others[name], PathHactl+"/"+version+"/"+program, to)
+		})
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	}
+	return errors.Join(errs...)
+}
+
+// Keep copies the programs of a version to the shelf. files has them by name.
+func (s Shelf) Keep(ctx context.Context, version string, files map[string]string) error {
+	return s.put(ctx, version, nil, func(program, to string) error { return copyFile(files[program], to) })
+}
+
+// put stores the programs that get writes, if they are complete, run, and have that version.
+func (s Shelf) put(ctx context.Context, version string, sums map[string]string, get func(program, to string) error) error {
+	const prefix = ".new-"
+	left, err := filepath.Glob(filepath.Join(s.Dir, prefix+"*"))
+	if err != nil {
+		return err
+	}
+	for _, dir := range left { // left by a process that was killed
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return err
+	}
+	tmp := s.folder(prefix + version)
+	if err := os.Mkdir(tmp, 0o700); err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+	for _, program := range OwnPrograms() {
+		if err := get(program, filepath.Join(tmp, program)); err != nil {
+			return err
+		}
+	}
+	if sums != nil && !(Shelf{Dir: s.Dir}).Has(filepath.Base(tmp), sums) {
+		return errors.New("its programs have different checksums")
+	}
+	if is, err := HactlVersion(ctx, filepath.Join(tmp, "hactl")); err != nil || is != version {
+		return errors.Join(err, fmt.Errorf("its hactl reports version %s, not %s", is, version))
+	}
+	if err := os.RemoveAll(s.folder(version)); err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, s.folder(version)); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(s.Dir)
+}
+
+// Use replaces the programs in a folder that differ from those of the version. Running processes
+// are not affected.
+func (s Shelf) Use(version, in string) error {
+	sums, err := s.Sums(version)
+	if err != nil {
+		return err
+	}
+	for _, program := range OwnPrograms() {
+		to, tmp := filepath.Join(in, program), filepath.Join(in, "."+program+".new")
+		if have, err := sumOf(to); err == nil && have == sums[program] {
+			continue
+		}
+		if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if err := copyFile(filepath.Join(s.folder(version), program), tmp); err != nil {
+			return err
+		}
+		if err := os.Rename(tmp, to); err != nil {
+			return err
+		}
+	}
+	return atomicfile.SyncDir(in)
+}
+
+// Forget deletes all versions except those in but.
+func (s Shelf) Forget(but ...string) error {
+	entries, err := os.ReadDir(s.Dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if !slices.Contains(but, e.Name()) {
+			if err := os.RemoveAll(filepath.Join(s.Dir, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func copyFile(from, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(atomicfile.NewPacedWriter(out), in)
+	if err == nil {
+		err = out.Sync()
+	}
+	return errors.Join(err, out.Close())
+}
+
+// HactlVersion returns the version of the hactl in file.
+func HactlVersion(ctx context.Context, file string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, file, "version", "-o", "json").Output()
+	var is version.Info
+	if err == nil {
+		err = json.Unmarshal(out, &is)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s does not report its version: %w", file, err)
+	}
+	return is.ID(), nil
+}

@@ -1,0 +1,148 @@
+package turn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// A part that takes longer than this has failed. It may have to fetch some 300 MB over a slow
+// network, or to wait for other masters before a restart.
+const (
+	programsTimeout = 30 * time.Minute
+	changeTimeout   = 5 * time.Minute
+)
+
+// Host is the master whose turn it is.
+type Host struct {
+	Name    string
+	Store   Records
+	Program string // of the upgrades that Work is for: upgrade.Record.Program
+	Work    Work
+	// Healthy returns an error if the cluster cannot do without what the part stops.
+	Healthy func(context.Context, upgrade.Record, upgrade.Part) error
+	// Say reports progress to users, and Record records how a part ended.
+	Say    func(format string, args ...any)
+	Record func(event.Event)
+	// Journaled is called when etcd has the beginning and the end of a part; nil: nobody is told.
+	Journaled func(part, state string)
+}
+
+// Work changes the programs of an upgrade: Kubernetes', or hactl's own.
+type Work interface {
+	// Gather makes sure that this master has both versions, and can run the new one, before
+	// anything changes.
+	Gather(context.Context, upgrade.Record) error
+	// Begun reports whether the part has begun to run the new version.
+	Begun(upgrade.Record, upgrade.Part) bool
+	// Change makes the part run a version, and returns an error unless it works with that version.
+	Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error
+}
+
+// Records stores the record of the upgrade; upgrade.Store is one.
+type Records interface {
+	Change(context.Context, func(*upgrade.Record) error) (upgrade.Record, error)
+}
+
+// Run does one part after another while it is this master's turn. A part that fails ends the
+// upgrade, and the record says why; Run does not return that as an error.
+func (h Host) Run(ctx context.Context) error {
+	for {
+		var part upgrade.Part
+		cut := false
+		r, err := h.Store.Change(ctx, func(r *upgrade.Record) (err error) {
+			if r.Program != h.Program {
+				return upgrade.ErrNotItsTurn
+			}
+			cut = r.Doing != nil
+			part, err = r.Begin(h.Name, time.Now().UTC())
+			return err
+		})
+		if errors.Is(err, upgrade.ErrNotItsTurn) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		h.journaled(part, "begun")
+		h.Say("%s: begins: %s, from %s to %s", h.Name, part, r.From, r.To)
+		began := time.Now()
+		changed, failed := h.do(ctx, r, part, cut)
+		if ctx.Err() != nil {
+			return context.Cause(ctx) // the next run continues
+		}
+		e := event.Event{
+			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "its turn", Detail: r.From + " to " + r.To,
+			Result: "ok", Took: time.Since(began).Seconds(),
+		}
+		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }
+		if failed != nil {
+			h.Say("%s: failed: %v", h.Name, failed)
+			notBack := ""
+			if changed {
+				notBack = h.back(ctx, r, part)
+			}
+			e.Result = failed.Error()
+			end = func(r *upgrade.Record) { r.Fail(failed.Error(), notBack, time.Now().UTC()) }
+		}
+		if err := h.end(ctx, part, end); err != nil {
+			return err
+		}
+		h.journaled(part, "done")
+		h.Record(e)
+		h.Say("%s: ends: %s", h.Name, part)
+	}
+}
+
+func (h Host) journaled(part upgrade.Part, state string) {
+	if h.Journaled != nil {
+		h.Journaled(string(part), state)
+	}
+}
+
+// end records how a part ended, if this master is still working on it.
+func (h Host) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
+	_, err := h.Store.Change(ctx, func(r *upgrade.Record) error {
+		if r.Doing == nil || r.Doing.Master != h.Name || r.Doing.Part != part {
+			return upgrade.ErrNotItsTurn
+		}
+		how(r)
+		return nil
+	})
+	return err
+}
+
+// do returns whether the running programs may have changed, and why the part failed. cut: an earlier
+// run was interrupted in the middle of the part.
+func (h Host) do(ctx context.Context, r upgrade.Record, part upgrade.Part, cut bool) (changed bool, failed error) {
+	if part == upgrade.Programs {
+		ctx, cancel := context.WithTimeout(ctx, programsTimeout)
+		defer cancel()
+		return false, h.Work.Gather(ctx, r)
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	// An interrupted part may itself be the problem, and has to be completed.
+	if !h.Work.Begun(r, part) {
+		if err := h.Healthy(ctx, r, part); err != nil {
+			return cut, fmt.Errorf("the cluster is not healthy: %w", err)
+		}
+	}
+	return true, h.Work.Change(ctx, r, part, r.To)
+}
+
+// back makes this master run as before the part, or returns why that failed.
+func (h Host) back(ctx context.Context, r upgrade.Record, part upgrade.Part) string {
+	h.Say("%s: going back to %s", h.Name, r.From)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	if err := h.Work.Change(ctx, r, part, r.From); err != nil {
+		h.Say("%s: could not go back: %v", h.Name, err)
+		return err.Error()
+	}
+	return ""
+}

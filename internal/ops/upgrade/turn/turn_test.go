@@ -1,0 +1,222 @@
+package turn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+const old, young = "v1.35.4", "v1.36.1"
+
+// memory is a record without etcd.
+type memory struct{ upgrade.Record }
+
+func (m *memory) Change(_ context.Context, change func(*upgrade.Record) error) (upgrade.Record, error) {
+	r := m.Record
+	r.Masters = slices.Clone(r.Masters)
+	err := change(&r)
+	if err == nil {
+		m.Record = r
+	}
+	return r, err
+}
+
+// machine is a master on which only the programs are real files. What runs has the version that its
+// program had at the last restart.
+type machine struct {
+	t        *testing.T
+	dir      string
+	runs     map[upgrade.Part]string
+	config   string // kubernetes.version
+	broken   string // a version whose kube-apiserver does not start
+	ill      error  // what Healthy returns
+	refuses  error  // what Ask returns
+	unproven error  // what Prove returns
+	cut      func() // at the next restart
+	calls    []string
+	results  []string // of the events
+}
+
+func newMachine(t *testing.T) *machine {
+	m := &machine{t: t, dir: t.TempDir(), config: old, runs: map[upgrade.Part]string{upgrade.APIServer: old, upgrade.Controllers: old}}
+	m.install(m.dir, old)
+	return m
+}
+
+func (m *machine) install(dir, version string) {
+	m.t.Helper()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		m.t.Fatal(err)
+	}
+	for _, name := range binaries.Names() {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(version), 0o755); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+func (m *machine) host(r upgrade.Record) (Host, *memory) {
+	store := &memory{r}
+	work := &Kubernetes{
+		Dir: m.dir,
+		Fetch: func(_ context.Context, version string, _ map[string]string) error {
+			m.install(binaries.Kept(m.dir, version), version)
+			return nil
+		},
+		Ask:        func(context.Context, string, string) error { return m.refuses },
+		SetVersion: func(v string) error { m.config = v; return nil },
+		Restart: func(ctx context.Context, _ upgrade.Record, part upgrade.Part) error {
+			if m.cut != nil {
+				m.cut()
+				return ctx.Err()
+			}
+			for _, name := range namesOf(part) {
+				text, err := os.ReadFile(filepath.Join(m.dir, name))
+				if err != nil {
+					return err
+				}
+				m.runs[part] = string(text)
+			}
+			m.calls = append(m.calls, fmt.Sprintf("%s %s", part, m.runs[part]))
+			if part == upgrade.APIServer && m.runs[part] == m.broken {
+				return errors.New("exit status 1")
+			}
+			return nil
+		},
+		Prove: func(context.Context, upgrade.Record, upgrade.Part) error { return m.unproven },
+	}
+	return Host{
+		Name: "m1", Store: store, Work: work,
+		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return m.ill },
+		Say:     func(format string, args ...any) { m.t.Logf(format, args...) },
+		Record:  func(e event.Event) { m.results = append(m.results, e.Unit+": "+e.Result) },
+	}, store
+}
+
+func record(t *testing.T, from, to string) upgrade.Record {
+	t.Helper()
+	r, err := upgrade.New(from, to, []string{"m1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Began = time.Now()
+	return r
+}
+
+func TestUpAndBack(t *testing.T) {
+	m := newMachine(t)
+	m.install(binaries.Kept(m.dir, "v1.34.3"), "v1.34.3") // from the upgrade before
+	h, store := m.host(record(t, old, young))
+	if err := h.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := map[upgrade.Part]string{upgrade.APIServer: young, upgrade.Controllers: young}
+	if store.UnderWay() || store.Failed != nil || !maps.Equal(m.runs, want) || m.config != young {
+		t.Errorf("up: runs %v, configured %s: %+v", m.runs, m.config, store.Record)
+	}
+	back, err := store.Back("somebody", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, store = m.host(back)
+	if err := h.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want = map[upgrade.Part]string{upgrade.APIServer: old, upgrade.Controllers: old}
+	if store.UnderWay() || !maps.Equal(m.runs, want) || m.config != old {
+		t.Errorf("back: runs %v, configured %s: %+v", m.runs, m.config, store.Record)
+	}
+	if got := binaries.Versions(m.dir); !slices.Equal(got, []string{old, young}) {
+		t.Errorf("it keeps %v", got)
+	}
+	order := []string{"kube-apiserver " + young, "controllers " + young, "controllers " + old, "kube-apiserver " + old}
+	if !slices.Equal(m.calls, order) {
+		t.Errorf("restarts %q, want %q", m.calls, order)
+	}
+}
+
+func TestWhatFailsIsPutBack(t *testing.T) {
+	m := newMachine(t)
+	m.broken = young
+	h, store := m.host(record(t, old, young))
+	if err := h.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f := store.Failed
+	if f == nil || f.Part != upgrade.APIServer || !f.Back || !strings.Contains(f.Why, "exit status 1") || m.runs[upgrade.APIServer] != old || m.config != old {
+		t.Errorf("runs %v, %+v", m.runs, f)
+	}
+	if want := []string{"programs: ok", "kube-apiserver: exit status 1"}; !slices.Equal(m.results, want) {
+		t.Errorf("events %q, want %q", m.results, want)
+	}
+	// If the old version does not start either, the record says so.
+	m = newMachine(t)
+	h, store = m.host(record(t, old, young))
+	m.unproven = errors.New("no write")
+	if err := h.Run(t.Context()); err != nil || store.Failed == nil || store.Failed.Back || store.Failed.NotBack != "no write" {
+		t.Errorf("%v, %+v", err, store.Failed)
+	}
+}
+
+func TestNothingChangesBeforeAllIsWell(t *testing.T) {
+	for what, spoil := range map[string]func(*machine){
+		"ill":     func(m *machine) { m.ill = errors.New("m2 is down") },
+		"refuses": func(m *machine) { m.refuses = errors.New("unknown flag") },
+	} {
+		m := newMachine(t)
+		spoil(m)
+		h, store := m.host(record(t, old, young))
+		if err := h.Run(t.Context()); err != nil || store.Failed == nil || !store.Failed.Back || len(m.calls) > 0 {
+			t.Errorf("%s: %v, %+v, restarts %v", what, err, store.Failed, m.calls)
+		}
+	}
+}
+
+// After an interruption during a restart, the next run completes the part although the cluster is not
+// healthy, because this master may be the reason.
+func TestACutGoesOn(t *testing.T) {
+	m := newMachine(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	m.cut = cancel
+	h, store := m.host(record(t, old, young))
+	if err := h.Run(ctx); !errors.Is(err, context.Canceled) || store.Doing == nil || store.Doing.Part != upgrade.APIServer {
+		t.Fatalf("%v, %+v", err, store.Record)
+	}
+	m.cut = nil
+	h.Healthy = func(_ context.Context, _ upgrade.Record, part upgrade.Part) error {
+		if part == upgrade.APIServer {
+			return errors.New("m1 does not serve")
+		}
+		return nil
+	}
+	if err := h.Run(t.Context()); err != nil || store.Failed != nil || store.UnderWay() {
+		t.Errorf("%v, %+v", err, store.Record)
+	}
+}
+
+// The same if only the first of a part's programs had been replaced.
+func TestACutBetweenTwoProgramsGoesOn(t *testing.T) {
+	m := newMachine(t)
+	m.install(binaries.Kept(m.dir, young), young)
+	r := record(t, old, young)
+	r.Masters[0].Ready, r.Masters[0].APIServer = young, young
+	if err := binaries.Use(m.dir, young, namesOf(upgrade.Controllers)[0]); err != nil {
+		t.Fatal(err)
+	}
+	m.ill = errors.New("nobody runs kube-controller-manager")
+	h, store := m.host(r)
+	if err := h.Run(t.Context()); err != nil || store.UnderWay() || m.runs[upgrade.Controllers] != young {
+		t.Errorf("%v, %+v", err, store.Record)
+	}
+}

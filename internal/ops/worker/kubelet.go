@@ -1,0 +1,242 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// Names of kubelet's unit, and of our drop-in, which applies after kubeadm's 10-kubeadm.conf.
+const (
+	kubeletUnit = "kubelet.service"
+	dropIn      = kubeletUnit + ".d/20-hactl.conf"
+)
+
+// kubeletMark is the first line of the kubelet's files that hactl writes.
+const kubeletMark = "# Made by hactl join --worker"
+
+func kubeletConfigFile(l layout.Layout) string { return l.Under("/var/lib/kubelet/config.yaml") }
+
+// OwnSettings is the path of this machine's own kubelet settings: a KubeletConfiguration that is
+// merged over the cluster's.
+func OwnSettings(l layout.Layout) string { return l.Under("/etc/hactl/kubelet.yaml") }
+
+type object = map[string]any
+
+// readOwn reads the machine's own settings. It is no error if there are none.
+func readOwn(l layout.Layout) (object, error) {
+	file := OwnSettings(l)
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var own object
+	if err == nil {
+		err = yaml.UnmarshalStrict(text, &own)
+	}
+	if kind := own["kind"]; err == nil && kind != nil && kind != "KubeletConfiguration" {
+		err = fmt.Errorf("its kind is %v, not KubeletConfiguration", kind)
+	}
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "%s: %w", file, err).WithHint("correct it; the fields are those of KubeletConfiguration, such as maxPods: 50")
+	}
+	return own, nil
+}
+
+// machine is what the kubelet must know about its machine.
+type machine struct {
+	socket string // of the container runtime
+	driver string // the cgroup driver; empty: use the cluster's setting
+	resolv string // file with the name servers for pods; empty: the default
+	taints []taint
+}
+
+// kubeletConfiguration merges the machine's properties over the cluster's settings, and the
+// machine's own settings over both.
+func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
+	var c object
+	if err := yaml.Unmarshal(base, &c); err != nil {
+		return nil, fmt.Errorf("the cluster's kubelet settings: %w", err)
+	}
+	here := object{"containerRuntimeEndpoint": "unix://" + m.socket}
+	if m.driver != "" {
+		here["cgroupDriver"] = m.driver
+	}
+	if m.resolv != "" {
+		here["resolvConf"] = m.resolv
+	}
+	if len(m.taints) > 0 {
+		here["registerWithTaints"] = m.taints
+	}
+	c = merge(merge(c, here), own)
+	text, err := yaml.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	return append([]byte(kubeletMark+", which overwrites it; put your own settings into /etc/hactl/kubelet.yaml.\n"), text...), nil
+}
+
+// merge returns a with b over it: objects are merged, all other values replaced.
+func merge(a, b object) object {
+	out := maps.Clone(a)
+	if out == nil {
+		out = object{}
+	}
+	for name, value := range b {
+		have, both := out[name].(object)
+		if more, ok := value.(object); ok && both {
+			out[name] = merge(have, more)
+			continue
+		}
+		out[name] = value
+	}
+	return out
+}
+
+// taint is a taint of a node.
+type taint struct {
+	Key    string `json:"key"`
+	Value  string `json:"value,omitempty"`
+	Effect string `json:"effect"`
+}
+
+var (
+	qualified = regexp.MustCompile(`^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`)
+	valued    = regexp.MustCompile(`^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`)
+	nodeName  = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
+)
+
+// parseTaints reads taints as kubectl writes them: KEY[=VALUE]:EFFECT.
+func parseTaints(texts []string) ([]taint, error) {
+	var taints []taint
+	for _, text := range texts {
+		rest, effect, _ := strings.Cut(text, ":")
+		key, value, _ := strings.Cut(rest, "=")
+		if !qualified.MatchString(key) || !valued.MatchString(value) || !slices.Contains([]string{"NoSchedule", "PreferNoSchedule", "NoExecute"}, effect) {
+			return nil, exitcode.Errorf(exitcode.Usage, "--taint %q: want KEY=VALUE:EFFECT, where the effect is NoSchedule, PreferNoSchedule or NoExecute", text).
+				WithHint("--taint dedicated=gpu:NoSchedule")
+		}
+		taints = append(taints, taint{key, value, effect})
+	}
+	return taints, nil
+}
+
+// checkLabels rejects invalid labels, and those that a node may not set on itself.
+func checkLabels(labels []string) error {
+	for _, text := range labels {
+		key, value, ok := strings.Cut(text, "=")
+		if !ok || !qualified.MatchString(key) || !valued.MatchString(value) {
+			return exitcode.Errorf(exitcode.Usage, "--label %q: want KEY=VALUE", text).WithHint("--label disk=ssd")
+		}
+		if !mayLabelItself(key) {
+			return exitcode.Errorf(exitcode.Usage, "--label %s: Kubernetes does not allow nodes to set this label themselves", text).
+				WithHint("afterwards, on a master: kubectl label node NAME %s", text)
+		}
+	}
+	return nil
+}
+
+// kubernetesLabels are labels with a prefix of Kubernetes that a node may set on itself
+// (k8s.io/kubelet/pkg/apis).
+var kubernetesLabels = []string{
+	"kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch",
+	"node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type", "beta.kubernetes.io/os", "beta.kubernetes.io/arch",
+	"topology.kubernetes.io/zone", "topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/region",
+}
+
+func mayLabelItself(key string) bool {
+	prefix, _, ok := strings.Cut(key, "/")
+	of := func(domain string) bool { return prefix == domain || strings.HasSuffix(prefix, "."+domain) }
+	switch {
+	case !ok || !of("kubernetes.io") && !of("k8s.io"):
+		return true
+	case of("kubelet.kubernetes.io"), of("node.kubernetes.io"):
+		return true
+	}
+	return slices.Contains(kubernetesLabels, key)
+}
+
+// service returns the systemd drop-in that tells kubelet where its files are, on the machine
+// called host.
+func service(l layout.Layout, program string, r Record, host string) []byte {
+	args := []string{
+		program, "--bootstrap-kubeconfig=" + l.Kubeconfig("bootstrap-kubelet"), "--kubeconfig=" + l.Kubeconfig("kubelet"),
+		"--config=" + kubeletConfigFile(l),
+	}
+	if r.Node != strings.ToLower(host) {
+		args = append(args, "--hostname-override="+r.Node)
+	}
+	if len(r.Labels) > 0 {
+		args = append(args, "--node-labels="+strings.Join(r.Labels, ","))
+	}
+	return fmt.Appendf(nil, `%s, which overwrites it; put further flags into KUBELET_EXTRA_ARGS in /etc/default/kubelet.
+[Unit]
+Wants=network-online.target
+After=network-online.target hactl-lb.service containerd.service crio.service cri-docker.service
+
+[Service]
+EnvironmentFile=-/etc/default/kubelet
+EnvironmentFile=-/etc/sysconfig/kubelet
+ExecStart=
+ExecStart=%s $KUBELET_EXTRA_ARGS
+`, kubeletMark, strings.Join(args, " "))
+}
+
+// unit returns a unit file for machines that only have the program.
+func unit(program string) []byte {
+	return fmt.Appendf(nil, `# Rendered by hactl; changes are lost.
+[Unit]
+Description=kubelet: the Kubernetes node agent
+Documentation=https://kubernetes.io/docs/
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=%s
+Restart=always
+RestartSec=10
+
+[Install]
+WantedBy=multi-user.target
+`, program)
+}
+
+// resolvConf returns the file with the real name servers if systemd-resolved answers on the
+// loopback address, which pods cannot reach.
+func resolvConf(l layout.Layout) string {
+	real := l.Under("/run/systemd/resolve/resolv.conf")
+	text, err := os.ReadFile(l.Under("/etc/resolv.conf"))
+	if _, there := os.Stat(real); err != nil || there != nil || !strings.Contains(string(text), "127.0.0.53") {
+		return ""
+	}
+	return real
+}
+
+// dropInFile is the path of the drop-in.
+func dropInFile(l layout.Layout) string {
+	return filepath.Join(l.Under("/etc/systemd/system"), dropIn)
+}
+
+// nameOf returns the node's name: the one wanted, else the one it had, else the host's.
+func nameOf(wanted, had string) (string, error) {
+	host, err := os.Hostname()
+	if err != nil {
+		return "", err
+	}
+	name := cmp.Or(wanted, had, strings.ToLower(host))
+	if !nodeName.MatchString(name) || len(name) > 253 {
+		return "", exitcode.Errorf(exitcode.Usage, "%q cannot be the name of a node: want lower-case letters, digits, - and .", name).WithHint("--name NAME")
+	}
+	return name, nil
+}

@@ -1,0 +1,185 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/cri"
+	"github.com/hactl/hactl/internal/kube/joining"
+)
+
+// Leave removes this node from its cluster: its pods are stopped, the masters delete the Node
+// object, and nothing starts at the next boot. Files stay.
+func Leave(ctx context.Context, cfg Config) (*Result, error) {
+	r, err := newRun(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if !r.known {
+		return nil, exitcode.Errorf(exitcode.Usage, "hactl has not set up this machine as a worker").WithHint("hactl join --worker")
+	}
+	steps := r.leaving()
+	if cfg.DryRun {
+		for _, s := range steps {
+			r.result.Steps = append(r.result.Steps, StepResult{Name: s.name})
+		}
+		fmt.Fprintf(r.cfg.Progress, "would stop kubelet and all pods of node %s, delete the node, and disable what starts at boot\n", r.record.Node)
+		return &r.result, nil
+	}
+	unlock, err := r.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	return &r.result, r.take(ctx, steps...)
+}
+
+func (r *run) leaving() []step {
+	steps := []step{{StepStop, r.stop}, {StepRemove, r.remove}, {StepBalancer, r.stopBalancer}}
+	if r.cfg.Drain {
+		steps = slices.Insert(steps, 0, step{StepDrain, r.drain})
+	}
+	return steps
+}
+
+// stop stops the kubelet, which would restart pods, and then the pods.
+func (r *run) stop(ctx context.Context) (string, error) {
+	if err := r.cfg.Systemd.Stop(ctx, kubeletUnit); err != nil {
+		return "", err
+	}
+	if err := r.cfg.Systemd.Disable(ctx, kubeletUnit); err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(r.record.Socket); err != nil {
+		return "kubelet is stopped; the container runtime is not running, so there are no pods", nil //nolint:nilerr // the note says so
+	}
+	n, err := cri.StopPods(ctx, r.record.Socket)
+	return fmt.Sprintf("kubelet and %d pods are stopped", n), err
+}
+
+// removedWithin is how long the masters may take to delete a node.
+const removedWithin = 30 * time.Second
+
+// remove asks the masters to delete the node, which a node may not do itself.
+func (r *run) remove(ctx context.Context) (string, error) {
+	byHand := fmt.Sprintf("on a master: kubectl delete node %s", r.record.Node)
+	who, err := asNode(r.cfg.Layout)
+	if err != nil {
+		return "the node was not deleted (" + err.Error() + "); " + byHand, nil
+	}
+	api, _, err := who.ask(ctx)
+	if err != nil {
+		return "no master answers, so the node is still listed; " + byHand, nil //nolint:nilerr // the note says so
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(ctx, removedWithin)
+	defer cancel()
+	path := nodes + url.PathEscape(r.record.Node)
+	wish := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
+	var n joining.Node
+	for err = api.Write(ctx, http.MethodPatch, path, wish, &n); !apiclient.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
+		if o := apiclient.ObstacleOf(err); o != nil {
+			return "the node was not deleted (" + o.Problem() + "); " + byHand, nil
+		}
+		if kept := n.Restrictions(); len(kept) > 0 {
+			return "only an administrator may delete the node, because it has the " + strings.Join(kept, ", ") + "; " + byHand, nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return "the masters have not deleted the node yet; " + byHand, nil
+		}
+	}
+	return "node " + r.record.Node + " is deleted", nil
+}
+
+// stopBalancer stops the remaining units, except a master's balancer.
+func (r *run) stopBalancer(ctx context.Context) (string, error) {
+	r.record.Left = true
+	names := []string{follower + ".timer", follower + ".service"}
+	if !r.record.Master {
+		names = append(names, balancerName+".socket", balancerName+".service")
+	}
+	for _, name := range names {
+		if err := r.cfg.Systemd.Stop(ctx, name); err != nil {
+			return "", err
+		}
+	}
+	if err := r.cfg.Systemd.Disable(ctx, names...); err != nil {
+		return "", err
+	}
+	if r.record.Master {
+		return "", r.record.write(r.cfg.Layout)
+	}
+	return "the balancer is stopped; nothing starts at the next boot", r.record.write(r.cfg.Layout)
+}
+
+// Reset leaves the cluster, if that has not been done, and removes what Join has created. Copies
+// of files that were here before stay.
+func Reset(ctx context.Context, cfg Config) (*Result, error) {
+	r, err := newRun(cfg)
+	if err != nil {
+		return nil, err
+	}
+	paths := r.ownFiles()
+	if cfg.DryRun {
+		fmt.Fprintf(r.cfg.Progress, "would take node %s out of the cluster and remove %s\n", r.record.Node, strings.Join(paths, ", "))
+		return &r.result, nil
+	}
+	unlock, err := r.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	var steps []step
+	if !r.record.Left {
+		steps = r.leaving()
+	}
+	return &r.result, r.take(ctx, append(steps, step{StepWipe, func(ctx context.Context) (string, error) {
+		return "the files of hactl and the kubelet are removed", r.wipe(ctx, paths)
+	}})...)
+}
+
+// ownFiles lists those of Join's files that exist, with the record and its folder last: until they
+// are removed, running the command again continues.
+func (r *run) ownFiles() (paths []string) {
+	l := r.cfg.Layout
+	all := append([]string{dropInFile(l), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
+	if !r.record.Master {
+		all = append(all, caFile(l))
+		if text, err := os.ReadFile(l.ConfigFile()); err == nil && strings.HasPrefix(string(text), joining.Mark) {
+			all = append(all, l.ConfigFile())
+		}
+		all = append(all, l.Run(), l.State())
+	}
+	for _, path := range append(all, recordFile(l)) {
+		if _, err := os.Lstat(path); err == nil {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+func (r *run) wipe(ctx context.Context, paths []string) error {
+	if !r.record.Master {
+		units, err := r.cfg.Systemd.Rendered()
+		if err == nil {
+			err = r.cfg.Systemd.Remove(ctx, units...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := removeFiles(r.cfg.Layout, paths); err != nil {
+		return err
+	}
+	return r.cfg.Systemd.Install(ctx, nil) // makes systemd forget the drop-in
+}

@@ -1,0 +1,144 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/units"
+)
+
+const nodes = "/api/v1/nodes/"
+
+// node contains the fields of a Node that matter here.
+type node struct {
+	Metadata struct {
+		Name   string            `json:"name"`
+		Labels map[string]string `json:"labels"`
+	} `json:"metadata"`
+	Status struct {
+		Conditions []struct {
+			Type    string `json:"type"`
+			Status  string `json:"status"`
+			Message string `json:"message"`
+		} `json:"conditions"`
+	} `json:"status"`
+}
+
+// ready reports whether the node is ready, and if not, why.
+func (n node) ready() (yes bool, why string) {
+	for _, c := range n.Status.Conditions {
+		if c.Type == "Ready" {
+			return c.Status == "True", c.Message
+		}
+	}
+	return false, "it has not reported its state yet"
+}
+
+// waitsFor explains what a node that is not ready lacks.
+func waitsFor(why string) string {
+	if strings.Contains(why, "NetworkPluginNotReady") || strings.Contains(why, "cni ") {
+		return "the node is registered; it is ready once the cluster has a network plugin, which is installed once for all nodes (docs/workers.md)"
+	}
+	return "the node is registered, but not ready: " + why
+}
+
+// servingFile exists once the masters have approved the kubelet's serving certificate.
+func servingFile(l layout.Layout) string {
+	return filepath.Join(l.Under("/var/lib/kubelet/pki"), "kubelet-server-current.pem")
+}
+
+// ready waits until the node is ready. It asks through the front door that the node will use.
+func (r *run) ready(ctx context.Context) (string, error) {
+	l := r.cfg.Layout
+	var n node
+	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (string, error) {
+		api, err := kube.API(l.Kubeconfig("kubelet"))
+		if err != nil {
+			return r.kubeletWaits(ctx), nil //nolint:nilerr // the kubelet has not created it yet
+		}
+		defer api.Close()
+		err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n)
+		switch {
+		case apiclient.Is(err, http.StatusNotFound):
+			return r.kubeletWaits(ctx), nil
+		case err != nil:
+			return "the API does not answer through this machine's front door: " + err.Error(), nil
+		}
+		if err := r.label(ctx, api, n); err != nil {
+			return "", err
+		}
+		// The token is no longer needed.
+		if err := os.Remove(l.Kubeconfig("bootstrap-kubelet")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", err
+		}
+		if ready, why := n.ready(); !ready {
+			return waitsFor(why), nil
+		}
+		return "", nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return "node " + r.record.Node + " is ready" + r.serving(ctx), nil
+}
+
+// kubeletWaits says why the kubelet has not registered the node yet.
+func (r *run) kubeletWaits(ctx context.Context) string {
+	s, err := r.cfg.Systemd.State(ctx, kubeletUnit)
+	if err != nil || s.Active == units.Active && s.LastExit == "" {
+		return "kubelet has not registered the node yet"
+	}
+	return fmt.Sprintf("kubelet has not registered the node yet; it is %s, and exited before: %s (journalctl -u kubelet)", s.Active, s.LastExit)
+}
+
+// label adds new labels to a node that existed before. Kubelet only sets them on a new one.
+func (r *run) label(ctx context.Context, api *apiclient.Client, n node) error {
+	missing := object{}
+	if _, left := n.Metadata.Labels[joining.LeftLabel]; left {
+		missing[joining.LeftLabel] = nil // it has left without being deleted, and must not be deleted later
+	}
+	for _, l := range r.record.Labels {
+		if key, value, _ := strings.Cut(l, "="); n.Metadata.Labels[key] != value {
+			missing[key] = value
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return api.Write(ctx, http.MethodPatch, nodes+url.PathEscape(n.Metadata.Name), object{"metadata": object{"labels": missing}}, nil)
+}
+
+// servingWithin is how long the masters may take to approve a serving certificate.
+const servingWithin = 30 * time.Second
+
+// serving waits a little for the certificate that kubectl logs and exec need, and says so if it
+// does not come.
+func (r *run) serving(ctx context.Context) string {
+	if text, err := os.ReadFile(kubeletConfigFile(r.cfg.Layout)); err != nil || !strings.Contains(string(text), "serverTLSBootstrap: true") {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, servingWithin)
+	defer cancel()
+	for {
+		if _, err := os.Stat(servingFile(r.cfg.Layout)); err == nil {
+			return ""
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return "; kubectl logs and exec wait for its serving certificate: kubectl get csr, on a master"
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// Codes of a worker's reasons, besides status.CodeProcessNotActive and status.CodeFrontDoor.
+const (
+	codeLeft     = "node-left"      // hactl leave has run
+	codeNotReady = "node-not-ready" // the node is not registered, or not ready
+)
+
+// statusTimeout is how long systemd and the API may each take to answer.
+const statusTimeout = 3 * time.Second
+
+// Status is what `hactl status` prints on a machine that is only a worker, and cannot ask the
+// masters' agents or etcd. Its JSON is a contract (docs/workers.md).
+type Status struct {
+	APIVersion string          `json:"apiVersion"`
+	Kind       string          `json:"kind"`
+	Cluster    string          `json:"cluster"`
+	Node       string          `json:"node"`
+	Time       time.Time       `json:"time"`
+	Verdict    status.Verdict  `json:"verdict"` // of this node
+	Reasons    []status.Reason `json:"reasons"`
+}
+
+// Units reports the state of systemd's units.
+type Units interface {
+	State(ctx context.Context, name string) (units.State, error)
+}
+
+// Check returns the status of the worker with the record r.
+func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status {
+	s := &Status{
+		APIVersion: status.APIVersion, Kind: "WorkerStatus", Cluster: r.Cluster, Node: r.Node, Time: time.Now().UTC(),
+		Verdict: status.Healthy, Reasons: []status.Reason{},
+	}
+	if r.Left {
+		s.add(status.LevelDown, codeLeft, "hactl join --worker TOKEN, or hactl reset", "it has left the cluster")
+		return s
+	}
+	s.checkUnit(ctx, units, kubeletUnit, status.LevelDown)
+	s.checkNode(ctx, l)
+	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded) // without it, new masters and CAs are missed
+	return s
+}
+
+// add adds a reason. The most serious ones must come first.
+func (s *Status) add(level status.Level, code, hint, format string, args ...any) {
+	s.Reasons = append(s.Reasons, status.Reason{Level: level, Code: code, Object: s.Node, Hint: hint, Text: fmt.Sprintf(format, args...)})
+	if s.Verdict = status.Degraded; s.Reasons[0].Level == status.LevelDown {
+		s.Verdict = status.Down
+	}
+}
+
+func (s *Status) checkUnit(ctx context.Context, all Units, name string, level status.Level) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	switch state, err := all.State(ctx, name); {
+	case err != nil:
+		s.add(level, status.CodeProcessNotActive, "hactl join --worker", "%s: %v", name, err)
+	case state.Active != units.Active:
+		s.add(level, status.CodeProcessNotActive, "systemctl status "+name, "%s is %s", name, state.Active)
+	}
+}
+
+// checkNode asks for the node as the kubelet does: through this machine's balancer.
+func (s *Status) checkNode(ctx context.Context, l layout.Layout) {
+	api, err := kube.API(l.Kubeconfig("kubelet"))
+	if err != nil {
+		s.add(status.LevelDown, codeNotReady, "hactl join --worker TOKEN", "%v: %v", errNotNode, err)
+		return
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	var n node
+	err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(s.Node), nil, &n)
+	switch ready, why := n.ready(); {
+	case apiclient.Is(err, http.StatusNotFound):
+		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "the cluster has no node of this name")
+	case apiclient.Is(err, http.StatusUnauthorized), apiclient.Is(err, http.StatusForbidden):
+		s.add(status.LevelDown, codeNotReady, "hactl reset, then hactl join --worker TOKEN", "the cluster refuses this node's certificate: %v", err)
+	case err != nil:
+		s.add(status.LevelDown, status.CodeFrontDoor, "systemctl status hactl-lb; hactl status, on a master", "the API does not answer through this machine's balancer: %v", err)
+	case !ready:
+		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why))
+	}
+}

@@ -1,0 +1,92 @@
+package worker
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// kubeletEntries are what the kubelet and Join create in the kubelet's directory.
+var kubeletEntries = []string{
+	"pods", "plugins", "plugins_registry", "device-plugins", "pod-resources", "checkpoints", "image_manager", "pki", "config.yaml",
+	"cpu_manager_state", "memory_manager_state", "dra_manager_state", "allocated_pods_state", "actuated_pods_state",
+}
+
+// kubeletFiles is the kubelet's directory. If that is a link, it is the kubelet's entries behind
+// it: the link may lead to a directory that others use, too.
+func kubeletFiles(l layout.Layout) (paths []string) {
+	dir := l.Under("/var/lib/kubelet")
+	if info, err := os.Lstat(dir); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+		return []string{dir}
+	}
+	for _, name := range kubeletEntries {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths
+}
+
+// removeFiles unmounts the pods' volumes and removes paths, in their order. It stops at anything
+// else that is mounted below one, and never deletes what is on a volume.
+func removeFiles(l layout.Layout, paths []string) error {
+	for _, dir := range kubeletFiles(l) {
+		if err := unmountBelow(dir); err != nil {
+			return err
+		}
+	}
+	for _, path := range paths {
+		kept, err := mounts.Wipe(path)
+		if err != nil {
+			return err
+		}
+		if len(kept) > 0 {
+			return exitcode.Errorf(exitcode.Refused, "remove %s: something is mounted at %s, and was left alone", path, strings.Join(kept, ", ")).
+				WithHint("unmount it; then run the same command again")
+		}
+	}
+	return nil
+}
+
+// unmountBelow unmounts everything below dir.
+func unmountBelow(dir string) error {
+	dir, err := filepath.Abs(dir)
+	if err == nil {
+		dir, err = filepath.EvalSymlinks(dir) // as the kernel's table has it
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	table, err := os.ReadFile("/proc/self/mounts")
+	if err != nil {
+		return err
+	}
+	for _, m := range mountsBelow(dir, string(table)) {
+		// The table lists a mount twice if dir is mounted on itself; both go together.
+		if err := unix.Unmount(m, unix.UMOUNT_NOFOLLOW); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
+			return exitcode.Errorf(exitcode.Failed, "unmount %s: %w", m, err).WithHint("fuser -vm %s shows who uses it; then run the same command again", m)
+		}
+	}
+	return nil
+}
+
+// mountsBelow lists the mounts in a directory, the innermost first.
+func mountsBelow(dir, table string) (below []string) {
+	for _, m := range mounts.Parse(table) {
+		if strings.HasPrefix(m.Dir, dir+"/") {
+			below = append(below, m.Dir)
+		}
+	}
+	slices.Reverse(below) // later mounts can be inside, or on top of, earlier ones
+	return below
+}

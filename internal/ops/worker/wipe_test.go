@@ -1,0 +1,44 @@
+package worker
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/mounts/mountstest"
+)
+
+func TestResetKeepsWhatIsOnVolumes(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	for name, link := range map[string]string{"no link": "", "var is a link": "/var", "the kubelet's directory is a link": "/var/lib/kubelet"} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.quick()
+			l, disk := w.cfg.Layout, t.TempDir()
+			neighbour := filepath.Join(disk, "of-somebody-else")
+			w.ok(os.WriteFile(neighbour, nil, 0o600))
+			if link != "" {
+				w.ok(os.MkdirAll(filepath.Dir(l.Under(link)), 0o755))
+				w.ok(os.Symlink(disk, l.Under(link)))
+			}
+			w.ok(w.join())
+			dir, err := filepath.EvalSymlinks(l.Under("/var/lib/kubelet"))
+			w.ok(err)
+			volume := mountstest.Volume(t, filepath.Join(dir, "pods/a/volumes/data"))
+			_, err = Reset(t.Context(), w.cfg)
+			for _, file := range []string{volume, neighbour} {
+				if _, err := os.Stat(file); err != nil {
+					t.Errorf("lost: %v", err)
+				}
+			}
+			w.ok(err)
+			for _, name := range []string{"pods", "config.yaml"} {
+				if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+					t.Errorf("%s is left", name)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,254 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// The steps, as in the Result.
+const (
+	StepPreflight = "preflight" // the machine passes the checks
+	StepRuntime   = "runtime"   // the container runtime answers
+	StepCluster   = "cluster"   // the masters and their CA have been fetched
+	StepBalancer  = "balancer"  // this machine's own front door serves
+	StepKubelet   = "kubelet"   // kubelet is configured and runs
+	StepReady     = "ready"     // the node is ready
+
+	StepDrain  = "drain"  // all pods that can run elsewhere have been evicted
+	StepStop   = "stop"   // stop kubelet and its pods
+	StepRemove = "remove" // delete the Node object
+	StepWipe   = "wipe"   // remove files
+)
+
+// Config is what Join, Leave and Reset need.
+type Config struct {
+	Layout layout.Layout
+	Ticket *joining.Ticket // nil: the machine joined before
+	// Door is the HOST:PORT of this machine's front door if it is a master; empty: it gets its own
+	// balancer.
+	Door string
+	// Name of the node, socket of the container runtime, labels as KEY=VALUE and taints as
+	// KEY[=VALUE]:EFFECT; empty: as before, or determined automatically.
+	Name, Socket   string
+	Labels, Taints []string
+	NoWait         bool // do not wait until the node is ready
+	Drain          bool // Leave evicts the pods first
+	DryRun         bool // say what would be done, and change nothing
+
+	Hactl   string   // the path of this program
+	Ignore  []string // names of checks whose errors are ignored
+	Systemd Systemd
+	// Balancer renders the units of a balancer that listens on the given address.
+	Balancer func(ctx context.Context, c *config.Cluster, listen string) (map[string][]byte, error)
+
+	// Journaled is called when a step begins and when it is done; nil: not called. Tests interrupt
+	// commands there.
+	Journaled func(step, state string)
+	Progress  io.Writer // nil: none
+}
+
+// Systemd is what the steps need of systemd; package units/systemd implements it.
+type Systemd interface {
+	Start(ctx context.Context, name string) error
+	Stop(ctx context.Context, name string) error
+	Restart(ctx context.Context, name string) error
+	State(ctx context.Context, name string) (units.State, error)
+	Changed(want map[string][]byte) ([]string, error)
+	Install(ctx context.Context, want map[string][]byte) error
+	Enable(ctx context.Context, names ...string) error
+	Disable(ctx context.Context, names ...string) error
+	Remove(ctx context.Context, names ...string) error
+	Rendered() ([]string, error)
+}
+
+// Result is the result of a command. Its JSON is a contract (docs/workers.md).
+type Result struct {
+	Cluster string       `json:"cluster"`
+	Node    string       `json:"node"`
+	DryRun  bool         `json:"dryRun,omitempty"`
+	Steps   []StepResult `json:"steps"`
+}
+
+// StepResult is one step of a Result.
+type StepResult struct {
+	Name    string  `json:"name"`
+	Note    string  `json:"note"`
+	Seconds float64 `json:"seconds"`
+}
+
+// Record is what a worker records about itself, in /var/lib/hactl/worker.json.
+type Record struct {
+	Version int      `json:"version"`
+	Cluster string   `json:"cluster"`
+	Node    string   `json:"node"`
+	Socket  string   `json:"socket"` // of the container runtime
+	Labels  []string `json:"labels,omitempty"`
+	Taints  []string `json:"taints,omitempty"`
+	Master  bool     `json:"master,omitempty"` // it uses its front door as a master
+	Left    bool     `json:"left,omitempty"`   // hactl leave has finished
+}
+
+const recordVersion = 1
+
+func recordFile(l layout.Layout) string { return filepath.Join(l.State(), "worker.json") }
+
+// Read returns this machine's record, or fs.ErrNotExist, wrapped, if it is not a worker.
+func Read(l layout.Layout) (Record, error) {
+	var r Record
+	text, err := os.ReadFile(recordFile(l))
+	if err != nil {
+		return r, err
+	}
+	if err = json.Unmarshal(text, &r); err == nil && r.Version != recordVersion {
+		err = fmt.Errorf("version %d: this program knows version %d", r.Version, recordVersion)
+	}
+	if err != nil {
+		return r, exitcode.Errorf(exitcode.Failed, "%s: %w", recordFile(l), err).WithHint("remove the file; then hactl join --worker")
+	}
+	return r, nil
+}
+
+func (r Record) write(l layout.Layout) error {
+	r.Version = recordVersion
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(recordFile(l), append(text, '\n'), 0o600)
+}
+
+// run is a command in progress.
+type run struct {
+	cfg     Config
+	record  Record
+	known   bool // there was a record already
+	began   time.Time
+	result  Result
+	said    string // the last reason for waiting that was printed
+	kubelet string // the path of the program
+	version string // its version
+	cluster *config.Cluster
+	data    map[string]string // what the masters have published
+	base    []byte            // the cluster's KubeletConfiguration
+	driver  string            // the cgroup driver
+}
+
+func newRun(cfg Config) (*run, error) {
+	if cfg.Progress == nil {
+		cfg.Progress = io.Discard
+	}
+	if cfg.Journaled == nil {
+		cfg.Journaled = func(string, string) {}
+	}
+	r := &run{cfg: cfg, began: time.Now()}
+	var err error
+	r.record, err = Read(cfg.Layout)
+	r.known = err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	r.result = Result{Cluster: r.record.Cluster, Node: r.record.Node, DryRun: cfg.DryRun, Steps: []StepResult{}}
+	return r, err
+}
+
+// lock keeps other commands from changing this machine.
+func (r *run) lock() (unlock func(), err error) {
+	if err := os.MkdirAll(r.cfg.Layout.State(), 0o700); err != nil {
+		return nil, err
+	}
+	return etcdcluster.LockCommands(r.cfg.Layout.State())
+}
+
+type step struct {
+	name string
+	do   func(context.Context) (note string, err error)
+}
+
+func (r *run) take(ctx context.Context, steps ...step) error {
+	for _, s := range steps {
+		began := time.Now()
+		r.cfg.Journaled(s.name, "begun")
+		note, err := s.do(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+		r.cfg.Journaled(s.name, "done")
+		r.result.Steps = append(r.result.Steps, StepResult{s.name, note, time.Since(began).Seconds()})
+		if note != "" {
+			r.say("%s: %s", s.name, note)
+		}
+	}
+	return nil
+}
+
+// say prints a line that begins with the elapsed time, and indents further lines.
+func (r *run) say(format string, args ...any) {
+	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
+	fmt.Fprintf(r.cfg.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text)
+}
+
+// pause is the time between two attempts while waiting.
+const pause = time.Second
+
+// until calls f until there is nothing left to wait for, and prints each new reason for waiting.
+func (r *run) until(ctx context.Context, hint string, f func(context.Context) (waits string, err error)) error {
+	for {
+		waits, err := f(ctx)
+		if err != nil || waits == "" {
+			return err
+		}
+		if waits != r.said {
+			r.said = waits
+			r.say("waiting: %s", waits)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return context.Cause(ctx)
+			}
+			return exitcode.Errorf(exitcode.TimedOut, "still waiting: %s", waits).WithHint("%s", hint)
+		}
+	}
+}
+
+// place writes one of our files. If there is one that does not begin with mark, it is somebody
+// else's: place first makes a copy, and says so.
+func (r *run) place(path string, text []byte, perm fs.FileMode, mark string) (changed bool, err error) {
+	have, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return false, err
+	case string(have) == string(text):
+		return false, nil
+	case !strings.HasPrefix(string(have), mark):
+		aside := asideOf(path)
+		if err := atomicfile.Write(aside, have, 0o600); err != nil {
+			return false, err
+		}
+		r.say("%s existed, but is not hactl's: it was copied to %s", path, aside)
+	}
+	return true, atomicfile.MkdirWrite(path, text, perm, 0o755)
+}
+
+// asideOf is the name for the copy of path.
+func asideOf(path string) string {
+	return path + ".before-hactl-" + time.Now().UTC().Format("20060102-150405")
+}

@@ -1,0 +1,184 @@
+package collect
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// Time limits.
+const (
+	CallTimeout = time.Second     // for one call
+	Timeout     = 3 * time.Second // for a whole report
+)
+
+// Config is what a Collector needs.
+type Config struct {
+	// Cluster is the configuration, with all masters and their addresses. Required.
+	Cluster *config.Cluster
+	// Layout has the CAs and the client certificates.
+	Layout layout.Layout
+	// Locals are the masters whose files are on this machine, by name: what their agents do not
+	// report is read there. See Locals.
+	Locals map[string]layout.Layout
+	// FrontDoor is the host:port that all clients use. Empty: the one in the configuration or, if
+	// that has no host, each master's own balancer.
+	FrontDoor string
+	// Dev and DevDir are copied into the report; see status.Report.
+	Dev    bool
+	DevDir string
+	// Paused lists the frozen processes of a master of `hactl dev`; nil: do not ask.
+	Paused func(ctx context.Context, l layout.Layout) []string
+
+	// Node asks a master's agent over the network; see api.Client. Required.
+	Node func(ctx context.Context, m config.Master) (*status.Node, error)
+	// Socket asks the agent of a master on this machine through its unix socket; nil: do not ask.
+	Socket func(ctx context.Context, l layout.Layout) (*status.Node, error)
+	// Local replaces Local.Sources on machines with another supervisor.
+	Local func(l layout.Layout) Sources
+	// EtcdTLS is for connections to etcd; nil: use the client's files in Layout.
+	EtcdTLS *tls.Config
+	// Etcd replaces the questions to etcd in tests.
+	Etcd func(ctx context.Context) (status.Etcd, []status.Singleton)
+	// Backups replaces the questions to etcd about backups in tests.
+	Backups func(ctx context.Context) *status.Backups
+}
+
+// Collector makes reports. Create it with New.
+type Collector struct {
+	cfg           Config
+	call, timeout time.Duration // CallTimeout and Timeout, except in tests on slow machines
+}
+
+// New checks the configuration.
+func New(cfg Config) (*Collector, error) {
+	var faults []error
+	if cfg.Cluster == nil {
+		faults = append(faults, errors.New("collect: Cluster is required"))
+	} else if len(cfg.Cluster.Masters) == 0 {
+		faults = append(faults, errors.New("collect: the configuration names no masters"))
+	}
+	if cfg.Node == nil {
+		faults = append(faults, errors.New("collect: Node is required"))
+	}
+	if err := errors.Join(faults...); err != nil {
+		return nil, err
+	}
+	if f := cfg.Cluster.FrontDoor; cfg.FrontDoor == "" && f.Host != "" {
+		cfg.FrontDoor = net.JoinHostPort(f.Host, strconv.Itoa(f.Port))
+	}
+	c := &Collector{cfg: cfg, call: CallTimeout, timeout: Timeout}
+	if cfg.Etcd == nil {
+		c.cfg.Etcd = c.etcd
+	}
+	if cfg.Backups == nil {
+		c.cfg.Backups = c.backups
+	}
+	return c, nil
+}
+
+// Report asks everything at once, and returns a judged report of the answers after at most
+// Timeout.
+func (c *Collector) Report(ctx context.Context) *status.Report {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	cl := c.cfg.Cluster
+	n := len(cl.Masters)
+	r := &status.Report{
+		APIVersion: status.APIVersion, Kind: status.Kind, Cluster: cl.Name, Time: time.Now().Round(0).UTC(),
+		Dev: c.cfg.Dev, DevDir: c.cfg.DevDir, Unknown: []status.Unknown{},
+		Masters: make([]status.Master, n), APIServers: make([]status.APIServer, n), Balancers: make([]status.Balancer, n),
+	}
+	nodes, paused := make([]inside, n), make([][]string, n)
+	probes := newProber(filepath.Join(c.cfg.Layout.PKI(), "ca.crt"), c.call)
+
+	var wg sync.WaitGroup
+	wg.Go(func() { r.Etcd, r.Singletons = c.cfg.Etcd(ctx) })
+	wg.Go(func() { r.Backups = c.cfg.Backups(ctx) })
+	if c.cfg.FrontDoor != "" {
+		wg.Go(func() {
+			a := probes.through(ctx, c.cfg.FrontDoor)
+			r.FrontDoor = &status.FrontDoor{Address: c.cfg.FrontDoor, Serving: a.ok, Why: a.why, Latency: status.In(a.took)}
+		})
+	}
+	for i, m := range cl.Masters {
+		wg.Go(func() { nodes[i] = c.node(ctx, m) })
+		if local, here := c.cfg.Locals[m.Name]; here && c.cfg.Paused != nil {
+			wg.Go(func() { paused[i] = c.cfg.Paused(ctx, local) })
+		}
+		wg.Go(func() {
+			a := probes.apiServer(ctx, m.Name, cl.APIServerAddress(m))
+			if a.Live == status.Yes {
+				a.Version = c.kubernetesVersion(ctx, a.Address)
+			}
+			r.APIServers[i] = a
+		})
+		wg.Go(func() {
+			a := probes.through(ctx, cl.BalancerAddress(m))
+			r.Balancers[i] = status.Balancer{
+				Name: m.Name, Address: cl.BalancerAddress(m), Serving: a.ok, Why: a.why, Latency: status.In(a.took),
+			}
+		})
+	}
+	wg.Wait()
+
+	for i, m := range cl.Masters {
+		fill(r, i, m, nodes[i])
+		r.Masters[i].Restore = c.restoreOn(m.Name)
+		if r.Masters[i].Paused = paused[i]; c.cfg.Dev {
+			r.Masters[i].Root = c.cfg.Locals[m.Name].Root
+		}
+	}
+	status.Judge(r)
+	return r
+}
+
+// fill adds what is known about a master's parts to the report.
+func fill(r *status.Report, i int, m config.Master, t inside) {
+	master := &r.Masters[i]
+	*master = status.Master{Name: m.Name, Address: m.Address, Spare: m.Spare, Agent: t.agent, ProcessesFrom: t.from}
+	if n := t.node; n != nil {
+		master.Processes, master.Certificates = n.Processes, n.Certificates
+		master.Peers, master.Watchdog, master.Rendezvous, master.Outside = n.Peers, n.Watchdog, n.Rendezvous, n.Outside
+		master.OwnEtcd, master.Blocked, master.Cache = n.OwnEtcd, n.Blocked, n.Cache
+		if n.Balancer != nil {
+			r.Balancers[i].Backends, r.Balancers[i].Connections = n.Balancer.Backends, n.Balancer.Connections
+		}
+		if n.Processes == nil {
+			master.ProcessesFrom = ""
+		}
+	}
+	r.Unknown = append(r.Unknown, unknowns(m.Name, t.unknown)...)
+}
+
+// etcdTLS returns the TLS configuration for etcd.
+func (c *Collector) etcdTLS() (*tls.Config, error) {
+	if c.cfg.EtcdTLS != nil {
+		return c.cfg.EtcdTLS, nil
+	}
+	dir := filepath.Join(c.cfg.Layout.PKI(), "etcd")
+	return pki.ClientTLS(pki.Files{
+		Cert: filepath.Join(dir, "healthcheck-client.crt"),
+		Key:  filepath.Join(dir, "healthcheck-client.key"),
+		CA:   filepath.Join(dir, "ca.crt"),
+	})
+}
+
+// endpoints returns the etcd members' client addresses.
+func endpoints(c *config.Cluster) []string {
+	urls := make([]string, len(c.Masters))
+	for i, m := range c.Masters {
+		urls[i] = m.EtcdClientURL()
+	}
+	return urls
+}

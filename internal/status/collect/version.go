@@ -1,0 +1,30 @@
+package collect
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// kubernetesVersion asks the API server at address which version it runs; empty: it does not say.
+// Unlike the health checks, that needs credentials.
+func (c *Collector) kubernetesVersion(ctx context.Context, address string) string {
+	admin, err := pki.ReadKubeconfig(c.cfg.Layout.Kubeconfig("admin"))
+	if err != nil {
+		return ""
+	}
+	client, err := apiclient.New(apiclient.Config{Server: "https://" + address, CA: admin.CA, Cert: admin.Cert, Key: admin.Key})
+	if err != nil {
+		return ""
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, c.call)
+	defer cancel()
+	var v struct{ GitVersion string }
+	if err := client.Do(ctx, http.MethodGet, "/version", nil, &v); err != nil {
+		return "" // the health checks report what is wrong with it
+	}
+	return v.GitVersion
+}

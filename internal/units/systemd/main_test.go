@@ -1,0 +1,17 @@
+package systemd
+
+import (
+	"os"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/hactl/hactl/internal/units/unitstest"
+)
+
+func TestMain(m *testing.M) {
+	if code, ok := unitstest.Helper(os.Args); ok {
+		os.Exit(code)
+	}
+	goleak.VerifyTestMain(m)
+}

@@ -1,0 +1,175 @@
+package systemd
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// Sandbox describes what a unit can do besides computing and using TCP. With the zero value it
+// cannot write any files.
+type Sandbox struct {
+	// ReadWrite lists folders that it can write. They need not exist yet.
+	ReadWrite []string
+	// Reads lists files that it needs although its command line does not name them.
+	Reads []string
+	// Hidden lists files and folders that it cannot see, unless its command line names them. They
+	// need not exist yet.
+	Hidden []Hidden
+	// State is a folder below /var/lib that systemd creates for the unit with mode 0700, and that
+	// it can write. Empty: none.
+	State string
+	// Memory is a folder that is in memory and can be written. It is empty when the unit starts, ends
+	// with it, and only this unit sees it. Empty: none.
+	Memory string
+	// SystemBus: it calls systemd over D-Bus, for which it must be the host's root, and sees the
+	// processes of the other units.
+	SystemBus bool
+	// Children: it starts programs. They can write wherever it can, and if one is killed because
+	// of memory, that must not stop the unit.
+	Children bool
+	// MakesCode: it generates machine code at run time, like Java, Node.js and .NET.
+	MakesCode bool
+	// Capabilities lists those that it keeps. Empty: none.
+	Capabilities string
+	// Shares: it works in folders on servers that may be unavailable. Making these folders
+	// read-only or writable would block its start forever, so only the system's own folders are
+	// made read-only, except those that contain one of Places.
+	Shares bool
+	// Places lists the folders that it can write with Shares. They need not exist yet.
+	Places []string
+	// Chown: its log rotation sets the new file's owner to the old one's.
+	Chown bool
+	// Batch: it changes the scheduling policy of its threads while it is busy.
+	Batch bool
+	// Nice is the scheduling priority, from -20 (highest) to 19. 0 is the normal one.
+	Nice int
+	// OOMScoreAdjust is how early it is killed when memory runs out, from -1000 (never) to 1000.
+	OOMScoreAdjust int
+	// MemoryMax limits its memory, in systemd's notation. Empty: no limit.
+	MemoryMax string
+	// WorkingDir is its working directory. Empty: the root folder, which it cannot write.
+	WorkingDir string
+	// Prepare is a command that runs before each start of the unit, as the host's root and outside
+	// the sandbox. If it fails, the unit still starts.
+	Prepare []string
+	// SocketUnit is the socket unit that passes listeners to it. Empty: none.
+	SocketUnit string
+	// ReloadSignal is the signal that `systemctl reload` sends to the main process, by its name in
+	// kill(1). Empty: the unit cannot be reloaded.
+	ReloadSignal string
+}
+
+// Hidden is a path that a unit cannot see.
+type Hidden struct {
+	Path string
+	// Via is a file that refers to it. A unit whose command line names that file sees both. Empty:
+	// none.
+	Via string
+}
+
+// The units whose sandbox is known.
+const (
+	unitEtcd      = "hactl-etcd"
+	unitAPIServer = "kube-apiserver"
+	unitBalancer  = "hactl-lb"
+	unitAgent     = "hactl-agent"
+	podmasters    = "podmaster@"
+)
+
+// SandboxOf returns the sandbox for a unit on a master with the given layout. An unknown unit can
+// write its logs.
+func SandboxOf(l layout.Layout, unit string) Sandbox {
+	run, logs := l.Run(), l.Logs()
+	switch {
+	case unit == unitEtcd:
+		// etcd comes first, because everything waits for its disk, and it is never the one to kill.
+		box := Sandbox{
+			ReadWrite:  []string{l.State(), run},
+			Hidden:     hide(logs, balancerState(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
+			WorkingDir: l.State(), Nice: -10, OOMScoreAdjust: -900,
+		}
+		if l.Root == "" {
+			box.State = "hactl/rehearsal" // hidden from the units that start later, once it exists
+		}
+		return box
+	case unit == unitAPIServer:
+		return Sandbox{ReadWrite: []string{logs}, Hidden: hide(l.State()).powers().secrets(l), Chown: true, OOMScoreAdjust: -800}
+	case unit == unitBalancer:
+		// It starts its own successor, with the program that is on disk at that time.
+		box := Sandbox{
+			ReadWrite: []string{balancerState(l), run}, Hidden: hide(logs, filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
+			Batch: true, Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
+		}
+		if l.Root == "" {
+			box.State = "hactl/lb"
+		}
+		return box
+	case unit == unitAgent:
+		return Sandbox{
+			ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.Kubernetes(), l.State(), run, logs, "/var/backups/hactl"},
+			SystemBus: true, OOMScoreAdjust: -900,
+			MemoryMax: "1G", // 40 MiB are usual, but strangers can connect to it
+		}
+	case strings.HasPrefix(unit, podmasters):
+		box := Sandbox{ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l)).data(l).powers().secrets(l), Children: true, OOMScoreAdjust: -700}
+		if unit != podmasters+"kube-scheduler" && unit != podmasters+"kube-controller-manager" {
+			// A user's program gets its own folder, and sees the kubeconfig for people, which a
+			// script may use without a flag. It can also start units and containers.
+			box.ReadWrite, box.Hidden = append(box.ReadWrite, logs), hide(balancerState(l)).data(l).secrets(l, "admin.conf")
+			box.MakesCode = true
+			if l.Root == "" {
+				box.State = "podmaster/" + strings.TrimPrefix(unit, podmasters)
+			}
+		}
+		return box
+	default:
+		return Sandbox{ReadWrite: []string{logs}}
+	}
+}
+
+func balancerState(l layout.Layout) string { return filepath.Dir(l.BackendsFile()) }
+
+type hiding []Hidden
+
+func hide(paths ...string) hiding {
+	var h hiding
+	for _, p := range paths {
+		h = append(h, Hidden{Path: p})
+	}
+	return h
+}
+
+// data adds the folders with copies of all of the cluster's data: etcd's, and that of test
+// restores.
+func (h hiding) data(l layout.Layout) hiding {
+	return append(h, hide(l.EtcdData(), filepath.Join(l.State(), "rehearsal"))...)
+}
+
+// powers adds the sockets of programs that can do anything on the host, and obey root: systemd
+// and container runtimes. Every unit runs as root, although without capabilities. If possible
+// these are folders, because a program creates a new socket each time it starts.
+func (h hiding) powers() hiding {
+	return append(h, hide(
+		"/run/dbus", "/run/systemd/private",
+		"/run/containerd", "/run/crio", "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
+		"/var/lib/kubelet", // this also contains the pods' Secrets
+	)...)
+}
+
+// secrets adds all key files of a master, except those that the unit uses without naming them,
+// given relative to the folder of kubeconfigs.
+//
+// A file remains hidden as long as it is the same file; see pki.WriteSecret.
+func (h hiding) secrets(l layout.Layout, uses ...string) []Hidden {
+	h = append(h, hide(l.TokenFile(), filepath.Join(l.Kubernetes(), "encryption.yaml"))...)
+	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
+		if !slices.ContainsFunc(uses, func(name string) bool { return filepath.Join(l.Kubernetes(), name) == s.Path }) {
+			h = append(h, Hidden(s))
+		}
+	}
+	return h
+}

@@ -1,0 +1,42 @@
+package systemd
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hactl/hactl/internal/units"
+)
+
+// RenderTimer returns the service and the timer that run u's command repeatedly, the first time
+// soon after boot.
+func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer []byte, err error) {
+	r := &renderer{unit: u.Name}
+	if !unitName.MatchString(u.Name) || every <= 0 {
+		r.fault("not a unit's name, or no time to repeat it after")
+	}
+	r.comment(rendered + " Add a drop-in instead: systemctl edit " + FileName(u.Name))
+	r.section("Unit")
+	r.text("Description", u.Description)
+	r.set("Documentation", "https://github.com/hactl/hactl")
+	r.set("After", "network-online.target")
+	r.section("Service")
+	r.set("Type", "oneshot")
+	r.words("ExecStart", true, u.Exec...)
+	if u.StartTimeout != 0 {
+		r.span("TimeoutStartSec", u.StartTimeout)
+	}
+	r.resources(box)
+	r.confine(u, box, NoUserNamespaces(""))
+	t := &renderer{unit: u.Name}
+	t.comment(rendered + " Add a drop-in instead: systemctl edit " + u.Name + ".timer")
+	t.section("Unit")
+	t.text("Description", u.Description)
+	t.section("Timer")
+	t.span("OnActiveSec", every/10)
+	t.span("OnUnitInactiveSec", every)
+	t.comment("Not all machines at the same moment.")
+	t.span("RandomizedDelaySec", every/10)
+	t.section("Install")
+	t.set("WantedBy", "timers.target")
+	return r.out.Bytes(), t.out.Bytes(), errors.Join(append(r.errs, t.errs...)...)
+}
