@@ -21,7 +21,7 @@ import (
 // TestOneMaster contains the tests for which one master is enough. Its cluster uses attribute-based
 // access control, which needs a separate control plane.
 func TestOneMaster(t *testing.T) {
-	share(t)
+	t.Parallel() // one master: see the package comment
 	c := newCluster(t, "127.0.24.0")
 	files := t.TempDir()
 	policy, tokens, err := acceptance.ABACFiles(files)

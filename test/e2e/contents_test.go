@@ -44,7 +44,7 @@ type contents struct {
 // TestClusterContents fills a cluster with objects that are large, broken or hostile. It has a
 // cluster of its own, which these objects make useless for other tests.
 func TestClusterContents(t *testing.T) {
-	share(t)
+	t.Parallel() // one master: see the package comment
 	c := contents{cluster: newCluster(t, "127.0.71.0")}
 	c.up(t, "--masters", "1")
 	var err error

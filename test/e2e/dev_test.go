@@ -23,7 +23,6 @@ import (
 // not notice or that status reports, and the workload in docs/acceptance.md. All of this uses the
 // same cluster, because starting API servers takes most of the time.
 func TestThreeMasters(t *testing.T) {
-	share(t)
 	c := newCluster(t, "127.0.22.0")
 
 	t.Run("an interrupted up leaves nothing running", func(t *testing.T) {
@@ -147,11 +146,7 @@ func TestThreeMasters(t *testing.T) {
 		c.answer(t, admin, "get", "configmap", "kept")
 	})
 
-	// As late as possible, because it waits for the other tests.
-	t.Run("nobody notices", func(t *testing.T) {
-		alone(t)
-		c.nobodyNotices(t)
-	})
+	t.Run("nobody notices", func(t *testing.T) { c.nobodyNotices(t) })
 
 	t.Run("without the additions to etcd", func(t *testing.T) { c.runsStock(t) })
 

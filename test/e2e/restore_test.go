@@ -47,7 +47,6 @@ spec:
 // lose their data. KWOK and a controller, whose informers watch all the time, must not notice more
 // than the outages.
 func TestBadDays(t *testing.T) {
-	share(t)
 	old, c := newCluster(t, "127.0.27.0"), newCluster(t, "127.0.28.0")
 	key, file := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "prod.age")
 	old.up(t, "--masters", "1")

@@ -44,7 +44,7 @@ webhooks:
 // A real API server starts from a backup's files alone and reads its Secret, and a restore refuses what
 // would not serve.
 func TestTestRestore(t *testing.T) {
-	share(t)
+	t.Parallel() // one master: see the package comment
 	c, files, work := newCluster(t, "127.0.61.0"), t.TempDir(), t.TempDir()
 	write := func(dir, key string) {
 		t.Helper()
