@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
-	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -231,7 +231,7 @@ func withPrograms(c *cli.Context, f func(dir string) error) error {
 func takesPart(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	answer, err := openAt(l, cluster, m)(ctx, turn.PathPrograms)
+	answer, err := openAt(l, cluster, m)(ctx, rollout.PathPrograms)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Code == http.StatusNotFound {
 		return errors.New("it is an older release, which cannot take part in upgrades")

@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
-	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 )
 
 // upgradeTool is what the commands that read or write the upgrade's record share.
@@ -283,7 +283,7 @@ func (t upgradeTool) turnBack(ctx context.Context) error {
 			if r.Doing != nil {
 				return nil
 			}
-			*r, err = r.Back(by(), time.Now().UTC(), turn.Down(report)...)
+			*r, err = r.Back(by(), time.Now().UTC(), rollout.Down(report)...)
 			return err
 		})
 		if err != nil || r.Doing == nil {

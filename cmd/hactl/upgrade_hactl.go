@@ -24,7 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
-	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -62,7 +62,7 @@ func (t upgradeTool) applyHactl(ctx context.Context, c *cli.Context, window upgr
 
 // shelf is where this master stores hactl's programs: beside Kubernetes', where programs may be
 // executed.
-func (t upgradeTool) shelf() turn.Shelf { return turn.ShelfIn(t.cluster.Kubernetes.BinDir) }
+func (t upgradeTool) shelf() rollout.Shelf { return rollout.ShelfIn(t.cluster.Kubernetes.BinDir) }
 
 // planHactl checks the upgrade of all masters to this program, and finds the package from which the
 // program was installed.
@@ -102,7 +102,7 @@ func (t upgradeTool) planHactl(ctx context.Context, c *cli.Context) (*plan.Plan,
 func (t upgradeTool) hactlOf(ctx context.Context, m config.Master) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	answer, err := openAt(t.layout, t.cluster, m)(ctx, turn.PathHactl)
+	answer, err := openAt(t.layout, t.cluster, m)(ctx, rollout.PathHactl)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Code == http.StatusNotFound {
 		return "", errors.New("it is an older release, which cannot upgrade itself")
@@ -111,13 +111,13 @@ func (t upgradeTool) hactlOf(ctx context.Context, m config.Master) (string, erro
 		return "", err
 	}
 	defer answer.Close()
-	var own turn.HactlInfo
+	var own rollout.HactlInfo
 	err = json.NewDecoder(io.LimitReader(answer, 1<<16)).Decode(&own)
 	return own.Version, err
 }
 
 // hactlWork is how this master upgrades hactl.
-func (w upgradeWorker) hactlWork(others map[string]func(context.Context, string) (io.ReadCloser, error)) (turn.Work, error) {
+func (w upgradeWorker) hactlWork(others map[string]func(context.Context, string) (io.ReadCloser, error)) (rollout.Work, error) {
 	agent, err := w.running(context.Background(), master.Agent)
 	if err != nil {
 		return nil, err
@@ -129,8 +129,8 @@ func (w upgradeWorker) hactlWork(others map[string]func(context.Context, string)
 	shelf := w.shelf()
 	shelf.Others = others
 	in := filepath.Dir(strings.TrimSuffix(path, " (deleted)"))
-	return turn.Hactl{
-		Shelf: shelf, In: in, Manager: turn.ManagerOf(context.Background(), filepath.Join(in, "hactl")), Say: w.say,
+	return rollout.Hactl{
+		Shelf: shelf, In: in, Manager: rollout.ManagerOf(context.Background(), filepath.Join(in, "hactl")), Say: w.say,
 		Running: func(ctx context.Context) (map[string]string, error) {
 			hactl, err := w.running(ctx, master.Agent)
 			if err != nil || w.spare { // a spare runs no podmaster yet

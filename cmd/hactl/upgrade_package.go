@@ -6,13 +6,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 )
 
 // ownPackage is the package from which this hactl was installed.
 type ownPackage struct {
-	manager *turn.Manager // nil: it was not installed from a package
-	file    string        // the file that the other masters get; empty: none
+	manager *rollout.Manager // nil: it was not installed from a package
+	file    string           // the file that the other masters get; empty: none
 }
 
 // checkPackageFlag returns an error if --package was given without --hactl.
@@ -28,7 +28,7 @@ func findPackage(ctx context.Context, file string) (ownPackage, error) {
 	if err != nil {
 		return ownPackage{}, err
 	}
-	p := ownPackage{turn.ManagerOf(ctx, self), file}
+	p := ownPackage{rollout.ManagerOf(ctx, self), file}
 	if file == "" {
 		return p, nil
 	}
@@ -52,7 +52,7 @@ func (p ownPackage) withheld() string {
 }
 
 // keep stores the file where the other masters fetch it, and returns its SHA-256 by its name there.
-func (p ownPackage) keep(shelf turn.Shelf, version string) (map[string]string, error) {
+func (p ownPackage) keep(shelf rollout.Shelf, version string) (map[string]string, error) {
 	if p.file == "" {
 		return nil, nil
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/upgrade"
-	"github.com/hactl/hactl/internal/ops/upgrade/turn"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -35,7 +35,7 @@ const healthyWithin = 2 * time.Minute
 // upgradeWork does this master's part while it is its turn.
 func upgradeWork(c *cli.Context, e *env) error {
 	return withUpgrade(c, e, func(ctx context.Context, t upgradeTool) error {
-		unlock, err := turn.Alone(ctx, t.layout.State(), func(why string) { fmt.Fprintln(e.stderr, "waiting:", why) })
+		unlock, err := rollout.Alone(ctx, t.layout.State(), func(why string) { fmt.Fprintln(e.stderr, "waiting:", why) })
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func upgradeWork(c *cli.Context, e *env) error {
 		if err != nil {
 			return err
 		}
-		host := turn.Host{
+		host := rollout.Host{
 			Name: self.Name, Store: t.Store, Program: r.Program, Healthy: w.healthy,
 			Say: w.say, Record: func(ev event.Event) { w.record(ev) }, Journaled: killAt(e),
 		}
@@ -80,11 +80,11 @@ func upgradeWork(c *cli.Context, e *env) error {
 }
 
 // kubernetesWork is how this master upgrades Kubernetes' programs.
-func (w upgradeWorker) kubernetesWork(others map[string]func(context.Context, string) (io.ReadCloser, error)) (turn.Work, error) {
+func (w upgradeWorker) kubernetesWork(others map[string]func(context.Context, string) (io.ReadCloser, error)) (rollout.Work, error) {
 	dir := w.cluster.Kubernetes.BinDir
 	store, err := programStore(w.env, dir)
-	return turn.Kubernetes{
-		Dir: dir, Fetch: turn.Library{Dir: dir, Store: store, Others: others}.Gather, Ask: w.ask,
+	return rollout.Kubernetes{
+		Dir: dir, Fetch: rollout.Library{Dir: dir, Store: store, Others: others}.Gather, Ask: w.ask,
 		SetVersion: func(version string) error {
 			journaled := killAt(w.env)
 			journaled("version", bootstrap.Begun)
@@ -136,7 +136,7 @@ func (w upgradeWorker) healthy(ctx context.Context, r upgrade.Record, part upgra
 		if err != nil {
 			return err
 		}
-		obstacles := turn.Obstacles(report, r, w.self.Name, part)
+		obstacles := rollout.Obstacles(report, r, w.self.Name, part)
 		if err := w.occupied(); err != nil {
 			obstacles = append(obstacles, err.Error())
 		}
@@ -183,7 +183,7 @@ func (w upgradeWorker) restart(ctx context.Context, r upgrade.Record, part upgra
 			}
 		}
 	}
-	if part == upgrade.Controllers && slices.Contains(r.Broken(turn.Down(report)), w.self.Name) {
+	if part == upgrade.Controllers && slices.Contains(r.Broken(rollout.Down(report)), w.self.Name) {
 		for _, unit := range units { // no waiting: this master serves again only after the next part
 			if err := w.units.Restart(ctx, unit); err != nil {
 				return err
@@ -224,11 +224,11 @@ func (w upgradeWorker) prove(ctx context.Context, r upgrade.Record, part upgrade
 	}
 	defer client.Close()
 	if part == upgrade.APIServer {
-		return turn.Write(ctx, client, w.self.Name)
+		return rollout.Write(ctx, client, w.self.Name)
 	}
 	report, err := clusterReport(ctx, w.cluster, w.layout)
-	if err != nil || r.WayBack && turn.Unserved(report) { // the API servers are next
+	if err != nil || r.WayBack && rollout.Unserved(report) { // the API servers are next
 		return err
 	}
-	return turn.Schedule(ctx, client, w.self.Name)
+	return rollout.Schedule(ctx, client, w.self.Name)
 }

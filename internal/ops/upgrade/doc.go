@@ -14,6 +14,6 @@
 //   - The programs of a cluster are never more than one minor version apart.
 //   - If a part fails, the upgrade stops until a user decides how to continue.
 //
-// Decide is a pure function. Package turn replaces the programs, and package plan judges whether
+// Decide is a pure function. Package rollout replaces the programs, and package plan judges whether
 // the cluster is ready for an upgrade.
 package upgrade

@@ -1,4 +1,4 @@
-// Package turn does one master's part of an upgrade when it is its turn.
+// Package rollout does one master's part of an upgrade when it is its turn.
 //
 //	healthy? ──▶ programs ──▶ restart ──▶ serves? takes a write? ──▶ done
 //	                                           │ no
@@ -8,4 +8,4 @@
 // Each part can be repeated: if it is interrupted anywhere, it starts again and finds what is
 // already done. The record in etcd says whose turn it is, and the restart itself waits for the
 // cluster's restart lock. The caller provides functions for both.
-package turn
+package rollout
