@@ -18,7 +18,8 @@ type env struct {
 	stdout, stderr io.Writer
 	getenv         func(string) string
 
-	declined bool // the user was asked to confirm, and said no
+	declined bool     // a confirmation was not given
+	warned   []string // switches that were reported as coming from the environment
 }
 
 func newApp(e *env) *cli.App {

@@ -7,19 +7,63 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
+	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// confirm asks on the terminal before something is destroyed. Without a terminal it refuses: a
-// script must say --yes.
+// unattended says what a question means when there is no terminal to ask on, and no --yes. Each
+// command keeps the behaviour with which it was released.
+type unattended int
+
+const (
+	refuseUnattended  unattended = iota // an error with the exit code Refused
+	proceedUnattended                   // yes
+	previewUnattended                   // no: the command has shown its plan, and succeeds
+)
+
+// confirmer returns the function that a command calls before it destroys something. The answer is
+// yes with --yes; otherwise the user is asked on the terminal. A dry run must not call it.
+func confirmer(c *cli.Context, e *env, otherwise unattended) func(question string) (bool, error) {
+	return func(question string) (bool, error) {
+		switch {
+		case otherwise == proceedUnattended && !e.onTerminal(), overrides(c, e, "yes"):
+			return true, nil
+		case otherwise == previewUnattended && !e.onTerminal():
+			e.declined = true
+			return false, nil
+		}
+		return confirm(e, question)
+	}
+}
+
+// overrides reads a switch that overrides a safeguard, such as --yes or --force, and warns if it
+// comes from the environment, where it is easily forgotten.
+func overrides(c *cli.Context, e *env, flag string) bool {
+	if !c.Bool(flag) {
+		return false
+	}
+	if c.Count(flag) == 0 && !slices.Contains(e.warned, flag) {
+		e.warned = append(e.warned, flag)
+		fmt.Fprintf(e.stderr, "warning: %s is set in the environment: continuing as with --%s\n", flagEnv(flag), flag)
+	}
+	return true
+}
+
+func (e *env) onTerminal() bool {
+	f, ok := e.stdin.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// confirm asks on the terminal, and refuses if there is none.
 func confirm(e *env, question string) (bool, error) {
-	if f, ok := e.stdin.(*os.File); !ok || !term.IsTerminal(int(f.Fd())) {
+	if !e.onTerminal() {
 		return false, exitcode.Errorf(exitcode.Refused, "%s Nobody can answer without a terminal", question).WithHint("the same command with --yes")
 	}
 	// The program catches these signals, so they do not end a read from the terminal.

@@ -29,12 +29,15 @@ func nameFlag() cli.Flag {
 }
 
 func dryRunFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "say what would be done, and do nothing"}
+	return &cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "print what would be done, and change nothing"}
 }
 
 func yesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, EnvVars: []string{"HACTL_YES"}, Usage: "do not ask"}
+	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, EnvVars: []string{"HACTL_YES"}, Usage: "do not ask for confirmation"}
 }
+
+// hasFlag reports whether c takes the flag with this name.
+func hasFlag(c *cli.Command, name string) bool { return flagOf(c.Flags, name) != nil }
 
 // jsonFlag is -o of commands that print either for people or as JSON.
 func jsonFlag(human string) cli.Flag {

@@ -19,8 +19,8 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// changing are the commands with which people change a cluster. Each takes --reason, and is
-// recorded as an event on the master where it was typed.
+// changing are the commands with which people change a cluster. Each takes --reason and --yes,
+// and is recorded as an event on the master where it was typed.
 var changing = []string{
 	"backup prune", "backup save", "bootstrap", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
 	"dev down", "dev drill run", "dev kill", "dev pause", "dev recover", "dev resume", "dev start", "dev stop", "dev up", "drill run",
@@ -40,6 +40,9 @@ func recorded(e *env, path string, commands []*cli.Command) []*cli.Command {
 		recorded(e, name, c.Subcommands)
 		if !slices.Contains(changing, name) {
 			continue
+		}
+		if !hasFlag(c, "yes") {
+			c.Flags = append(c.Flags, yesFlag())
 		}
 		c.Flags = append(c.Flags, &cli.StringFlag{Name: "reason", EnvVars: []string{"HACTL_REASON"}, Usage: "`TEXT` that hactl events and the dashboard show with this command"})
 		action := c.Action
