@@ -24,7 +24,7 @@ import (
 
 // client returns a client for the probes of one process.
 func client(t *tls.Config) *http.Client {
-	return &http.Client{Transport: &health.Transport{TLS: t, FreshEvery: health.FreshEvery}}
+	return health.NewClient(t)
 }
 
 func plain() *http.Client { return client(nil) }

@@ -1,5 +1,5 @@
 // Package health serves /livez, /readyz and /metrics for a daemon, and runs health checks: one
-// that hangs has failed. Transport is the client's side.
+// that hangs has failed. NewClient is the prober's side.
 package health
 
 import (

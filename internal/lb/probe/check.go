@@ -48,19 +48,22 @@ func HTTPS(cfg HTTPSConfig) (Check, func()) {
 		if fresh {
 			t.CloseIdleConnections()
 		}
-		return twice(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path, false) }, cfg.alive(t))
+		return twice(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path) }, cfg.alive)
 	}, t.CloseIdleConnections
 }
 
 // Alive returns a check that requests only cfg.Alive, each time over a new connection.
 func Alive(cfg HTTPSConfig) Check {
 	cfg = cfg.withDefaults()
-	alive := cfg.alive(cfg.transport())
-	return func(ctx context.Context, _ bool) Result { return alive(ctx) }
+	return func(ctx context.Context, _ bool) Result { return cfg.alive(ctx) }
 }
 
-func (cfg HTTPSConfig) alive(t *health.Transport) func(context.Context) Result {
-	return func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Alive, true) }
+// alive requests cfg.Alive over a new connection, which ends with the request.
+func (cfg HTTPSConfig) alive(ctx context.Context) Result {
+	t := cfg.transport()
+	t.DisableKeepAlives = true
+	defer t.CloseIdleConnections() // abandons a handshake that is still in progress
+	return cfg.get(ctx, t, cfg.Alive)
 }
 
 func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
@@ -94,25 +97,25 @@ func twice(ctx context.Context, ready, alive func(context.Context) Result) Resul
 	return r
 }
 
-func (cfg HTTPSConfig) transport() *health.Transport {
+func (cfg HTTPSConfig) transport() *http.Transport {
 	d := dialer()
+	d.Timeout = health.OpenWithin
 	var who func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 	if cfg.Certificate != nil {
 		who = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cfg.Certificate(), nil }
 	}
-	return &health.Transport{
-		Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return d.DialContext(ctx, cfg.Network, cfg.Address)
-		},
-		TLS: &tls.Config{
-			MinVersion: tls.VersionTLS12,
-			ServerName: cfg.Name,
-			// VerifyConnection verifies it with the present roots, which may change.
-			InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it
-			VerifyConnection:     func(cs tls.ConnectionState) error { return verify(cs, cfg.Roots(), cfg.Name) },
-			GetClientCertificate: who,
-		},
+	t := health.NewTransport(&tls.Config{
+		MinVersion: tls.VersionTLS12,
+		ServerName: cfg.Name,
+		// VerifyConnection verifies it with the present roots, which may change.
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it
+		VerifyConnection:     func(cs tls.ConnectionState) error { return verify(cs, cfg.Roots(), cfg.Name) },
+		GetClientCertificate: who,
+	})
+	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return d.DialContext(ctx, cfg.Network, cfg.Address)
 	}
+	return t
 }
 
 func verify(cs tls.ConnectionState, roots *x509.CertPool, name string) error {
@@ -132,13 +135,11 @@ type untrustedError struct{ err error }
 func (e *untrustedError) Error() string { return "certificate: " + e.err.Error() }
 func (e *untrustedError) Unwrap() error { return e.err }
 
-// get requests path; with once, over a new connection that is not kept.
-func (cfg HTTPSConfig) get(ctx context.Context, t *health.Transport, path string, once bool) Result {
+func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) Result {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+cfg.Name+path, nil)
 	if err != nil {
 		return Result{Answer: pool.Red, Why: err.Error()}
 	}
-	req.Close = once
 	req.Header.Set("User-Agent", "hactl-lb")
 	if cfg.Token != nil {
 		req.Header.Set("Authorization", "Bearer "+cfg.Token())

@@ -62,10 +62,9 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 	if cfg.Every < 0 || cfg.Timeout < 0 || cfg.Fails < 0 || cfg.Grace < 0 {
 		return nil, errors.New("health: negative times or counts")
 	}
-	return &Health{cfg: cfg, client: &http.Client{
-		Transport:     &health.Transport{TLS: tlsConfig, FreshEvery: health.FreshEvery},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}, nil
+	client := health.NewClient(tlsConfig)
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &Health{cfg: cfg, client: client}, nil
 }
 
 // newPool returns nil if pem contains no certificate.
