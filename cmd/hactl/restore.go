@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 func restoreCommand(e *env) *cli.Command {
@@ -205,7 +206,7 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 	if err != nil {
 		return done, err
 	}
-	unlock, err := etcdcluster.LockCommands(cfg.StateDir)
+	unlock, err := steps.Lock(cfg.StateDir)
 	if err != nil {
 		return done, err
 	}

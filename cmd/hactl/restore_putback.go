@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -169,7 +170,7 @@ func putBackBeside(c *cli.Context, e *env, l layout.Layout, aside, what string, 
 			return err
 		}
 	}
-	unlock, err := etcdcluster.LockCommands(l.State())
+	unlock, err := steps.Lock(l.State())
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Three machines become a cluster by the same command, run on all at the same time. Running it
@@ -89,9 +90,9 @@ func TestKilledAtEachStep(t *testing.T) {
 	m.configure(t, all...)
 	kills := map[string][]string{}
 	for i, step := range bootstrap.Steps() {
-		kills["m1"] = append(kills["m1"], step+":"+bootstrap.Begun)
-		kills["m2"] = append(kills["m2"], step+":"+bootstrap.Done)
-		kills["m3"] = append(kills["m3"], step+":"+[]string{bootstrap.Done, bootstrap.Begun}[i%2])
+		kills["m1"] = append(kills["m1"], step+":"+steps.Begun)
+		kills["m2"] = append(kills["m2"], step+":"+steps.Done)
+		kills["m3"] = append(kills["m3"], step+":"+[]string{steps.Done, steps.Begun}[i%2])
 	}
 	began := time.Now()
 	var wg sync.WaitGroup

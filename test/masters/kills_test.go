@@ -12,13 +12,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
 // entries returns all entries of a command's journal, as HACTL_TEST_KILL_AT names them.
-func entries(steps []string) (all []string) {
-	for _, s := range steps {
-		all = append(all, s+":"+bootstrap.Begun, s+":"+bootstrap.Done)
+func entries(names []string) (all []string) {
+	for _, s := range names {
+		all = append(all, s+":"+steps.Begun, s+":"+steps.Done)
 	}
 	return all
 }
@@ -55,7 +56,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 	for _, at := range entries(bootstrap.LeaveSteps()) {
 		m.killAt(t, "m3", at, "leave")
 		w.progress(t, "after leave was killed at "+at)
-		if at == bootstrap.StepRemove+":"+bootstrap.Done {
+		if at == bootstrap.StepRemove+":"+steps.Done {
 			// Its units are still enabled: when they start again, they must find out that it is no
 			// member any more. (A boot would do the same, but would never complete.)
 			m.shell(t, "m3", "systemctl stop hactl-etcd; systemctl start --no-block hactl.target hactl-etcd hactl-agent kube-apiserver podmaster@kube-scheduler podmaster@kube-controller-manager")

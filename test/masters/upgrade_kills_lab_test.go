@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -18,17 +19,17 @@ import (
 // names it: the record in etcd when it begins and ends, the programs in use, the version in the
 // configuration, and the journal of the restarts.
 func upgradeEntries(part upgrade.Part) []string {
-	all := []string{string(part) + ":" + bootstrap.Begun}
+	all := []string{string(part) + ":" + steps.Begun}
 	if part == upgrade.Controllers { // the last part
-		all = append(all, "version:"+bootstrap.Begun, "version:"+bootstrap.Done)
+		all = append(all, "version:"+steps.Begun, "version:"+steps.Done)
 	}
 	if part != upgrade.Programs {
-		all = append(all, string(part)+"/restart:"+bootstrap.Begun)
+		all = append(all, string(part)+"/restart:"+steps.Begun)
 		for _, e := range entries([]string{bootstrap.StepFiles, bootstrap.StepUnits, bootstrap.StepStart, bootstrap.StepServe}) {
 			all = append(all, string(part)+"/"+e)
 		}
 	}
-	return append(all, string(part)+":"+bootstrap.Done)
+	return append(all, string(part)+":"+steps.Done)
 }
 
 // The work of an upgrade is killed after each thing that it writes: in each part, on each master after

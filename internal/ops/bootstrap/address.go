@@ -66,7 +66,7 @@ func (r *run) announceUntilKnown(ctx context.Context) error {
 			return nil
 		}
 		if !said && time.Since(began) > announceQuietly && ctx.Err() == nil {
-			r.say("%s", whyNotAnnounced(err))
+			r.Say("%s", whyNotAnnounced(err))
 			said = true
 		}
 		r.cfg.Logger.Debug("the others do not know this member's address yet", "err", err)

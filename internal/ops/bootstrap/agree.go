@@ -59,7 +59,7 @@ func (r *run) agree(ctx context.Context) (Next, error) {
 			why += "; " + u
 			hint = cmp.Or(more, hint)
 		}
-		r.sayWaiting(why)
+		r.SayWaiting(why)
 		select {
 		case <-ctx.Done():
 			return n, timedOut(ctx, why, hint)
@@ -131,7 +131,7 @@ func (r *run) participants(ctx context.Context) ([]rendezvous.Seen, <-chan struc
 			return seen, changed, nil
 		}
 		if rendezvous.MayPass(err) && time.Since(began) < replacedGrace {
-			r.sayWaiting(err.Error() + "; one of them may be gone")
+			r.SayWaiting(err.Error() + "; one of them may be gone")
 			if pause(ctx) {
 				continue
 			}
@@ -223,6 +223,6 @@ func (r *run) showDifferences(ctx context.Context, names []string) {
 			continue
 		}
 		r.shown[name] = diff(string(r.text), string(theirs))
-		r.say("%s has a different configuration:\n%s", name, r.shown[name])
+		r.Say("%s has a different configuration:\n%s", name, r.shown[name])
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,19 +17,19 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
 // command is what all commands of this package share while they run.
 type command struct {
-	cfg        Config
-	cluster    *config.Cluster
-	self       config.Master
-	journal    *journal
-	began      time.Time
-	lastReason string   // the last reason for waiting that was printed
-	late       sync.Map // the members that sayLate has named during this step
-	result     Result
+	*steps.Runner
+	cfg     Config
+	cluster *config.Cluster
+	self    config.Master
+	journal *journal
+	late    sync.Map // the members that sayLate has named during this step
+	result  Result
 }
 
 func newCommand(cfg Config) command {
@@ -48,7 +47,7 @@ func newCommand(cfg Config) command {
 			return api.AskWitnesses(ctx, c, cfg.Layout, cfg.Logger)
 		}
 	}
-	return command{cfg: cfg, began: time.Now()}
+	return command{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg}
 }
 
 // openJournal starts the journal of the command called name, and returns the previous command's
@@ -57,35 +56,21 @@ func (c *command) openJournal(name string) (last Record, err error) {
 	if c.journal, last, err = openJournal(c.cfg.Layout, name); err != nil {
 		return Record{}, err
 	}
-	c.journal.Master, c.journal.onEntry = c.self.Name, c.cfg.Journaled
+	c.journal.Master, c.Journal = c.self.Name, c.journal
 	return last, nil
 }
 
 // sayResuming says so if the previous run of this command was interrupted.
 func (c *command) sayResuming(last Record) {
 	if cut := last.InterruptedAt(); cut != "" && last.Command == c.journal.Command {
-		c.say("continuing: the previous run was interrupted at the step %s", cut)
+		c.Say("continuing: the previous run was interrupted at the step %s", cut)
 	}
-}
-
-// step is one step of a command, recorded in the journal.
-type step struct {
-	name string
-	do   func(context.Context) (note string, err error)
-}
-
-func names(steps []step) []string {
-	var names []string
-	for _, s := range steps {
-		names = append(names, s.name)
-	}
-	return names
 }
 
 // runSteps runs the steps in order. It stops if this machine turns out to be a spare: the
 // remaining steps follow when it replaces a master.
-func (c *command) runSteps(ctx context.Context, steps []step) error {
-	for _, s := range steps {
+func (c *command) runSteps(ctx context.Context, all []steps.Step) error {
+	for _, s := range all {
 		if err := c.runStep(ctx, s); err != nil || c.result.Spare {
 			return err
 		}
@@ -93,45 +78,15 @@ func (c *command) runSteps(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// runStep runs one step, and records its beginning and its end in the journal.
-func (c *command) runStep(ctx context.Context, s step) error {
-	if err := ctx.Err(); err != nil {
-		return context.Cause(ctx)
-	}
-	began := time.Now()
+// runStep runs one step, and adds it to the result.
+func (c *command) runStep(ctx context.Context, s steps.Step) error {
 	c.late.Clear()
-	if err := c.journal.begin(s.name); err != nil {
-		return err
-	}
-	note, err := s.do(ctx)
-	if err != nil {
-		if !strings.HasPrefix(err.Error(), s.name+": ") {
-			err = fmt.Errorf("%s: %w", s.name, err)
-		}
+	done, err := c.Run(ctx, s)
+	c.result.Steps = append(c.result.Steps, done...)
+	if err != nil && c.self.Name != "" {
 		return fmt.Errorf("%s: %w", c.self.Name, err)
 	}
-	if err := c.journal.done(note); err != nil {
-		return err
-	}
-	c.result.Steps = append(c.result.Steps, StepResult{s.name, note, time.Since(began).Seconds()})
-	if note != "" {
-		c.say("%s: %s", s.name, note)
-	}
-	return nil
-}
-
-// say prints a line that begins with the elapsed time, and indents further lines.
-func (c *command) say(format string, args ...any) {
-	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
-	fmt.Fprintf(c.cfg.Progress, "%6.1fs  %s\n", time.Since(c.began).Seconds(), text)
-}
-
-// sayWaiting prints the reason for waiting, unless it is the one printed last.
-func (c *command) sayWaiting(why string) {
-	if why != c.lastReason {
-		c.lastReason = why
-		c.say("waiting: %s", why)
-	}
+	return err
 }
 
 // sayLate says that the command waits for the answer of an etcd member, once in each step.
@@ -144,7 +99,7 @@ func (c *command) sayLate(endpoint string) {
 			endpoint = m.Name + " (" + endpoint + ")"
 		}
 	}
-	c.say("waiting: no answer yet from the etcd member of %s", endpoint)
+	c.Say("waiting: no answer yet from the etcd member of %s", endpoint)
 }
 
 // timedOut returns the error of a wait that ended without success.

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -81,15 +82,8 @@ type Result struct {
 	Master     string         `json:"master"`
 	DryRun     bool           `json:"dryRun,omitempty"`
 	Spare      bool           `json:"spare,omitempty"` // the machine is a spare, not a master
-	Steps      []StepResult   `json:"steps"`
+	Steps      []steps.Result `json:"steps"`
 	Kubeconfig string         `json:"kubeconfig,omitempty"`
 	Report     *status.Report `json:"status,omitempty"`
 	Starting   []string       `json:"starting,omitempty"` // other masters that were still starting at the time of Report
-}
-
-// StepResult is one step of a Result.
-type StepResult struct {
-	Name    string  `json:"name"`
-	Note    string  `json:"note"`
-	Seconds float64 `json:"seconds"`
 }

@@ -81,7 +81,7 @@ func (r *run) installFile(from, to string) error {
 			return err
 		}
 		if kept != "" {
-			r.say("the previous %s is kept as %s", to, kept)
+			r.Say("the previous %s is kept as %s", to, kept)
 		}
 	}
 	return atomicfile.Write(to, text, 0o644)

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // The commands that write a journal.
@@ -23,12 +23,6 @@ const (
 	CommandLeave     = "leave"
 	CommandReset     = "reset"
 	CommandRestore   = "restore" // also join
-)
-
-// The states of a step in the journal.
-const (
-	Begun = "begun"
-	Done  = "done"
 )
 
 // journalVersion is the version of the file format.
@@ -60,7 +54,7 @@ type Record struct {
 // StepRecord is one step in a Record.
 type StepRecord struct {
 	Name    string    `json:"name"`
-	State   string    `json:"state"` // Begun or Done
+	State   string    `json:"state"` // steps.Begun or steps.Done
 	Changed time.Time `json:"changed"`
 	Note    string    `json:"note,omitempty"`
 }
@@ -104,9 +98,8 @@ func parseJournal(text []byte) (Record, error) {
 // journal is the open journal of the running command. Only one command at a time can have it
 // open.
 type journal struct {
-	path    string
-	unlock  func()
-	onEntry func(step, state string) // called after each entry; may be nil
+	path   string
+	unlock func()
 	Record
 }
 
@@ -117,7 +110,7 @@ func openJournal(l layout.Layout, command string) (*journal, Record, error) {
 	j := &journal{path: JournalFile(l), Record: Record{Version: journalVersion, Command: command, Began: time.Now().UTC()}}
 	err := os.MkdirAll(l.State(), 0o700)
 	if err == nil {
-		j.unlock, err = etcdcluster.LockCommands(l.State())
+		j.unlock, err = steps.Lock(l.State())
 	}
 	if exitcode.Of(err) == exitcode.Refused {
 		return nil, Record{}, err
@@ -155,26 +148,17 @@ func mayFollow(last Record, command string) error {
 
 func (j *journal) close() { j.unlock() }
 
-func (j *journal) begin(step string) error {
-	j.Steps = append(j.Steps, StepRecord{Name: step, State: Begun, Changed: time.Now().UTC()})
-	return j.writeStep()
+// Begin implements steps.Journal.
+func (j *journal) Begin(step string) error {
+	j.Steps = append(j.Steps, StepRecord{Name: step, State: steps.Begun, Changed: time.Now().UTC()})
+	return j.write()
 }
 
-// writeStep writes the journal, and passes on its last step.
-func (j *journal) writeStep() error {
-	if err := j.write(); err != nil {
-		return err
-	}
-	if s := j.Steps[len(j.Steps)-1]; j.onEntry != nil {
-		j.onEntry(s.Name, s.State)
-	}
-	return nil
-}
-
-func (j *journal) done(note string) error {
+// Done implements steps.Journal.
+func (j *journal) Done(note string) error {
 	s := &j.Steps[len(j.Steps)-1]
-	s.State, s.Note, s.Changed = Done, note, time.Now().UTC()
-	return j.writeStep()
+	s.State, s.Note, s.Changed = steps.Done, note, time.Now().UTC()
+	return j.write()
 }
 
 func (j *journal) finish() error {
@@ -231,3 +215,6 @@ func unwritten(what, dir string, err error) error {
 	}
 	return e
 }
+
+// The states of a step, for the upgrade's worker.
+const Begun, Done = steps.Begun, steps.Done

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 func open(t *testing.T, l layout.Layout, command string) (*journal, Record) {
@@ -29,7 +30,7 @@ func TestJournalShowsWhereItWasInterrupted(t *testing.T) {
 		t.Fatalf("no journal: %v", err)
 	}
 	j, _ := open(t, l, CommandBootstrap)
-	for _, err := range []error{j.begin(StepConfig), j.done("fine"), j.mustRestart("a.service", false), j.mustRestart("b.service", true), j.begin(StepIntent)} {
+	for _, err := range []error{j.Begin(StepConfig), j.Done("fine"), j.mustRestart("a.service", false), j.mustRestart("b.service", true), j.Begin(StepIntent)} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,13 +38,13 @@ func TestJournalShowsWhereItWasInterrupted(t *testing.T) {
 	j.close() // interrupted
 
 	j, last := open(t, l, CommandBootstrap)
-	if last.InterruptedAt() != StepIntent || last.Steps[0].State != Done || last.Steps[0].Note != "fine" || last.Steps[1].State != Begun {
+	if last.InterruptedAt() != StepIntent || last.Steps[0].State != steps.Done || last.Steps[0].Note != "fine" || last.Steps[1].State != steps.Begun {
 		t.Errorf("cut at %q: %+v", last.InterruptedAt(), last.Steps)
 	}
 	if !slices.Equal(j.Restart, []string{"a.service", "b.service"}) {
 		t.Errorf("to be restarted: %v; what a run before left must not be forgotten", j.Restart)
 	}
-	for _, err := range []error{j.begin(StepConfig), j.restarted("a.service"), j.finish()} {
+	for _, err := range []error{j.Begin(StepConfig), j.restarted("a.service"), j.finish()} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +89,7 @@ func TestWhichCommandMayFollowAnInterruptedOne(t *testing.T) {
 	} {
 		l := layout.Layout{Root: t.TempDir()}
 		j, _ := open(t, l, c.cut)
-		if err := j.begin("some step"); err != nil {
+		if err := j.Begin("some step"); err != nil {
 			t.Fatal(err)
 		}
 		j.close()
@@ -106,7 +107,7 @@ func TestWhichCommandMayFollowAnInterruptedOne(t *testing.T) {
 func TestARefusedLeaveDoesNotBlockOtherCommands(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	j, _ := open(t, l, CommandLeave)
-	if err := j.begin(StepCheck); err != nil {
+	if err := j.Begin(StepCheck); err != nil {
 		t.Fatal(err)
 	}
 	j.close()

@@ -33,7 +33,7 @@ func (r *run) pinKubernetes(ctx context.Context) error {
 	version := r.cluster.Kubernetes.Version
 	pinned, err := bin.Pin(ctx)
 	if errors.Is(err, binaries.ErrNotOurs) && source == bin.Dir {
-		r.say("kubernetes.binDir: %v; whatever replaces the binaries changes this master's version", err)
+		r.Say("kubernetes.binDir: %v; whatever replaces the binaries changes this master's version", err)
 		return nil
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (r *run) pinKubernetes(ctx context.Context) error {
 	}
 	if source == bin.Dir {
 		if len(pinned) > 0 {
-			r.say("Kubernetes' binaries are stored by version in %s; only an upgrade changes them", bin.Dir)
+			r.Say("Kubernetes' binaries are stored by version in %s; only an upgrade changes them", bin.Dir)
 		}
 		return nil
 	}
@@ -52,6 +52,6 @@ func (r *run) pinKubernetes(ctx context.Context) error {
 			}
 		}
 	}
-	r.say("this master runs Kubernetes %s from now on, as kubernetes.version says", version)
+	r.Say("this master runs Kubernetes %s from now on, as kubernetes.version says", version)
 	return bin.Take(ctx, version, source)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -29,19 +30,19 @@ const (
 )
 
 // LeaveSteps lists the names of leave's steps in order.
-func LeaveSteps() []string { return names((&leaving{}).steps()) }
+func LeaveSteps() []string { return steps.Names((&leaving{}).steps()) }
 
-func (r *leaving) steps() []step {
-	return []step{
-		{StepCheck, r.mayLeave},
-		{StepAgent, r.stopAgent},
-		{StepSingletons, r.handOverSingletons},
-		{StepDrain, r.drain},
-		{StepLeader, r.moveLeadership},
-		{StepRemove, r.removeMember},
-		{StepStopEtcd, r.stopEtcd},
-		{StepDisable, r.disable},
-		{StepBalancer, r.stopBalancer},
+func (r *leaving) steps() []steps.Step {
+	return []steps.Step{
+		{Name: StepCheck, Do: r.mayLeave},
+		{Name: StepAgent, Do: r.stopAgent},
+		{Name: StepSingletons, Do: r.handOverSingletons},
+		{Name: StepDrain, Do: r.drain},
+		{Name: StepLeader, Do: r.moveLeadership},
+		{Name: StepRemove, Do: r.removeMember},
+		{Name: StepStopEtcd, Do: r.stopEtcd},
+		{Name: StepDisable, Do: r.disable},
+		{Name: StepBalancer, Do: r.stopBalancer},
 	}
 }
 
@@ -60,7 +61,7 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 	if err := r.identify(); err != nil {
 		return nil, err
 	}
-	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: cfg.DryRun, Steps: []StepResult{}}
+	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	if cfg.DryRun {
 		return &r.result, r.plan(ctx)
 	}
@@ -72,7 +73,7 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 	r.sayResuming(last)
 	for _, s := range r.steps() {
 		if err := r.runStep(ctx, s); err != nil {
-			return &r.result, errors.Join(err, r.undo(ctx, s.name))
+			return &r.result, errors.Join(err, r.undo(ctx, s.Name))
 		}
 	}
 	return &r.result, r.journal.finish()
@@ -92,7 +93,7 @@ func (r *leaving) undo(ctx context.Context, step string) error {
 	if _, _, listed, err := r.removal(ctx); err != nil || !listed {
 		return nil //nolint:nilerr // it may be removed already: the next hactl leave continues
 	}
-	r.say("this machine stays a master: starting again what was stopped")
+	r.Say("this machine stays a master: starting again what was stopped")
 	units := append([]string{systemd.FileName(master.APIServer)}, r.podmasters()...)
 	for _, name := range append(units, systemd.FileName(master.Agent)) {
 		if err := r.cfg.Systemd.Start(ctx, name); err != nil {
@@ -257,12 +258,12 @@ func (r *leaving) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range append([]StepResult{{Name: StepCheck, Note: note}},
-		StepResult{Name: StepAgent, Note: "stop the agent"},
-		StepResult{Name: StepSingletons, Note: "hand singletons over: stop " + list(r.podmasters())},
-		StepResult{Name: StepDrain, Note: "let the API server finish its requests, and end"},
-		StepResult{Name: StepRemove, Note: "remove member " + r.memberID},
-		StepResult{Name: StepDisable, Note: "stop and disable everything, the balancer last; data and keys stay"},
+	for _, s := range append([]steps.Result{{Name: StepCheck, Note: note}},
+		steps.Result{Name: StepAgent, Note: "stop the agent"},
+		steps.Result{Name: StepSingletons, Note: "hand singletons over: stop " + list(r.podmasters())},
+		steps.Result{Name: StepDrain, Note: "let the API server finish its requests, and end"},
+		steps.Result{Name: StepRemove, Note: "remove member " + r.memberID},
+		steps.Result{Name: StepDisable, Note: "stop and disable everything, the balancer last; data and keys stay"},
 	) {
 		r.result.Steps = append(r.result.Steps, s)
 		fmt.Fprintf(r.cfg.Progress, "%s: %s\n", s.Name, s.Note)

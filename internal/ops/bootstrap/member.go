@@ -143,7 +143,7 @@ func (r *run) join(ctx context.Context) (string, error) {
 		if errors.As(err, &final) {
 			return "", err
 		}
-		r.sayWaiting(why(err))
+		r.SayWaiting(why(err))
 		if !pause(ctx) {
 			return "", waitError(ctx, err)
 		}
@@ -194,7 +194,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 	}
 	var removed []string
 	for _, s := range steps {
-		r.say("%s", s)
+		r.Say("%s", s)
 		if _, err := admin.Do(ctx, s); err != nil {
 			return "", err
 		}
@@ -271,7 +271,7 @@ func (r *run) vote(ctx context.Context) (string, error) {
 			}
 			err = fmt.Errorf("the role of member %s is not known yet", m.IDText)
 			if m.Role == etcdcluster.Learner {
-				r.sayWaiting("the member is fetching the data, then it becomes a voter")
+				r.SayWaiting("the member is fetching the data, then it becomes a voter")
 				step := etcdcluster.Step{Kind: etcdcluster.Promote, Peer: etcdcluster.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
 				if _, err = admin.Do(ctx, step); err == nil {
 					continue

@@ -30,7 +30,7 @@ func (r *run) awaitOthers(ctx context.Context, report *status.Report) {
 		r.result.Report, r.result.Starting = report, stillStarting(report, r.self.Name, companions)
 		if len(r.result.Starting) > 0 {
 			lastStarting = time.Now()
-			r.sayWaiting("still starting: " + list(r.result.Starting))
+			r.SayWaiting("still starting: " + list(r.result.Starting))
 		}
 		if report.Verdict == status.Healthy || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !pause(ctx) {
 			return

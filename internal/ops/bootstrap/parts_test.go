@@ -168,15 +168,6 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-func TestProgressCannotContainAFalseHint(t *testing.T) {
-	var b strings.Builder
-	r := newCommand(Config{Progress: &b})
-	r.say("waiting: %s", "m2 says no\ntry: hactl reset")
-	if !strings.HasSuffix(b.String(), "  waiting: m2 says no\n         try: hactl reset\n") {
-		t.Errorf("got %q", b.String())
-	}
-}
-
 func TestALateMemberIsNamedOnce(t *testing.T) {
 	var b strings.Builder
 	r := newCommand(Config{Progress: &b})

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -33,14 +34,14 @@ const (
 )
 
 // ResetSteps lists the names of reset's steps in order.
-func ResetSteps() []string { return names((&resetting{}).steps()) }
+func ResetSteps() []string { return steps.Names((&resetting{}).steps()) }
 
-func (r *resetting) steps() []step {
-	return []step{
-		{StepStop, r.stopAll},
-		{StepUndo, r.removeUnits},
-		{StepKeys, r.removeKeys},
-		{StepState, r.removeState},
+func (r *resetting) steps() []steps.Step {
+	return []steps.Step{
+		{Name: StepStop, Do: r.stopAll},
+		{Name: StepUndo, Do: r.removeUnits},
+		{Name: StepKeys, Do: r.removeKeys},
+		{Name: StepState, Do: r.removeState},
 	}
 }
 
@@ -62,7 +63,7 @@ type ResetConfig struct {
 // user declined.
 func Reset(ctx context.Context, cfg ResetConfig) (*Result, error) {
 	r := &resetting{newCommand(cfg.Config)}
-	r.result = Result{DryRun: cfg.DryRun, Steps: []StepResult{}}
+	r.result = Result{DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	if err := r.mayReset(ctx, cfg.Force); err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func Reset(ctx context.Context, cfg ResetConfig) (*Result, error) {
 		return &r.result, err
 	}
 	// The journal is removed last: until then, running the command again continues.
-	return &r.result, r.removeAll([]string{JournalFile(cfg.Layout), filepath.Join(cfg.Layout.State(), "bootstrap.lock")})
+	return &r.result, r.removeAll([]string{JournalFile(cfg.Layout), filepath.Join(cfg.Layout.State(), steps.LockFile)})
 }
 
 func orNothing(names []string) string {
@@ -141,7 +142,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	}
 	switch at, err := r.checkOriginal(ms[i]); {
 	case at == elsewhere:
-		r.say("this machine has a copy of the disk of master %s, which runs at %s and is left alone", ms[i].Name, hostOf(ms[i].Endpoint))
+		r.Say("this machine has a copy of the disk of master %s, which runs at %s and is left alone", ms[i].Name, hostOf(ms[i].Endpoint))
 		return nil
 	case ms[i].Role == etcdcluster.Learner:
 		return nil
@@ -242,7 +243,7 @@ func (r *resetting) removeAll(paths []string) error {
 		}
 		kept, err := remove(p, r.backupDirs()...)
 		for _, dir := range kept {
-			r.say("%s stays: it is a mount point, or has backups", dir)
+			r.Say("%s stays: it is a mount point, or has backups", dir)
 		}
 		errs = append(errs, err)
 	}
@@ -284,7 +285,7 @@ func (r *resetting) removeState(context.Context) (string, error) {
 	}
 	var paths []string
 	for _, e := range entries {
-		if p := filepath.Join(l.State(), e.Name()); p != JournalFile(l) && e.Name() != "bootstrap.lock" {
+		if p := filepath.Join(l.State(), e.Name()); p != JournalFile(l) && e.Name() != steps.LockFile {
 			paths = append(paths, p)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -36,16 +36,16 @@ func Restart(ctx context.Context, cfg Config, units ...string) error {
 	if r.host, err = master.New(r.cluster, r.self.Name, cfg.Layout, r.programs()); err != nil {
 		return err
 	}
-	err = r.runSteps(ctx, []step{
-		{StepFiles, r.files},
-		{StepUnits, func(ctx context.Context) (string, error) {
+	err = r.runSteps(ctx, []steps.Step{
+		{Name: StepFiles, Do: r.files},
+		{Name: StepUnits, Do: func(ctx context.Context) (string, error) {
 			if slices.Contains(units, apiServerUnit) {
 				return "", r.renderAPIServer(ctx, units)
 			}
 			return "", r.restartLater(units)
 		}},
-		{StepStart, r.start},
-		{StepServe, r.serve},
+		{Name: StepStart, Do: r.start},
+		{Name: StepServe, Do: r.serve},
 	})
 	if err != nil {
 		return err
@@ -67,10 +67,10 @@ func CheckMaster(l layout.Layout, cluster *config.Cluster) error {
 func (r *run) awaitJournal(ctx context.Context) error {
 	for {
 		_, err := r.openJournal(CommandBootstrap)
-		if !errors.Is(err, etcdcluster.ErrCommandRuns) {
+		if !errors.Is(err, steps.ErrLocked) {
 			return err
 		}
-		r.sayWaiting(err.Error())
+		r.SayWaiting(err.Error())
 		if !pause(ctx) {
 			return err
 		}

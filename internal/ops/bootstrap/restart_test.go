@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // The named units restart with the new programs, one at a time, and the others keep running.
@@ -53,7 +54,7 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 		other, _ := open(t, l, CommandLeave)
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := r.awaitJournal(short); !errors.Is(err, etcdcluster.ErrCommandRuns) {
+		if err := r.awaitJournal(short); !errors.Is(err, steps.ErrLocked) {
 			t.Errorf("after a minute: %v", err)
 		}
 		time.AfterFunc(time.Minute, other.close)

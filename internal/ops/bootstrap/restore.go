@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -136,26 +137,26 @@ func Restored(l layout.Layout, backup string, again bool) (bool, error) {
 }
 
 // RestoreSteps lists the names of restore's steps in order.
-func RestoreSteps() []string { return names((&restoring{run: &run{}}).steps()) }
+func RestoreSteps() []string { return steps.Names((&restoring{run: &run{}}).steps()) }
 
 // steps are those of a restore. The whole backup is checked before the old cluster is touched,
 // and the old data are only moved aside once all machines are here.
-func (r *restoring) steps() []step {
-	return []step{
-		{StepPreflight, r.preflightRestore},
-		{StepBackup, r.prepareBackup},
-		{StepQuiet, r.stopOldCluster},
-		{StepConfig, r.replaceConfig},
-		{StepMeet, r.openRendezvous},
-		{StepSecrets, r.installBackupSecrets},
-		{StepFiles, r.files},
-		{StepUnits, r.units},
-		{StepIntent, r.createOrJoin},
-		{StepEtcd, r.etcd},
-		{StepVote, r.vote},
-		{StepStart, r.start},
-		{StepServe, r.serve},
-		{StepNode, r.node},
+func (r *restoring) steps() []steps.Step {
+	return []steps.Step{
+		{Name: StepPreflight, Do: r.preflightRestore},
+		{Name: StepBackup, Do: r.prepareBackup},
+		{Name: StepQuiet, Do: r.stopOldCluster},
+		{Name: StepConfig, Do: r.replaceConfig},
+		{Name: StepMeet, Do: r.openRendezvous},
+		{Name: StepSecrets, Do: r.installBackupSecrets},
+		{Name: StepFiles, Do: r.files},
+		{Name: StepUnits, Do: r.units},
+		{Name: StepIntent, Do: r.createOrJoin},
+		{Name: StepEtcd, Do: r.etcd},
+		{Name: StepVote, Do: r.vote},
+		{Name: StepStart, Do: r.start},
+		{Name: StepServe, Do: r.serve},
+		{Name: StepNode, Do: r.node},
 	}
 }
 
@@ -181,9 +182,9 @@ func (r *run) restore(ctx context.Context, last Record) error {
 	r.cfg.Restore.Repeated = r.journal.Repeated
 	x := &restoring{run: r}
 	defer func() { _ = x.prepared.Discard() }()
-	steps := x.steps()
-	quiet := slices.IndexFunc(steps, func(s step) bool { return s.name == StepQuiet })
-	if err := r.runSteps(ctx, steps[:quiet]); err != nil {
+	all := x.steps()
+	quiet := slices.IndexFunc(all, func(s steps.Step) bool { return s.Name == StepQuiet })
+	if err := r.runSteps(ctx, all[:quiet]); err != nil {
 		return err
 	}
 	if limit := r.cfg.Restore.Timeout; limit > 0 {
@@ -191,7 +192,7 @@ func (r *run) restore(ctx context.Context, last Record) error {
 		defer cancel()
 		ctx = limited
 	}
-	return r.runSteps(ctx, steps[quiet:])
+	return r.runSteps(ctx, all[quiet:])
 }
 
 // preflightRestore does the same checks as preflight, and also refuses while an old member runs
@@ -482,7 +483,7 @@ func (r *run) awaitAnswer(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		r.sayWaiting(why(err))
+		r.SayWaiting(why(err))
 		if !pause(ctx) {
 			return waitError(ctx, err)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -288,7 +289,7 @@ func snapshot(t *testing.T, n int) []byte {
 }
 
 // started is the last journal entry of a restore that machines reach here, without Kubernetes.
-const started = StepServe + ":" + Begun
+const started = StepServe + ":" + steps.Begun
 
 // restoreOn runs the command on all machines at the same time. The first cut of them are
 // interrupted at every journal entry.
@@ -314,7 +315,7 @@ func restoreOn(t *testing.T, database []byte, ms []*machine, cut int) rendezvous
 					cancel()
 					return
 				}
-				if i == 0 && until == StepIntent+":"+Begun {
+				if i == 0 && until == StepIntent+":"+steps.Begun {
 					m.cutWhileMoving(database)
 				}
 			}
@@ -331,7 +332,7 @@ func restoreOn(t *testing.T, database []byte, ms []*machine, cut int) rendezvous
 // entriesUntil returns the journal entries of a restore up to last.
 func entriesUntil(last string) (all []string) {
 	for _, step := range RestoreSteps() {
-		all = append(all, step+":"+Begun, step+":"+Done)
+		all = append(all, step+":"+steps.Begun, step+":"+steps.Done)
 	}
 	return all[:slices.Index(all, last)+1]
 }
@@ -466,7 +467,7 @@ func TestWhichRestoreContinues(t *testing.T) {
 		}
 	}
 	cut := func(r RestoreRecord) Record {
-		return Record{Command: CommandRestore, Restore: &r, Steps: []StepRecord{{Name: StepQuiet, State: Begun}}}
+		return Record{Command: CommandRestore, Restore: &r, Steps: []StepRecord{{Name: StepQuiet, State: steps.Begun}}}
 	}
 	for _, c := range []struct {
 		what, id, from string // where this machine's data come from

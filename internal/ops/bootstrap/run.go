@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // The steps of bootstrap and join, in order, as the journal names them.
@@ -26,22 +27,22 @@ const (
 )
 
 // Steps lists the names of bootstrap's steps in order.
-func Steps() []string { return names((&run{}).steps()) }
+func Steps() []string { return steps.Names((&run{}).steps()) }
 
-func (r *run) steps() []step {
-	return []step{
-		{StepPreflight, r.preflight},
-		{StepConfig, r.installConfig}, // running parts read this file, so the checks come first
-		{StepMeet, r.openRendezvous},  // from here on the others see this machine
-		{StepSecrets, r.secrets},      // waits for the others
-		{StepFiles, r.files},
-		{StepUnits, r.units},
-		{StepIntent, r.intent}, // waits for the others, too
-		{StepEtcd, r.etcd},
-		{StepVote, r.vote},
-		{StepStart, r.start}, // the agent needs the rendezvous's port
-		{StepServe, r.serve},
-		{StepNode, r.node},
+func (r *run) steps() []steps.Step {
+	return []steps.Step{
+		{Name: StepPreflight, Do: r.preflight},
+		{Name: StepConfig, Do: r.installConfig}, // running parts read this file, so the checks come first
+		{Name: StepMeet, Do: r.openRendezvous},  // from here on the others see this machine
+		{Name: StepSecrets, Do: r.secrets},      // waits for the others
+		{Name: StepFiles, Do: r.files},
+		{Name: StepUnits, Do: r.units},
+		{Name: StepIntent, Do: r.intent}, // waits for the others, too
+		{Name: StepEtcd, Do: r.etcd},
+		{Name: StepVote, Do: r.vote},
+		{Name: StepStart, Do: r.start}, // the agent needs the rendezvous's port
+		{Name: StepServe, Do: r.serve},
+		{Name: StepNode, Do: r.node},
 	}
 }
 
@@ -76,7 +77,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	if err := r.identify(); err != nil {
 		return nil, err
 	}
-	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: cfg.DryRun, Steps: []StepResult{}}
+	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	if cfg.DryRun {
 		r.spare = ReadSpare(cfg.Layout)
 		return &r.result, r.plan(ctx)
@@ -131,7 +132,7 @@ func (r *run) plan(ctx context.Context) error {
 	r.card.setFingerprint(own.CA)
 	note := func(step, format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
-		r.result.Steps = append(r.result.Steps, StepResult{Name: step, Note: text})
+		r.result.Steps = append(r.result.Steps, steps.Result{Name: step, Note: text})
 		fmt.Fprintf(r.cfg.Progress, "%s: %s\n", step, text)
 	}
 	note(StepConfig, "cluster %s, this is %s at %s", r.cluster.Name, r.self.Name, r.self.Address)

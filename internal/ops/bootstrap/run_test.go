@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -63,8 +64,8 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 		m.agent = m.attend
 		wg.Go(func() {
 			for _, step := range Steps() {
-				for _, state := range []string{Begun, Done} {
-					if step == StepServe && state == Done {
+				for _, state := range []string{steps.Begun, steps.Done} {
+					if step == StepServe && state == steps.Done {
 						return // nothing here would serve
 					}
 					if _, err := m.run(ctx, Config{}, step+":"+state); err != nil {

@@ -35,7 +35,7 @@ func (r *run) secrets(ctx context.Context) (string, error) {
 				return "", err
 			}
 			if err != nil {
-				r.sayWaiting(err.Error())
+				r.SayWaiting(err.Error())
 				if !pause(ctx) {
 					return "", timedOut(ctx, err.Error(), n.Hint)
 				}

@@ -54,7 +54,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			}
 			return "API server, balancer and singletons serve", nil
 		}
-		r.sayWaiting(strings.Join(waits, "; "))
+		r.SayWaiting(strings.Join(waits, "; "))
 		if !pause(ctx) {
 			return "", timedOut(ctx, strings.Join(waits, "; "), "hactl status")
 		}

@@ -144,7 +144,7 @@ func (r *run) remove(ctx context.Context, admin *etcdcluster.Admin, ms []etcdclu
 			return err
 		}
 	}
-	r.say("%s", s)
+	r.Say("%s", s)
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
 	_, err := admin.Do(ctx, s)

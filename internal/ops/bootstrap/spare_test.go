@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -215,7 +216,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, m := range ms {
 		wg.Go(func() {
-			until := StepVote + ":" + Done
+			until := StepVote + ":" + steps.Done
 			if m == m4 {
 				until = ""
 			}
@@ -262,7 +263,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 		t.Fatalf("in the place of one that was there a moment ago: %v", err)
 	}
 	missed.For[m2] = 3600
-	for _, until := range []string{StepIntent + ":" + Begun, StepIntent + ":" + Done, StepVote + ":" + Done} {
+	for _, until := range []string{StepIntent + ":" + steps.Begun, StepIntent + ":" + steps.Done, StepVote + ":" + steps.Done} {
 		if _, err := m4.run(ctx, inPlace, until); err != nil {
 			t.Fatalf("until %s: %v", until, err)
 		}

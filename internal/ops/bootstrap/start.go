@@ -79,17 +79,17 @@ func (r *run) bringUp(ctx context.Context, name string) error {
 	if slices.Contains(r.journal.InPlace, name) && s.Active == units.Active {
 		err := systemd.Succeed(ctx, r.cfg.Systemd, name)
 		if err == nil {
-			r.say("%s switched to the new settings without a restart", name)
+			r.Say("%s switched to the new settings without a restart", name)
 			return r.journal.restarted(name)
 		}
-		r.say("%s is restarted, since it could not switch to the new settings without: %v", name, err)
+		r.Say("%s is restarted, since it could not switch to the new settings without: %v", name, err)
 	}
 	release, err := r.takeTurn(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer release()
-	r.say("restarting %s, whose settings changed", name)
+	r.Say("restarting %s, whose settings changed", name)
 	return r.restart(ctx, name)
 }
 
@@ -150,7 +150,7 @@ func (r *run) printStatus(ctx context.Context, name string) (stop func()) {
 			}
 			if s, err := r.cfg.Systemd.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
 				last = s.Status
-				r.say("%s: %s", name, s.Status)
+				r.Say("%s: %s", name, s.Status)
 			}
 		}
 	}()
@@ -170,12 +170,12 @@ func (r *run) awaitActive(ctx context.Context) error {
 			case err == nil && s.Active == units.Active:
 				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
 				if name != Target {
-					r.say("%s is active", name)
+					r.Say("%s is active", name)
 				}
 				continue
 			case err == nil && s.LastExit != "" && r.lacksSpace(ctx, name):
 				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
-				r.say("%s will start when etcd has space again", name)
+				r.Say("%s will start when etcd has space again", name)
 				continue
 			case err == nil && (s.Active == units.Inactive || s.Active == units.Failed):
 				// The target has been started, so this unit's job failed or was cancelled.

@@ -57,7 +57,7 @@ func (r *run) turn(ctx context.Context, name string) (release func(), err error)
 		if err != nil {
 			why = err.Error()
 		}
-		r.sayWaiting("the restart of " + name + " waits: " + why)
+		r.SayWaiting("the restart of " + name + " waits: " + why)
 		if !pause(ctx) {
 			release()
 			return nil, timedOut(ctx, why, "hactl status shows what is wrong")
@@ -75,14 +75,14 @@ func (r *run) lock(ctx context.Context, client *clientv3.Client, name string) (*
 		if ctx.Err() != nil {
 			return nil, timedOut(ctx, "etcd does not say whose turn it is to restart", "hactl status")
 		}
-		r.say("%s is restarted without asking the others: etcd has no quorum", name)
+		r.Say("%s is restarted without asking the others: etcd has no quorum", name)
 		return nil, nil //nolint:nilnil // said above
 	}
 	what := "this master's turn to restart " + name
 	if holder := restartlock.Holder(asked, client); holder != "" {
 		what += "; now it is " + holder + "'s"
 	}
-	r.sayWaiting(what)
+	r.SayWaiting(what)
 	lock, err := restartlock.Wait(ctx, client)
 	if err != nil && ctx.Err() != nil {
 		return nil, timedOut(ctx, "another master is restarting a unit", "")

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // ErrUndone is returned by PlanUndo if the last restore has been undone already.
@@ -126,7 +127,7 @@ type Undone struct {
 func (u *Undo) Run(ctx context.Context, name string, systemd Systemd) (done Undone, err error) {
 	l := u.layout
 	member := etcdcluster.Config{Name: name, StateDir: l.State(), DataDir: l.EtcdData()}
-	unlock, err := etcdcluster.LockCommands(l.State())
+	unlock, err := steps.Lock(l.State())
 	if err != nil {
 		return done, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 func hintOf(err error) string {
@@ -62,9 +63,9 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		until, says string
 		mixed       bool // it has the old data and the backup's keys
 	}{
-		{StepQuiet + ":" + Done, "unfinished", false},
-		{StepFiles + ":" + Done, "unfinished", true},
-		{StepIntent + ":" + Done, "unfinished", false},
+		{StepQuiet + ":" + steps.Done, "unfinished", false},
+		{StepFiles + ":" + steps.Done, "unfinished", true},
+		{StepIntent + ":" + steps.Done, "unfinished", false},
 		{started, "in the restored cluster", false},
 	} {
 		m.restoreAgain(database, secrets, c.until)
@@ -134,7 +135,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 		}
 	}
 	cut := &journal{path: JournalFile(m.layout), Record: Record{Version: journalVersion, Command: CommandRestore}}
-	refused("another restore ended during its download", cut.begin(StepBackup))
+	refused("another restore ended during its download", cut.Begin(StepBackup))
 	own, err := etcdcluster.ReadGeneration(m.layout.State())
 	own.Began = time.Now().Add(-2 * undoWithin)
 	refused("long after it", errors.Join(err, os.Remove(cut.path), own.Save(m.layout.State())))

@@ -85,7 +85,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 		// The agent can only write to folders that exist when it starts. If one cannot be created,
 		// the first backup to it reports why.
 		if err := os.MkdirAll(folder, 0o700); err != nil {
-			r.say("%v", err)
+			r.Say("%v", err)
 		}
 	}
 	for _, dir := range auditLogDirs(r.cluster) {
@@ -97,7 +97,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, kept := range append(atomicfile.Copies(r.cfg.Layout.Kubernetes()), atomicfile.Copies(r.cfg.Layout.Under(systemd.UnitDir))...) {
-		r.say("%s is a copy of a file that was not hactl's, and was replaced: name it in cluster.yaml if it should apply, or delete it", kept)
+		r.Say("%s is a copy of a file that was not hactl's, and was replaced: name it in cluster.yaml if it should apply, or delete it", kept)
 	}
 	note := fmt.Sprintf("%d of %d unit files written", len(changed), len(want))
 	if len(changed) == 0 {

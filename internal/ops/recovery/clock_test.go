@@ -30,11 +30,11 @@ func TestTheClockFellBack(t *testing.T) {
 	emptyDatabase(t, datadir.ToBackendFileName(scratchDir(l)))
 
 	written := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
-	p, err := r.prepare(etcdcluster.Holding{ClusterID: "a", Written: written})
-	if err != nil {
+	r.old = etcdcluster.Holding{ClusterID: "a", Written: written}
+	if _, err := r.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Begin(); err != nil {
+	if _, err := r.move(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	g, err := etcdcluster.ReadGeneration(l.State())

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -64,9 +65,20 @@ const (
 	stepStart   = "start"   // start the member, as the first of the new cluster
 )
 
+// preparation are the steps that leave the old data in place.
+func (r *run) preparation() []steps.Step {
+	return []steps.Step{{Name: stepStop, Do: r.stop}, {Name: stepReplay, Do: r.replay}, {Name: stepPrepare, Do: r.prepare}}
+}
+
+// exchange are the steps that replace the old data.
+func (r *run) exchange() []steps.Step {
+	return []steps.Step{{Name: stepRecord, Do: r.record}, {Name: stepMove, Do: r.move}}
+}
+
 // Steps lists the steps of a recovery in order.
 func Steps() []string {
-	return []string{stepStop, stepReplay, stepPrepare, stepRecord, stepMove, stepStart}
+	r := &run{}
+	return append(steps.Names(append(r.preparation(), r.exchange()...)), stepStart)
 }
 
 // Recovered is the result of a recovery.
@@ -79,7 +91,11 @@ type Recovered struct {
 // run is a recovery in progress.
 type run struct {
 	Config
-	etcd etcdcluster.Config
+	etcd     etcdcluster.Config
+	runner   *steps.Runner
+	old      etcdcluster.Holding   // the data that is replaced
+	prepared *etcdcluster.Prepared // the data that replaces it
+	done     Recovered
 }
 
 // journal is recorded before the old data are moved.
@@ -94,7 +110,7 @@ func newRun(cfg Config) (*run, error) {
 	}
 	etcd, err := etcdcluster.FromConfig(cfg.Cluster, cfg.Layout, cfg.Self)
 	etcd.Logger = cfg.Logger
-	return &run{Config: cfg, etcd: etcd}, err
+	return &run{Config: cfg, etcd: etcd, runner: steps.NewRunner(nil, cfg.Reached)}, err
 }
 
 // Find asks all masters and assesses their answers. If a recovery was interrupted, it first
@@ -192,23 +208,23 @@ func Run(ctx context.Context, cfg Config) (Recovered, error) {
 	if err != nil {
 		return Recovered{}, err
 	}
-	unlock, err := etcdcluster.LockCommands(r.Layout.State())
+	unlock, err := steps.Lock(r.Layout.State())
 	if err != nil {
 		return Recovered{}, err
 	}
 	defer unlock()
 	began := time.Now()
-	done, err := r.resume(ctx)
-	if err == nil && done.ClusterID == "" {
-		done, err = r.begin(ctx)
+	if r.done, err = r.resume(ctx); err == nil && r.done.ClusterID == "" {
+		err = r.begin(ctx)
 	}
+	done := r.done
 	if errors.Is(err, syscall.ENOSPC) {
 		return done, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("make room in %s: it takes twice the size of etcd's database", r.Layout.State())
 	}
 	if err != nil {
 		return done, err
 	}
-	if err := r.step(stepStart, func() error { return r.start(ctx) }); err != nil {
+	if _, err := r.runner.Run(ctx, steps.Step{Name: stepStart, Do: r.start}); err != nil {
 		return done, fmt.Errorf("the data are recovered, but etcd does not serve yet: %w", err)
 	}
 	done.Took = time.Since(began).Seconds()
@@ -263,62 +279,36 @@ func (r *run) aside(cluster string) (last string) {
 	return last
 }
 
-// step reports the beginning and the end of a step.
-func (r *run) step(name string, do func() error) error {
-	report := r.Reached
-	if report == nil {
-		report = func(string, string) {}
-	}
-	report(name, "begun")
-	err := do()
-	if err == nil {
-		report(name, "done")
-	}
-	return err
-}
-
-// begin does everything up to the exchange of the data.
-func (r *run) begin(ctx context.Context) (done Recovered, err error) {
+// begin does everything up to the exchange of the data. If it fails before that, it starts the old
+// member again.
+func (r *run) begin(ctx context.Context) (err error) {
 	if err := r.checkMayRecover(ctx); err != nil {
-		return done, err
+		return err
 	}
-	var p *etcdcluster.Prepared
 	defer func() {
-		if err != nil && done.Aside == "" { // nothing was moved
-			err = errors.Join(err, p.Discard(), r.startAgain(ctx))
+		if err != nil && r.done.Aside == "" { // nothing was moved
+			err = errors.Join(err, r.prepared.Discard(), r.startAgain(ctx))
 		}
 	}()
-	r.Say("stopping etcd on %s", r.Self)
-	if err := r.step(stepStop, func() error { return r.Manager.Stop(ctx, master.Etcd) }); err != nil {
-		return done, fmt.Errorf("stop etcd: %w", err)
-	}
-	err = r.step(stepReplay, func() (err error) {
-		done.Backup, err = r.replay(ctx)
+	if _, err := r.runner.Run(ctx, r.preparation()...); err != nil {
 		return err
-	})
-	if err != nil {
-		return done, err
-	}
-	old := etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
-	err = r.step(stepPrepare, func() (err error) {
-		p, err = r.prepare(old)
-		return err
-	})
-	if err != nil {
-		return done, err
 	}
 	// This has taken time: a master may have come back with newer data.
 	if err := r.checkMayRecover(ctx); err != nil {
-		return done, err
-	}
-	if err := r.step(stepRecord, func() error { return r.record(journal{From: old.ClusterID, To: p.ClusterID}) }); err != nil {
-		return done, err
-	}
-	err = r.step(stepMove, func() (err error) {
-		done.Restored, err = p.Begin()
 		return err
-	})
-	return done, err
+	}
+	_, err = r.runner.Run(ctx, r.exchange()...)
+	return err
+}
+
+func (r *run) stop(ctx context.Context) (string, error) {
+	r.Say("stopping etcd on %s", r.Self)
+	return "", r.Manager.Stop(ctx, master.Etcd)
+}
+
+func (r *run) move(context.Context) (_ string, err error) {
+	r.done.Restored, err = r.prepared.Begin()
+	return "", err
 }
 
 // startWait is how long to wait for the start of an old member. It only gets ready once it has a
@@ -351,29 +341,29 @@ func (r *run) checkMayRecover(ctx context.Context) error {
 	return err
 }
 
-func (r *run) prepare(old etcdcluster.Holding) (*etcdcluster.Prepared, error) {
+func (r *run) prepare(context.Context) (string, error) {
 	db, err := etcdcluster.ReplayedDatabase(scratchDir(r.Layout))
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer db.Close()
-	p, err := etcdcluster.Prepare(r.etcd, etcdcluster.Source{
-		Database: db, Cause: etcdcluster.Recovering, From: r.Self, Written: old.Written,
-		Ancestors:  append([]string{old.ClusterID}, old.Ancestors...),
+	r.prepared, err = etcdcluster.Prepare(r.etcd, etcdcluster.Source{
+		Database: db, Cause: etcdcluster.Recovering, From: r.Self, Written: r.old.Written,
+		Ancestors:  append([]string{r.old.ClusterID}, r.old.Ancestors...),
 		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
 	})
 	if err == nil {
 		err = os.RemoveAll(scratchDir(r.Layout)) // the new member needs the space
 	}
-	return p, err
+	return "", err
 }
 
-func (r *run) record(j journal) error {
-	text, err := json.Marshal(j)
+func (r *run) record(context.Context) (string, error) {
+	text, err := json.Marshal(journal{From: r.old.ClusterID, To: r.prepared.ClusterID})
 	if err != nil {
-		return err
+		return "", err
 	}
-	return atomicfile.Write(journalFile(r.Layout), text, 0o600)
+	return "", atomicfile.Write(journalFile(r.Layout), text, 0o600)
 }
 
 // Elsewhere returns the error that says on which other master to run the recovery.
@@ -390,7 +380,7 @@ func Elsewhere(cfg Config, f Finding) error {
 }
 
 // replay applies the whole log to a copy of the database, and makes a backup from that.
-func (r *run) replay(ctx context.Context) (backup string, err error) {
+func (r *run) replay(ctx context.Context) (string, error) {
 	dir := scratchDir(r.Layout)
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
@@ -401,6 +391,7 @@ func (r *run) replay(ctx context.Context) (backup string, err error) {
 		return "", r.explainReplay(err)
 	}
 	defer replay.Close()
+	r.old = etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
 	if err := r.checkReplayed(replay); err != nil {
 		return "", err
 	}
@@ -413,28 +404,29 @@ func (r *run) replay(ctx context.Context) (backup string, err error) {
 		return "", ctx.Err()
 	}
 	r.Say("made a backup first: %s", name)
-	return name, nil
+	r.done.Backup = name
+	return "", nil
 }
 
 // servesEvery is the pause between two checks whether etcd serves.
 const servesEvery = 100 * time.Millisecond
 
 // start starts the member, and waits until it answers a read that needs a quorum.
-func (r *run) start(ctx context.Context) error {
+func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.dropCache(ctx); err != nil {
 		r.Say("the API server is left to the agent: %v", err)
 	}
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
-		return err
+		return "", err
 	}
 	files := etcdcluster.ClientFiles(r.Layout)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
-		return err
+		return "", err
 	}
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf, Logger: zap.NewNop()})
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer client.Close()
 	for {
@@ -442,11 +434,11 @@ func (r *run) start(ctx context.Context) error {
 		_, err := client.Get(asked, "/hactl/probe", clientv3.WithCountOnly())
 		cancel()
 		if err == nil {
-			return nil
+			return "", nil
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
+			return "", errors.Join(ctx.Err(), err)
 		case <-time.After(servesEvery):
 		}
 	}

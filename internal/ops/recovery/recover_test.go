@@ -33,6 +33,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -505,7 +506,7 @@ func TestOneCommandAtATime(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	unlock, err := etcdcluster.LockCommands(l.State())
+	unlock, err := steps.Lock(l.State())
 	if err != nil {
 		t.Fatal(err)
 	}

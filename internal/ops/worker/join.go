@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -39,11 +40,17 @@ func Join(ctx context.Context, cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer unlock()
-	steps := []step{{StepPreflight, r.preflight}, {StepRuntime, r.runtime}, {StepCluster, r.askCluster}, {StepBalancer, r.balancer}, {StepKubelet, r.startKubelet}}
-	if !cfg.NoWait {
-		steps = append(steps, step{StepReady, r.ready})
+	all := []steps.Step{
+		{Name: StepPreflight, Do: r.preflight},
+		{Name: StepRuntime, Do: r.runtime},
+		{Name: StepCluster, Do: r.askCluster},
+		{Name: StepBalancer, Do: r.balancer},
+		{Name: StepKubelet, Do: r.startKubelet},
 	}
-	return &r.result, r.take(ctx, steps...)
+	if !cfg.NoWait {
+		all = append(all, steps.Step{Name: StepReady, Do: r.ready})
+	}
+	return &r.result, r.take(ctx, all...)
 }
 
 // settle determines the node's name and settings: the current flags override those of earlier
@@ -86,7 +93,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, f := range report.Findings {
-		r.say("%s %s: %s\n  cure: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
+		r.Say("%s %s: %s\n  cure: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
 	}
 	return "the machine passes the checks", report.Err()
 }
@@ -299,7 +306,7 @@ func (r *run) setAside(path string) error {
 		return nil //nolint:nilerr // there is none
 	}
 	aside := asideOf(path)
-	r.say("%s is no longer used, and was renamed to %s", path, aside)
+	r.Say("%s is no longer used, and was renamed to %s", path, aside)
 	return os.Rename(path, aside)
 }
 
@@ -307,7 +314,7 @@ func (r *run) setAside(path string) error {
 func (r *run) plan(ctx context.Context) error {
 	note := func(step, format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
-		r.result.Steps = append(r.result.Steps, StepResult{Name: step, Note: text})
+		r.result.Steps = append(r.result.Steps, steps.Result{Name: step, Note: text})
 		fmt.Fprintf(r.cfg.Progress, "%s: %s\n", step, text)
 	}
 	if _, err := r.preflight(ctx); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Leave removes this node from its cluster: its pods are stopped, the masters delete the Node
@@ -26,10 +27,10 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 	if !r.known {
 		return nil, exitcode.Errorf(exitcode.Usage, "hactl has not set up this machine as a worker").WithHint("hactl join --worker")
 	}
-	steps := r.leaving()
+	all := r.leaving()
 	if cfg.DryRun {
-		for _, s := range steps {
-			r.result.Steps = append(r.result.Steps, StepResult{Name: s.name})
+		for _, s := range all {
+			r.result.Steps = append(r.result.Steps, steps.Result{Name: s.Name})
 		}
 		fmt.Fprintf(r.cfg.Progress, "would stop kubelet and all pods of node %s, delete the node, and disable what starts at boot\n", r.record.Node)
 		return &r.result, nil
@@ -39,15 +40,15 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer unlock()
-	return &r.result, r.take(ctx, steps...)
+	return &r.result, r.take(ctx, all...)
 }
 
-func (r *run) leaving() []step {
-	steps := []step{{StepStop, r.stop}, {StepRemove, r.remove}, {StepBalancer, r.stopBalancer}}
+func (r *run) leaving() []steps.Step {
+	all := []steps.Step{{Name: StepStop, Do: r.stop}, {Name: StepRemove, Do: r.remove}, {Name: StepBalancer, Do: r.stopBalancer}}
 	if r.cfg.Drain {
-		steps = slices.Insert(steps, 0, step{StepDrain, r.drain})
+		all = slices.Insert(all, 0, steps.Step{Name: StepDrain, Do: r.drain})
 	}
-	return steps
+	return all
 }
 
 // stop stops the kubelet, which would restart pods, and then the pods.
@@ -139,11 +140,11 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer unlock()
-	var steps []step
+	var all []steps.Step
 	if !r.record.Left {
-		steps = r.leaving()
+		all = r.leaving()
 	}
-	return &r.result, r.take(ctx, append(steps, step{StepWipe, func(ctx context.Context) (string, error) {
+	return &r.result, r.take(ctx, append(all, steps.Step{Name: StepWipe, Do: func(ctx context.Context) (string, error) {
 		return "the files of hactl and the kubelet are removed", r.wipe(ctx, paths)
 	}})...)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -79,17 +79,10 @@ type Systemd interface {
 
 // Result is the result of a command. Its JSON is a contract (docs/workers.md).
 type Result struct {
-	Cluster string       `json:"cluster"`
-	Node    string       `json:"node"`
-	DryRun  bool         `json:"dryRun,omitempty"`
-	Steps   []StepResult `json:"steps"`
-}
-
-// StepResult is one step of a Result.
-type StepResult struct {
-	Name    string  `json:"name"`
-	Note    string  `json:"note"`
-	Seconds float64 `json:"seconds"`
+	Cluster string         `json:"cluster"`
+	Node    string         `json:"node"`
+	DryRun  bool           `json:"dryRun,omitempty"`
+	Steps   []steps.Result `json:"steps"`
 }
 
 // Record is what a worker records about itself, in /var/lib/hactl/worker.json.
@@ -135,12 +128,11 @@ func (r Record) write(l layout.Layout) error {
 
 // run is a command in progress.
 type run struct {
+	*steps.Runner
 	cfg     Config
 	record  Record
 	known   bool // there was a record already
-	began   time.Time
 	result  Result
-	said    string // the last reason for waiting that was printed
 	kubelet string // the path of the program
 	version string // its version
 	cluster *config.Cluster
@@ -153,17 +145,14 @@ func newRun(cfg Config) (*run, error) {
 	if cfg.Progress == nil {
 		cfg.Progress = io.Discard
 	}
-	if cfg.Journaled == nil {
-		cfg.Journaled = func(string, string) {}
-	}
-	r := &run{cfg: cfg, began: time.Now()}
+	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg}
 	var err error
 	r.record, err = Read(cfg.Layout)
 	r.known = err == nil
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	r.result = Result{Cluster: r.record.Cluster, Node: r.record.Node, DryRun: cfg.DryRun, Steps: []StepResult{}}
+	r.result = Result{Cluster: r.record.Cluster, Node: r.record.Node, DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	return r, err
 }
 
@@ -172,35 +161,14 @@ func (r *run) lock() (unlock func(), err error) {
 	if err := os.MkdirAll(r.cfg.Layout.State(), 0o700); err != nil {
 		return nil, err
 	}
-	return etcdcluster.LockCommands(r.cfg.Layout.State())
+	return steps.Lock(r.cfg.Layout.State())
 }
 
-type step struct {
-	name string
-	do   func(context.Context) (note string, err error)
-}
-
-func (r *run) take(ctx context.Context, steps ...step) error {
-	for _, s := range steps {
-		began := time.Now()
-		r.cfg.Journaled(s.name, "begun")
-		note, err := s.do(ctx)
-		if err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
-		}
-		r.cfg.Journaled(s.name, "done")
-		r.result.Steps = append(r.result.Steps, StepResult{s.name, note, time.Since(began).Seconds()})
-		if note != "" {
-			r.say("%s: %s", s.name, note)
-		}
-	}
-	return nil
-}
-
-// say prints a line that begins with the elapsed time, and indents further lines.
-func (r *run) say(format string, args ...any) {
-	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
-	fmt.Fprintf(r.cfg.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text)
+// take runs the steps, and adds them to the result.
+func (r *run) take(ctx context.Context, all ...steps.Step) error {
+	done, err := r.Run(ctx, all...)
+	r.result.Steps = append(r.result.Steps, done...)
+	return err
 }
 
 // pause is the time between two attempts while waiting.
@@ -213,10 +181,7 @@ func (r *run) until(ctx context.Context, hint string, f func(context.Context) (w
 		if err != nil || waits == "" {
 			return err
 		}
-		if waits != r.said {
-			r.said = waits
-			r.say("waiting: %s", waits)
-		}
+		r.SayWaiting(waits)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -243,7 +208,7 @@ func (r *run) place(path string, text []byte, perm fs.FileMode, mark string) (ch
 		if err := atomicfile.Write(aside, have, 0o600); err != nil {
 			return false, err
 		}
-		r.say("%s existed, but is not hactl's: it was copied to %s", path, aside)
+		r.Say("%s existed, but is not hactl's: it was copied to %s", path, aside)
 	}
 	return true, atomicfile.MkdirWrite(path, text, perm, 0o755)
 }
