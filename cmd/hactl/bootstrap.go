@@ -12,13 +12,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -171,7 +171,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 		Hactl: self, Podmaster: podmaster, Systemd: units,
 		Checks: &bootstrap.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
-			return clusterReport(ctx, cluster, l)
+			return api.ClusterReport(ctx, cluster, l)
 		},
 		Journaled: killAt(e),
 		Progress:  e.stderr,
@@ -202,17 +202,6 @@ func hactlProgram() (string, error) {
 		self = real
 	}
 	return strings.TrimSuffix(self, " (deleted)"), nil
-}
-
-// clusterReport asks the whole cluster for its status once.
-func clusterReport(ctx context.Context, cluster *config.Cluster, l layout.Layout) (*status.Report, error) {
-	col, err := collect.New(collect.Config{
-		Cluster: cluster, Layout: l, Locals: collect.Locals(cluster, l), Node: askAgent(l, cluster), Socket: askSocket,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return col.Report(ctx), nil
 }
 
 func printBootstrap(e *env, r *bootstrap.Result) error {

@@ -90,7 +90,7 @@ func certList(c *cli.Context, e *env) error {
 	}
 	certs, err := store.Certs(kubeconfigPaths(l)...)
 	if err != nil {
-		return pkiHint(err)
+		return pki.WithHint(err)
 	}
 	if hostErr != nil {
 		fmt.Fprintf(e.stderr, "not compared with the configuration: %v\n", hostErr)
@@ -100,7 +100,7 @@ func certList(c *cli.Context, e *env) error {
 			return err
 		}
 		if err := store.MarkOutdated(certs, leaves); err != nil {
-			return pkiHint(err)
+			return pki.WithHint(err)
 		}
 	}
 	now := time.Now()
@@ -154,17 +154,6 @@ func inWords(d time.Duration) string {
 	}
 }
 
-// pkiHint adds what to type when the keys cannot be read.
-func pkiHint(err error) error {
-	switch {
-	case errors.Is(err, fs.ErrPermission):
-		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("sudo hactl …: only root can read the keys")
-	case errors.Is(err, fs.ErrNotExist):
-		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("is this a master? hactl bootstrap creates them; for a master of hactl dev, use --root DIR")
-	}
-	return err
-}
-
 // certHost is the configured master to which these certificates belong; nil without a
 // configuration.
 func certHost(c *cli.Context) (*master.Host, error) {
@@ -212,7 +201,7 @@ func certRenew(c *cli.Context, e *env) error {
 	for _, ch := range changes {
 		fmt.Fprintf(e.stderr, "%s: %s%s\n", ch.File, ch.Why, would)
 	}
-	return pkiHint(err)
+	return pki.WithHint(err)
 }
 
 // renewPicked reissues what the arguments name, or everything; host may be nil.

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 func certRevokeNodeCommand(e *env) *cli.Command {
@@ -52,7 +53,7 @@ func certRevokeNode(c *cli.Context, e *env) error {
 	admin := l.Kubeconfig("super-admin")
 	api, err := kube.API(admin)
 	if err != nil {
-		return pkiHint(err)
+		return pki.WithHint(err)
 	}
 	defer api.Close()
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
@@ -67,7 +68,7 @@ func certRevokeNode(c *cli.Context, e *env) error {
 	fmt.Fprintf(e.stderr, "Pods to delete: %s\nSecrets that they use: %s\n",
 		cmp.Or(strings.Join(exposed.Pods, ", "), "none"), cmp.Or(strings.Join(exposed.Secrets, ", "), "none"))
 	if !c.Bool("yes") {
-		fmt.Fprintf(e.stderr, "\nNothing was changed. To deny the node's writes, and delete it with its pods: %s %s%s --yes\n", c.Command.HelpName, node, rootWords(l))
+		fmt.Fprintf(e.stderr, "\nNothing was changed. To deny the node's writes, and delete it with its pods: %s %s%s --yes\n", c.Command.HelpName, node, l.RootFlag())
 		return nil
 	}
 	servers := map[string]*apiclient.Client{}

@@ -69,7 +69,7 @@ func certRotateTokens(c *cli.Context, e *env) error {
 			}
 			stages, err := store.ChangeServiceAccounts()
 			if err != nil {
-				return rotation.Order{}, pkiHint(err)
+				return rotation.Order{}, pki.WithHint(err)
 			}
 			return master.BeginPKI(stages), nil
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/nodecert"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
@@ -101,7 +102,7 @@ func certRotateCA(c *cli.Context, e *env) error {
 			}
 			stages, err := store.ChangeCA(ca.file)
 			if err != nil {
-				return rotation.Order{}, pkiHint(err)
+				return rotation.Order{}, pki.WithHint(err)
 			}
 			o := master.BeginPKI(stages)
 			if name == master.KubernetesRotation {

@@ -273,7 +273,7 @@ func (d drillRun) hint(err *exitcode.Error) error {
 func (d drillRun) run(ctx context.Context, f drill.Fault, on string, lasts time.Duration, before *status.Report) (*drill.Report, error) {
 	k, err := pki.ReadKubeconfig(d.options.layout.Kubeconfig("admin"))
 	if err != nil {
-		return nil, pkiHint(err)
+		return nil, pki.WithHint(err)
 	}
 	conf, err := k.TLS()
 	if err != nil {

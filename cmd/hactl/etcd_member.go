@@ -256,6 +256,6 @@ func etcdMemberReplace(ctx context.Context, c *cli.Context, t etcdTool) error {
 	if dev, dir := devMaster(l, t.env); dev != "" {
 		start = "hactl dev start " + name + dir
 	}
-	t.say("%s will join as a learner. Next: start its member (%s), then hactl etcd member promote %s%s", name, start, name, rootWords(l))
+	t.say("%s will join as a learner. Next: start its member (%s), then hactl etcd member promote %s%s", name, start, name, l.RootFlag())
 	return nil
 }

@@ -62,7 +62,7 @@ func kubeconfigPrint(c *cli.Context, e *env) error {
 	}
 	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
 	if err != nil {
-		return pkiHint(fmt.Errorf("read the kubeconfig: %w", err))
+		return pki.WithHint(fmt.Errorf("read the kubeconfig: %w", err))
 	}
 	if server != "" {
 		k.Server = server
@@ -107,7 +107,7 @@ func dashboardFile(l layout.Layout, e *env) error {
 	}
 	cert, key, ca, err := newReader(l, cluster, dashboardUser)
 	if err != nil {
-		return pkiHint(err)
+		return pki.WithHint(err)
 	}
 	var all []pki.Kubeconfig
 	for _, m := range cluster.Masters {

@@ -56,7 +56,7 @@ func renderMonitoring(c *cli.Context, e *env) error {
 	}
 	keys, err := readerFiles(l, cluster)
 	if err != nil {
-		return pkiHint(err)
+		return pki.WithHint(err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -149,7 +150,7 @@ const awayFor = 15 * time.Second
 // ready refuses while a master is unavailable: it would come back without the new key.
 func (r *rotating) ready(ctx context.Context) error {
 	for began := time.Now(); ; {
-		report, err := clusterReport(ctx, r.cluster, r.layout)
+		report, err := api.ClusterReport(ctx, r.cluster, r.layout)
 		if err != nil {
 			return err
 		}
@@ -160,7 +161,7 @@ func (r *rotating) ready(ctx context.Context) error {
 		if time.Since(began) < awayFor && pauseFor(ctx, time.Second) == nil {
 			continue
 		}
-		hint := "hactl status" + rootWords(r.layout)
+		hint := "hactl status" + r.layout.RootFlag()
 		for _, name := range lost {
 			hint += "; " + report.TakeOut(name)
 		}
@@ -189,18 +190,11 @@ func absent(report *status.Report) []string {
 	return away
 }
 
-func rootWords(l layout.Layout) string {
-	if l.Root == "" {
-		return ""
-	}
-	return " --root " + plain.Word(l.Root)
-}
-
 // api returns a client for the API with every right, and the API's URL.
 func (r *rotating) api() (*http.Client, string, error) {
 	k, err := pki.ReadKubeconfig(r.layout.Kubeconfig("super-admin"))
 	if err != nil {
-		return nil, "", pkiHint(err)
+		return nil, "", pki.WithHint(err)
 	}
 	client, err := k.HTTPClient()
 	return client, k.Server, err
@@ -251,7 +245,7 @@ func (k rotate) run(c *cli.Context, e *env) error {
 	if err != nil {
 		return noEtcd(err)
 	}
-	command := strings.Join(append([]string{c.Command.HelpName}, c.Args().Slice()...), " ") + ownFlags(c) + rootWords(r.layout) + " --yes"
+	command := strings.Join(append([]string{c.Command.HelpName}, c.Args().Slice()...), " ") + ownFlags(c) + r.layout.RootFlag() + " --yes"
 	if err := r.ready(ctx); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/rewrite"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
@@ -107,7 +108,7 @@ func beginEncryption(r *rotating, kms string) (rotation.Order, error) {
 	file := kube.EncryptionFile(r.layout)
 	now, err := os.ReadFile(file)
 	if err != nil {
-		return rotation.Order{}, pkiHint(err)
+		return rotation.Order{}, pki.WithHint(err)
 	}
 	known, used, alone, err := kube.ChangeEncryption(now, kms)
 	if err != nil {

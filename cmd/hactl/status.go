@@ -112,8 +112,8 @@ func (o statusOptions) collector() (*collect.Collector, error) {
 	}
 	col, err := collect.New(collect.Config{
 		Cluster: o.cluster, Layout: o.layout, Locals: o.locals, FrontDoor: o.frontDoor, Dev: o.dev, DevDir: o.devDir,
-		Node:   askAgent(o.layout, o.cluster),
-		Socket: askSocket,
+		Node:   api.AskAgent(o.layout, o.cluster),
+		Socket: api.AskSocket,
 		Local:  localSources(o.cluster),
 		Paused: paused,
 	})
@@ -222,22 +222,6 @@ func isTerminal(e *env) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// askAgent asks a master's agent over the network.
-func askAgent(l layout.Layout, cl *config.Cluster) func(context.Context, config.Master) (*status.Node, error) {
-	return func(ctx context.Context, m config.Master) (*status.Node, error) {
-		conf, err := api.ClientTLS(l, m.Name)
-		if err != nil {
-			return nil, err
-		}
-		c, err := api.NewClient(api.ClientConfig{Address: cl.AgentAddress(m), TLS: conf})
-		if err != nil {
-			return nil, err
-		}
-		defer c.Close()
-		return c.Node(ctx)
-	}
-}
-
 // localSources reads the state of a master on this machine without its agent.
 func localSources(cl *config.Cluster) func(layout.Layout) collect.Sources {
 	return func(l layout.Layout) collect.Sources {
@@ -252,14 +236,4 @@ func localSources(cl *config.Cluster) func(layout.Layout) collect.Sources {
 		}
 		return sources
 	}
-}
-
-// askSocket asks the agent of a master on this machine.
-func askSocket(ctx context.Context, l layout.Layout) (*status.Node, error) {
-	c, err := api.NewClient(api.ClientConfig{Socket: l.AgentSocket()})
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	return c.Node(ctx)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -147,7 +148,7 @@ func answerOf(ctx context.Context, e *env, l layout.Layout, command string) []by
 // supportPart is what m's agent returns or, if it does not answer and m is this machine, what m's
 // files say.
 func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, patience time.Duration) (files []support.File, missing []error) {
-	open := openAt(l, cluster, m)
+	open := api.Opener(l, cluster, m)
 	sources := master.MetricsSources(cluster, m)
 	metrics, errs := make([][]byte, len(sources)), make([]error, len(sources))
 	var wg sync.WaitGroup

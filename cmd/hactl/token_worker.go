@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 // workerTokenFlags are the flags of hactl token create for workers' tokens.
@@ -97,7 +98,7 @@ func tokenRevokeWorkers(c *cli.Context, e *env) error {
 	defer cancel()
 	api, err := kube.API(layoutOf(c).Kubeconfig("super-admin"))
 	if err != nil {
-		return pkiHint(err)
+		return pki.WithHint(err)
 	}
 	defer api.Close()
 	for _, id := range c.Args().Slice() {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -181,7 +180,7 @@ func planOf(c *cli.Context, from string) (*plan.Plan, error) {
 	}
 	facts, err := plan.Gather(ctx, plan.Config{
 		Cluster: cluster, Layout: l, Master: self.Name, From: from,
-		Report: func(ctx context.Context) (*status.Report, error) { return clusterReport(ctx, cluster, l) },
+		Report: func(ctx context.Context) (*status.Report, error) { return api.ClusterReport(ctx, cluster, l) },
 		Agent:  func(ctx context.Context, m config.Master) error { return takesPart(ctx, l, cluster, m) },
 	})
 	if err != nil {
@@ -231,7 +230,7 @@ func withPrograms(c *cli.Context, f func(dir string) error) error {
 func takesPart(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	answer, err := openAt(l, cluster, m)(ctx, rollout.PathPrograms)
+	answer, err := api.Opener(l, cluster, m)(ctx, rollout.PathPrograms)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Code == http.StatusNotFound {
 		return errors.New("it is an older release, which cannot take part in upgrades")
@@ -240,35 +239,4 @@ func takesPart(ctx context.Context, l layout.Layout, cluster *config.Cluster, m 
 		return err
 	}
 	return answer.Close()
-}
-
-// openAt requests paths from a master's agent.
-func openAt(l layout.Layout, cluster *config.Cluster, m config.Master) func(context.Context, string) (io.ReadCloser, error) {
-	return func(ctx context.Context, path string) (io.ReadCloser, error) {
-		conf, err := api.ClientTLS(l, m.Name)
-		if err != nil {
-			return nil, err
-		}
-		client, err := api.NewClient(api.ClientConfig{Address: cluster.AgentAddress(m), TLS: conf})
-		if err != nil {
-			return nil, err
-		}
-		answer, err := client.Open(ctx, path)
-		if err != nil {
-			client.Close()
-			return nil, err
-		}
-		return closing{answer, client}, nil
-	}
-}
-
-// closing is a response body that also closes its connection.
-type closing struct {
-	io.ReadCloser
-	client *api.Client
-}
-
-func (c closing) Close() error {
-	defer c.client.Close()
-	return c.ReadCloser.Close()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -270,7 +271,7 @@ func (t upgradeTool) checkRollback(ctx context.Context, r upgrade.Record, ignore
 
 // turnBack starts the rollback once no master is in the middle of a part.
 func (t upgradeTool) turnBack(ctx context.Context) error {
-	report, err := clusterReport(ctx, t.cluster, t.layout)
+	report, err := api.ClusterReport(ctx, t.cluster, t.layout)
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (t upgradeTool) planHactl(ctx context.Context, c *cli.Context) (*plan.Plan,
 	if err := plan.CheckIgnoreHactl(ignore); err != nil {
 		return nil, pkg, exitcode.Errorf(exitcode.Usage, "--ignore: %w", err).WithHint("hactl upgrade plan --help")
 	}
-	report, err := clusterReport(ctx, t.cluster, t.layout)
+	report, err := api.ClusterReport(ctx, t.cluster, t.layout)
 	if err != nil {
 		return nil, pkg, err
 	}
@@ -102,7 +102,7 @@ func (t upgradeTool) planHactl(ctx context.Context, c *cli.Context) (*plan.Plan,
 func (t upgradeTool) hactlOf(ctx context.Context, m config.Master) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	answer, err := openAt(t.layout, t.cluster, m)(ctx, rollout.PathHactl)
+	answer, err := api.Opener(t.layout, t.cluster, m)(ctx, rollout.PathHactl)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Code == http.StatusNotFound {
 		return "", errors.New("it is an older release, which cannot upgrade itself")

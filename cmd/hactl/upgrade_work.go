@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/pressure"
@@ -53,7 +54,7 @@ func upgradeWork(c *cli.Context, e *env) error {
 		others := map[string]func(context.Context, string) (io.ReadCloser, error){}
 		for _, m := range t.cluster.Masters {
 			if m.Name != self.Name {
-				others[m.Name] = openAt(t.layout, t.cluster, m)
+				others[m.Name] = api.Opener(t.layout, t.cluster, m)
 			}
 		}
 		r, err := t.Read(ctx)
@@ -132,7 +133,7 @@ func (w upgradeWorker) healthy(ctx context.Context, r upgrade.Record, part upgra
 	ctx, cancel := context.WithTimeout(ctx, healthyWithin)
 	defer cancel()
 	for began, said := time.Now(), false; ; {
-		report, err := clusterReport(ctx, w.cluster, w.layout)
+		report, err := api.ClusterReport(ctx, w.cluster, w.layout)
 		if err != nil {
 			return err
 		}
@@ -170,7 +171,7 @@ func (w upgradeWorker) restart(ctx context.Context, r upgrade.Record, part upgra
 	if w.spare {
 		return nil
 	}
-	report, err := clusterReport(ctx, w.cluster, w.layout)
+	report, err := api.ClusterReport(ctx, w.cluster, w.layout)
 	if err != nil {
 		return err
 	}
@@ -199,7 +200,7 @@ func (w upgradeWorker) restart(ctx context.Context, r upgrade.Record, part upgra
 		Hactl: self, Podmaster: filepath.Join(filepath.Dir(self), "podmaster"),
 		Layout: w.layout, Name: w.self.Name, AllowEven: true, Systemd: w.units,
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
-			return clusterReport(ctx, cluster, w.layout)
+			return api.ClusterReport(ctx, cluster, w.layout)
 		},
 		Journaled: journaled, Progress: w.env.stderr, Logger: logging.Discard(),
 	}, units...)
@@ -226,7 +227,7 @@ func (w upgradeWorker) prove(ctx context.Context, r upgrade.Record, part upgrade
 	if part == upgrade.APIServer {
 		return rollout.Write(ctx, client, w.self.Name)
 	}
-	report, err := clusterReport(ctx, w.cluster, w.layout)
+	report, err := api.ClusterReport(ctx, w.cluster, w.layout)
 	if err != nil || r.WayBack && rollout.Unserved(report) { // the API servers are next
 		return err
 	}

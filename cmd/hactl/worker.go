@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -305,11 +306,11 @@ func configFetchCommand(e *env) *cli.Command {
 func newTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, until time.Time, note string) (t joining.Ticket, err error) {
 	ca, err := joining.ReadCA(l.PKI())
 	if err != nil {
-		return t, pkiHint(err)
+		return t, pki.WithHint(err)
 	}
 	api, err := kube.API(l.Kubeconfig("super-admin"))
 	if err != nil {
-		return t, pkiHint(err)
+		return t, pki.WithHint(err)
 	}
 	defer api.Close()
 	// An agent publishes this too, but the machine may join before it has done so.

@@ -1,0 +1,11 @@
+package layout
+
+import "github.com/hactl/hactl/internal/base/plain"
+
+// RootFlag returns " --root DIR", to be appended to a command in a hint, or "" without a Root.
+func (l Layout) RootFlag() string {
+	if l.Root == "" {
+		return ""
+	}
+	return " --root " + plain.Word(l.Root)
+}
