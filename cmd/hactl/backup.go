@@ -258,7 +258,7 @@ func (t backupTool) save(ctx context.Context, to string, tried *time.Time) error
 	}
 	r, err := save(ctx)
 	if errors.Is(err, ledger.ErrBusy) {
-		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("hactl backup ls shows it once it is complete")
+		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("hactl backup ls shows it once it is complete").WithReason(exitcode.BackupBusy)
 	}
 	if err != nil {
 		return err

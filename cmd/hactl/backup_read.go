@@ -268,7 +268,11 @@ func findBackup(ctx context.Context, c *cli.Context, e *env, arg string) ([]back
 		found = append(found, backupSource{name: b.Place + "/" + b.Name, open: func(ctx context.Context) (io.ReadCloser, error) { return targets[at].Open(ctx, b.Name) }})
 	}
 	if len(found) == 0 {
-		return nil, errors.Join(notFound(fmt.Errorf("%w %s", backup.ErrNotFound, arg)), err)
+		none := exitcode.Errorf(exitcode.Failed, "%w %s", backup.ErrNotFound, arg).WithHint(noBackupHint)
+		if err != nil { // it may be in the destination that could not be listed
+			return nil, errors.Join(none, err)
+		}
+		return nil, none.WithReason(exitcode.BackupNotFound)
 	}
 	return found, nil
 }
@@ -299,13 +303,15 @@ func copiesOf(all []backupRow, name string) []backupRow {
 	return slices.Concat(same[first:], same[:first])
 }
 
+const noBackupHint = "hactl backup ls; hactl backup save makes one"
+
 // notFound adds what to do about a missing backup.
 func notFound(err error) error {
 	var coded *exitcode.Error
 	if !errors.Is(err, backup.ErrNotFound) || errors.As(err, &coded) {
 		return err
 	}
-	return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl backup ls; hactl backup save makes one")
+	return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint(noBackupHint)
 }
 
 // verified is what `backup verify -o json` prints: a contract, see docs/backup.md.

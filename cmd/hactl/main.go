@@ -15,9 +15,15 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: plain.Messages(os.Stderr), getenv: os.Getenv}
+	asJSON := os.Getenv(exitcode.FormatEnv) == "json"
+	_ = os.Unsetenv(exitcode.FormatEnv) // the errors of child processes become part of messages
 	app := newApp(e)
 	err := suggestDev(ctx, e, os.Args, app.RunContext(ctx, flagsFirst(app, os.Args)))
-	exitcode.Print(e.stderr, "hactl", err)
+	if asJSON {
+		exitcode.PrintJSON(e.stderr, err)
+	} else {
+		exitcode.Print(e.stderr, "hactl", err)
+	}
 	stop()
 	os.Exit(exitcode.Of(err))
 }

@@ -280,7 +280,7 @@ func (b *backups) leads(ctx context.Context) bool {
 func (b *backups) save(ctx context.Context, tried time.Time) {
 	began := time.Now()
 	out, err := b.run(ctx, b.args("save", "--gentle", "--name", b.name, "--due", tried.Format(time.RFC3339))...)
-	if err != nil && strings.Contains(err.Error(), ledger.ErrBusy.Error()) {
+	if exitcode.ReasonOf(err) == exitcode.BackupBusy {
 		return
 	}
 	if err == nil {
@@ -364,8 +364,7 @@ func (b *backups) rehearse(ctx context.Context) error {
 	var out []byte
 	for _, id := range ids {
 		out, err = b.verify(ctx, id)
-		// If a place could not be read, its error says more than that.
-		if err == nil || err.Error() != backup.ErrNotFound.Error() {
+		if exitcode.ReasonOf(err) != exitcode.BackupNotFound {
 			break
 		}
 	}

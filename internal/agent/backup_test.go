@@ -81,13 +81,26 @@ func TestWhenABackupIsDue(t *testing.T) {
 
 func TestLastLineOfACommand(t *testing.T) {
 	var printed strings.Builder
-	exitcode.Print(&printed, "hactl", exitcode.Errorf(exitcode.Refused, "no room\nin two lines").WithHint("another disk"))
+	exitcode.PrintJSON(&printed, exitcode.Errorf(exitcode.Refused, "no room\nin two lines").WithHint("another disk"))
+	_, err := output(exec.Command("sh", "-c", `[ "$HACTL_ERROR_FORMAT" = json ] && printf 'working\n%s' "$0" >&2; exit 3`, printed.String()))
 	var coded *exitcode.Error
-	if err := said(printed.String()); !errors.As(err, &coded) || coded.Hint != "another disk" || err.Error() != "no room\n  in two lines" {
+	if !errors.As(err, &coded) || coded.Code != exitcode.Refused || coded.Hint != "another disk" || err.Error() != "no room\nin two lines" {
 		t.Errorf("%q became %q, %+v", printed.String(), err, coded)
 	}
-	if err := said("Failed to connect to bus\n"); err.Error() != "Failed to connect to bus" {
+	if _, err := output(exec.Command("sh", "-c", "echo Failed to connect to bus >&2; exit 1")); err == nil || err.Error() != "Failed to connect to bus" {
 		t.Error(err)
+	}
+}
+
+// A backup that another master makes is no failure. Only the reason says so, not the message.
+func TestABusyBackupIsNoFailure(t *testing.T) {
+	busy := exitcode.Errorf(exitcode.Refused, "%w", ledger.ErrBusy)
+	for err, want := range map[error]int{busy.WithReason(exitcode.BackupBusy): 0, busy: 1} {
+		events := 0
+		b := &backups{run: func(context.Context, ...string) ([]byte, error) { return nil, err }, record: func(event.Event) { events++ }}
+		if b.save(t.Context(), time.Time{}); events != want {
+			t.Errorf("reason %q: %d events, want %d", exitcode.ReasonOf(err), events, want)
+		}
 	}
 }
 
@@ -235,10 +248,10 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	gone := "hactl: " + backup.ErrNotFound.Error() + " \ntry: hactl backup ls\n"
+	gone := exitcode.Errorf(exitcode.Failed, "%w", backup.ErrNotFound).WithReason(exitcode.BackupNotFound)
 	for name, c := range map[string]struct {
 		noted, there string // ids: of the ledger's newest backup, and of the backups in the places
-		none         string // the command's output if it finds none
+		none         error  // the command's error if it finds none
 		want         string // the error
 	}{
 		"its own":                          {own, own, gone, ""},
@@ -246,20 +259,20 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		"restored from the first of an id": {first, second, gone, ""},
 		"restored twice":                   {first, first, gone, ""},
 		"its own are gone":                 {own, second, gone, "no such backup"},
-		"a place is away":                  {second, second, "hactl: no such backup \ns3://b: away\n", "s3://b: away"},
-		"killed, for lack of memory":       {own, own, "", ""},
+		"a place is away":                  {second, second, errors.New("no such backup\ns3://b: away"), "s3://b: away"},
+		"killed, for lack of memory":       {own, own, nil, ""},
 	} {
 		b := &backups{
 			ledger: book, record: func(event.Event) {},
 			run: func(_ context.Context, args ...string) ([]byte, error) {
-				if c.none == "" && !slices.Contains(args, "--scratch") {
+				if c.none == nil && !slices.Contains(args, "--scratch") {
 					return nil, &exec.ExitError{}
 				}
 				if owner, err := book.Owner(t.Context()); err != nil || !slices.ContainsFunc(owner.Wanted, func(name string) bool { return strings.Contains(name, c.noted) }) {
 					t.Errorf("%s: the backup may be removed during its test: %+v, %v", name, owner, err)
 				}
 				if !slices.Contains(args, c.there) {
-					return nil, said(c.none)
+					return nil, c.none
 				}
 				return []byte(`{"backup": "s3://b/new", "restored": {"keys": 7, "apiServer": "v1.36.3"}}`), nil
 			},

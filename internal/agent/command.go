@@ -40,23 +40,23 @@ func (a *Agent) runHactl(properties func(self string, args []string) ([]string, 
 		}
 		return output(exec.CommandContext(ctx, "systemd-run", slices.Concat([]string{
 			"--quiet", "--collect", "--wait", "--pipe", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
-			"--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(commandLimit.Seconds())),
+			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(commandLimit.Seconds())),
 		}, more, []string{self}, args)...))
 	}
 }
 
+// errorsAsJSON makes hactl print its error in the form that exitcode.Parse reads.
+const errorsAsJSON = exitcode.FormatEnv + "=json"
+
+// output runs a command. Its error is an *exitcode.Error, or an *exec.ExitError if it ended without
+// a word, as it does when it is killed.
 func output(cmd *exec.Cmd) ([]byte, error) {
+	cmd.Env = append(cmd.Environ(), errorsAsJSON)
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.Output()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && len(ended.Stderr) > 0 {
-		return out, said(string(ended.Stderr))
+		return out, exitcode.Parse(ended.ExitCode(), ended.Stderr)
 	}
 	return out, err
-}
-
-// said is the error that a hactl command printed (see exitcode.Print).
-func said(stderr string) error {
-	text, hint, _ := strings.Cut("\n"+strings.TrimSpace(stderr), "\ntry: ")
-	return exitcode.Errorf(exitcode.Failed, "%s", strings.TrimPrefix(strings.TrimSpace(text), "hactl: ")).WithHint("%s", hint)
 }

@@ -31,6 +31,8 @@ type Error struct {
 	Code int
 	Err  error
 	Hint string // the next command to type, or what would be safe; may be empty
+
+	Reason Reason // for programs; may be empty
 }
 
 func (e *Error) Error() string { return e.Err.Error() }
