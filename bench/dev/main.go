@@ -181,7 +181,7 @@ func idleNow(ctx context.Context, c *devcluster.Cluster, when string) error {
 	for _, k := range slices.Sorted(maps.Keys(percent)) {
 		fmt.Printf("  %-28s %6.2f\n", k, percent[k])
 	}
-	fmt.Printf("  %-28s %6.2f\n", "agent, balancer, podmasters", percent["hactl agent"]+percent["hactl lb run"]+percent["podmaster"]+percent[devcluster.Guard])
+	fmt.Printf("  %-28s %6.2f (goal: at most 2.5)\n", "agent, balancer, podmasters", percent["hactl agent"]+percent["hactl lb run"]+percent["podmaster"]+percent[devcluster.Guard])
 	fmt.Printf("  entries in etcd's log        %6.2f per second\n", float64(to.entries-from.entries)/took)
 	return nil
 }

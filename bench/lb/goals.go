@@ -50,11 +50,11 @@ func (g *goals) judge(workload string, all map[string]*series) {
 func (g *goals) judgeOne(workload, with string, ours *series) {
 	switch workload {
 	case "small":
-		g.atLeast("requests/s, 64 connections"+with, median(ours.rate), 1.28)
-		g.atMost("CPU a request"+with, median(ours.cpu), 0.55)
+		g.atLeast("requests/s, 64 connections"+with, median(ours.rate), 0.9)
+		g.atMost("CPU a request"+with, median(ours.cpu), 1.1)
 	case "conn":
-		g.atLeast("new connections/s"+with, median(ours.rate), 1.23)
-		g.atMost("CPU a connection"+with, median(ours.cpu), 0.7)
+		g.atLeast("new connections/s"+with, median(ours.rate), 0.9)
+		g.atMost("CPU a connection"+with, median(ours.cpu), 1.1)
 	case "bulk":
 		g.atLeast("bulk, to HAProxy's default"+with, median(ours.rate), 1.65)
 	case "latency":

@@ -55,7 +55,7 @@ func standing(ctx context.Context, s *scene, t *table) error {
 		size   int
 		memory string
 		core   string
-	}{{ours, s.o.repeats + 1, "≤ 20 MB", "≤ 0.2 %"}, {lockPeer, 6, "", ""}} {
+	}{{ours, s.o.repeats + 1, "≤ 10 MB", "≤ 0.2 %"}, {lockPeer, 6, "", ""}} {
 		g, err := s.newGroup(ctx, c.who, c.size, 0)
 		if err != nil {
 			return err
@@ -119,8 +119,8 @@ func (s *scene) cost(ctx context.Context, t *table, who string, waiting []*proce
 	}
 	took := time.Since(began).Seconds()
 	// The table's units do not fit here: these are kilobytes and millionths of a core.
-	rss := newResult("memory while nothing happens (RSS)", who, memory)
-	anon := newResult("of it its own (anonymous)", who, "")
+	rss := newResult("memory while nothing happens (RSS)", who, "")
+	anon := newResult("of it its own (anonymous)", who, memory)
 	used := newResult("processor while nothing happens", who, core)
 	for i, p := range waiting {
 		now, err := cpu(p.PID())

@@ -76,7 +76,7 @@ func lbRunCommand(e *env) *cli.Command {
 			dur("slow-start", 10*time.Second, "how long a backend that has returned gets less than its share; negative: not at all"),
 			dur("drain-timeout", 10*time.Second, "how long connections may continue when the balancer stops or hands over"),
 			num("loops", 0, "threads of the data path; 0: one for each CPU"),
-			flag("no-io-uring", "make system calls one by one instead of in batches, as on kernels that do not allow io_uring"),
+			flag("no-io-uring", "has no effect: the balancer does not use io_uring"),
 			adminFlag(),
 			str("listen-metrics", "", "loopback address of metrics and health; default with --from-masters and --name: port 9445"),
 		}, logFlags()...),

@@ -144,7 +144,7 @@ func TestLBRunFlags(t *testing.T) {
 		{"--slow-start 12s", func(c lb.Config) any { return c.SlowStart }, 12 * time.Second},
 		{"--drain-timeout 13s", func(c lb.Config) any { return c.DrainTimeout }, 13 * time.Second},
 		{"--loops 3", func(c lb.Config) any { return c.Data.Loops }, 3},
-		{"--no-io-uring", func(c lb.Config) any { return c.Data.NoRing }, true},
+		{"--no-io-uring", func(c lb.Config) any { return len(c.Listeners) }, 1}, // only accepted
 		{"--admin unix:/x/y.sock", func(c lb.Config) any { return c.AdminSocket }, "/x/y.sock"},
 		{"--name me", func(c lb.Config) any { return c.Name }, "me"},
 		{"--root /elsewhere", func(c lb.Config) any { return []any{c.AdminSocket, c.StateFile} }, []any{"/elsewhere/run/hactl/lb.sock", "/elsewhere/var/lib/hactl/lb/drained.json"}},

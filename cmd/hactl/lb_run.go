@@ -99,7 +99,6 @@ func (p *lbProcess) configure(c *cli.Context) error {
 		Data: dataplane.Config{
 			HelloTimeout: c.Duration("hello-timeout"), ReplayAfter: c.Duration("replay-after"), DeadAfter: c.Duration("dead-after"),
 			MaxConns: c.Int("max-conns"), MaxConnsPerClient: c.Int("max-conns-per-client"), Loops: c.Int("loops"),
-			NoRing: c.Bool("no-io-uring"),
 		},
 		ReplayPlain: c.Bool("replay-plain"), SlowStart: c.Duration("slow-start"), DrainTimeout: c.Duration("drain-timeout"),
 		Logger: p.log, Name: c.String("name"), Notify: notifySystemd,

@@ -206,7 +206,6 @@ func (p *podmaster) run(ctx context.Context) error {
 			}
 		}()
 	}
-	go p.shrink(ctx)
 	err := p.runtime.Run(ctx)
 	if err == nil && p.o.oneShot && !p.runtime.Finished() {
 		return errors.New("stopped before the command could run to its end")

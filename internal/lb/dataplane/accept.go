@@ -50,9 +50,6 @@ func (l *loop) accept(i int) {
 			return
 		case unix.EINTR, unix.ECONNABORTED:
 		case unix.EMFILE, unix.ENFILE:
-			if len(l.calls.do()) > 0 {
-				continue // closing these sockets was still pending
-			}
 			if !l.shedWithReserve(fds[i]) {
 				l.pause()
 				return
@@ -134,7 +131,9 @@ func (l *loop) begin(fd int32, addr netip.Addr) {
 	c := l.take()
 	c.client.fd, c.address, c.born = fd, addr, l.tick()
 	c.up.last, c.down.last = c.born, c.born
-	l.watch(fd, c, sideClient)
+	if !l.watch(fd, c, sideClient) {
+		return
+	}
 	l.tokens = min(replayBurst, l.tokens+l.eng.cfg.ReplayBudget)
 	if l.eng.cfg.Hello {
 		c.state = stHello
@@ -144,8 +143,15 @@ func (l *loop) begin(fd int32, addr netip.Addr) {
 	l.dial(c)
 }
 
-func (l *loop) watch(fd int32, c *conn, side int32) {
-	l.calls.watch(l.ep, fd, unix.EpollEvent{Events: interest, Fd: int32(c.slot<<1) | side, Pad: int32(c.gen)})
+// watch registers one of c's sockets with epoll. If that fails, because the kernel is out of memory,
+// it closes c, which would never be served, and returns false.
+func (l *loop) watch(fd int32, c *conn, side int32) bool {
+	*l.ev = unix.EpollEvent{Events: interest, Fd: int32(c.slot<<1) | side, Pad: int32(c.gen)}
+	if rawEpollAdd(l.ep, fd, l.ev) != 0 {
+		l.close(c, true)
+		return false
+	}
+	return true
 }
 
 // dropSilent makes room by closing the connection that has waited longest for its ClientHello,
@@ -203,7 +209,6 @@ func (l *loop) pause() {
 		l.openReserve()
 	}
 	if l.reserve < 0 && l.dropSilent() {
-		l.calls.do()
 		l.openReserve()
 	}
 }

@@ -87,10 +87,6 @@ type Config struct {
 	// send almost all of a large one could use 16 KiB for each connection.
 	HelloMemory int
 
-	// NoRing makes system calls one by one instead of together through io_uring. That also
-	// happens if this process cannot use io_uring.
-	NoRing bool
-
 	// Loops is the number of loops; default GOMAXPROCS at New.
 	Loops int
 	// MaxPipes limits the pipes (1 MiB each) for bulk transfers; default 128. When all are in

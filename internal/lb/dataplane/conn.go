@@ -134,7 +134,7 @@ func (l *loop) closeEnd(e *end, reset bool) {
 	if reset {
 		rawSetLinger(e.fd, l.lingerNone)
 	}
-	l.calls.close(e.fd)
+	rawClose(e.fd)
 	e.fd = -1
 }
 

@@ -91,9 +91,6 @@ func (l *loop) dial(c *conn) {
 			return
 		}
 		fd, errno := rawSocket(t.family, 0)
-		if errno != 0 && len(l.calls.do()) > 0 { // closing these sockets was still pending
-			fd, errno = rawSocket(t.family, 0)
-		}
 		if errno != 0 { // no file descriptor left: drop the newest connection
 			l.eng.count.shed.Add(1)
 			l.close(c, true)
@@ -109,7 +106,9 @@ func (l *loop) dial(c *conn) {
 		}
 		errno = rawConnect(fd, t.sa)
 		if errno == 0 || errno == unix.EINPROGRESS {
-			l.watch(fd, c, sideBack)
+			if !l.watch(fd, c, sideBack) {
+				return
+			}
 			if c.final {
 				l.lastQ.push(c, l.now)
 			} else {

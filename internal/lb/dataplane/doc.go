@@ -6,8 +6,7 @@
 //
 // There are a few loops, each a goroutine. A loop waits for epoll and does everything else
 // without waiting, so a connection has no goroutine or buffer of its own. An idle connection
-// costs one small struct and its two sockets. The system calls of many connections are made
-// together (calls.go, ring.go, hop.go).
+// costs one small struct and its two sockets.
 //
 // Invariants:
 //
@@ -20,8 +19,6 @@
 //   - A direction is read only when everything read before has been written, so a slow reader
 //     costs a limited amount of memory.
 //   - An event for a connection that has been closed is recognised by its generation.
-//   - Only calls that never wait go into the ring, and the kernel uses no memory of ours after
-//     do has returned.
 //
 // The package knows nothing of health checks, configuration or Kubernetes, and of TLS only the
 // length of a ClientHello. The Router decides where connections go.

@@ -207,7 +207,6 @@ func (e *Engine) CloseQuiet(t *Target, n int, quiet time.Duration) int {
 				l.close(c, false)
 				done.Add(1)
 			}
-			l.calls.do()
 		})
 		if !ok {
 			wg.Done()
@@ -234,7 +233,6 @@ func (e *Engine) CloseOlder(than time.Time, quiet time.Duration) (left int) {
 					l.close(c, false)
 				}
 			}
-			l.calls.do()
 			for _, c := range l.conns {
 				if c.state != stFree && c.born <= limit {
 					others.Add(1)

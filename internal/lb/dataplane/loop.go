@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -48,11 +47,6 @@ type loop struct {
 	tryQ   queue // connections whose backend has not sent its first byte, and can be replaced
 	lastQ  queue // the same, if there is no better backend: it gets more time
 
-	crowd    crowd
-	hops     []hop
-	results  []result // of the hops' calls
-	messages []byte   // the hops'
-
 	buf        []byte
 	events     []unix.EpollEvent
 	ev         *unix.EpollEvent
@@ -70,14 +64,12 @@ type loop struct {
 	mu    sync.Mutex
 	mail  []func(*loop) // guarded by mu
 	ended bool          // guarded by mu; the mailbox is closed
-
-	calls calls // last, because it is large: the fields that each wake-up uses are close together
 }
 
 func newLoop(id int, e *Engine) (_ *loop, err error) {
 	l := &loop{
 		id: id, eng: e, ep: -1, wake: -1, reserve: -1,
-		buf: make([]byte, bufSize), hops: make([]hop, 0, hopsMost), events: make([]unix.EpollEvent, maxEvents),
+		buf: make([]byte, bufSize), events: make([]unix.EpollEvent, maxEvents),
 		ev: new(unix.EpollEvent), peer: new(acceptBuf), tcpInfo: new(tcpInfoBuf), one: new(int32), unsent: new(int32),
 		lingerNone: &unix.Linger{Onoff: 1},
 		tokens:     replayBurst,
@@ -89,7 +81,6 @@ func newLoop(id int, e *Engine) (_ *loop, err error) {
 	l.pipes.max = max(1, e.cfg.MaxPipes/e.cfg.Loops)
 	l.opts = deadPeerOpts(e.cfg.DeadAfter)
 	*l.one, *l.unsent = 1, unsentMost
-	l.calls = *newCalls(l.openRing())
 	defer func() {
 		if err != nil {
 			l.release()
@@ -106,27 +97,8 @@ func newLoop(id int, e *Engine) (_ *loop, err error) {
 	if err := unix.EpollCtl(l.ep, unix.EPOLL_CTL_ADD, wake, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: dataMailbox}); err != nil {
 		return nil, fmt.Errorf("watch the mailbox: %w", err)
 	}
-	if l.messages, err = smallPages(hopsMost * hopSize); err != nil {
-		return nil, err
-	}
 	l.openReserve()
 	return l, nil
-}
-
-// openRing returns nil if io_uring cannot be used.
-func (l *loop) openRing() *ring {
-	if l.eng.cfg.NoRing {
-		return nil
-	}
-	r, err := newRing(callsMost)
-	if err == nil && !newCalls(r).works() {
-		r.release()
-		r, err = nil, errors.New("io_uring does not do all calls here")
-	}
-	if err != nil && l.id == 0 {
-		l.eng.cfg.Logger.Info("system calls are made one by one, which costs more processor time", "err", err)
-	}
-	return r
 }
 
 // release frees the loop's own resources.
@@ -137,11 +109,6 @@ func (l *loop) release() {
 		}
 	}
 	l.pipes.clear()
-	l.calls.release()
-	if l.messages != nil {
-		_ = unix.Munmap(l.messages)
-		l.messages = nil
-	}
 	l.wake, l.reserve, l.ep = -1, -1, -1
 }
 
@@ -155,11 +122,9 @@ func (l *loop) run() error {
 		}
 		now := time.Since(l.eng.birth).Milliseconds()
 		l.now, l.streak = now, l.streak.after(n, now-l.now)
-		l.crowd.note(n, l.tick())
 		l.beats.Add(1)
 		l.dispatch(l.events[:n])
 		l.expire()
-		l.finishCalls()
 	}
 	return nil
 }
@@ -167,14 +132,12 @@ func (l *loop) run() error {
 // finish closes the mailbox, executes the last functions in it, and resets the remaining
 // connections.
 func (l *loop) finish() {
-	l.crowd.end()
 	l.readMail(true)
 	for _, c := range l.conns {
 		if c.state != stFree {
 			l.close(c, true)
 		}
 	}
-	l.calls.do()
 }
 
 // dispatch first serves the connections that have events, and only then accepts new ones and
@@ -220,40 +183,17 @@ func (l *loop) later(c *conn) {
 	}
 }
 
-// serve continues with all connections that have something to do: first small messages of all
-// of them together, then the rest, one connection after the other.
+// serve continues with all connections that have something to do.
 func (l *loop) serve() {
 	list := l.due
 	l.due = l.spare[:0]
-	turn := list[:0]
 	for _, c := range list {
 		if c.due { // otherwise it was closed, and perhaps reused
 			c.due = false
-			turn = append(turn, c)
+			l.advance(c)
 		}
-	}
-	if len(turn) > 1 {
-		l.hopAll(turn)
-	}
-	for _, c := range turn {
-		l.advance(c)
 	}
 	l.spare = list[:0]
-}
-
-// finishCalls makes all pending calls before the next wait.
-func (l *loop) finishCalls() {
-	if l.calls.n == 0 {
-		return
-	}
-	for l.calls.do(); len(l.calls.unseen) > 0; l.calls.do() {
-		for _, ev := range l.calls.unseen {
-			if c := l.conns[uint32(ev.Fd)>>1]; c.gen == uint32(ev.Pad) {
-				l.close(c, true) // epoll cannot watch it, because the kernel is out of memory
-			}
-		}
-		l.calls.unseen = l.calls.unseen[:0]
-	}
 }
 
 // advance does everything that is possible for c now.

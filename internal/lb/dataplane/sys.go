@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"fmt"
 	"syscall"
 	"unsafe"
 
@@ -83,9 +82,12 @@ func rawEpollAdd(ep int, fd int32, ev *unix.EpollEvent) syscall.Errno {
 
 // rawEpollWait waits at most ms milliseconds, during which it occupies its P of the Go
 // scheduler.
-func rawEpollWait(ep int, evs []unix.EpollEvent, ms int) (int, syscall.Errno) {
+func rawEpollWait(ep int, evs []unix.EpollEvent, ms int) (int, error) {
 	n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(ep), uintptr(unsafe.Pointer(unsafe.SliceData(evs))), uintptr(len(evs)), uintptr(ms), 0, 0)
-	return int(n), e
+	if e != 0 {
+		return -1, e
+	}
+	return int(n), nil
 }
 
 // acceptBuf receives the peer's address.
@@ -110,37 +112,4 @@ func rawTCPInfo(fd int32, b *tcpInfoBuf) bool {
 type tcpInfoBuf struct {
 	info unix.TCPInfo
 	len  uint32
-}
-
-// rawRingEnter makes the kernel execute the next n calls of a ring, or waits for results.
-func rawRingEnter(fd int32, n, wait int) (int, syscall.Errno) {
-	flags := uintptr(0)
-	if wait > 0 {
-		flags = ringWait
-	}
-	done, _, e := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(fd), uintptr(n), uintptr(wait), flags, 0, 0)
-	return int(done), e
-}
-
-// smallPages returns memory that the kernel allocates page by page when it is used. The Go
-// runtime's memory may consist of huge pages.
-func smallPages(size int) ([]byte, error) {
-	p, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
-	if err != nil {
-		return nil, fmt.Errorf("get memory for messages: %w", err)
-	}
-	_ = unix.Madvise(p, unix.MADV_NOHUGEPAGE) // fails if the kernel has no huge pages
-	return p, nil
-}
-
-// rawScheduler and rawSetScheduler get and set the calling thread's scheduling policy.
-func rawScheduler() (policy int, _ syscall.Errno) {
-	n, _, e := syscall.RawSyscall(unix.SYS_SCHED_GETSCHEDULER, 0, 0, 0)
-	return int(n), e
-}
-
-func rawSetScheduler(policy int) syscall.Errno {
-	priority := new(int32)
-	_, _, e := syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, uintptr(policy), uintptr(unsafe.Pointer(priority)))
-	return e
 }

@@ -288,7 +288,7 @@ func TestUnwatchedConnectionIsEnded(t *testing.T) {
 	l := p.loops[0]
 	hold(l)(func() {
 		one := l.conns[0]
-		l.calls.watch(-1, one.client.fd, unix.EpollEvent{Events: interest, Fd: int32(one.slot << 1), Pad: int32(one.gen)})
+		l.watch(one.client.fd, one, sideClient) // fails: it is registered already
 	})
 	if err := ended(t, c); !errors.Is(err, unix.ECONNRESET) {
 		t.Errorf("ended with %v, want a reset", err)

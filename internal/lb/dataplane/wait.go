@@ -1,9 +1,8 @@
 package dataplane
 
 import (
+	"errors"
 	"fmt"
-	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,26 +34,21 @@ func (s streak) after(n int, gap int64) streak {
 }
 
 // wait waits for events and returns their number. A busy loop first waits briefly without telling
-// the Go scheduler, because that costs a tenth of the throughput. Otherwise it gives up its P,
-// because an occupied P keeps the scheduler's monitor thread awake.
-func (l *loop) wait() (int, error) {
-	var (
-		limit = l.untilNext()
-		n     int
-		errno syscall.Errno
-	)
+// the Go scheduler, because that costs a tenth of the throughput.
+func (l *loop) wait() (n int, err error) {
+	limit := l.untilNext()
 	if l.streak.busy() || limit == 0 {
-		n, errno = rawEpollWait(l.ep, l.events, min(limit, spinMS))
+		n, err = rawEpollWait(l.ep, l.events, min(limit, spinMS))
 		limit -= spinMS
 	}
 	if n == 0 && limit > 0 {
 		if l.streak.busy() {
 			l.streak = 0
 		}
-		n, errno = restingEpollWait(l.ep, l.events, limit)
+		n, err = unix.EpollWait(l.ep, l.events, limit)
 	}
-	if errno != 0 && errno != unix.EINTR {
-		return 0, fmt.Errorf("epoll wait: %w", errno)
+	if err != nil && !errors.Is(err, unix.EINTR) {
+		return 0, fmt.Errorf("epoll wait: %w", err)
 	}
 	return max(n, 0), nil
 }
@@ -75,24 +69,3 @@ func (l *loop) untilNext() int {
 	}
 	return int(max(0, next-l.now))
 }
-
-// restingEpollWait is rawEpollWait without a P. An ordinary system call would keep its P until the
-// monitor thread takes it away, and that wakes up dozens of times in the 10 ms before it does.
-// Between the runtime's two functions the stack must not grow, and no instrumented code may run.
-//
-//go:nosplit
-//go:norace
-func restingEpollWait(ep int, evs []unix.EpollEvent, ms int) (int, syscall.Errno) {
-	entersyscallblock()
-	n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(ep), uintptr(unsafe.Pointer(unsafe.SliceData(evs))), uintptr(len(evs)), uintptr(ms), 0, 0)
-	exitsyscall()
-	return int(n), e
-}
-
-// The runtime keeps these two for other packages (go.dev/issue/67401).
-
-//go:linkname entersyscallblock runtime.entersyscallblock
-func entersyscallblock()
-
-//go:linkname exitsyscall runtime.exitsyscall
-func exitsyscall()

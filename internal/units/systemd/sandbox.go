@@ -43,8 +43,6 @@ type Sandbox struct {
 	Places []string
 	// Chown: its log rotation sets the new file's owner to the old one's.
 	Chown bool
-	// Batch: it changes the scheduling policy of its threads while it is busy.
-	Batch bool
 	// Nice is the scheduling priority, from -20 (highest) to 19. 0 is the normal one.
 	Nice int
 	// OOMScoreAdjust is how early it is killed when memory runs out, from -1000 (never) to 1000.
@@ -102,7 +100,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 		// It starts its own successor, with the program that is on disk at that time.
 		box := Sandbox{
 			ReadWrite: []string{balancerState(l), run}, Hidden: hide(logs, filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
-			Batch: true, Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
+			Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
 		}
 		if l.Root == "" {
 			box.State = "hactl/lb"

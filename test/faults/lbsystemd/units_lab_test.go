@@ -232,7 +232,6 @@ func (c *crowd) goesOn(t *testing.T) {
 // TestRestarts restarts the unit, kills it and has it upgrade itself.
 func TestRestarts(t *testing.T) {
 	w := newWorld(t)
-	w.sandboxAllowsSpeed()
 	c := w.crowd()
 	c.goesOn(t)
 
@@ -276,38 +275,6 @@ func TestRestarts(t *testing.T) {
 	c.mu.Unlock()
 
 	w.upgrade(c)
-}
-
-// sandboxAllowsSpeed checks that the balancer can use io_uring, and SCHED_BATCH while it is busy.
-func (w *world) sandboxAllowsSpeed() {
-	t := w.t
-	if log := w.exec("journalctl", "-u", unit+".service", "--no-pager"); strings.Contains(log, "one by one") {
-		t.Errorf("it may not use io_uring:\n%s", log)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer stop()
-	for range 64 {
-		k, err := w.dial(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		clients.Go(func() {
-			defer k.Close()
-			for ctx.Err() == nil && k.say("busy") == nil {
-			}
-		})
-	}
-	testwait.For(t, "a busy thread to be SCHED_BATCH", patience, func() error {
-		for stat := range strings.Lines(w.exec("sh", "-c", "cat /proc/"+w.mainPID()+"/task/*/stat")) {
-			_, rest, _ := strings.Cut(stat, ") ")
-			if f := strings.Fields(rest); len(f) > 38 && f[38] == "3" { // see proc_pid_stat(5): policy
-				return nil
-			}
-		}
-		return errors.New("none is")
-	})
 }
 
 // outlivesTheWatchdog checks that the main process stays the same for clearly longer than systemd's

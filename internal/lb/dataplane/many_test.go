@@ -10,17 +10,14 @@ import (
 	"testing"
 )
 
-// Many connections on one loop send small and large messages at the same time, so that these
-// are handled together, and some clients leave in the middle. All data arrives as it was sent.
-func TestManyTravelTogether(t *testing.T) {
-	for _, cfg := range []Config{{}, {NoRing: true}, {Hello: true}, {Hello: true, NoRing: true}} {
-		t.Run(fmt.Sprintf("hello %v, ring %v", cfg.Hello, !cfg.NoRing), func(t *testing.T) {
+// Many connections on one loop send small and large messages at the same time, and some clients
+// leave in the middle. All data arrives as it was sent.
+func TestManyTalkAtOnce(t *testing.T) {
+	for _, cfg := range []Config{{}, {Hello: true}} {
+		t.Run(fmt.Sprint("hello ", cfg.Hello), func(t *testing.T) {
 			a, b := server(t, "a", echo), server(t, "b", echo)
 			cfg.Router, cfg.Loops = &inOrder{targets: []*Target{a, b}}, 1
 			p := start(t, cfg)
-			if got := p.loops[0].calls.ring == nil; got != cfg.NoRing {
-				t.Fatalf("without a ring: %v", got)
-			}
 			var wg sync.WaitGroup
 			for i := range 150 {
 				wg.Go(func() {
@@ -46,7 +43,7 @@ func TestManyTravelTogether(t *testing.T) {
 // the last echo.
 func talkALot(c *net.TCPConn, random *rand.Rand, leave bool) error {
 	first := true
-	for _, size := range []int{100, 1, 4000, hopSize - 1, hopSize, hopSize + 1, 200_000, 10, 10, 10, 10, 10} {
+	for _, size := range []int{100, 1, 4000, largeRead - 1, largeRead, bufSize + 1, 200_000, 10, 10, 10, 10, 10} {
 		msg := make([]byte, size)
 		for i := range msg {
 			msg[i] = byte(random.Uint32())
@@ -80,8 +77,8 @@ func talkALot(c *net.TCPConn, random *rand.Rand, leave bool) error {
 	return nil
 }
 
-// Handling the result of one connection's call may cause many further calls, here because of
-// missing backends. The other connections' results must not be affected.
+// Failed attempts free file descriptors that the next connections get at once. No connection gets
+// another one's bytes or events.
 func TestManyTryManyBackends(t *testing.T) {
 	r := &inOrder{}
 	for i := range 60 {
