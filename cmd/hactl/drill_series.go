@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -103,7 +104,7 @@ func (d drillRun) healthy(ctx context.Context) *status.Report {
 	ctx, cancel := context.WithTimeout(ctx, wellWithin)
 	defer cancel()
 	for {
-		if r := d.report(ctx); r.Verdict == status.Healthy || pauseFor(ctx, time.Second) != nil {
+		if r := d.report(ctx); r.Verdict == status.Healthy || !sleep.For(ctx, time.Second) {
 			return r
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 )
@@ -105,10 +106,7 @@ const restTime = 2 * time.Second
 // rest slows down repeated failures: systemd's RestartSec is short, so that a killed member is
 // back at once. A member that is being stopped does not wait.
 func rest(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(restTime):
-	}
+	sleep.For(ctx, restTime)
 }
 
 // etcdMaster reads the configuration and finds the master that --name means.

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status/collect"
@@ -179,10 +180,8 @@ func (g *eventGatherer) follow(ctx context.Context, e *env, asJSON bool, r event
 			return err
 		}
 		first = false
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Second) {
 			return nil
-		case <-time.After(time.Second):
 		}
 		var err error
 		if r, err = g.gather(ctx); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -459,10 +460,8 @@ func awaitSingleton(ctx context.Context, client *etcdlock.Client, name string, g
 				return info, true
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return last, false
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

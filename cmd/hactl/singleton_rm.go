@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 )
@@ -123,11 +124,9 @@ func unused(ctx context.Context, c *cli.Context, lock *etcdlock.Lock) (lease.Rec
 		case dead:
 			return rec, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return rec, exitcode.Errorf(exitcode.TimedOut, "%s: cannot tell within %v whether its holder %s is still alive",
 				lock.Name(), c.Duration("timeout"), plain.Text(rec.Holder)).WithHint("%s", again(c, "ls", lock.Name()))
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/worker"
@@ -61,7 +62,7 @@ func workerStatus(ctx context.Context, e *env, o statusOptions) error {
 		}
 		switch last = s; {
 		case o.watch:
-			if pauseFor(ctx, o.every) != nil {
+			if !sleep.For(ctx, o.every) {
 				return nil //nolint:nilerr // users stop watching with Ctrl-C
 			}
 		case ctx.Err() == nil && s.Verdict != status.Healthy:

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/singleton"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
@@ -104,10 +105,8 @@ func (m membership) await(ctx context.Context, e *env, limit time.Duration) erro
 		case time.Since(asked) >= limit:
 			return fmt.Errorf("%w: %w", singleton.ErrUnreachable, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, awaitEvery) {
 			return nil
-		case <-time.After(awaitEvery):
 		}
 	}
 }
@@ -117,10 +116,8 @@ func (m membership) await(ctx context.Context, e *env, limit time.Duration) erro
 func pingWatchdog(ctx context.Context) {
 	for {
 		_, _ = daemon.SdNotify(false, "WATCHDOG=1")
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, awaitEvery) {
 			return
-		case <-time.After(awaitEvery):
 		}
 	}
 }
@@ -129,10 +126,8 @@ func pingWatchdog(ctx context.Context) {
 func (m membership) watch(ctx context.Context, end context.CancelCauseFunc) {
 	away := etcdlock.Absence{After: memberGrace}
 	for {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, memberEvery) {
 			return
-		case <-time.After(memberEvery):
 		}
 		if is, err := m.isMember(ctx); err == nil && away.Confirmed(is, time.Now()) {
 			end(errOutside)

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/watchdog"
@@ -18,7 +19,7 @@ import (
 
 // restartLog has a key for each restart under the lock. etcd deletes it after the budget's
 // window, so that no master's clock matters.
-const restartLog = "/hactl/watchdog/restarts/"
+const restartLog = layout.KeyRestartLog
 
 // Reasons for which a rule refuses a permit, as opposed to missing answers.
 var (

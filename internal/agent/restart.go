@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/pressure"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/units"
@@ -145,10 +146,8 @@ func (a *Agent) restartInTurn(ctx context.Context, unit string, since time.Time)
 		return fmt.Errorf("restart %s: %w", unit, err)
 	}
 	for unit == master.APIServer && a.probes.apiServerReady(ctx) != nil { // the next master waits for this one
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 200*time.Millisecond) {
 			return errors.New("kube-apiserver is not ready after its restart")
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 	return nil

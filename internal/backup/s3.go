@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // S3 says how to reach the server for s3:// places. For empty fields, and files that do not
@@ -125,10 +126,7 @@ func (b *bucket) abort(ctx context.Context, name string) {
 		if err := b.client.RemoveIncompleteUpload(ctx, b.name, b.key(name)); err != nil && ctx.Err() != nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		sleep.For(ctx, time.Second)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"path"
 	"regexp"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // Validate returns every fault of c as a *FieldError, joined; nil if there is none. It allows an
@@ -23,7 +25,7 @@ func (c *Cluster) CheckMasterCount() error {
 	}
 	if n > 0 && n%2 == 0 {
 		return &FieldError{Path: field, Value: fmt.Sprint(n), Err: fmt.Errorf(
-			"an even number of masters tolerates no more failures than one master fewer (%d of %d): have %d or %d", (n-1)/2, n, n-1, n+1)}
+			"an even number of masters tolerates no more failures than one master fewer (%d of %d): have %d or %d", majority.Tolerates(n), n, n-1, n+1)}
 	}
 	return nil
 }

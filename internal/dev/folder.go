@@ -14,12 +14,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/flock"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -145,7 +146,7 @@ func lock(dir string) (func(), error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock dev folder: %w", err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := flock.Try(f); err != nil {
 		pid, _ := os.ReadFile(path)
 		f.Close()
 		return nil, exitcode.Errorf(exitcode.Failed, "%w: process %s holds %s", ErrLocked, pid, path).
@@ -159,7 +160,7 @@ func lock(dir string) (func(), error) {
 	if err := f.Truncate(0); err == nil {
 		_, _ = f.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0)
 	}
-	return func() { f.Close() }, nil
+	return func() { flock.Release(f) }, nil
 }
 
 // lockAfterOthers is lock, but gives another command time to end: an interrupted up still has to
@@ -175,9 +176,7 @@ func lockAfterOthers(ctx context.Context, dir string, progress io.Writer) (func(
 		if !waits {
 			fmt.Fprintf(progress, "waiting: %v\n", err)
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return nil, err
 		}
 	}

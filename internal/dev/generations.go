@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster"
 )
@@ -79,7 +80,7 @@ func whoJoins(names, empty []string, all map[string]etcdcluster.Generation) (joi
 	case etcdcluster.Recovering:
 		j.joins = never // the agents of the old ones let them join
 	case etcdcluster.Founding:
-		if 2*len(j.in) > len(names) {
+		if len(j.in) >= majority.Of(len(names)) {
 			j.joins = empty
 		} else {
 			j.lost = empty
@@ -158,7 +159,7 @@ func quorate(held []etcdcluster.Holding) bool {
 			n++
 		}
 	}
-	return 2*n > len(newest.Voters) || newest.Voters == nil
+	return n >= majority.Of(len(newest.Voters)) || newest.Voters == nil
 }
 
 // warnOfLostData says at once if so many members have lost their data that etcd cannot work. Up would
@@ -177,7 +178,7 @@ func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
 		}
 	}
 	left := len(all) - len(lost)
-	if 2*left > len(all) {
+	if left >= majority.Of(len(all)) {
 		return
 	}
 	next := command(f.Dir, "recover")

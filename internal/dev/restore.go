@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
@@ -194,10 +195,8 @@ func (f *Folder) join(ctx context.Context, name string) (aside string, err error
 		if err == nil {
 			return aside, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 200*time.Millisecond) {
 			return aside, errors.Join(context.Cause(ctx), err)
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

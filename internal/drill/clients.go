@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/history/configmaps"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -112,7 +113,7 @@ func (c *Clients) furnish(ctx context.Context) error {
 		if time.Since(began) > settle || ctx.Err() != nil {
 			return err
 		}
-		pause(ctx, beat)
+		sleep.For(ctx, beat)
 	}
 	// Otherwise the cluster's own rules for pods would look like an outage. The API server may need
 	// a moment until it knows the service account, and waits for that itself.
@@ -308,11 +309,4 @@ func (c *Clients) follow(ctx context.Context, path string, each func(json.RawMes
 			each(o)
 		}
 	}, func(_ string, o json.RawMessage) { each(o) })
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

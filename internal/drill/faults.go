@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -165,7 +166,7 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 	if n := len(serving(r)); n < 3 {
 		return nil, fmt.Errorf("%d master(s) serve, but a drill needs at least 3, so that the others can continue", n)
 	}
-	if n := len(followers(r)) + 1; n-1 < n/2+1 {
+	if n := len(followers(r)) + 1; majority.Tolerates(n) == 0 {
 		return nil, fmt.Errorf("etcd has %d voter(s), and cannot do without any of them", n)
 	}
 	can := f.part.on(r)

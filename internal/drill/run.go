@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -35,7 +37,7 @@ func (x Run) Do(ctx context.Context, r *Report) error {
 	done := make(chan []Seen, 1)
 	r.Began = time.Now()
 	go func() { done <- x.Work(working) }()
-	pause(ctx, quiet)
+	sleep.For(ctx, quiet)
 	var err error
 	if ctx.Err() == nil {
 		err = x.Check(ctx)
@@ -44,7 +46,7 @@ func (x Run) Do(ctx context.Context, r *Report) error {
 		r.Harmed = time.Now()
 		harmErr := x.Harm(ctx)
 		if harmErr == nil {
-			pause(ctx, x.Lasts)
+			sleep.For(ctx, x.Lasts)
 		}
 		healErr := x.Heal(context.WithoutCancel(ctx))
 		r.Healed = time.Now()
@@ -69,7 +71,7 @@ func (x Run) recovered(ctx context.Context) time.Time {
 		if x.Well(ctx) {
 			return time.Now()
 		}
-		pause(ctx, look)
+		sleep.For(ctx, look)
 	}
 	return time.Time{}
 }

@@ -14,11 +14,12 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // absenceFile is beside the intent. It records when the member was off, until the other masters
 // have been able to say what happened meanwhile.
-const absenceFile = "etcd-absences.json"
+const absenceFile = layout.EtcdAbsencesName
 
 const (
 	// settled is how long a member must have followed a leader before its writes count. Masters

@@ -17,6 +17,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // Move tells the cluster a member's new address. The member keeps its ID, its data and its
@@ -45,9 +47,9 @@ func GuardMove(members []MemberStatus, id, peerURL string) error {
 		return refused("give the copy a name and an address of its own: hactl reset, then hactl join, on that machine",
 			"%s answers at %s, so what is at the new address is a copy of its disk", m.Name, hostname(m.Endpoint))
 	}
-	if voters, healthy := count(nodes(members)); healthy < quorum(voters) {
+	if voters, healthy := count(nodes(members)); healthy < majority.Of(voters) {
 		return refused("bring members back until a quorum is there",
-			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, quorum(voters))
+			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, majority.Of(voters))
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -138,10 +139,8 @@ func (a *Admin) Do(ctx context.Context, s Step) (MemberStatus, error) {
 			return MemberStatus{}, a.explain(err, s)
 		}
 		a.cfg.Logger.Debug("a change of the membership waits", "step", s.String(), "err", err)
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryPause) {
 			return MemberStatus{}, fmt.Errorf("%s %s: %w: %w", s.Kind, s.who(), ctx.Err(), err)
-		case <-time.After(retryPause):
 		}
 	}
 }

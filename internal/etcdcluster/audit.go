@@ -18,6 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // A member compares its own data with the other voters', and stops if a majority has other data.
@@ -116,10 +117,8 @@ func (m *Member) compare(ctx context.Context, s *etcdserver.EtcdServer) error {
 				WithHint("check the disk and the memory; the agent fetches the data again, or do it now: hactl etcd member replace %s, on this machine", m.cfg.Name),
 				RecordDifference(m.cfg.StateDir, why.Error()))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause.Next()) {
 			return ctx.Err()
-		case <-time.After(pause.Next()):
 		}
 	}
 }
@@ -181,10 +180,8 @@ func (m *Member) askVoters(ctx context.Context, s *etcdserver.EtcdServer) (compa
 		if outdated || !missing {
 			return tally(digests, ids), nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause.Next()) {
 			return comparison{}, nil
-		case <-time.After(pause.Next()):
 		}
 	}
 }

@@ -12,6 +12,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -66,7 +69,7 @@ func tally(digests map[uint64]digest, voters []uint64) comparison {
 				}
 			}
 		}
-		if votes >= quorum(len(voters)) {
+		if votes >= majority.Of(len(voters)) {
 			c.majority, c.damaged = same, different
 		}
 	}
@@ -95,10 +98,8 @@ func (a *Admin) compare(ctx context.Context, ms []MemberStatus) comparison {
 		if c.complete = c.complete && len(digests) == len(asked); c.complete || try == compareTries {
 			return c
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryPause) {
 			return c
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -3,6 +3,8 @@ package etcdcluster
 import (
 	"fmt"
 	"path/filepath"
+
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Discard is a person's decision that a machine gives up its data for those of other masters.
@@ -11,7 +13,7 @@ type Discard struct {
 	Keep     []string `json:"keep"`     // the masters whose cluster it joins
 }
 
-const discardFile = "etcd-discard.json"
+const discardFile = layout.EtcdDiscardName
 
 // Order records d for the machine's agent. It returns ErrOtherMember if the machine is no longer
 // that member.

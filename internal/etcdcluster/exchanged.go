@@ -14,12 +14,13 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 	proc "github.com/hactl/hactl/internal/units/process"
 )
 
 // exchangeFile is beside the intent.
-const exchangeFile = "etcd-exchanged.json"
+const exchangeFile = layout.EtcdExchangedName
 
 // Exchange is the last time that a machine's data were replaced with others. A process that is older
 // may still have the old ones in a cache, and does not notice: it only asks for later revisions.

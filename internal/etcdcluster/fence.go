@@ -11,11 +11,13 @@ import (
 	"go.etcd.io/etcd/pkg/v3/traceutil"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
+
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // fences is the prefix for one key of each member, with which the member makes its lost writes
 // harmless.
-const fences = "/hactl/v1/etcd/fences/"
+const fences = layout.KeyFences
 
 // maxCompares is how many comparisons etcd allows in a transaction.
 const maxCompares = 128

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Cause is how a generation began.
@@ -83,13 +84,13 @@ func GenerationsIn(told []ReportedGeneration) []Generation {
 // generationPrefix is the prefix for a key for each generation except the first, named by its
 // cluster ID. Each key is written only once, because a restore writes its own into the database
 // without reading the others.
-const generationPrefix = "/hactl/generations/"
+const generationPrefix = layout.KeyGenerations
 
 // generationFile, in the state folder, is for questions while etcd does not answer.
-const generationFile = "etcd-generation.json"
+const generationFile = layout.EtcdGenerationName
 
 // nextGenerationFile is the same for data that are about to replace the old ones.
-const nextGenerationFile = "etcd-generation-next.json"
+const nextGenerationFile = layout.EtcdGenerationNextName
 
 // String is for people: "generation 3, restored from X on m1 at …".
 func (g Generation) String() string {

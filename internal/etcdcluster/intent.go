@@ -15,10 +15,11 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // intentFile is in the state folder, so that it survives the loss of the data folder.
-const intentFile = "etcd-intent.json"
+const intentFile = layout.EtcdIntentName
 
 // IntentFile returns the path of the intent in a state folder.
 func IntentFile(stateDir string) string { return filepath.Join(stateDir, intentFile) }

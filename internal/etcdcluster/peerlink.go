@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // The pauses of the links to the other members.
@@ -61,10 +63,7 @@ func (l peerLink) run(ctx context.Context) {
 			// dying process may still accept one more.
 			pause = linkLost
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep.For(ctx, pause)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // StepKind is what a Step does.
@@ -119,9 +121,9 @@ func guard(ns []node, s Step) error {
 		return &RefusedError{Step: s, Why: fmt.Sprintf(format, args...), Safe: safe}
 	}
 	voters, healthy := count(ns)
-	if healthy < quorum(voters) {
+	if healthy < majority.Of(voters) {
 		return refused("bring members back until a quorum is there; if their data are lost for good, restore a snapshot",
-			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, quorum(voters))
+			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, majority.Of(voters))
 	}
 	i := slices.IndexFunc(ns, s.isAbout)
 	switch s.Kind {
@@ -129,10 +131,10 @@ func guard(ns []node, s Step) error {
 		if err := guardAdd(ns, i, refused); err != nil {
 			return err
 		}
-		if voters > 1 && healthy < quorum(voters+1) {
+		if voters > 1 && healthy < majority.Of(voters+1) {
 			down := listDown(ns)
 			return refused(fmt.Sprintf("bring %s back first, or remove what is lost for good: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
-				"only %d of %d voters are healthy; etcd accepts a new member only if %d are", healthy, voters, quorum(voters+1))
+				"only %d of %d voters are healthy; etcd accepts a new member only if %d are", healthy, voters, majority.Of(voters+1))
 		}
 		return nil
 	case Promote:
@@ -160,9 +162,9 @@ func guard(ns []node, s Step) error {
 		if ns[i].healthy {
 			left--
 		}
-		if left < quorum(voters-1) {
+		if left < majority.Of(voters-1) {
 			return refused("remove the members that are down first, or bring them back",
-				"then only %d of %d voters would be healthy; a quorum is %d", left, voters-1, quorum(voters-1))
+				"then only %d of %d voters would be healthy; a quorum is %d", left, voters-1, majority.Of(voters-1))
 		}
 		return nil
 	default:
@@ -216,8 +218,6 @@ func count(ns []node) (voters, healthy int) {
 	}
 	return voters, healthy
 }
-
-func quorum(voters int) int { return voters/2 + 1 }
 
 // MakeRoom returns the steps that must come before a member is added: first learners that are
 // not in wish leave, then dead voters that are not. Even a machine that takes its own place

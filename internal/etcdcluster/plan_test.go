@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // members parses a cluster with one word for each member: "m1*" is the leader, "m2" a voter,
@@ -156,13 +158,13 @@ func TestGuardKeepsTheQuorum(t *testing.T) {
 			return
 		}
 		voters, healthy := count(ns)
-		if healthy < quorum(voters) {
+		if healthy < majority.Of(voters) {
 			t.Fatalf("%v is taken with %d of %d well", s, healthy, voters)
 		}
 		i := slices.IndexFunc(ns, s.isAbout)
 		switch s.Kind {
 		case AddLearner:
-			if learners > 0 || voters > 1 && healthy < quorum(voters+1) {
+			if learners > 0 || voters > 1 && healthy < majority.Of(voters+1) {
 				t.Fatalf("etcd would refuse %v with %d of %d well, and %d learners", s, healthy, voters, learners)
 			}
 		case Promote:
@@ -170,7 +172,7 @@ func TestGuardKeepsTheQuorum(t *testing.T) {
 		case Remove:
 			ns = slices.Delete(ns, i, i+1)
 		}
-		if voters, healthy = count(ns); healthy < quorum(voters) || voters == 0 {
+		if voters, healthy = count(ns); healthy < majority.Of(voters) || voters == 0 {
 			t.Fatalf("after %v %d of %d are well", s, healthy, voters)
 		}
 	})

@@ -17,13 +17,15 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // These files are beside the intent. They are about a member whose data cannot be used.
 const (
-	rejoinFile   = "etcd-rejoin.json"   // it is being made a new member
-	faultFile    = "etcd-fault.json"    // it noticed at its start that its data are damaged
-	startingFile = "etcd-starting.json" // it is reading its data; a start that finds this file knows that the last one was cut off there
+	rejoinFile   = layout.EtcdRejoinName   // it is being made a new member
+	faultFile    = layout.EtcdFaultName    // it noticed at its start that its data are damaged
+	startingFile = layout.EtcdStartingName // it is reading its data; a start that finds this file knows that the last one was cut off there
 )
 
 // note is the content of these files.
@@ -130,7 +132,7 @@ func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
 			}
 		}
 	}
-	return corrupt && mine, spared && mine && healthy >= quorum(voters)
+	return corrupt && mine, spared && mine && healthy >= majority.Of(voters)
 }
 
 // Rejoin makes this machine, whose member must not run, a new member of the others' cluster, as

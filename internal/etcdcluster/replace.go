@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Replacement says what Replace will do, or has done.
@@ -176,10 +177,8 @@ func (a *Admin) awaitListed(ctx context.Context, cfg Config) (Intent, error) {
 		if err == nil || time.Now().After(until) {
 			return in, err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryPause) {
 			return in, errors.Join(ctx.Err(), err)
-		case <-time.After(retryPause):
 		}
 	}
 }

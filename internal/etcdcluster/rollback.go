@@ -8,12 +8,15 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // These notes are beside the intent. They say why the member does not start.
 const (
-	outdatedFile = "etcd-outdated.json"
-	divergedFile = "etcd-diverged.json"
+	outdatedFile = layout.EtcdOutdatedName
+	divergedFile = layout.EtcdDivergedName
 )
 
 const (
@@ -86,10 +89,8 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		if s.damaged {
 			pause = damagedPause
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause/2+rand.N(pause)) {
 			return leave, nil
-		case <-time.After(pause/2 + rand.N(pause)):
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // Raft relies on members that never forget what they have written. One whose disk was rolled back to
@@ -40,7 +42,7 @@ type historySight struct {
 
 // decide returns the member's course, and why.
 func (s historySight) decide() (course, string) {
-	quorum := quorum(len(s.voters))
+	quorum := majority.Of(len(s.voters))
 	foes := s.which(func(p peerHistory) bool { return p.conflicts })
 	led := s.which(func(p peerHistory) bool { return p.Led })
 	friends := s.which(func(p peerHistory) bool { return !p.conflicts && s.votes(p.History) })
@@ -78,7 +80,7 @@ func (s historySight) isConfirmed() bool {
 	alike := s.which(func(p peerHistory) bool {
 		return s.votes(p.History) && (hasAll(p) || !p.conflicts && p.Acknowledged.Index <= s.own.Acknowledged.Index)
 	})
-	return 1+len(alike) >= quorum(len(s.voters)) || slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Led && hasAll(p) })
+	return 1+len(alike) >= majority.Of(len(s.voters)) || slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Led && hasAll(p) })
 }
 
 const forgotWhy = "its data are older than what it had confirmed to the others, as after a return to an older disk image"

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
@@ -46,10 +47,7 @@ func (m *Member) serveLocal(ctx context.Context, e *embed.Etcd) {
 			said = err.Error()
 			m.cfg.Logger.Warn("the API server cannot reach its own etcd member", "member", m.cfg.Name, "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(localRetry):
-		}
+		sleep.For(ctx, localRetry)
 	}
 }
 

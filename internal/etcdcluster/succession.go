@@ -7,6 +7,9 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Raft notices the loss of a leader only after an election timeout, one to two seconds later. A
@@ -45,7 +48,7 @@ func (s succession) turn(n int) (time.Duration, bool) {
 	switch {
 	case s.led, rank < 0, n >= standTurns:
 		return 0, false
-	case 2*len(living) <= len(s.voters):
+	case len(living) < majority.Of(len(s.voters)):
 		return 0, false // nobody can win
 	}
 	before := n*len(living) + rank
@@ -68,10 +71,8 @@ func (w *leaderWatch) succeed(ctx context.Context) {
 		if n == 0 {
 			step(forgetLeader(self))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Until(began.Add(after))) {
 			return
-		case <-time.After(time.Until(began.Add(after))):
 		}
 		if _, stands = w.succession().turn(n); !stands {
 			return

@@ -11,6 +11,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // defragTimeout is how long the defragmentation of a member may take: enough for 8 GiB on a
@@ -178,10 +181,7 @@ func (a *Admin) waitHealthy(ctx context.Context, which map[uint64]bool) ([]Membe
 		if time.Now().After(until) || ctx.Err() != nil {
 			return nil, errors.Join(ctx.Err(), err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryPause):
-		}
+		sleep.For(ctx, retryPause)
 	}
 }
 
@@ -254,7 +254,7 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if healthy, all := Voters(ms); !Quorum(ms) {
 		return &RefusedError{
 			Step: Step{Kind: "repair", Peer: Peer{Name: "the cluster"}}, Safe: "bring members back until a quorum is there",
-			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, quorum(all)),
+			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all)),
 		}
 	}
 	if _, err := a.Compact(ctx); err != nil {

@@ -1,6 +1,10 @@
 package etcdcluster
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/hactl/hactl/internal/base/majority"
+)
 
 // WithoutUnlisted drops the endpoints that have no member, such as those of spares.
 func WithoutUnlisted(members []MemberStatus) []MemberStatus {
@@ -27,7 +31,7 @@ func Voters(members []MemberStatus) (healthy, all int) {
 // Quorum reports whether the healthy voters are a quorum.
 func Quorum(members []MemberStatus) bool {
 	healthy, all := Voters(members)
-	return all > 0 && healthy >= quorum(all)
+	return all > 0 && healthy >= majority.Of(all)
 }
 
 // Spares reports whether the cluster keeps its quorum without the member at endpoint (a client
@@ -39,7 +43,7 @@ func Spares(members []MemberStatus, endpoint string) (ok bool, healthy, all int)
 			healthy--
 		}
 	}
-	return healthy >= quorum(all), healthy, all
+	return healthy >= majority.Of(all), healthy, all
 }
 
 // Healthy reports whether a member answers and follows a leader.

@@ -14,7 +14,7 @@ import (
 
 // EncryptionFile has the key with which Secrets are encrypted in etcd. It is the same on all
 // masters; without it, the Secrets cannot be read.
-func EncryptionFile(l layout.Layout) string { return host{Layout: l}.file("encryption.yaml") }
+func EncryptionFile(l layout.Layout) string { return host{Layout: l}.file(layout.EncryptionName) }
 
 // NewEncryption returns the content of an EncryptionFile with a new key.
 //

@@ -55,7 +55,7 @@ func sameFile(value, path string) bool {
 // those that somebody else has written or edited.
 type written map[string]string
 
-func writtenFile(l layout.Layout) string { return filepath.Join(l.State(), "kube-files.json") }
+func writtenFile(l layout.Layout) string { return filepath.Join(l.State(), layout.KubeFilesName) }
 
 func readWritten(l layout.Layout) written {
 	var w written

@@ -54,7 +54,7 @@ func (c *campaign) acquire(ctx context.Context) (Held, time.Duration, error) {
 			pause.Reset()
 			continue
 		}
-		sleep(ctx, cfg.Clock, pause.Next())
+		sleepOn(ctx, cfg.Clock, pause.Next())
 	}
 }
 
@@ -225,7 +225,7 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	return held, c.e.rules.validFrom(sent, cfg.Clock.Now()), nil
 }
 
-func sleep(ctx context.Context, clock Clock, d time.Duration) {
+func sleepOn(ctx context.Context, clock Clock, d time.Duration) {
 	fired, stop := clock.At(clock.Now() + d)
 	defer stop()
 	select {

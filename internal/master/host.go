@@ -129,7 +129,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	return units.Unit{
 		Name: Podmaster + s.Name, Description: s.Name + ", on one master at a time",
 		Exec:   append(append(args, "--"), command...),
-		Env:    append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), "etcd-intent.json")),
+		Env:    append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName)),
 		Notify: true,
 		// This is the dead man's switch. Only a renewal of the lock pings it, and it must fire
 		// before another candidate may take over.

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/flock"
 )
 
 // Periods of validity.
@@ -113,13 +113,13 @@ func (s *Store) lock() (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", s.dir, err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+	if err := flock.Lock(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", s.dir, err), f.Close())
 	}
 	for _, d := range folders {
 		removeLeftovers(s.file(d))
 	}
-	return func() { _ = f.Close() }, nil // closing releases the lock
+	return func() { flock.Release(f) }, nil
 }
 
 // removeLeftovers deletes temporary files of interrupted writes, which may contain keys. The

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 func (j *judge) etcd() {
@@ -26,7 +28,7 @@ func (j *judge) etcd() {
 			hint = j.hint.restore()
 		}
 		j.add(LevelDown, CodeEtcdNoQuorum, "etcd", hint,
-			"etcd has no quorum: %d of %d voters answer this machine, %d are needed%s", up, voters, voters/2+1, because(e.Why))
+			"etcd has no quorum: %d of %d voters answer this machine, %d are needed%s", up, voters, majority.Of(voters), because(e.Why))
 	default:
 		j.add(LevelDegraded, CodeEtcdUnknown, "etcd", "", "it is unknown whether etcd has a quorum%s", because(e.Why))
 	}
@@ -233,13 +235,13 @@ func (e *Etcd) Spare() int {
 		}
 	}
 	_, voters := countVoters(e)
-	return max(0, led-(voters/2+1))
+	return max(0, led-majority.Of(voters))
 }
 
 // spare warns if losing one more voter would end the quorum.
 func (j *judge) spare() {
 	up, voters := countVoters(&j.r.Etcd)
-	if j.r.Etcd.Quorum == Yes && up < voters && up <= voters/2+1 {
+	if j.r.Etcd.Quorum == Yes && up < voters && up <= majority.Of(voters) {
 		j.add(LevelDegraded, CodeEtcdNoSpare, "etcd", "",
 			"%d of %d voters answer: losing one more ends etcd's quorum, and stops the Kubernetes API", up, voters)
 	}

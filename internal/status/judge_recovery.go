@@ -3,6 +3,8 @@ package status
 import (
 	"slices"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/majority"
 )
 
 // RecoverAfter is how long a master must not have seen the others before silent ones can be
@@ -37,7 +39,7 @@ func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 			}
 		}
 	}
-	enough := len(voters)/2 + 1
+	enough := majority.Of(len(voters))
 	return on, silent, there > 0 && there < enough && (there+len(silent) < enough || alone >= RecoverAfter)
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // A scenario is a text with what happens, and every decision that must follow, in order and
@@ -403,13 +404,13 @@ func (s scenario) dog(t *testing.T, w *world, state string, change mutate) (dog 
 	}
 	dog.stopped, dog.usage = w.isStopped, w.uses
 	began := time.Now()
-	dog.tick = func(ctx context.Context, _ time.Duration) { // every whole second, without jitter
+	dog.tick = func(ctx context.Context, _ time.Duration) bool { // every whole second, without jitter
 		w.mu.Lock()
 		asleep := w.asleep
 		w.asleep = 0
 		w.mu.Unlock()
 		next := time.Since(began).Truncate(time.Second) + time.Second + asleep
-		pause(ctx, next-time.Since(began))
+		return sleep.For(ctx, next-time.Since(began))
 	}
 	if change != nil {
 		change(dog)

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Process is the main process of a unit.
@@ -92,10 +93,10 @@ type Watchdog struct {
 	metrics *metrics
 	targets []*target
 	deps    map[string]*prober
-	procs   prober                                     // the call of Supervisor.Processes
-	tick    func(ctx context.Context, d time.Duration) // waits for the next round
-	stopped func(pid int) Reason                       // Stopped, Frozen or neither
-	usage   func(pid int) Usage                        // what the process uses
+	procs   prober                                          // the call of Supervisor.Processes
+	tick    func(ctx context.Context, d time.Duration) bool // waits for the next round
+	stopped func(pid int) Reason                            // Stopped, Frozen or neither
+	usage   func(pid int) Usage                             // what the process uses
 	notices []*target
 	sampled time.Time // when usage was last measured; only the loop uses it
 
@@ -145,7 +146,7 @@ func New(cfg Config) (*Watchdog, error) {
 		errs = append(errs, errors.New("watchdog: no supervisor given"))
 	}
 	w := &Watchdog{
-		cfg: cfg, log: cfg.Logger, tick: pause, stopped: stoppedProcess, usage: usageOf, pauses: map[string]Pause{},
+		cfg: cfg, log: cfg.Logger, tick: sleep.For, stopped: stoppedProcess, usage: usageOf, pauses: map[string]Pause{},
 		decide: Decide, decideNotice: DecideNotice, observe: History.Observe,
 		deps: map[string]*prober{}, sick: map[string]string{},
 	}
@@ -202,14 +203,6 @@ func (w *Watchdog) Run(ctx context.Context) error {
 		w.tick(ctx, period-time.Since(began))
 	}
 	return nil
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // round checks everything once, all at the same time. Then it decides about each unit, and

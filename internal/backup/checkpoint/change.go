@@ -34,7 +34,7 @@ type Change struct {
 	Saved string `json:"saved,omitempty"`
 }
 
-func changeFile(l layout.Layout) string { return filepath.Join(l.State(), "restore.json") }
+func changeFile(l layout.Layout) string { return filepath.Join(l.State(), layout.RestoreChangeName) }
 
 // Pending returns the unfinished change; false: there is none.
 func Pending(l layout.Layout) (Change, bool) {

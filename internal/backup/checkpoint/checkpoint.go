@@ -20,7 +20,7 @@ var machine layout.Layout
 
 // Dir is where the copy for an etcd cluster is. It is laid out like a machine's root.
 func Dir(l layout.Layout, clusterID string) string {
-	return filepath.Join(l.State(), "checkpoints", filepath.Base(clusterID))
+	return filepath.Join(l.State(), layout.CheckpointsName, filepath.Base(clusterID))
 }
 
 // save replaces the copy for an etcd cluster with the machine's present files.
@@ -116,7 +116,7 @@ type files map[string]file
 
 // shared are the keys that all masters have in common.
 func shared() []string {
-	names := []string{filepath.Join(machine.Kubernetes(), "encryption.yaml")}
+	names := []string{filepath.Join(machine.Kubernetes(), layout.EncryptionName)}
 	for _, name := range pki.SharedFiles() {
 		names = append(names, filepath.Join(machine.PKI(), name))
 	}

@@ -20,24 +20,25 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 
 // Keys in etcd.
 const (
-	idKey       = "/hactl/v1/backup/id"
-	idOfKey     = "/hactl/v1/backup/id-of"      // the etcd cluster for which the id was created
-	earlierKey  = "/hactl/v1/backup/id-earlier" // previous ids, separated by spaces
-	recoveryKey = "/hactl/v1/backup/key"
-	stateKey    = "/hactl/v1/backup/state"
+	idKey       = layout.KeyBackup + "id"
+	idOfKey     = layout.KeyBackup + "id-of"      // the etcd cluster for which the id was created
+	earlierKey  = layout.KeyBackup + "id-earlier" // previous ids, separated by spaces
+	recoveryKey = layout.KeyBackup + "key"
+	stateKey    = layout.KeyBackup + "state"
 
-	generations = "/hactl/generations/" // the prefix of the records of all restores and recoveries, by package etcdcluster
+	generations = layout.KeyGenerations // the prefix of the records of all restores and recoveries, by package etcdcluster
 )
 
 // The keys for Lock: only one program at a time makes a backup, and only one restores one as a test.
 const (
-	Saving     = "/hactl/v1/backup/lock"
-	Rehearsing = "/hactl/v1/backup/rehearsal-lock"
+	Saving     = layout.KeyBackup + "lock"
+	Rehearsing = layout.KeyBackup + "rehearsal-lock"
 )
 
 // lockTTL is how long the lock remains after a program dies during a backup, in seconds.

@@ -1,5 +1,5 @@
-// Package layout defines where a master's files are. All of them can be placed under one folder
-// (--root), so that several masters can share a machine.
+// Package layout owns the names of a master's files and of hactl's keys in etcd. All files can be
+// placed under one directory (--root), so that several masters can share a machine.
 package layout
 
 import (
@@ -38,13 +38,13 @@ func (l Layout) ConfigDropIns() string { return l.path("etc/hactl/cluster.yaml.d
 // TokenFile is the default path of the token.
 func (l Layout) TokenFile() string { return l.path("etc/hactl/token") }
 
-// State is the folder of hactl's own state, with mode 0700.
+// State is the directory of hactl's own state, with mode 0700.
 func (l Layout) State() string { return l.path("var/lib/hactl") }
 
-// EtcdData is the etcd member's data folder.
+// EtcdData is the etcd member's data directory.
 func (l Layout) EtcdData() string { return l.path("var/lib/hactl/etcd") }
 
-// Rehearsal is where a backup is restored as a test. Meanwhile it contains all data of the
+// Rehearsal is where a test restore runs. Meanwhile it contains all data of the
 // cluster.
 func (l Layout) Rehearsal() string { return l.path("var/lib/hactl/rehearsal") }
 
@@ -55,7 +55,7 @@ func (l Layout) RehearsalInMemory() string { return l.path("var/lib/hactl/rehear
 // EventsFile has what happened on this master.
 func (l Layout) EventsFile() string { return l.path("var/lib/hactl/events.jsonl") }
 
-// TrendsFile has this master's figures of the last week.
+// TrendsFile has this master's metrics of the last week.
 func (l Layout) TrendsFile() string { return l.path("var/lib/hactl/trends.json") }
 
 // BoundFile exists once this master has seen that the cluster's role bindings work.
@@ -89,16 +89,16 @@ func (l Layout) Logs() string { return l.path("var/log/hactl") }
 // LogFile is the log of a unit, given without ".service".
 func (l Layout) LogFile(unit string) string { return l.path("var/log/hactl", unit+".log") }
 
-// Kubernetes is the folder of kubeconfigs and Kubernetes' own files.
+// Kubernetes is the directory of kubeconfigs and Kubernetes' own files.
 func (l Layout) Kubernetes() string { return l.path("etc/kubernetes") }
 
-// PKI is the folder of the certificates; keys 0600, folders 0700.
+// PKI is the directory of the certificates; keys 0600, directories 0700.
 func (l Layout) PKI() string { return l.path("etc/kubernetes/pki") }
 
 // Kubeconfig is the kubeconfig of a user: "admin", "scheduler", "controller-manager", …
 func (l Layout) Kubeconfig(who string) string { return l.path("etc/kubernetes", who+".conf") }
 
-// MkdirAll creates the folders that every master has, those for state and keys with mode 0700,
+// MkdirAll creates the directories that every master has, those for state and keys with mode 0700,
 // the others with 0755.
 func (l Layout) MkdirAll() error {
 	for _, d := range []struct {

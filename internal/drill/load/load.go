@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Config describes one stream of requests.
@@ -98,7 +100,7 @@ func schedule(ctx context.Context, every time.Duration, f func(i int, due time.T
 	for i := 0; ; i++ {
 		f(i, due)
 		due = due.Add(every)
-		if !pause(ctx, time.Until(due)) {
+		if !sleep.For(ctx, time.Until(due)) {
 			return
 		}
 	}
@@ -127,7 +129,7 @@ func one(ctx context.Context, client *http.Client, cfg Config, i int, due time.T
 	for {
 		var after time.Duration
 		r.Code, after, r.Err = send(ctx, client, cfg, i)
-		if !cfg.RetryAfter || after < 0 || r.Asked == mostRetries || !pause(ctx, after) {
+		if !cfg.RetryAfter || after < 0 || r.Asked == mostRetries || !sleep.For(ctx, after) {
 			break
 		}
 		r.Asked++
@@ -159,18 +161,6 @@ func (cfg Config) dial(ctx context.Context, network, addr string) (net.Conn, err
 
 // mostRetries is the same as in client-go.
 const mostRetries = 10
-
-// pause waits for d, and reports whether ctx lasted that long.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return ctx.Err() == nil
-	}
-}
 
 // send sends a request. after is the time until the server wants it again, negative if it does not
 // say.

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Server serves an API server, and can send it elsewhere without losing its calls.
@@ -110,10 +112,7 @@ func (s *Server) Leave() { s.leave(func() {}) }
 // LeaveGently is like Leave, but takes its time until ctx ends.
 func (s *Server) LeaveGently(ctx context.Context) {
 	s.leave(func() {
-		select {
-		case <-ctx.Done():
-		case <-time.After(gentlePause):
-		}
+		sleep.For(ctx, gentlePause)
 	})
 }
 

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/backstop"
 	"github.com/hactl/hactl/internal/etcdcluster/relay"
 )
@@ -78,10 +79,7 @@ func (s *StandIn) Run(ctx context.Context) error {
 			said = err.Error()
 			s.cfg.Logger.Warn("while this master's etcd member does not run, its API server has to wait", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryAfter):
-		}
+		sleep.For(ctx, retryAfter)
 	}
 	return nil
 }
@@ -167,7 +165,7 @@ func (a *absence) last(ctx context.Context) {
 			a.cfg.Logger.Info("this master's etcd member answers its API server again", "after", time.Since(began).Round(time.Millisecond))
 		}
 	}
-	pause(ctx, homeCheck) // clients that came before are still to be accepted
+	sleep.For(ctx, homeCheck) // clients that came before are still to be accepted
 	a.mu.Lock()
 	a.over = true
 	a.mu.Unlock()
@@ -180,17 +178,10 @@ func (a *absence) waitMember(ctx context.Context) bool {
 		if n%clusterCheck == 0 {
 			a.others.forgetStrangers()
 		}
-		pause(ctx, homeCheck)
+		sleep.For(ctx, homeCheck)
 	}
 	a.others.forgetStrangers()
 	return ctx.Err() == nil
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // pass passes a call on to another member.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // The pauses before the next attempt, unless the server asks for a longer one. Each refusal in a row
@@ -56,9 +57,6 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 		} else {
 			version = ""
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep.For(ctx, pause)
 	}
 }

@@ -7,8 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/flock"
 )
 
 // lock takes the cache's build lock, and returns the func that releases it. While another process
@@ -20,26 +21,10 @@ func (s *Store) lock(ctx context.Context, what string) (unlock func(), err error
 	if err != nil {
 		return nil, fmt.Errorf("take the build lock: %w", err)
 	}
-	said := false
-	for {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
-			f.Close()
-			return nil, fmt.Errorf("take the build lock %s: %w", path, err)
-		}
-		if !said {
-			said = true
-			s.say("waiting for another build to end (%s has the lock %s)", owner(path), path)
-		}
-		select {
-		case <-ctx.Done():
-			f.Close()
-			return nil, fmt.Errorf("wait for the build lock %s: %w", path, ctx.Err())
-		case <-time.After(200 * time.Millisecond):
-		}
+	waiting := func() { s.say("waiting for another build to end (%s has the lock %s)", owner(path), path) }
+	if err := flock.Poll(ctx, f, 200*time.Millisecond, waiting); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("wait for the build lock %s: %w", path, err)
 	}
 	// This is only information for people. A reader that is too early sees an older line or none,
 	// which does no harm.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -54,9 +55,7 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 		if !errors.Is(err, ErrNoRight) || len(changes) == 0 {
 			return changes, err
 		}
-		select {
-		case <-time.After(look):
-		case <-asked.Done():
+		if !sleep.For(asked, look) {
 			return changes, err
 		}
 	}

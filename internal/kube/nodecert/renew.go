@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -162,10 +163,8 @@ func (k kind) signed(ctx context.Context, api *apiclient.Client, der []byte) ([]
 				return nil, fmt.Errorf("request %s: %s: %s", r.Metadata.Name, c.Type, c.Message)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Second/2) {
 			return nil, fmt.Errorf("request %s is not signed yet: kubectl get csr, on a master", r.Metadata.Name)
-		case <-time.After(time.Second / 2):
 		}
 		err = api.Do(ctx, http.MethodGet, requests+"/"+url.PathEscape(r.Metadata.Name), nil, &r)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -72,9 +73,7 @@ func awaitDenial(ctx context.Context, server *apiclient.Client, node string) err
 		default:
 			return err
 		}
-		select {
-		case <-time.After(look):
-		case <-ctx.Done():
+		if !sleep.For(ctx, look) {
 			return fmt.Errorf("it does not apply the ValidatingAdmissionPolicy %s; is that admission plugin disabled? %w", PolicyName(node), context.Cause(ctx))
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -102,10 +103,7 @@ func (a *Approver) Run(ctx context.Context) error {
 		default:
 			pause.Reset()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rest):
-		}
+		sleep.For(ctx, rest)
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // presenceTTL is how long a dead candidate remains listed. etcd's own minimum is
@@ -93,10 +95,8 @@ func (l *Lock) Enlist(ctx context.Context, c Candidate, alive func(Candidate) bo
 			l.c.log.Info("the name is taken by a process on another host; if that is dead, its entry expires within 10 s",
 				"holder", c.Name, "address", other.Address, "pid", other.PID)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 500*time.Millisecond) {
 			return nil, errors.Join(ctx.Err(), &NameTakenError{Singleton: l.name, By: *other})
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

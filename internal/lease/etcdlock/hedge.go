@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // answer is one endpoint's answer.
@@ -32,10 +34,8 @@ func ask[T any](ctx context.Context, c *Client, retry bool, f func(context.Conte
 		if err == nil || !retry || permanent(err) || ctx.Err() != nil {
 			return v, err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, c.hedge/2) {
 			return v, err
-		case <-time.After(c.hedge / 2):
 		}
 	}
 }

@@ -11,11 +11,12 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lease"
 )
 
 // Root is the prefix of the singletons' keys.
-const Root = "/hactl/singletons/"
+const Root = layout.KeySingletons
 
 var nameRE = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._@:-]*[A-Za-z0-9])?$`)
 

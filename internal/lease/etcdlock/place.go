@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // ErrNotOurs is returned for a name whose keys would lie among those of another program.
@@ -27,7 +29,7 @@ func Usable(name string) error {
 	switch {
 	case in("/registry/"):
 		return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in /registry; give a name without a slash, or a folder elsewhere", name, ErrNotOurs)
-	case in("/hactl/") && !in(Root):
+	case in(layout.KeyRoot) && !in(Root):
 		return fmt.Errorf("key %q: %w: hactl keeps its own in /hactl; give a name without a slash, or a folder elsewhere", name, ErrNotOurs)
 	}
 	if other, ok := waitingFor(prefix); ok {

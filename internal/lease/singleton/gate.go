@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 )
@@ -141,7 +142,7 @@ func (g *Gate) refuseUntil(ctx context.Context, enough func() bool) {
 			}
 		case ctx.Err() == nil:
 			g.log.Warn("the gate cannot accept", "err", err)
-			sleep(ctx, 50*time.Millisecond)
+			sleep.For(ctx, 50*time.Millisecond)
 		}
 	}
 }
@@ -171,7 +172,7 @@ func (g *Gate) forward(ctx context.Context, term *lease.Term) {
 			return
 		}
 		g.log.Warn("the gate's process ended during the term, and is started again", "err", err)
-		sleep(ctx, pause.Next())
+		sleep.For(ctx, pause.Next())
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // The defaults of HealthConfig.
@@ -110,7 +111,7 @@ func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error
 	defer h.client.CloseIdleConnections()
 	fails, seen := 0, false
 	grace := time.Now().Add(h.cfg.Grace)
-	for sleep(ctx, h.cfg.Every) {
+	for sleep.For(ctx, h.cfg.Every) {
 		err := h.Probe(ctx)
 		if ctx.Err() != nil {
 			return

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // KubeletConfig says how to ask this host's kubelet whether a static pod has stopped.
@@ -110,7 +112,7 @@ func (k *Kubelet) Stopped(ctx context.Context) error {
 		return err
 	}
 	if running == "" {
-		if !sleep(ctx, k.cfg.Settle) {
+		if !sleep.For(ctx, k.cfg.Settle) {
 			return ctx.Err()
 		}
 		if running, err = k.runningPod(ctx); err != nil {
@@ -119,7 +121,7 @@ func (k *Kubelet) Stopped(ctx context.Context) error {
 	}
 	for running != "" {
 		still := fmt.Errorf("kubelet /runningpods/ still has %s", running)
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return still
 		}
 		running, err = k.runningPod(ctx)

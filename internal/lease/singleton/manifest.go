@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -216,7 +217,7 @@ func (m *Manifest) stop(ctx context.Context, term *lease.Term) error {
 	go func() {
 		select {
 		case <-term.Lost():
-			if sleep(wait, m.cfg.StopTime/4) {
+			if sleep.For(wait, m.cfg.StopTime/4) {
 				cancel()
 			}
 		case <-wait.Done():
@@ -266,7 +267,7 @@ func (m *Manifest) remove(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 		}
 	}

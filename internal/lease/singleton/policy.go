@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 )
@@ -78,7 +79,7 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 		} else { // after a freeze beyond the deadline, this may run before the elector has noticed
 			log.Warn("the work ended with its term", "work", what, "how", end.String())
 		}
-		if !sleep(ctx, wait) || !p.awaitTerm(ctx, term) {
+		if !sleep.For(ctx, wait) || !p.awaitTerm(ctx, term) {
 			return nil
 		}
 	}
@@ -111,16 +112,4 @@ func (e *ExitError) Error() string {
 		return "the work ended: " + e.Why
 	}
 	return "the work ended: " + e.Exit.String()
-}
-
-// sleep waits for d, or until ctx ends. It reports whether it waited for all of d.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

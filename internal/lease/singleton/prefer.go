@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 )
@@ -83,7 +84,7 @@ func (r *Runtime) followList(ctx context.Context, presence *etcdlock.Presence) {
 			}
 		}
 		cancel()
-		if !sleep(ctx, preferEvery) {
+		if !sleep.For(ctx, preferEvery) {
 			return
 		}
 	}

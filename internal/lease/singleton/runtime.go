@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 )
@@ -162,7 +163,7 @@ func (r *Runtime) check(ctx context.Context) error {
 		if first {
 			r.cfg.Logger.Warn("etcd does not answer yet", "endpoints", strings.Join(r.cfg.Client.Endpoints(), ","), "err", err)
 		}
-		if !sleep(ctx, 250*time.Millisecond) {
+		if !sleep.For(ctx, 250*time.Millisecond) {
 			return fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -240,7 +241,7 @@ func (u *Unit) stop(ctx context.Context, grace time.Duration, lost <-chan struct
 		go func() {
 			select {
 			case <-lost:
-				if sleep(polite, u.cfg.StopTime/4) {
+				if sleep.For(polite, u.cfg.StopTime/4) {
 					cancel()
 				}
 			case <-polite.Done():

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -160,10 +161,8 @@ func (c *client) call(ctx context.Context, method, path, body string, out any) (
 		if !again {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, askEvery) {
 			return err
-		case <-time.After(askEvery):
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 // from one image share the former unless it was emptied; machines whose disks were cloned after
 // hactl's first start share both.
 func MachineID(l layout.Layout) (string, error) {
-	own, err := ownID(filepath.Join(l.State(), "machine"))
+	own, err := ownID(filepath.Join(l.State(), layout.MachineIDName))
 	if err != nil {
 		return "", fmt.Errorf("this machine's id: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/mesh"
 
 	"github.com/hactl/hactl/internal/base/latest"
@@ -293,10 +294,8 @@ func (n *Node) seek(ctx context.Context, lib *memberlist.Memberlist, seed string
 			_, err := lib.Join([]string{seed})
 			n.note(seed, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

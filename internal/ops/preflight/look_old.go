@@ -53,7 +53,7 @@ func lookOld(l layout.Layout) Old {
 		o.EtcdData = l.Under(foreignEtcd)
 	}
 	o.lookCA(filepath.Join(l.PKI(), "ca.crt"))
-	o.IntentFile = filepath.Join(l.State(), "etcd-intent.json")
+	o.IntentFile = filepath.Join(l.State(), layout.EtcdIntentName)
 	switch in, err := etcdcluster.ReadIntent(l.State()); {
 	case err == nil:
 		o.Intent = &in

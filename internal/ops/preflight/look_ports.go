@@ -13,6 +13,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -36,10 +37,8 @@ func lookPorts(ctx context.Context, c *config.Cluster, m config.Master) []PortUs
 		if unknown := lookAtPorts(ctx, out); !unknown {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, holderPause) {
 			return out
-		case <-time.After(holderPause):
 		}
 	}
 	return out

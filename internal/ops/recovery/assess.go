@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/etcdcluster"
 )
 
@@ -114,7 +115,7 @@ func quorumPossible(voters []string, left []Master, silent []string, lost int, g
 	if len(voters) == 0 { // nobody could read a log, so every master counts as a voter
 		all = len(left) + len(silent) + lost
 	}
-	quorum, there := all/2+1, 0
+	quorum, there := majority.Of(all), 0
 	var down []string
 	for _, m := range left {
 		if len(voters) == 0 || slices.Contains(voters, m.MemberID) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
@@ -106,10 +107,8 @@ const joinedEvery = 2 * time.Second
 // awaitJoined waits until each master in was has a leader, as another member than the one named there.
 func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
 	for len(was) > 0 {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, joinedEvery) {
 			return fmt.Errorf("not all masters have joined yet; their agents go on: %w", ctx.Err())
-		case <-time.After(joinedEvery):
 		}
 		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
 		if err != nil {

@@ -14,10 +14,12 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Key is the prefix of the mutex's keys in etcd.
-const Key = "/hactl/watchdog/restart"
+const Key = layout.KeyRestartLock
 
 // TTL is how long the lock stays taken after its holder died during a restart: about as long as
 // a restart may take.
@@ -76,9 +78,7 @@ func untilFree(ctx context.Context, try func() (*Lock, error)) (*Lock, error) {
 		if !errors.Is(err, ErrTaken) {
 			return l, err
 		}
-		select {
-		case <-time.After(pause.Next()):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause.Next()) {
 			return nil, fmt.Errorf("restart lock: %w", ctx.Err())
 		}
 	}
@@ -167,9 +167,7 @@ func retryDelete(del func(context.Context) error) {
 		if err == nil || errors.Is(err, rpctypes.ErrLeaseNotFound) || errors.Is(err, rpctypes.ErrRoleNotFound) {
 			return
 		}
-		select {
-		case <-time.After(pause.Next()):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause.Next()) {
 			return
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Key is the record's key in etcd.
-const Key = "/hactl/v1/upgrade"
+const Key = layout.KeyUpgrade
 
 // ErrNone is returned if there has never been an upgrade.
 var ErrNone = errors.New("there is no upgrade")

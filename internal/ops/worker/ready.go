@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -135,9 +136,7 @@ func (r *run) serving(ctx context.Context) string {
 		if _, err := os.Stat(servingFile(r.cfg.Layout)); err == nil {
 			return ""
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return "; kubectl logs and exec wait for its serving certificate: kubectl get csr, on a master"
 		}
 	}

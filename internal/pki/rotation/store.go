@@ -9,11 +9,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
 
 // prefix is that of all rotations' keys in etcd.
-const prefix = "/hactl/v1/rotation/"
+const prefix = layout.KeyRotations
 
 // requestTimeout limits each request to etcd.
 const requestTimeout = 5 * time.Second

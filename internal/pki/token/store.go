@@ -9,10 +9,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Key is the order's key in etcd.
-const Key = "/hactl/v1/token"
+const Key = layout.KeyToken
 
 // ErrNotGood is returned, wrapped, by Good for a token that was replaced or revoked.
 var ErrNotGood = errors.New("the token was replaced or revoked")
@@ -95,10 +97,7 @@ func (s *Store) Watch(ctx context.Context, each func(Order), trouble func(error)
 		if err := s.follow(ctx, each, trouble, pause.Reset); err != nil && ctx.Err() == nil {
 			trouble(err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause.Next()):
-		}
+		sleep.For(ctx, pause.Next())
 	}
 }
 

@@ -4,11 +4,10 @@ import (
 	"context"
 	"sync"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -29,8 +28,8 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 	last := int64(-1)
 	for _, url := range endpoints(c.cfg.Cluster) {
 		wg.Go(func() {
-			client, err := clientv3.New(clientv3.Config{
-				Endpoints: []string{url}, TLS: conf, Logger: zap.NewNop(), MaxUnaryRetries: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
+			client, err := etcdclient.New(etcdclient.Config{
+				Endpoints: []string{url}, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
 			})
 			if err != nil {
 				return // use the members that answer

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -109,7 +110,7 @@ func followed(e status.Etcd) bool {
 			leads = leads || m.Name == e.Leader
 		}
 	}
-	return leads && follow > voters/2
+	return leads && follow >= majority.Of(voters)
 }
 
 // member converts a member's status for the report. An endpoint that did not answer, and is in no

@@ -15,7 +15,7 @@ type Outside struct {
 }
 
 // OutsideFile is the path of the record.
-func OutsideFile(l layout.Layout) string { return filepath.Join(l.State(), "outside.json") }
+func OutsideFile(l layout.Layout) string { return filepath.Join(l.State(), layout.OutsideName) }
 
 // ReadOutside returns the record. A machine without one is a member, or does not know.
 func ReadOutside(l layout.Layout) Outside {

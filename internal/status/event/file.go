@@ -10,7 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/hactl/hactl/internal/base/flock"
 )
 
 // MaxBytes is the size at which the file is renamed to FILE.1, which replaces the previous
@@ -83,7 +84,7 @@ func lock(path string) (*os.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("event: %w", err)
 		}
-		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		if err := flock.Lock(f); err != nil {
 			return nil, errors.Join(fmt.Errorf("event: lock %s: %w", path, err), f.Close())
 		}
 		ours, err1 := f.Stat()

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -101,9 +102,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 			return nil
 		}
 		_ = conn.Close()
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep.For(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("shut down: the supervisor still answers on %s: %w", c.socket, ctx.Err())
 		}
 	}

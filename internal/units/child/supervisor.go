@@ -13,8 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/hactl/hactl/internal/base/flock"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/units"
@@ -280,18 +279,11 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	for {
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil {
-			return func() { _ = f.Close() }, nil
+	if err := flock.Poll(ctx, f, 20*time.Millisecond, nil); err != nil {
+		if ctx.Err() != nil {
+			err = ErrInUse
 		}
-		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			return nil, errors.Join(fmt.Errorf("lock %s: %w", path, ErrInUse), f.Close())
-		}
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
 	}
+	return func() { flock.Release(f) }, nil
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // stat is a part of /proc/PID/stat.
@@ -182,10 +184,8 @@ func killUntilNone(ctx context.Context, list func() ([]stat, error)) error {
 			lastErr = errors.Join(lastErr, s.signal(unix.SIGKILL))
 			pids = append(pids, s.PID)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return fmt.Errorf("pids %v still live: %w", pids, errors.Join(ctx.Err(), lastErr))
-		case <-time.After(pause):
 		}
 	}
 }

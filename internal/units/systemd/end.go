@@ -14,6 +14,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -42,7 +43,7 @@ func End(ctx context.Context, t Target, patience time.Duration) error {
 				retry := make(chan error, 1)
 				stopped = retry
 				go func() {
-					pause(stopCtx, 100*time.Millisecond)
+					sleep.For(stopCtx, 100*time.Millisecond)
 					retry <- m.queueStop(stopCtx, t.Unit)
 				}()
 			}
@@ -62,7 +63,7 @@ func End(ctx context.Context, t Target, patience time.Duration) error {
 				return err
 			}
 		}
-		if !pause(ctx, wait) {
+		if !sleep.For(ctx, wait) {
 			return fmt.Errorf("end %s: %w", t.Unit, errors.Join(forbidden, told, ctx.Err()))
 		}
 	}
@@ -164,7 +165,7 @@ func EndOthers(ctx context.Context, group string) error {
 		if left == 0 {
 			return nil
 		}
-		if !pause(ctx, 5*time.Millisecond) {
+		if !sleep.For(ctx, 5*time.Millisecond) {
 			return fmt.Errorf("pid %d is still in %s: %w", left, group, ctx.Err())
 		}
 	}
@@ -213,16 +214,4 @@ func killGroup(group string) error {
 		}
 	}
 	return err
-}
-
-// pause waits for d, and reports whether ctx is still valid.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

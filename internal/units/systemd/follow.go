@@ -9,6 +9,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Run follows systemd's signals until ctx ends. Then Units does not need to ask systemd each
@@ -18,10 +20,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		if err := m.follow(ctx); err != nil && ctx.Err() == nil {
 			m.log.Warn("following systemd's signals", "err", err)
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, time.Second)
 	}
 	return nil
 }

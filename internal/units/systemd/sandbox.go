@@ -144,7 +144,7 @@ func hide(paths ...string) hiding {
 // data adds the folders with copies of all of the cluster's data: etcd's, and that of test
 // restores.
 func (h hiding) data(l layout.Layout) hiding {
-	return append(h, hide(l.EtcdData(), filepath.Join(l.State(), "rehearsal"))...)
+	return append(h, hide(l.EtcdData(), l.Rehearsal())...)
 }
 
 // powers adds the sockets of programs that can do anything on the host, and obey root: systemd
@@ -163,7 +163,7 @@ func (h hiding) powers() hiding {
 //
 // A file remains hidden as long as it is the same file; see pki.WriteSecret.
 func (h hiding) secrets(l layout.Layout, uses ...string) []Hidden {
-	h = append(h, hide(l.TokenFile(), filepath.Join(l.Kubernetes(), "encryption.yaml"))...)
+	h = append(h, hide(l.TokenFile(), filepath.Join(l.Kubernetes(), layout.EncryptionName))...)
 	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
 		if !slices.ContainsFunc(uses, func(name string) bool { return filepath.Join(l.Kubernetes(), name) == s.Path }) {
 			h = append(h, Hidden(s))

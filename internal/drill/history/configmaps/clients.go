@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/history"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -89,10 +90,8 @@ func until(ctx context.Context, f func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, again) {
 			return err
-		case <-time.After(again):
 		}
 	}
 }

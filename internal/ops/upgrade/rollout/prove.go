@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -90,9 +91,7 @@ func Schedule(ctx context.Context, c *apiclient.Client, master string) error {
 		if err == nil && pod.settled() {
 			return nil
 		}
-		select {
-		case <-time.After(podCheckEvery):
-		case <-ctx.Done():
+		if !sleep.For(ctx, podCheckEvery) {
 			if err == nil {
 				err = context.Cause(ctx)
 			}

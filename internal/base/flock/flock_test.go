@@ -1,0 +1,45 @@
+package flock
+
+import (
+	"context"
+	"errors"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestOneHolderAtATime(t *testing.T) {
+	dir := t.TempDir()
+	open := func() *os.File {
+		f, err := os.Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { Release(f) })
+		return f
+	}
+	first, second := open(), open()
+	if err := Lock(first); err != nil {
+		t.Fatal(err)
+	}
+	if err := Try(second); !errors.Is(err, ErrHeld) {
+		t.Fatalf("Try of a held lock: %v", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if err := Poll(ctx, second, time.Hour, cancel); !errors.Is(err, context.Canceled) {
+		t.Fatalf("cancelled Poll: %v", err)
+	}
+
+	inherited, err := syscall.Dup(int(first.Fd())) // as a child has before its exec
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = syscall.Close(inherited) }()
+	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := Poll(ctx, second, time.Millisecond, func() { Release(first) }); err != nil {
+		t.Fatalf("Poll of a released lock: %v", err)
+	}
+}

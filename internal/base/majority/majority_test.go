@@ -1,0 +1,11 @@
+package majority
+
+import "testing"
+
+func TestMajority(t *testing.T) {
+	for n, want := range [][2]int{{1, 0}, {1, 0}, {2, 0}, {2, 1}, {3, 1}, {3, 2}, {4, 2}, {4, 3}} {
+		if got := [2]int{Of(n), Tolerates(n)}; got != want {
+			t.Errorf("of %d: majority and tolerated failures are %v, want %v", n, got, want)
+		}
+	}
+}

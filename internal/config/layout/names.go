@@ -1,0 +1,40 @@
+package layout
+
+// Names in the State directory. Released versions have written them, so none may be renamed. The
+// package that writes a file defines its format.
+const (
+	BootstrapJournalName = "bootstrap.json" // the finished steps of bootstrap, restore, leave or reset
+	CommandLockName      = "bootstrap.lock" // held by the command that changes this machine's role
+	WorkerJournalName    = "worker.json"    // the finished steps of a worker
+	RecoverJournalName   = "recover.json"   // the finished steps of a recovery
+	RecoverScratchName   = "recover"        // a directory
+	RestoreChangeName    = "restore.json"   // what a restore is replacing
+	CheckpointsName      = "checkpoints"    // a directory
+	UpgradeLockName      = "upgrade.lock"   // held by the process that upgrades this master
+	MachineIDName        = "machine"
+	KubeFilesName        = "kube-files.json" // the Kubernetes files that hactl wrote
+
+	WatchdogName      = "watchdog.json"
+	RestartsAloneName = "restarts-alone.json" // restarts made while etcd was unreachable
+	DrillName         = "drill.json"          // the fault that a drill has injected here
+	DrillsName        = "drills.json"         // the results of past drills
+	TakingPlaceName   = "taking-place"        // this spare is replacing a master
+	OutsideName       = "outside.json"
+
+	EtcdLockName           = "etcd.lock"        // held while the member runs
+	EtcdIntentName         = "etcd-intent.json" // which cluster the member belongs to
+	EtcdAbsencesName       = "etcd-absences.json"
+	EtcdDiscardName        = "etcd-discard.json"
+	EtcdDivergedName       = "etcd-diverged.json"
+	EtcdExchangedName      = "etcd-exchanged.json"
+	EtcdFaultName          = "etcd-fault.json"
+	EtcdGenerationName     = "etcd-generation.json"
+	EtcdGenerationNextName = "etcd-generation-next.json"
+	EtcdGrowthName         = "etcd-growth.json"
+	EtcdOutdatedName       = "etcd-outdated.json"
+	EtcdRejoinName         = "etcd-rejoin.json"
+	EtcdStartingName       = "etcd-starting.json"
+)
+
+// EncryptionName, in the Kubernetes directory, has the key with which Secrets are encrypted.
+const EncryptionName = "encryption.yaml"
