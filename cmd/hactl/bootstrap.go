@@ -167,7 +167,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	}
 	return bootstrap.Config{
 		File: file, Layout: l, Name: c.String("name"),
-		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"),
+		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: l.Root != "",
 		Hactl: self, Podmaster: podmaster, Systemd: units,
 		Checks: &bootstrap.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {

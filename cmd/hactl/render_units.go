@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -89,7 +90,7 @@ func renderUnits(c *cli.Context, e *env) error {
 }
 
 // unitFilesOf renders the units that the flags ask for, and says whose they are.
-func unitFilesOf(c *cli.Context, cluster *config.Cluster, l layout.Layout, p master.Programs, on systemd.Options) (files []bootstrap.UnitFile, who string, err error) {
+func unitFilesOf(c *cli.Context, cluster *config.Cluster, l layout.Layout, p master.Programs, on systemd.Options) (files []units.File, who string, err error) {
 	listen := c.String("listen")
 	if c.Bool("worker") {
 		if listen == "" {

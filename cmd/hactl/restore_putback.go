@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -63,16 +64,16 @@ func putBack(c *cli.Context, e *env, aside string) error {
 			return err
 		}
 	}
-	var units bootstrap.Systemd
+	var host units.Host
 	if aside == "" && l.Root == "" {
 		installer, err := systemd.NewInstaller("", nil)
 		if err != nil {
 			return err
 		}
 		defer installer.Close()
-		units = installer
+		host = installer
 	}
-	done, err := undo.Run(c.Context, cmp.Or(nameOf(c, e), "this master"), units)
+	done, err := undo.Run(c.Context, cmp.Or(nameOf(c, e), "this master"), host)
 	if err != nil && exitcode.Of(err) != exitcode.Refused {
 		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again completes it")
 	}

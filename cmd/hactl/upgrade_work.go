@@ -100,7 +100,7 @@ func (w upgradeWorker) kubernetesWork(others map[string]func(context.Context, st
 type upgradeWorker struct {
 	upgradeTool
 	self  config.Master
-	units *systemd.Installer
+	units *systemd.Manager
 	spare bool // it runs none of the programs yet
 }
 
@@ -186,7 +186,7 @@ func (w upgradeWorker) restart(ctx context.Context, r upgrade.Record, part upgra
 	}
 	if part == upgrade.Controllers && slices.Contains(r.Broken(rollout.Down(report)), w.self.Name) {
 		for _, unit := range units { // no waiting: this master serves again only after the next part
-			if err := w.units.Restart(ctx, unit); err != nil {
+			if err := w.units.Restart(ctx, unit, false); err != nil {
 				return err
 			}
 		}

@@ -1,4 +1,7 @@
-// Package units describes supervised processes, and the interface of their supervisors. These
-// are in subpackages: child runs the processes itself (for hactl dev), and systemd controls
-// systemd's units over D-Bus (on real masters).
+// Package units describes supervised processes, and Host, the interface of whatever runs them.
+//
+//	Plan ──Host.Render──▶ Files ──Host.Install──▶ units that a Manager starts and stops
+//
+// The hosts are in subpackages: systemd controls systemd over D-Bus (on real machines), and child
+// runs the processes itself (for hactl dev). unitstest has the tests that all must pass.
 package units

@@ -55,8 +55,8 @@ type State struct {
 	LastExit string    `json:"lastExit"` // why the last process ended: "exit status 1", "signal: killed", "watchdog"
 }
 
-// Manager is the interface of the supervisors: systemd over D-Bus, or hactl's own over its
-// socket. Each call returns when the result is known, not when the job is queued.
+// Manager is the part of a Host that controls installed units.
+// Each call returns when the result is known, not when the job is queued.
 type Manager interface {
 	Units(ctx context.Context) ([]State, error)
 	Start(ctx context.Context, unit string) error

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Config is what the commands of this package need.
@@ -24,6 +25,11 @@ type Config struct {
 	// Without names masters that are not available when the cluster is created.
 	Without  []string
 	JoinOnly bool // never create a cluster
+	// Rejoin makes this machine a new member of the running cluster whose keys it has, without a
+	// rendezvous. The data of its previous member, if any, is moved aside.
+	Rejoin bool
+	// Elsewhere means that Layout has the files of another machine, whose address this one lacks.
+	Elsewhere bool
 	// InPlaceOf names a lost master that this machine replaces. Empty: it takes a free place, or
 	// becomes a spare.
 	InPlaceOf string
@@ -37,9 +43,9 @@ type Config struct {
 	DryRun    bool        // say what would be done, and change nothing
 	Restore   *Restore    // create the cluster from a backup; nil: create an empty one
 
-	Hactl, Podmaster string // the paths of this program and of podmaster
-	Systemd          Systemd
-	Checks           *Checks // nil: skip the checks
+	Hactl, Podmaster string     // the paths of this program and of podmaster
+	Systemd          units.Host // runs the units
+	Checks           *Checks    // nil: skip the checks
 	// Report asks the whole cluster for its status.
 	Report func(context.Context, *config.Cluster) (*status.Report, error)
 
@@ -55,12 +61,9 @@ type Config struct {
 	Logger   *slog.Logger // nil: nothing is logged
 }
 
-// Systemd is what the steps need of systemd; package units/systemd implements it.
-type Systemd interface {
-	Units
-	Files
-	Kill(ctx context.Context, name string) error
-	Version(context.Context) (int, error)
+// machineHost is a units.Host that is a whole machine, not a set of processes that shares one. It
+// needs root and the master's address, and may have a hardware watchdog.
+type machineHost interface {
 	UseHardwareWatchdog(context.Context) (string, error)
 	LeaveHardwareWatchdog(context.Context) error
 }

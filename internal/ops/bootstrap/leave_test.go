@@ -15,11 +15,12 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // recorder is a fake systemd that records its commands; other methods are not called.
 type recorder struct {
-	Systemd
+	units.Host
 	calls []string
 	// stopping is called before a unit is stopped; it can be nil.
 	stopping func(unit string)

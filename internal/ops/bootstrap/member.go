@@ -18,6 +18,9 @@ import (
 // intent gets this machine the permission to start a member: to create the cluster, or to take
 // the place that the cluster has added for it.
 func (r *run) intent(ctx context.Context) (string, error) {
+	if r.cfg.Rejoin {
+		return r.rejoin(ctx)
+	}
 	own, err := readLocalState(r.cfg.Layout, r.cluster)
 	if err != nil {
 		return "", err
@@ -44,6 +47,16 @@ func (r *run) intent(ctx context.Context) (string, error) {
 	default:
 		return "", fmt.Errorf("this machine is not a member, but was told to %s", n.Do)
 	}
+}
+
+// rejoin replaces this machine's member. The cluster may be another one than before, so its
+// generation is recorded.
+func (r *run) rejoin(ctx context.Context) (string, error) {
+	note, err := r.joinOrStandBy(ctx)
+	if err != nil || r.result.Spare {
+		return note, err
+	}
+	return note, r.recordGeneration(ctx)
 }
 
 // joinOrStandBy makes this machine a member, or a spare if all places are taken.

@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -26,7 +27,7 @@ func TestTheSandboxHasThePathsOfFlags(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := string(files[slices.IndexFunc(files, func(f UnitFile) bool { return f.Name == apiServerUnit })].Text)
+		text := string(files[slices.IndexFunc(files, func(f units.File) bool { return f.Name == apiServerUnit })].Text)
 		if !strings.Contains(text, c.has) || strings.Contains(text, c.lacks) {
 			t.Errorf("%+v:\n%s", c, text)
 		}

@@ -45,10 +45,10 @@ func (c *cardState) setFingerprint(ca string) {
 }
 
 // openRendezvous joins the rendezvous, where the next steps wait for the other machines. A
-// machine that is already a member or a spare needs nothing there, and its agent may be using the
-// port.
+// machine that is already a member or a spare, or rejoins, needs nothing there, and its agent may
+// be using the port.
 func (r *run) openRendezvous(ctx context.Context) (string, error) {
-	if r.card.phase() == rendezvous.Member || r.standsBy() {
+	if r.card.phase() == rendezvous.Member || r.standsBy() || r.cfg.Rejoin {
 		return "", nil
 	}
 	key, secrets, err := r.rendezvousKey()

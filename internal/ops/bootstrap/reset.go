@@ -264,8 +264,8 @@ func (r *resetting) backupDirs() (dirs []string) {
 }
 
 func (r *resetting) removeUnits(ctx context.Context) (string, error) {
-	if r.cfg.Layout.Root == "" {
-		if err := r.cfg.Systemd.LeaveHardwareWatchdog(ctx); err != nil {
+	if machine, whole := r.cfg.Systemd.(machineHost); whole {
+		if err := machine.LeaveHardwareWatchdog(ctx); err != nil {
 			return "", err
 		}
 	}

@@ -13,16 +13,15 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // bare is a fake systemd without units.
-type bare struct{ Systemd }
+type bare struct{ units.Host }
 
-func (bare) Rendered() ([]string, error)                         { return nil, nil }
-func (bare) LeaveHardwareWatchdog(context.Context) error         { return nil }
-func (bare) Remove(context.Context, ...string) error             { return nil }
-func (bare) Stop(context.Context, string) error                  { return nil }
-func (bare) UseHardwareWatchdog(context.Context) (string, error) { return "", nil }
+func (bare) Rendered() ([]string, error)             { return nil, nil }
+func (bare) Remove(context.Context, ...string) error { return nil }
+func (bare) Stop(context.Context, string) error      { return nil }
 
 // reset removes all keys, including those in temporary files of interrupted writes. The token
 // stays, and is mentioned while it is valid.

@@ -91,7 +91,7 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if err != nil {
 		return err
 	}
-	outdated, err := r.cfg.Systemd.Changed(map[string][]byte{etcdUnit: all[etcdUnit]})
+	outdated, err := r.cfg.Systemd.Outdated(map[string][]byte{etcdUnit: all[etcdUnit]})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // installer is a fake systemd whose unit files can be outdated.
@@ -19,9 +21,11 @@ type installer struct {
 	installed []string
 }
 
-func (i *installer) Version(context.Context) (int, error) { return 252, nil }
+func (i *installer) Render(_ context.Context, p units.Plan) ([]units.File, error) {
+	return systemd.RenderPlan(p, systemd.Options{Version: 252})
+}
 
-func (i *installer) Changed(want map[string][]byte) ([]string, error) {
+func (i *installer) Outdated(want map[string][]byte) ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(name string) bool { return !slices.Contains(i.outdated, name) }), nil
 }
 

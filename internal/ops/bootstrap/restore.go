@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
@@ -26,7 +27,6 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // The further steps of a restore.
@@ -335,7 +335,7 @@ func (c *command) quiet(ctx context.Context) (string, error) {
 			case <-stopping.Done():
 				return
 			case <-time.After(drainTime):
-				_ = c.cfg.Systemd.Kill(stopping, systemd.FileName(master.APIServer)) // if this fails, systemd's own time limit ends it
+				_ = c.cfg.Systemd.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
 			}
 		}
 	}()

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,6 +34,8 @@ import (
 // machine is a machine in a folder. Its supervisor runs a real etcd member, and only pretends to
 // run the other units.
 type machine struct {
+	units.Host // the methods that no step uses
+
 	t       *testing.T
 	name    string
 	cluster *config.Cluster
@@ -148,11 +151,11 @@ func (m *machine) Stop(_ context.Context, unit string) error {
 	return nil
 }
 
-func (m *machine) Restart(ctx context.Context, unit string) error {
+func (m *machine) Restart(ctx context.Context, unit string, _ bool) error {
 	return errors.Join(m.Stop(ctx, unit), m.Start(ctx, unit))
 }
-func (m *machine) Kill(context.Context, string) error   { return nil }
-func (m *machine) Reload(context.Context, string) error { return nil }
+func (m *machine) Signal(context.Context, string, syscall.Signal) error { return nil }
+func (m *machine) Reload(context.Context, string) error                 { return nil }
 
 func (m *machine) State(_ context.Context, unit string) (units.State, error) {
 	m.mu.Lock()
@@ -163,7 +166,7 @@ func (m *machine) State(_ context.Context, unit string) (units.State, error) {
 	return units.State{Name: unit, Active: units.Active}, nil
 }
 
-func (m *machine) Changed(want map[string][]byte) (names []string, err error) {
+func (m *machine) Outdated(want map[string][]byte) (names []string, err error) {
 	for name, text := range want {
 		if !bytes.Equal(m.files[name], text) {
 			names = append(names, name)
@@ -177,12 +180,12 @@ func (m *machine) Install(_ context.Context, want map[string][]byte) error {
 	maps.Copy(m.files, want)
 	return nil
 }
-func (m *machine) Enable(context.Context, ...string) error             { return nil }
-func (m *machine) Disable(context.Context, ...string) error            { return nil }
-func (m *machine) Remove(context.Context, ...string) error             { return nil }
-func (m *machine) Version(context.Context) (int, error)                { return 257, nil }
-func (m *machine) UseHardwareWatchdog(context.Context) (string, error) { return "", nil }
-func (m *machine) LeaveHardwareWatchdog(context.Context) error         { return nil }
+func (m *machine) Enable(context.Context, ...string) error  { return nil }
+func (m *machine) Disable(context.Context, ...string) error { return nil }
+func (m *machine) Remove(context.Context, ...string) error  { return nil }
+func (m *machine) Render(_ context.Context, p units.Plan) ([]units.File, error) {
+	return systemd.RenderPlan(p, systemd.Options{Version: 257})
+}
 func (m *machine) report(context.Context, *config.Cluster) (*status.Report, error) {
 	return nil, errCut
 }

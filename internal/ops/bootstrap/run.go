@@ -158,7 +158,7 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed, err := r.cfg.Systemd.Changed(want)
+	changed, err := r.cfg.Systemd.Outdated(want)
 	if err != nil {
 		return err
 	}

@@ -98,12 +98,6 @@ func (r *run) standBy(ctx context.Context) (string, error) {
 	return "all places are taken: this machine is a spare", nil
 }
 
-// spareTarget renders a target that only starts the agent. With other units, a boot would start a
-// member that has no permission to run.
-func (r *run) spareTarget() ([]byte, error) {
-	return systemd.RenderTarget(Target, "hactl: a spare of cluster "+r.cluster.Name, systemd.FileName(master.Agent))
-}
-
 // takeOver replaces a lost master. It holds the restart lock, so that meanwhile nobody restarts a
 // member and no other spare does the same.
 func (r *run) takeOver(ctx context.Context, admin *etcdcluster.Admin) (string, error) {

@@ -161,7 +161,7 @@ func TestSpareReplacesOnlyALostMaster(t *testing.T) {
 
 // starting is a fake systemd that reports each start.
 type starting struct {
-	Systemd
+	units.Host
 	told func(unit string)
 }
 

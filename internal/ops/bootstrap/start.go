@@ -100,7 +100,7 @@ func (r *run) restart(ctx context.Context, name string) error {
 	// would keep accepting new ones, which would wait that long.
 	otherFrontDoors := len(r.cluster.Masters) > 1
 	if name != Socket && (name != service || !otherFrontDoors) {
-		if err := r.cfg.Systemd.Restart(ctx, name); err != nil {
+		if err := r.cfg.Systemd.Restart(ctx, name, false); err != nil {
 			return r.unitError(ctx, name, err)
 		}
 		return r.journal.restarted(name)

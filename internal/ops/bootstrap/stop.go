@@ -4,16 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/hactl/hactl/internal/units"
 )
 
 // stop stops units, one after the other.
 func (c *command) stop(ctx context.Context, names ...string) error {
-	for _, name := range names {
-		if err := c.cfg.Systemd.Stop(ctx, name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return units.StopInstalled(ctx, c.cfg.Systemd, names...)
 }
 
 // stopAll stops every unit of hactl. The socket goes first, since it would start its service

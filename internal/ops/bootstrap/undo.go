@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // ErrUndone is returned by PlanUndo if the last restore has been undone already.
@@ -124,7 +125,7 @@ type Undone struct {
 // Run puts everything back on the master called name. It first stops and disables the units in
 // systemd; if that is nil, it refuses while the member runs. If it is interrupted, planning and
 // running it again completes it.
-func (u *Undo) Run(ctx context.Context, name string, systemd Systemd) (done Undone, err error) {
+func (u *Undo) Run(ctx context.Context, name string, systemd units.Host) (done Undone, err error) {
 	l := u.layout
 	member := etcdcluster.Config{Name: name, StateDir: l.State(), DataDir: l.EtcdData()}
 	unlock, err := steps.Lock(l.State())
@@ -175,6 +176,9 @@ func (u *Undo) Run(ctx context.Context, name string, systemd Systemd) (done Undo
 // refuseMixedState refuses to start a master's old data with the keys that an unfinished restore has
 // installed, and to start in the middle of an undo.
 func (r *run) refuseMixedState() error {
+	if r.cfg.Rejoin {
+		return nil // the old data is not started
+	}
 	l := r.cfg.Layout
 	if restore := r.cfg.Restore; restore != nil {
 		if there, err := Restored(l, restore.Backup, restore.Again); err != nil || !there {

@@ -19,47 +19,22 @@ const (
 	Socket = "hactl-lb.socket" // keeps accepting connections to the front door while its balancer restarts
 )
 
-// Units controls units by their full names.
-type Units interface {
-	Start(ctx context.Context, name string) error
-	Stop(ctx context.Context, name string) error
-	Restart(ctx context.Context, name string) error
-	Reload(ctx context.Context, name string) error
-	State(ctx context.Context, name string) (units.State, error)
-}
-
-// Files installs and removes unit files.
-type Files interface {
-	Changed(want map[string][]byte) ([]string, error)
-	Installed(name string) ([]byte, error)
-	Rendered() ([]string, error) // the unit files that hactl wrote
-	Install(ctx context.Context, want map[string][]byte) error
-	Enable(ctx context.Context, names ...string) error
-	Disable(ctx context.Context, names ...string) error
-	Remove(ctx context.Context, names ...string) error
-}
-
-// unitFiles renders this master's units for the running systemd, and returns them with their
-// starting order.
+// unitFiles renders this master's units for its host, and returns them with their starting order.
 func (r *run) unitFiles(ctx context.Context) (map[string][]byte, []string, error) {
-	version, err := r.cfg.Systemd.Version(ctx)
+	plan, err := Plan(r.cluster, r.self.Name, r.cfg.Layout, r.programs())
 	if err != nil {
 		return nil, nil, err
 	}
-	on := systemd.Options{Version: version, NoUserNamespaces: systemd.NoUserNamespaces("")}
-	files, err := RenderUnits(r.cluster, r.self.Name, r.cfg.Layout, r.programs(), on)
-	if err != nil {
-		return nil, nil, err
+	if r.cluster.HasSpares() && r.card.phase() != rendezvous.Member {
+		// It may turn out to be a spare, whose boot must not start a member.
+		plan.Description, plan.Only = "hactl: a spare of cluster "+r.cluster.Name, []string{master.Agent}
 	}
-	want, order := map[string][]byte{}, []string(nil)
+	files, err := r.cfg.Systemd.Render(ctx, plan)
+	var order []string
 	for _, f := range files {
-		want[f.Name] = f.Text
 		order = append(order, f.Name)
 	}
-	if r.cluster.HasSpares() && r.card.phase() != rendezvous.Member { // it may turn out to be a spare
-		want[Target], err = r.spareTarget()
-	}
-	return want, order, err
+	return units.ByName(files), order, err
 }
 
 // units installs the unit files. They are enabled later, when this machine may be a member;
@@ -74,7 +49,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 	if err := r.pinKubernetes(ctx); err != nil {
 		return "", err
 	}
-	changed, err := r.cfg.Systemd.Changed(want)
+	changed, err := r.cfg.Systemd.Outdated(want)
 	if err != nil {
 		return "", err
 	}
@@ -103,10 +78,11 @@ func (r *run) units(ctx context.Context) (string, error) {
 	if len(changed) == 0 {
 		note = fmt.Sprintf("%d unit files are as they should be", len(want))
 	}
-	if r.cfg.Layout.Root != "" {
-		return note, nil // do not change the host itself
+	machine, whole := r.cfg.Systemd.(machineHost)
+	if !whole {
+		return note, nil
 	}
-	more, err := r.cfg.Systemd.UseHardwareWatchdog(ctx)
+	more, err := machine.UseHardwareWatchdog(ctx)
 	if more != "" {
 		note += "; " + more
 	}

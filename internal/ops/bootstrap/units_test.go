@@ -250,7 +250,7 @@ func (r *runner) State(context.Context, string) (units.State, error) {
 	return units.State{Active: units.Active, MainPID: 100 + r.pid}, nil
 }
 
-func (r *runner) Restart(_ context.Context, name string) error {
+func (r *runner) Restart(_ context.Context, name string, _ bool) error {
 	r.calls = append(r.calls, "restart "+name)
 	return nil
 }
@@ -318,7 +318,7 @@ func (f *full) State(_ context.Context, name string) (units.State, error) {
 	return units.State{Active: units.Active}, nil
 }
 
-func (f *full) Restart(_ context.Context, name string) error {
+func (f *full) Restart(_ context.Context, name string, _ bool) error {
 	if strings.HasPrefix(name, master.Podmaster) {
 		return errors.New("job failed")
 	}

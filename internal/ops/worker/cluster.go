@@ -103,7 +103,7 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 // Fetch updates this worker's list of masters, which its balancer uses, and returns the files
 // that changed. While the cluster's CA is being replaced, it also updates the kubelet's
 // certificates; it does that on masters, too, but leaves their other files alone.
-func Fetch(ctx context.Context, l layout.Layout, units Systemd) (changed []string, err error) {
+func Fetch(ctx context.Context, l layout.Layout, host units.Host) (changed []string, err error) {
 	r, err := Read(l)
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "hactl has not set up this machine as a worker").WithHint("hactl join --worker")
@@ -122,7 +122,7 @@ func Fetch(ctx context.Context, l layout.Layout, units Systemd) (changed []strin
 			return changed, err
 		}
 	}
-	if err := followCA(ctx, l, api, data[joining.KeySigner], units); err != nil {
+	if err := followCA(ctx, l, api, data[joining.KeySigner], host); err != nil {
 		return changed, exitcode.Errorf(exitcode.Failed, "the kubelet cannot switch to the cluster's new CA: %w", err).
 			WithHint("hactl join --worker, without a token, if this machine joined with an earlier hactl")
 	}
@@ -131,7 +131,7 @@ func Fetch(ctx context.Context, l layout.Layout, units Systemd) (changed []strin
 
 // followCA makes the kubelet use certificates of the current CA, and trust all CAs that the
 // masters trust.
-func followCA(ctx context.Context, l layout.Layout, api *apiclient.Client, signer string, all Systemd) error {
+func followCA(ctx context.Context, l layout.Layout, api *apiclient.Client, signer string, all units.Host) error {
 	block, _ := pem.Decode([]byte(signer))
 	if block == nil {
 		return nil // the masters run a release that cannot replace the CA
@@ -148,7 +148,7 @@ func followCA(ctx context.Context, l layout.Layout, api *apiclient.Client, signe
 	if err != nil || s.Active == units.Inactive || !changedSince(s.Since, append(nodecert.Renewed(folder), caFile(l))...) {
 		return err
 	}
-	return all.Restart(ctx, kubeletUnit) // its pods keep running
+	return all.Restart(ctx, kubeletUnit, false) // its pods keep running
 }
 
 // keep writes the files from the masters that differ. Whoever may write ConfigMaps in kube-system

@@ -185,7 +185,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	changed, err := r.cfg.Systemd.Changed(units)
+	changed, err := r.cfg.Systemd.Outdated(units)
 	if err != nil {
 		return "", err
 	}
@@ -197,11 +197,12 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, name := range started {
-		start := r.cfg.Systemd.Start
 		if name == balancerName+".service" && slices.Contains(changed, name) {
-			start = r.cfg.Systemd.Restart // no connection is refused, because the socket stays open
+			err = r.cfg.Systemd.Restart(ctx, name, false) // no connection is refused, because the socket stays open
+		} else {
+			err = r.cfg.Systemd.Start(ctx, name)
 		}
-		if err := start(ctx, name); err != nil {
+		if err != nil {
 			return "", err
 		}
 	}
@@ -275,7 +276,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if s.Active != units.Inactive && changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")) {
-		return "restarted: its configuration changed", r.cfg.Systemd.Restart(ctx, kubeletUnit)
+		return "restarted: its configuration changed", r.cfg.Systemd.Restart(ctx, kubeletUnit, false)
 	}
 	return r.kubelet + " " + r.version + " runs", r.cfg.Systemd.Start(ctx, kubeletUnit)
 }

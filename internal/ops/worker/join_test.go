@@ -38,11 +38,12 @@ const token = "abcdef.0123456789abcdef"
 // kubelet, runtime and API server.
 type world struct {
 	*testing.T
-	pki    string // the cluster's folder
-	port   int    // of its front door
-	ticket joining.Ticket
-	cfg    Config
-	talk   bytes.Buffer
+	units.Host        // the methods that workers do not use
+	pki        string // the cluster's folder
+	port       int    // of its front door
+	ticket     joining.Ticket
+	cfg        Config
+	talk       bytes.Buffer
 
 	mu     sync.Mutex
 	nodes  map[string]map[string]any
@@ -204,7 +205,7 @@ func (w *world) Start(_ context.Context, name string) error {
 	return errors.Join(err, os.WriteFile(l.Kubeconfig("kubelet"), text, 0o600))
 }
 
-func (w *world) Restart(ctx context.Context, name string) error {
+func (w *world) Restart(ctx context.Context, name string, _ bool) error {
 	w.mu.Lock()
 	delete(w.active, name)
 	w.calls = append(w.calls, "stop "+name)
@@ -229,7 +230,7 @@ func (w *world) State(_ context.Context, name string) (units.State, error) {
 	return units.State{}, units.ErrNoUnit
 }
 
-func (w *world) Changed(want map[string][]byte) (changed []string, err error) {
+func (w *world) Outdated(want map[string][]byte) (changed []string, err error) {
 	for name, text := range want {
 		if !bytes.Equal(w.units[name], text) {
 			changed = append(changed, name)

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Leave removes this node from its cluster: its pods are stopped, the masters delete the Node
@@ -53,7 +54,7 @@ func (r *run) leaving() []steps.Step {
 
 // stop stops the kubelet, which would restart pods, and then the pods.
 func (r *run) stop(ctx context.Context) (string, error) {
-	if err := r.cfg.Systemd.Stop(ctx, kubeletUnit); err != nil {
+	if err := units.StopInstalled(ctx, r.cfg.Systemd, kubeletUnit); err != nil {
 		return "", err
 	}
 	if err := r.cfg.Systemd.Disable(ctx, kubeletUnit); err != nil {
@@ -110,7 +111,7 @@ func (r *run) stopBalancer(ctx context.Context) (string, error) {
 		names = append(names, balancerName+".socket", balancerName+".service")
 	}
 	for _, name := range names {
-		if err := r.cfg.Systemd.Stop(ctx, name); err != nil {
+		if err := units.StopInstalled(ctx, r.cfg.Systemd, name); err != nil {
 			return "", err
 		}
 	}
@@ -171,9 +172,9 @@ func (r *run) ownFiles() (paths []string) {
 
 func (r *run) wipe(ctx context.Context, paths []string) error {
 	if !r.record.Master {
-		units, err := r.cfg.Systemd.Rendered()
+		names, err := r.cfg.Systemd.Rendered()
 		if err == nil {
-			err = r.cfg.Systemd.Remove(ctx, units...)
+			err = r.cfg.Systemd.Remove(ctx, names...)
 		}
 		if err != nil {
 			return err

@@ -53,7 +53,7 @@ type Config struct {
 
 	Hactl   string   // the path of this program
 	Ignore  []string // names of checks whose errors are ignored
-	Systemd Systemd
+	Systemd units.Host
 	// Balancer renders the units of a balancer that listens on the given address.
 	Balancer func(ctx context.Context, c *config.Cluster, listen string) (map[string][]byte, error)
 
@@ -61,20 +61,6 @@ type Config struct {
 	// commands there.
 	Journaled func(step, state string)
 	Progress  io.Writer // nil: none
-}
-
-// Systemd is what the steps need of systemd; package units/systemd implements it.
-type Systemd interface {
-	Start(ctx context.Context, name string) error
-	Stop(ctx context.Context, name string) error
-	Restart(ctx context.Context, name string) error
-	State(ctx context.Context, name string) (units.State, error)
-	Changed(want map[string][]byte) ([]string, error)
-	Install(ctx context.Context, want map[string][]byte) error
-	Enable(ctx context.Context, names ...string) error
-	Disable(ctx context.Context, names ...string) error
-	Remove(ctx context.Context, names ...string) error
-	Rendered() ([]string, error)
 }
 
 // Result is the result of a command. Its JSON is a contract (docs/workers.md).

@@ -13,6 +13,7 @@ import (
 var (
 	_ units.Manager = (*Supervisor)(nil)
 	_ units.Manager = (*Client)(nil)
+	_ units.Host    = (*Host)(nil)
 )
 
 func awaitOpen(t *testing.T, socket string) {

@@ -1,7 +1,7 @@
 // Package systemd renders units.Units as hardened systemd units, and controls them.
 //
-//	units.Unit + Sandbox ──Render──▶ /etc/systemd/system/NAME.service
-//	units.Manager        ──Manager─▶ D-Bus ─▶ systemd: jobs, whose results are awaited
+//	units.Plan ──RenderPlan─▶ /etc/systemd/system/NAME.service, each with its Sandbox
+//	units.Host ──Manager────▶ D-Bus ─▶ systemd: jobs, whose results are awaited
 //
 // The rendered units have these properties:
 //

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
@@ -25,32 +23,14 @@ import (
 // UnitDir is the folder of a machine's own unit files.
 const UnitDir = "/etc/systemd/system"
 
-// Installer installs unit files, and starts and stops units. Unlike a Manager, it uses complete
-// names, such as "hactl-lb.socket". It needs root.
-type Installer struct {
-	dir string
-	m   *Manager
+// NewInstaller returns a Manager for any unit.
+func NewInstaller(dir string, log *slog.Logger) (*Manager, error) {
+	return New(Config{Dir: dir, Logger: log})
 }
-
-// NewInstaller returns an Installer for the files in dir (empty: UnitDir). It connects with the
-// first call.
-func NewInstaller(dir string, log *slog.Logger) (*Installer, error) {
-	if dir == "" {
-		dir = UnitDir
-	}
-	m, err := New(Config{Logger: log})
-	if err != nil {
-		return nil, err
-	}
-	return &Installer{dir: dir, m: m}, nil
-}
-
-// Close ends the connection to systemd; a later call opens a new one.
-func (in *Installer) Close() { in.m.Close() }
 
 // Version returns systemd's major version, such as 252.
-func (in *Installer) Version(ctx context.Context) (int, error) {
-	conn, err := in.m.bus(ctx)
+func (m *Manager) Version(ctx context.Context) (int, error) {
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -79,11 +59,11 @@ func MajorVersion(version string) int {
 	return n
 }
 
-// Changed lists the files in want that are missing or differ, by name.
-func (in *Installer) Changed(want map[string][]byte) ([]string, error) {
+// Outdated lists the files in want that are missing or differ, by name.
+func (m *Manager) Outdated(want map[string][]byte) ([]string, error) {
 	var changed []string
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		have, err := os.ReadFile(filepath.Join(in.dir, name))
+		have, err := os.ReadFile(filepath.Join(m.dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -95,8 +75,8 @@ func (in *Installer) Changed(want map[string][]byte) ([]string, error) {
 }
 
 // Installed returns the unit file with that name, or nil if there is none.
-func (in *Installer) Installed(name string) ([]byte, error) {
-	text, err := os.ReadFile(filepath.Join(in.dir, name))
+func (m *Manager) Installed(name string) ([]byte, error) {
+	text, err := os.ReadFile(filepath.Join(m.dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -107,8 +87,8 @@ func (in *Installer) Installed(name string) ([]byte, error) {
 const rendered = "Rendered by hactl; changes are lost."
 
 // Rendered lists the unit files that were rendered by this package, by name.
-func (in *Installer) Rendered() ([]string, error) {
-	entries, err := os.ReadDir(in.dir)
+func (m *Manager) Rendered() ([]string, error) {
+	entries, err := os.ReadDir(m.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -117,7 +97,7 @@ func (in *Installer) Rendered() ([]string, error) {
 		if !e.Type().IsRegular() {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(in.dir, e.Name()))
+		text, err := os.ReadFile(filepath.Join(m.dir, e.Name()))
 		if err != nil {
 			return nil, err
 		}
@@ -129,18 +109,18 @@ func (in *Installer) Rendered() ([]string, error) {
 }
 
 // Install writes the files that differ, and reloads systemd. It neither enables nor starts units.
-func (in *Installer) Install(ctx context.Context, want map[string][]byte) error {
-	changed, err := in.Changed(want)
+func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
+	changed, err := m.Outdated(want)
 	if err != nil {
 		return err
 	}
 	for _, name := range changed {
-		if err := WriteUnit(filepath.Join(in.dir, name), want[name]); err != nil {
+		if err := WriteUnit(filepath.Join(m.dir, name), want[name]); err != nil {
 			return fmt.Errorf("install %s: %w", name, err)
 		}
 	}
 	// Reload even if no file differs: an earlier run may have been interrupted before it did.
-	return in.reload(ctx)
+	return m.reload(ctx)
 }
 
 // WriteUnit writes a unit file that everybody can read, because systemd shows its content to
@@ -161,8 +141,8 @@ func WriteUnit(path string, text []byte) error {
 
 // Enable makes the units start at boot. The next boot would not need the reload, but without it
 // newer versions of systemd print a warning at each use of systemctl.
-func (in *Installer) Enable(ctx context.Context, names ...string) error {
-	conn, err := in.m.bus(ctx)
+func (m *Manager) Enable(ctx context.Context, names ...string) error {
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return err
 	}
@@ -173,12 +153,12 @@ func (in *Installer) Enable(ctx context.Context, names ...string) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return in.reload(ctx)
+	return m.reload(ctx)
 }
 
 // Disable prevents the units from starting at boot. Units that are not installed are ignored.
-func (in *Installer) Disable(ctx context.Context, names ...string) error {
-	conn, err := in.m.bus(ctx)
+func (m *Manager) Disable(ctx context.Context, names ...string) error {
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return err
 	}
@@ -189,24 +169,24 @@ func (in *Installer) Disable(ctx context.Context, names ...string) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return in.reload(ctx)
+	return m.reload(ctx)
 }
 
 // Remove disables the units and deletes their files. They must be stopped.
-func (in *Installer) Remove(ctx context.Context, names ...string) error {
-	if err := in.Disable(ctx, names...); err != nil {
+func (m *Manager) Remove(ctx context.Context, names ...string) error {
+	if err := m.Disable(ctx, names...); err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := os.Remove(filepath.Join(in.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(filepath.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return in.reload(ctx)
+	return m.reload(ctx)
 }
 
-func (in *Installer) reload(ctx context.Context) error {
-	conn, err := in.m.bus(ctx)
+func (m *Manager) reload(ctx context.Context) error {
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return err
 	}
@@ -216,105 +196,22 @@ func (in *Installer) reload(ctx context.Context) error {
 	return nil
 }
 
-// Start starts a unit, and returns when systemd knows the result. A service with Type=notify then
-// serves.
-func (in *Installer) Start(ctx context.Context, name string) error {
-	return in.job(ctx, "start", name, (*dbus.Conn).StartUnitContext)
-}
-
-// Stop stops a unit, and returns when it has stopped. A unit that is not installed counts as
-// stopped.
-func (in *Installer) Stop(ctx context.Context, name string) error {
-	s, err := in.State(ctx, name)
-	if errors.Is(err, units.ErrNoUnit) || err == nil && s.Active == units.Inactive {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if err := in.job(ctx, "stop", name, (*dbus.Conn).StopUnitContext); err != nil {
-		return err
-	}
-	// It was stopped on purpose. However its process exited, that must not make the machine
-	// degraded.
-	if s, err := in.State(ctx, name); err == nil && s.Active == units.Failed {
-		if conn, err := in.m.bus(ctx); err == nil {
-			_ = conn.ResetFailedUnitContext(ctx, name)
-		}
-	}
-	return nil
-}
-
-// Kill kills all processes of a unit at once. It is for a unit that takes too long to stop.
-func (in *Installer) Kill(ctx context.Context, name string) error {
-	conn, err := in.m.bus(ctx)
-	if err != nil {
-		return err
-	}
-	if err := conn.KillUnitWithTarget(ctx, name, dbus.All, int32(syscall.SIGKILL)); err != nil {
-		return fmt.Errorf("kill %s: %w", name, err)
-	}
-	return nil
-}
-
-// Restart stops and starts a unit, and returns like Start.
-func (in *Installer) Restart(ctx context.Context, name string) error {
-	return in.job(ctx, "restart", name, (*dbus.Conn).RestartUnitContext)
-}
-
 // Reload makes a unit load its changed configuration without a restart, with its ExecReload. It
 // returns after the unit was told, not when it has finished.
-func (in *Installer) Reload(ctx context.Context, name string) error {
-	return in.job(ctx, "reload", name, (*dbus.Conn).ReloadUnitContext)
-}
-
-type queueFunc func(*dbus.Conn, context.Context, string, string, chan<- string) (int, error)
-
-func (in *Installer) job(ctx context.Context, what, name string, queue queueFunc) error {
-	conn, err := in.m.bus(ctx)
-	if err != nil {
+func (m *Manager) Reload(ctx context.Context, unit string) error {
+	return m.job(ctx, "reload", unit, func(c *dbus.Conn, ch chan<- string) error {
+		_, err := c.ReloadUnitContext(ctx, FileName(unit), "replace", ch)
 		return err
-	}
-	// A failed unit may not start because of the start limit, so reset it.
-	if s, err := in.State(ctx, name); err == nil && s.Active == units.Failed {
-		_ = conn.ResetFailedUnitContext(ctx, name)
-	}
-	result := make(chan string, 1)
-	if _, err := queue(conn, ctx, name, "replace", result); err != nil {
-		return fmt.Errorf("%s %s: %w", what, name, err)
-	}
-	for {
-		select {
-		case r := <-result:
-			if r == "done" || r == "skipped" {
-				return nil
-			}
-			return in.failed(ctx, what, name, r)
-		case <-time.After(time.Second):
-			if !conn.Connected() {
-				return fmt.Errorf("%s %s: the result is not known: %w", what, name, ErrNoSystemd)
-			}
-		case <-ctx.Done():
-			return fmt.Errorf("%s %s: no result yet: %w", what, name, ctx.Err())
-		}
-	}
+	})
 }
 
-func (in *Installer) failed(ctx context.Context, what, name, result string) error {
-	why := "job " + result
-	if s, err := in.State(ctx, name); err == nil && s.LastExit != "" {
-		why += ", " + s.LastExit
-	}
-	return fmt.Errorf("%s %s: %s; see journalctl -u %s", what, name, why, name)
-}
-
-// State returns the state of a unit, or ErrNoUnit if it is not installed.
-func (in *Installer) State(ctx context.Context, name string) (units.State, error) {
-	conn, err := in.m.bus(ctx)
+// State returns the state of a unit, or ErrNoUnit if it is not installed, or masked.
+func (m *Manager) State(ctx context.Context, name string) (units.State, error) {
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return units.State{}, err
 	}
-	props, err := conn.GetAllPropertiesContext(ctx, name)
+	props, err := conn.GetAllPropertiesContext(ctx, FileName(name))
 	if err != nil {
 		return units.State{}, fmt.Errorf("ask for %s: %w", name, err)
 	}

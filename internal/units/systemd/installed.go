@@ -12,7 +12,7 @@ func ContainerRuntimes() []string {
 	return []string{"containerd.service", "crio.service", "docker.service", "cri-docker.service"}
 }
 
-// Starter is the part of Installer that StartInstalled needs.
+// Starter is the part of a units.Host that StartInstalled needs.
 type Starter interface {
 	State(ctx context.Context, name string) (units.State, error)
 	Enable(ctx context.Context, names ...string) error

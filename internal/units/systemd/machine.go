@@ -62,11 +62,11 @@ func RenderRuntimeWatchdog() []byte {
 // UseHardwareWatchdog lets the hardware watchdog, if there is one, reset the host when systemd
 // hangs, from now on and after each boot. It does not change a watchdog that somebody else has
 // set up. It returns a description of what it did, or an empty string if it did nothing.
-func (in *Installer) UseHardwareWatchdog(ctx context.Context) (string, error) {
+func (m *Manager) UseHardwareWatchdog(ctx context.Context) (string, error) {
 	if has, err := HasHardwareWatchdog(); err != nil || !has {
 		return "", err
 	}
-	conn, err := in.m.bus(ctx)
+	conn, err := m.bus(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -101,7 +101,7 @@ func useWatchdog(file string, inUse bool) (bool, error) {
 
 // LeaveHardwareWatchdog removes what UseHardwareWatchdog wrote. It does not change what others
 // have set up.
-func (in *Installer) LeaveHardwareWatchdog(ctx context.Context) error {
+func (m *Manager) LeaveHardwareWatchdog(ctx context.Context) error {
 	err := os.Remove(RuntimeWatchdogFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,10 +24,12 @@ var ErrNoSystemd = errors.New("systemd does not answer")
 // Config describes which units a Manager controls.
 type Config struct {
 	Units  []string     // names without ".service", in the order of Units' answer
+	Dir    string       // of the unit files; empty: UnitDir
 	Logger *slog.Logger // nil: nothing is logged
 }
 
-// Manager controls units of this host over D-Bus. It implements units.Manager, and needs root.
+// Manager installs the units of this machine, and controls them over D-Bus. It implements
+// units.Host, and needs root.
 //
 // While Run follows systemd's signals, Units answers from memory, and only asks systemd about
 // changed units. Otherwise it asks about all units each time.
@@ -37,6 +40,7 @@ type Config struct {
 // systemd itself forgets it.
 type Manager struct {
 	units []string
+	dir   string
 	log   *slog.Logger
 
 	mu      sync.Mutex
@@ -51,7 +55,7 @@ func New(cfg Config) (*Manager, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = logging.Discard()
 	}
-	m := &Manager{units: cfg.Units, log: cfg.Logger, last: map[string]string{}}
+	m := &Manager{units: cfg.Units, dir: cmp.Or(cfg.Dir, UnitDir), log: cfg.Logger, last: map[string]string{}}
 	for _, u := range cfg.Units {
 		if !unitName.MatchString(u) {
 			return nil, fmt.Errorf("unit %q: not a unit's name", u)
@@ -182,10 +186,13 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 		_, err := c.StopUnitContext(ctx, FileName(unit), "replace", ch)
 		return err
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		return m.forgive(ctx, unit) // a unit that was stopped with SIGKILL counts as stopped, not as failed
 	}
-	return m.forgive(ctx, unit) // a unit that was stopped with SIGKILL counts as stopped, not as failed
+	if _, s, unknown := m.find(ctx, unit); unknown == nil && s.Active == units.Inactive {
+		return nil // systemd has no job for an inactive unit whose file is invalid
+	}
+	return err
 }
 
 // Restart stops the unit, with force by SIGKILL, and starts it. It returns when the unit is

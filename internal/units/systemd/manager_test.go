@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-var _ units.Manager = (*Manager)(nil)
+var _ units.Host = (*Manager)(nil)
 
 func TestStateOf(t *testing.T) {
 	at := time.UnixMicro(1_800_000_000_000_000)

@@ -33,8 +33,14 @@ type Options struct {
 
 var unitName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?$`)
 
-// FileName returns the name of the unit's file.
-func FileName(unit string) string { return unit + ".service" }
+// FileName returns the name of a unit's file: a name without a type is that of a service.
+func FileName(unit string) string {
+	switch filepath.Ext(unit) {
+	case ".service", ".socket", ".target", ".timer":
+		return unit
+	}
+	return unit + ".service"
+}
 
 // Render returns the unit file of u, or all errors if it cannot be written as a unit file.
 func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {

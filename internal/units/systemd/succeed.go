@@ -12,7 +12,7 @@ import (
 // than the balancer's own limit.
 const succession = 35 * time.Second
 
-// Reloader is the part of Installer that Succeed needs.
+// Reloader is the part of a units.Host that Succeed needs.
 type Reloader interface {
 	Reload(ctx context.Context, name string) error
 	State(ctx context.Context, name string) (units.State, error)
@@ -49,5 +49,5 @@ func Succeed(ctx context.Context, systemd Reloader, name string) error {
 // Succeed calls the function of the same name for one of the Manager's units.
 func (m *Manager) Succeed(ctx context.Context, unit string) error {
 	defer m.touched(unit)
-	return Succeed(ctx, &Installer{m: m}, FileName(unit))
+	return Succeed(ctx, m, FileName(unit))
 }

@@ -1,0 +1,68 @@
+package systemd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hactl/hactl/internal/units"
+)
+
+// Render implements units.Host, for the running systemd and kernel.
+func (m *Manager) Render(ctx context.Context, p units.Plan) ([]units.File, error) {
+	version, err := m.Version(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return RenderPlan(p, Options{Version: version, NoUserNamespaces: NoUserNamespaces("")})
+}
+
+// RenderPlan returns the unit files of p in starting order, for the systemd and kernel that on
+// describes. The target comes last.
+func RenderPlan(p units.Plan, on Options) ([]units.File, error) {
+	on.Target = p.Target
+	var files []units.File
+	for _, s := range p.Services {
+		box := sandboxFor(p, s)
+		if s.Socket != nil {
+			box.SocketUnit = s.Name + ".socket"
+			text, err := RenderSocket(s.Name, s.Socket.Description, p.Target, s.Socket.Addresses...)
+			if err != nil {
+				return nil, err
+			}
+			files = append(files, units.File{Name: box.SocketUnit, Text: text})
+		}
+		s.LogFile, on.Fingerprint = "", s.Fingerprint // log to the journal
+		text, err := Render(s.Unit, box, on)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, units.File{Name: FileName(s.Name), Text: text})
+	}
+	if p.Target == "" {
+		return files, nil
+	}
+	var wants []string
+	for _, f := range files {
+		if len(p.Only) == 0 || slices.ContainsFunc(p.Only, func(unit string) bool { return FileName(unit) == f.Name }) {
+			wants = append(wants, f.Name)
+		}
+	}
+	text, err := RenderTarget(p.Target, p.Description, wants...)
+	if err != nil {
+		return nil, err
+	}
+	return append(files, units.File{Name: p.Target, Text: text}), nil
+}
+
+// sandboxFor adds the paths from the configuration to the service's standard sandbox.
+func sandboxFor(p units.Plan, s units.Service) Sandbox {
+	box := SandboxOf(p.Layout, s.Name)
+	box.Prepare, box.Reads = s.Prepare, s.Reads
+	box.Hidden = append(box.Hidden, hide(s.Hidden...)...)
+	for _, dir := range s.Writes {
+		if !slices.Contains(box.ReadWrite, dir) {
+			box.ReadWrite = append(box.ReadWrite, dir)
+		}
+	}
+	return box
+}
