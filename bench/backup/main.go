@@ -62,32 +62,22 @@ func run(ctx context.Context, bin, peers, network string, size, repeats int, dur
 	if err != nil {
 		return err
 	}
-	c := &cluster{devcluster.Cluster{
-		Bin: bin, Dir: filepath.Join(dir, "c"), Network: network, FrontDoor: strings.TrimSuffix(network, ".0") + ".100:6443",
-		DropIn: filepath.Join(dir, "quiet.yaml"),
-	}, peers}
+	c := devcluster.New(bin, filepath.Join(dir, "c"), network)
+	c.DropIn = filepath.Join(dir, "quiet.yaml")
 	if err := os.WriteFile(c.DropIn, []byte("etcd: {backup: {to: []}}\n"), 0o600); err != nil { // only ours
 		return err
 	}
-	defer func() {
-		_, downErr := c.Hactl(context.WithoutCancel(ctx), "dev", "down", "--purge", "--yes")
-		err = errors.Join(err, downErr, os.RemoveAll(dir))
-	}()
+	defer func() { err = errors.Join(err, c.Purge(ctx), os.RemoveAll(dir)) }()
 	if _, err := c.Up(ctx); err != nil {
 		return err
 	}
-	return c.measure(ctx, size, repeats, during)
-}
-
-type cluster struct {
-	devcluster.Cluster
-	peers string
+	return measure(ctx, c, peers, size, repeats, during)
 }
 
 // measure compares the time of a backup with that of a snapshot by etcdctl, in turns. Then it shows
 // the effect of backups on clients of the API.
-func (c *cluster) measure(ctx context.Context, mb, repeats int, during *regexp.Regexp) error {
-	name, follower, err := c.follower(ctx)
+func measure(ctx context.Context, c *devcluster.Cluster, peers string, mb, repeats int, during *regexp.Regexp) error {
+	name, follower, err := findFollower(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -116,7 +106,7 @@ func (c *cluster) measure(ctx context.Context, mb, repeats int, during *regexp.R
 		return exec.CommandContext(ctx, filepath.Join(c.Bin, "hactl"), "backup", "save", "--root", l.Root, "--name", name, filepath.Join(out, fmt.Sprint("backup", i)))
 	}
 	plain := func(i int) *exec.Cmd {
-		return exec.CommandContext(ctx, filepath.Join(c.peers, "etcdctl"), "--endpoints", follower, "--cert", files.Cert, "--key", files.Key, "--cacert", files.CA,
+		return exec.CommandContext(ctx, filepath.Join(peers, "etcdctl"), "--endpoints", follower, "--cert", files.Cert, "--key", files.Key, "--cacert", files.CA,
 			"--command-timeout", "10m", "snapshot", "save", filepath.Join(out, fmt.Sprint("snapshot", i)))
 	}
 	var ours, theirs, ourWork, theirWork []time.Duration
@@ -153,7 +143,7 @@ func (c *cluster) measure(ctx context.Context, mb, repeats int, during *regexp.R
 	defer os.RemoveAll(memory)
 	file := filepath.Join(out, "gentle")
 	save := []string{"save", "--gentle", "--root", l.Root, "--name", name, file}
-	if _, err := c.inTurns(ctx, save...); err != nil {
+	if _, err := inTurns(ctx, c, save...); err != nil {
 		return err
 	}
 	restore := []string{"verify", "--restore", "--gentle", "--calm", "15m", "--root", l.Root}
@@ -168,14 +158,14 @@ func (c *cluster) measure(ctx context.Context, mb, repeats int, during *regexp.R
 			if err := os.Remove(file); err != nil {
 				return nil, err
 			}
-			return c.inTurns(ctx, save...)
+			return inTurns(ctx, c, save...)
 		}},
 		{"a test restore in memory", func() ([]time.Time, error) { // as the agents do it on systemd hosts
-			return c.inTurns(ctx, slices.Concat(restore, []string{"--scratch", memory, file})...)
+			return inTurns(ctx, c, slices.Concat(restore, []string{"--scratch", memory, file})...)
 		}},
-		{"a test restore on the disk", func() ([]time.Time, error) { return c.inTurns(ctx, append(restore, file)...) }},
+		{"a test restore on the disk", func() ([]time.Time, error) { return inTurns(ctx, c, append(restore, file)...) }},
 	}
-	return c.meanwhile(ctx, repeats, slices.DeleteFunc(works, func(w work) bool { return !during.MatchString(w.name) }))
+	return meanwhile(ctx, c, repeats, slices.DeleteFunc(works, func(w work) bool { return !during.MatchString(w.name) }))
 }
 
 // work is what is done while clients are measured. do returns when it was interrupted, continued,
@@ -190,7 +180,7 @@ type work struct {
 const turn = 5 * time.Second
 
 // inTurns runs a backup command with low priority, like the agents.
-func (c *cluster) inTurns(ctx context.Context, args ...string) (turns []time.Time, err error) {
+func inTurns(ctx context.Context, c *devcluster.Cluster, args ...string) (turns []time.Time, err error) {
 	cmd := exec.CommandContext(ctx, "nice", append([]string{"-n", "19", filepath.Join(c.Bin, "hactl"), "backup"}, args...)...)
 	var text bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &text, &text
@@ -225,9 +215,9 @@ func compact(ctx context.Context, etcd *clientv3.Client) error {
 	return err
 }
 
-// follower returns a master whose member is not the leader, and the member's address. The agents
+// findFollower returns a master whose member is not the leader, and the member's address. The agents
 // also make their backups on such a master.
-func (c *cluster) follower(ctx context.Context) (name, address string, err error) {
+func findFollower(ctx context.Context, c *devcluster.Cluster) (name, address string, err error) {
 	leader, err := c.EtcdLeader(ctx)
 	if err != nil {
 		return "", "", err
@@ -275,7 +265,7 @@ const readEvery = 5 * time.Millisecond
 const settles = time.Second
 
 // meanwhile prints how long clients wait for the API during other work, and while that is interrupted.
-func (c *cluster) meanwhile(ctx context.Context, repeats int, works []work) error {
+func meanwhile(ctx context.Context, c *devcluster.Cluster, repeats int, works []work) error {
 	cl, err := c.Client()
 	if err != nil {
 		return err

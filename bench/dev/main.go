@@ -53,11 +53,8 @@ func run(ctx context.Context, bin, network string, repeats int, only string) (er
 	if err != nil {
 		return err
 	}
-	c := &devcluster.Cluster{Bin: bin, Dir: filepath.Join(dir, "c"), Network: network, FrontDoor: strings.TrimSuffix(network, ".0") + ".100:6443"}
-	defer func() {
-		_, downErr := c.Hactl(context.WithoutCancel(ctx), "dev", "down", "--purge", "--yes")
-		err = errors.Join(err, downErr, os.RemoveAll(dir))
-	}()
+	c := devcluster.New(bin, filepath.Join(dir, "c"), network)
+	defer func() { err = errors.Join(err, c.Purge(ctx), os.RemoveAll(dir)) }()
 	if err := starts(ctx, c, repeats); err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 const (
@@ -30,20 +29,11 @@ type client struct {
 }
 
 func newClient(ctx context.Context, m *masters, address string) (*client, error) {
-	text, err := m.Host(1).ReadFile(ctx, "/etc/kubernetes/super-admin.conf")
+	conf, err := m.TLS(ctx, "super-admin.conf")
 	if err != nil {
 		return nil, err
 	}
-	k, err := pki.ParseKubeconfig(text)
-	if err != nil {
-		return nil, err
-	}
-	c := &client{server: fmt.Sprintf("https://%s:%d", address, m.config.FrontDoor.Port), dial: m.DialContext}
-	if c.tls, err = k.TLS(); err != nil {
-		return nil, err
-	}
-	c.tls.ServerName = pki.APIServerName
-	return c, nil
+	return &client{server: fmt.Sprintf("https://%s:%d", address, m.config.FrontDoor.Port), tls: conf, dial: m.DialContext}, nil
 }
 
 // api returns a client that keeps its connection like client-go, or opens one for each request.

@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hostcluster"
 )
 
 // worker is a machine beside the masters with a balancer of its own, as every worker has it. The
@@ -42,7 +42,7 @@ func (p *plane) asHactl(ctx context.Context) error {
 	}
 	// As in docs/lb.md.
 	const script = `install -d -m 0700 /var/lib/hactl
-` + binDir + `/hactl config render-units --worker --dir /etc/systemd/system
+` + hostcluster.Hactl + ` config render-units --worker --dir /etc/systemd/system
 systemctl daemon-reload && systemctl enable --now hactl-lb.socket hactl-lb.service`
 	if err := p.do(ctx, worker, "sh", "-ec", script); err != nil {
 		return err
@@ -51,19 +51,11 @@ systemctl daemon-reload && systemctl enable --now hactl-lb.socket hactl-lb.servi
 	return err
 }
 
-func (h hactl) report(ctx context.Context) (r status.Report, err error) {
-	text, err := h.ask(ctx, names[0], binDir+"/hactl", "status", "-o", "json")
-	if text == "" {
-		return r, err
-	}
-	return r, json.Unmarshal([]byte(text), &r) // the exit code says that it is not healthy, and so does the report
-}
-
 func (h hactl) where(ctx context.Context, part string) (string, error) {
 	if part == balancerPart {
 		return worker, nil
 	}
-	r, err := h.report(ctx)
+	r, err := h.Report(ctx, names[0])
 	for _, s := range r.Singletons {
 		if s.Name == part && s.Holder != "" {
 			return s.Holder, nil
@@ -72,7 +64,7 @@ func (h hactl) where(ctx context.Context, part string) (string, error) {
 	return "", errors.Join(err, fmt.Errorf("nobody holds %s", part))
 }
 
-// settle waits until the scheduler's term is a quick one (docs/guarantees.md), as it is ten seconds
+// settle waits until the scheduler's lease is a short one (docs/guarantees.md), as it is ten seconds
 // after it began, but not forever: on a busy machine etcd may be too slow for that.
 func (h hactl) settle(ctx context.Context) error {
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); pause(ctx, time.Second/2) {
@@ -85,14 +77,10 @@ func (h hactl) settle(ctx context.Context) error {
 }
 
 func (h hactl) ready(ctx context.Context) error {
-	r, err := h.report(ctx)
-	if err != nil {
+	if _, err := h.Report(ctx, names[0]); err != nil {
 		return err
 	}
-	if r.Verdict != status.Healthy {
-		return fmt.Errorf("%s: %v", r.Verdict, r.Reasons)
-	}
-	text, err := h.ask(ctx, worker, binDir+"/hactl", "lb", "status", "-o", "json")
+	text, err := h.Exec(ctx, worker, hostcluster.Hactl, "lb", "status", "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -108,7 +96,7 @@ func (h hactl) ready(ctx context.Context) error {
 	return nil
 }
 
-// resumed restarts the podmasters: one that has lost a quick term avoids them for a day.
+// resumed restarts the podmasters: one that has lost a short lease avoids them for a day.
 func (h hactl) resumed(ctx context.Context, host string) error {
 	return h.do(ctx, host, "systemctl", "restart", "podmaster@*")
 }

@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 )
 
@@ -41,16 +39,12 @@ type plane struct {
 
 // masters are the hosts of a control plane.
 type masters struct {
-	*hosts.Lab
+	*hostcluster.Cluster
 	config *config.Cluster
 }
 
-// Folders on the hosts.
-const (
-	binDir   = "/opt/hactl/bin"
-	kubeDir  = "/opt/hactl/kube"
-	peersDir = "/opt/peers"
-)
+// peersDir is where the hosts see stock etcd.
+const peersDir = "/opt/peers"
 
 // names are the masters' names.
 var names = []string{"m1", "m2", "m3"}
@@ -64,18 +58,16 @@ func up(ctx context.Context, name string, o options) (*plane, error) {
 	} else {
 		cfg.Packages = append(cfg.Packages, "curl", "haproxy", "keepalived", "socat")
 	}
-	for _, b := range []hosts.Bind{{Source: o.bin, Target: binDir}, {Source: filepath.Join(o.bin, "kube"), Target: kubeDir}, {Source: o.peers, Target: peersDir}} {
-		var err error
-		if b.Source, err = filepath.Abs(b.Source); err != nil {
-			return nil, err
-		}
-		cfg.Binds = append(cfg.Binds, b)
-	}
-	lab, err := hosts.Up(ctx, cfg)
+	peers, err := filepath.Abs(o.peers)
 	if err != nil {
 		return nil, err
 	}
-	p := &plane{name: name, masters: &masters{Lab: lab}}
+	cfg.Binds = []hosts.Bind{{Source: peers, Target: peersDir}}
+	c, err := hostcluster.Up(ctx, o.bin, cfg)
+	if err != nil {
+		return nil, err
+	}
+	p := &plane{name: name, masters: &masters{Cluster: c}}
 	if err := p.bootstrap(ctx); err != nil {
 		return p, err
 	}
@@ -95,60 +87,22 @@ func up(ctx context.Context, name string, o options) (*plane, error) {
 
 // bootstrap makes masters of the hosts, with hactl.
 func (m *masters) bootstrap(ctx context.Context) error {
-	text := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: bench\nmasters:\n"
-	for _, name := range names {
-		h, err := m.Named(name)
-		if err != nil {
-			return err
-		}
-		text += fmt.Sprintf("  - {name: %s, address: %s}\n", name, h.Address())
+	text, err := m.Config(names...)
+	if err != nil {
+		return err
 	}
-	var err error
 	if m.config, err = config.Parse("cluster.yaml", []byte(text)); err != nil {
 		return err
 	}
-	for _, h := range m.Hosts() {
-		if err := h.WriteFile(ctx, "/etc/hactl/cluster.yaml", []byte(text), 0o644); err != nil {
-			return err
-		}
+	if err := errors.Join(m.Configure(ctx, names...), m.GiveToken(ctx, time.Hour, names...)); err != nil {
+		return err
 	}
-	token := pki.NewToken(time.Now().Add(time.Hour))
-	return m.onAll(func(host string) error {
-		return errors.Join(m.write(ctx, host, "/etc/hactl/token", token+"\n", 0o600), m.do(ctx, host, binDir+"/hactl", "bootstrap"))
-	})
-}
-
-// onAll calls f for all masters at the same time.
-func (m *masters) onAll(f func(host string) error) error {
-	var wg sync.WaitGroup
-	errs := make([]error, len(names))
-	for i, host := range names {
-		wg.Go(func() { errs[i] = f(host) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return m.Each(names, func(h *hosts.Host) error { return m.do(ctx, h.Name(), hostcluster.Hactl, "bootstrap") })
 }
 
 func (m *masters) do(ctx context.Context, host string, command ...string) error {
-	_, err := m.ask(ctx, host, command...)
+	_, err := m.Exec(ctx, host, command...)
 	return err
-}
-
-// ask runs a command on a host and returns what it prints.
-func (m *masters) ask(ctx context.Context, host string, command ...string) (string, error) {
-	h, err := m.Named(host)
-	if err != nil {
-		return "", err
-	}
-	return h.Exec(ctx, command...)
-}
-
-func (m *masters) write(ctx context.Context, host, file, text string, mode os.FileMode) error {
-	h, err := m.Named(host)
-	if err != nil {
-		return err
-	}
-	return h.WriteFile(ctx, file, []byte(text), mode)
 }
 
 // leader returns the master whose etcd member is the leader. All members must answer.
@@ -184,7 +138,7 @@ func (m *masters) leader(ctx context.Context) (string, error) {
 
 func (m *masters) etcdctl(ctx context.Context, args ...string) (string, error) {
 	const keys = "/etc/kubernetes/pki/etcd/"
-	return m.ask(ctx, names[0], append([]string{
+	return m.Exec(ctx, names[0], append([]string{
 		peersDir + "/etcdctl", "--endpoints=" + strings.Join(m.config.EtcdClientURLs(), ","), "--command-timeout=3s",
 		"--cacert=" + keys + "ca.crt", "--cert=" + keys + "healthcheck-client.crt", "--key=" + keys + "healthcheck-client.key",
 	}, args...)...)

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/test/hosts"
 )
 
 // virtual is the address that keepalived moves between the masters.
@@ -51,7 +52,7 @@ func (p *plane) asReference(ctx context.Context) error {
 		etcdPart: "^" + peersDir + "/etcd ", apiServerPart: "^[^ ]*/kube-apiserver ", balancerPart: "^/usr/sbin/haproxy ",
 		schedulerPart: "^[^ ]*/kube-scheduler ",
 	}
-	if err := p.onAll(func(host string) error { return p.replace(ctx, host) }); err != nil {
+	if err := p.Each(names, func(h *hosts.Host) error { return p.replace(ctx, h.Name()) }); err != nil {
 		return err
 	}
 	var err error
@@ -78,7 +79,7 @@ rm -f /etc/systemd/system/*.wants/hactl* /etc/systemd/system/*.wants/podmaster* 
 		return err
 	}
 	for name, text := range files {
-		if err := m.write(ctx, host, name, text, 0o644); err != nil {
+		if err := m.Write(ctx, host, name, text, 0o644); err != nil {
 			return err
 		}
 	}
@@ -172,7 +173,7 @@ func (r reference) where(ctx context.Context, part string) (string, error) {
 
 // hasAddress returns nil if the master has the virtual address.
 func (r reference) hasAddress(ctx context.Context, host string) error {
-	out, err := r.ask(ctx, host, "ip", "-o", "address", "show", "dev", "host0")
+	out, err := r.Exec(ctx, host, "ip", "-o", "address", "show", "dev", "host0")
 	if err == nil && !strings.Contains(out, virtual+"/") {
 		err = fmt.Errorf("%s does not have the virtual address", host)
 	}
@@ -206,7 +207,7 @@ func (r reference) ready(ctx context.Context) error {
 	if err := r.hasAddress(ctx, names[0]); err != nil {
 		return err
 	}
-	if err := r.onAll(func(host string) error { return r.balanced(ctx, host) }); err != nil {
+	if err := r.Each(names, func(h *hosts.Host) error { return r.balanced(ctx, h.Name()) }); err != nil {
 		return err
 	}
 	for _, component := range []string{schedulerPart, config.KubeControllerManager} {
@@ -220,7 +221,7 @@ func (r reference) ready(ctx context.Context) error {
 // balanced returns nil if the HAProxy on the host uses all API servers.
 func (r reference) balanced(ctx context.Context, host string) error {
 	// The proxy's name, the server's name and its state are the columns 1, 2 and 18.
-	out, err := r.ask(ctx, host, "sh", "-c", `echo "@1 show stat" | socat - /run/haproxy-master.sock | cut -d, -f1,2,18`)
+	out, err := r.Exec(ctx, host, "sh", "-c", `echo "@1 show stat" | socat - /run/haproxy-master.sock | cut -d, -f1,2,18`)
 	if err != nil {
 		return err
 	}

@@ -8,24 +8,19 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"net/http"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 )
 
@@ -81,10 +76,10 @@ const (
 )
 
 type bench struct {
+	*hostcluster.Cluster
 	bin     string
 	verbose bool
 	only    string
-	lab     *hosts.Lab
 	mu      sync.Mutex
 	took    map[string][]time.Duration // by the row's number and name
 }
@@ -116,24 +111,14 @@ func (b *bench) print() {
 
 // run measures everything once.
 func (b *bench) run(ctx context.Context) (err error) {
-	bin, err := filepath.Abs(b.bin)
-	if err != nil {
+	if b.Cluster, err = hostcluster.Up(ctx, b.bin, hosts.Config{Hosts: 4}); err != nil {
 		return err
 	}
-	kube, err := filepath.EvalSymlinks(filepath.Join(bin, "kube"))
-	if err != nil {
-		return fmt.Errorf("%w: make build kube", err)
-	}
-	if b.lab, err = hosts.Up(ctx, hosts.Config{Hosts: 4, Binds: []hosts.Bind{
-		{Source: bin, Target: "/opt/hactl/bin"}, {Source: kube, Target: "/opt/hactl/kube"},
-	}}); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, b.lab.Down(context.WithoutCancel(ctx))) }()
-	if err := b.prepare(ctx); err != nil {
-		return err
-	}
+	defer func() { err = errors.Join(err, b.Down(context.WithoutCancel(ctx))) }()
 	three := []string{"m1", "m2", "m3"}
+	if err := errors.Join(b.GiveToken(ctx, time.Hour, b.Names()...), b.Configure(ctx, three...)); err != nil {
+		return err
+	}
 	if err := b.bootstrap(ctx, three); err != nil {
 		return err
 	}
@@ -157,63 +142,24 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-func (b *bench) prepare(ctx context.Context) error {
-	token := pki.NewToken(time.Now().Add(time.Hour))
-	for _, h := range b.lab.Hosts() {
-		if err := h.WriteFile(ctx, "/etc/hactl/token", []byte(token+"\n"), 0o600); err != nil {
-			return err
-		}
-	}
-	return b.configure(ctx, 3)
-}
-
-// configure gives all hosts a configuration with the first n of them as masters.
-func (b *bench) configure(ctx context.Context, n int) error {
-	text := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: bench\nmasters:\n"
-	for _, h := range b.lab.Hosts()[:n] {
-		text += fmt.Sprintf("  - {name: %s, address: %s}\n", h.Name(), h.Address())
-	}
-	for _, h := range b.lab.Hosts() {
-		if err := h.WriteFile(ctx, "/etc/hactl/cluster.yaml", []byte(text), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (b *bench) hactl(ctx context.Context, host string, args ...string) (string, error) {
-	h, err := b.lab.Named(host)
-	if err != nil {
-		return "", err
-	}
-	cmd, err := h.Command(ctx, append([]string{"/opt/hactl/bin/hactl"}, args...)...)
+	cmd, err := b.Command(ctx, host, append([]string{hostcluster.Hactl}, args...)...)
 	if err != nil {
 		return "", err
 	}
 	var out strings.Builder
 	cmd.Stdout = &out
-	if b.verbose && args[0] != "status" {
+	if b.verbose {
 		cmd.Stderr = os.Stderr
 	}
 	err = cmd.Run()
 	return out.String(), err
 }
 
-// onAll calls f for all names at the same time.
-func onAll(names []string, f func(name string) error) error {
-	var wg sync.WaitGroup
-	errs := make([]error, len(names))
-	for i, n := range names {
-		wg.Go(func() { errs[i] = f(n) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
 func (b *bench) bootstrap(ctx context.Context, names []string) error {
 	began := time.Now()
-	if err := onAll(names, func(n string) error {
-		_, err := b.hactl(ctx, n, "bootstrap")
+	if err := b.Each(names, func(h *hosts.Host) error {
+		_, err := b.hactl(ctx, h.Name(), "bootstrap")
 		return err
 	}); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
@@ -227,7 +173,7 @@ func (b *bench) bootstrap(ctx context.Context, names []string) error {
 }
 
 func (b *bench) join(ctx context.Context) error {
-	if err := b.configure(ctx, 4); err != nil {
+	if err := b.Configure(ctx, b.Names()...); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -246,7 +192,7 @@ func (b *bench) recover(ctx context.Context, masters []string) error {
 	if err != nil {
 		return err
 	}
-	if err := b.onHosts(lost, func(h *hosts.Host) error { return h.PowerOff(ctx) }); err != nil {
+	if err := b.PowerOff(ctx, lost...); err != nil {
 		return err
 	}
 	command := []string{"recover", "--yes", "--lost", strings.Join(lost, ",")}
@@ -273,13 +219,13 @@ func (b *bench) powerCycle(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	if err := b.onHosts(names, func(h *hosts.Host) error { return h.PowerOff(ctx) }); err != nil {
+	if err := b.PowerOff(ctx, names...); err != nil {
 		return err
 	}
 	began := time.Now()
 	booted := make(chan error, 1)
 	go func() {
-		err := b.onHosts(names, func(h *hosts.Host) error { return h.PowerOn(ctx) })
+		err := b.PowerOn(ctx, names...)
 		b.add(rowBoot, time.Since(began))
 		booted <- err
 	}()
@@ -295,7 +241,7 @@ func (b *bench) powerCycle(ctx context.Context, names []string) error {
 	}
 	b.add(rowPowerHealthy, time.Since(began))
 	if b.verbose {
-		return b.onHosts(names, func(h *hosts.Host) error {
+		return b.Each(names, func(h *hosts.Host) error {
 			out, err := h.Exec(ctx, "sh", "-c", "systemd-analyze blame --no-pager | head -n 8")
 			fmt.Fprint(os.Stderr, out)
 			return err
@@ -304,37 +250,14 @@ func (b *bench) powerCycle(ctx context.Context, names []string) error {
 	return nil
 }
 
-func (b *bench) onHosts(names []string, f func(*hosts.Host) error) error {
-	return onAll(names, func(n string) error {
-		h, err := b.lab.Named(n)
-		if err != nil {
-			return err
-		}
-		return f(h)
-	})
-}
-
 // writer returns a function that makes one write as an administrator, through the first front
 // door that answers. The written object contains text.
 func (b *bench) writer(ctx context.Context, names []string, text string) (func() error, error) {
-	admin, err := b.lab.Host(1).ReadFile(ctx, "/etc/kubernetes/admin.conf")
+	conf, err := b.TLS(ctx, "admin.conf")
 	if err != nil {
 		return nil, err
 	}
-	k, err := pki.ParseKubeconfig(admin)
-	if err != nil {
-		return nil, err
-	}
-	cert, err := tls.X509KeyPair(k.Cert, k.Key)
-	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(k.CA)
-	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
-		DialContext: b.lab.DialContext, DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}, ServerName: pki.APIServerName, MinVersion: tls.VersionTLS13},
-	}}
+	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: b.DialContext, DisableKeepAlives: true, TLSClientConfig: conf}}
 	return func() error {
 		answers := make(chan error, len(names))
 		for _, n := range names {
@@ -372,15 +295,8 @@ func create(ctx context.Context, client *http.Client, host, text string) error {
 
 func (b *bench) healthy(ctx context.Context, host string) error {
 	return b.until(ctx, "a healthy cluster", func() error {
-		out, _ := b.hactl(ctx, host, "status", "-o", "json")
-		var r status.Report
-		if err := json.Unmarshal([]byte(out), &r); err != nil {
-			return err
-		}
-		if r.Verdict != status.Healthy {
-			return fmt.Errorf("%s: %v", r.Verdict, r.Reasons)
-		}
-		return nil
+		_, err := b.Report(ctx, host)
+		return err
 	})
 }
 

@@ -39,11 +39,11 @@ func (b *bench) restore(ctx context.Context, names []string) error {
 	if err != nil {
 		return fmt.Errorf("the backups' key: %w", err)
 	}
-	data, err := b.lab.Host(1).ReadFile(ctx, backup)
+	data, err := b.Host(1).ReadFile(ctx, backup)
 	if err != nil {
 		return err
 	}
-	if err := b.onHosts(names, func(h *hosts.Host) error {
+	if err := b.Each(names, func(h *hosts.Host) error {
 		if err := h.WriteFile(ctx, backup, data, 0o600); err != nil {
 			return err
 		}
@@ -58,8 +58,8 @@ func (b *bench) restore(ctx context.Context, names []string) error {
 	began := time.Now()
 	done := make(chan error, 1)
 	go func() {
-		done <- onAll(names, func(n string) error {
-			_, err := b.hactl(ctx, n, "restore", "--yes", "--identity", key, backup)
+		done <- b.Each(names, func(h *hosts.Host) error {
+			_, err := b.hactl(ctx, h.Name(), "restore", "--yes", "--identity", key, backup)
 			return err
 		})
 	}()

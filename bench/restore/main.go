@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/devcluster"
 )
 
 func main() {
@@ -86,15 +87,12 @@ func (b *bench) command(ctx context.Context, argv ...string) ([]byte, error) {
 
 // make fills a master's etcd, and saves its data in both formats.
 func (b *bench) make(ctx context.Context, megabytes int) (err error) {
-	dev := filepath.Join(b.dir, "dev")
-	root := filepath.Join(dev, "m1")
-	if _, err := b.command(ctx, b.hactl, "dev", "up", "--dir", dev, "--masters", "1", "--network", b.network, "--front-door", strings.TrimSuffix(b.network, ".0")+".100:6443"); err != nil {
+	c := devcluster.New(filepath.Dir(b.hactl), filepath.Join(b.dir, "dev"), b.network)
+	root := filepath.Join(c.Dir, "m1")
+	if _, err := c.Up(ctx, "--masters", "1"); err != nil {
 		return err
 	}
-	defer func() {
-		_, downErr := b.command(context.WithoutCancel(ctx), b.hactl, "dev", "down", "--dir", dev, "--purge", "--yes")
-		err = errors.Join(err, downErr)
-	}()
+	defer func() { err = errors.Join(err, c.Purge(ctx)) }()
 	if err := b.fill(ctx, root, megabytes); err != nil {
 		return err
 	}

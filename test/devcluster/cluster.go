@@ -31,18 +31,38 @@ import (
 
 // Cluster is a dev cluster.
 type Cluster struct {
-	Bin       string // folder that contains hactl, podmaster and kube/
-	Dir       string // folder for the cluster's files
-	Network   string // loopback /24 for the masters
-	FrontDoor string
-	DropIn    string // a file that is merged into its configuration; empty: none
-	Masters   int    // how many; 0: the default of hactl dev
+	Bin      string // directory that contains hactl, podmaster and kube/
+	Dir      string // directory for the cluster's files
+	Network  string // loopback /24 for the masters
+	Endpoint string // the control-plane endpoint: a balancer in front of the masters
+	DropIn   string // a file that is merged into its configuration; empty: none
+	Masters  int    // how many; 0: the default of hactl dev
+}
+
+// New returns a cluster in dir that does not run yet. Its masters have the addresses from .1 of
+// network, and its control-plane endpoint .100.
+func New(bin, dir, network string) *Cluster {
+	c := &Cluster{Bin: bin, Dir: dir, Network: network}
+	c.Endpoint = c.Address(100) + ":6443"
+	return c
+}
+
+// Address returns the nth address of the cluster's network.
+func (c *Cluster) Address(n int) string { return strings.TrimSuffix(c.Network, "0") + strconv.Itoa(n) }
+
+// Kubeconfig returns the path of the administrator's kubeconfig.
+func (c *Cluster) Kubeconfig() string { return filepath.Join(c.Dir, "kubeconfig") }
+
+// Command prepares a command of hactl for this cluster.
+func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, "hactl"), args...)
+	cmd.Env = append(os.Environ(), "HACTL_DEV_DIR="+c.Dir)
+	return cmd
 }
 
 // Hactl runs a command and returns its standard output.
 func (c *Cluster) Hactl(ctx context.Context, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, "hactl"), args...)
-	cmd.Env = append(os.Environ(), "HACTL_DEV_DIR="+c.Dir)
+	cmd := c.Command(ctx, args...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
@@ -52,17 +72,25 @@ func (c *Cluster) Hactl(ctx context.Context, args ...string) (string, error) {
 }
 
 // Up starts the cluster, or those parts that have stopped, and returns how long that took.
-func (c *Cluster) Up(ctx context.Context) (time.Duration, error) {
+func (c *Cluster) Up(ctx context.Context, flags ...string) (time.Duration, error) {
 	began := time.Now()
-	args := []string{"dev", "up", "--network", c.Network, "--front-door", c.FrontDoor}
+	args := []string{"dev", "up", "--network", c.Network, "--front-door", c.Endpoint}
 	if c.Masters != 0 {
 		args = append(args, "--masters", strconv.Itoa(c.Masters))
 	}
 	if c.DropIn != "" {
 		args = append(args, "--drop-in", c.DropIn)
 	}
-	_, err := c.Hactl(ctx, args...)
+	_, err := c.Hactl(ctx, append(args, flags...)...)
 	return time.Since(began), err
+}
+
+// Purge stops the cluster and removes its files, even if ctx has ended.
+func (c *Cluster) Purge(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
+	defer cancel()
+	_, err := c.Hactl(ctx, "dev", "down", "--purge", "--yes")
+	return err
 }
 
 // Manager returns the supervisor of one master.
@@ -95,9 +123,9 @@ func WaitUntil(ctx context.Context, what string, f func() error) error {
 	}
 }
 
-// Listening returns nil if something answers on this port of the front door's address.
+// Listening returns nil if something answers on this port of the endpoint's address.
 func Listening(c *Cluster, port int) error {
-	conn, err := net.DialTimeout("tcp", fmt.Sprintf("%s.100:%d", strings.TrimSuffix(c.Network, ".0"), port), time.Second)
+	conn, err := net.DialTimeout("tcp", net.JoinHostPort(c.Address(100), strconv.Itoa(port)), time.Second)
 	if err == nil {
 		conn.Close()
 	}
@@ -180,7 +208,7 @@ func (c *Cluster) kind(args []string) string {
 }
 
 // guards reports whether p is the guard of one of the cluster's podmasters. Its arguments do not
-// contain the cluster's folder.
+// contain the cluster's directory.
 func (c *Cluster) guards(p procfs.Proc, args []string) bool {
 	if len(args) != 2 || !strings.HasPrefix(args[1], "__guard") {
 		return false
@@ -207,7 +235,7 @@ func (c *Cluster) Entries(ctx context.Context) (uint64, error) {
 	return most, err
 }
 
-// Client is a client of the API, through the front door.
+// Client is a client of the API, through the control-plane endpoint.
 type Client struct {
 	Server string
 	TLS    *tls.Config
@@ -215,9 +243,9 @@ type Client struct {
 	pods   int
 }
 
-// Client returns a client with the administrator's certificate, which uses the front door.
+// Client returns a client with the administrator's certificate, which uses the endpoint.
 func (c *Cluster) Client() (*Client, error) {
-	text, err := os.ReadFile(filepath.Join(c.Dir, "kubeconfig"))
+	text, err := os.ReadFile(c.Kubeconfig())
 	if err != nil {
 		return nil, err
 	}

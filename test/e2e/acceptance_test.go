@@ -43,7 +43,7 @@ func (c *cluster) acceptance(t *testing.T) acceptance.Config {
 	t.Helper()
 	kwok := kwokPrograms(t)
 	return acceptance.Config{
-		Kubectl: c.kubectl, Kubeconfig: c.kubeconfig(),
+		Kubectl: c.kubectl, Kubeconfig: c.Kubeconfig(),
 		KWOK: filepath.Join(kwok, "kwok"), KWOKStages: filepath.Join(kwok, "kwok-stages"),
 		EtcdGet: c.etcdGet(t),
 	}
@@ -65,7 +65,7 @@ func folder(t *testing.T, of func(root string) (binaries.Set, error)) string {
 // etcd returns a client with the first master's own certificate.
 func (c *cluster) etcd(t *testing.T) *clientv3.Client {
 	t.Helper()
-	dir := filepath.Join(c.dir, "m1", "etc/kubernetes/pki/etcd")
+	dir := filepath.Join(c.Dir, "m1", "etc/kubernetes/pki/etcd")
 	tlsConfig, err := pki.ClientTLS(pki.Files{
 		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
 	})

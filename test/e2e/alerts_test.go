@@ -26,7 +26,7 @@ func TestAlerts(t *testing.T) {
 	c.waitHealthy(t)
 	began := time.Now()
 	p := c.watched(t)
-	root := func(master string) string { return filepath.Join(c.dir, master) }
+	root := func(master string) string { return filepath.Join(c.Dir, master) }
 	fires := func(alerts ...string) {
 		t.Helper()
 		for _, a := range alerts {
@@ -146,7 +146,7 @@ func (c *cluster) restarted(t *testing.T, p *prometheus, master, process string)
 func (c *cluster) places(t *testing.T, do func(string) error) {
 	t.Helper()
 	for _, m := range c.masters(t) {
-		place := filepath.Join(c.dir, m, "var/backups/hactl")
+		place := filepath.Join(c.Dir, m, "var/backups/hactl")
 		if err := errors.Join(os.MkdirAll(filepath.Dir(place), 0o755), do(place)); err != nil {
 			t.Fatal(err)
 		}

@@ -39,7 +39,7 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	defer stop()
 	var wg sync.WaitGroup
 	watch := &singletonWatch{}
-	wg.Go(func() { watch.run(ctx, c.dir) })
+	wg.Go(func() { watch.run(ctx, c.Dir) })
 	streams := c.startLoad(t, ctx, &wg)
 	_, judgeAppends := c.appends(t, "killed")
 
@@ -72,14 +72,14 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	for _, m := range c.masters(t) {
 		do("stop "+m, "dev", "stop", m)
 		c.waitServedWithout(t, m)
-		others := processes(c.dir, "kube-apiserver")
+		others := processes(c.Dir, "kube-apiserver")
 		if m == "m3" {
 			do("up with "+m, "dev", "up") // starts what is missing, and changes nothing else
 		} else {
 			do("start "+m, "dev", "start", m)
 		}
 		c.waitHealthy(t)
-		if now := processes(c.dir, "kube-apiserver"); slices.ContainsFunc(others, func(pid int) bool { return !slices.Contains(now, pid) }) {
+		if now := processes(c.Dir, "kube-apiserver"); slices.ContainsFunc(others, func(pid int) bool { return !slices.Contains(now, pid) }) {
 			t.Errorf("the start of %s touched others' API servers: now %v, before %v", m, now, others)
 		}
 	}
@@ -286,7 +286,7 @@ func (c *cluster) waitServedWithout(t *testing.T, m string) {
 			return fmt.Errorf("%v", r)
 		}
 		for _, name := range singletons {
-			if n := len(processes(c.dir, name)); n != 1 {
+			if n := len(processes(c.Dir, name)); n != 1 {
 				return fmt.Errorf("%d processes of %s, want 1", n, name)
 			}
 		}
@@ -306,7 +306,7 @@ func (c *cluster) waitHealthy(t testing.TB) {
 			return fmt.Errorf("%v", r)
 		}
 		for _, name := range singletons {
-			if n := len(processes(c.dir, name)); n != 1 {
+			if n := len(processes(c.Dir, name)); n != 1 {
 				return fmt.Errorf("%d processes of %s, want 1", n, name)
 			}
 		}

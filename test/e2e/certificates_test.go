@@ -26,7 +26,7 @@ import (
 // clients see, and that every running program uses a new certificate with a new key, without a
 // restart.
 func (c *cluster) takesNewCertificates(t *testing.T) {
-	root := filepath.Join(c.dir, "m1")
+	root := filepath.Join(c.Dir, "m1")
 	// A controller manager exits if it loses the balancer while it starts. Once it has done
 	// something, it has started.
 	testwait.For(t, "the controller manager to work", 2*time.Minute, func() error {

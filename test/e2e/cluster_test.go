@@ -6,8 +6,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,13 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"github.com/hactl/hactl/test/devcluster"
 )
 
-// cluster is a dev cluster. Tests control it only with the commands that users have.
+// cluster adds assertions to a dev cluster. Tests control it only with the commands that users have.
 type cluster struct {
-	dir, network, frontDoor string
-	hactl, kubectl          string
+	*devcluster.Cluster
+	kubectl string
 }
 
 // repo returns the repository's root.
@@ -37,8 +35,8 @@ func repo(tb testing.TB) string {
 	return dir
 }
 
-// newCluster returns a cluster that does not run yet. Its folder has a short path, because it
-// contains sockets. The folder and all processes are removed after the test.
+// newCluster returns a cluster that does not run yet. Its directory has a short path, because it
+// contains sockets. The directory and all processes are removed after the test.
 func newCluster(tb testing.TB, network string) *cluster {
 	tb.Helper()
 	bin := filepath.Join(repo(tb), "bin")
@@ -51,18 +49,13 @@ func newCluster(tb testing.TB, network string) *cluster {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	c := &cluster{
-		dir: dir, network: network, frontDoor: strings.TrimSuffix(network, ".0") + ".100:6443",
-		hactl: filepath.Join(bin, "hactl"), kubectl: filepath.Join(bin, "kube", "kubectl"),
-	}
+	c := &cluster{devcluster.New(bin, dir, network), filepath.Join(bin, "kube", "kubectl")}
 	tb.Cleanup(func() {
 		if tb.Failed() {
 			c.keepLogs(tb)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-		defer cancel()
-		if r := c.run(ctx, "dev", "down", "--purge", "--yes"); r.code != 0 && !strings.Contains(r.stderr, "no dev cluster") {
-			tb.Errorf("down: %v", r)
+		if err := c.Purge(tb.Context()); err != nil && !strings.Contains(err.Error(), "no dev cluster") {
+			tb.Error(err)
 		}
 		_ = os.RemoveAll(dir)
 	})
@@ -80,16 +73,9 @@ func (r result) String() string {
 	return fmt.Sprintf("hactl %s: exit %d\n%s%s", strings.Join(r.args, " "), r.code, r.stdout, r.stderr)
 }
 
-// command returns a hactl command for this cluster's folder.
-func (c *cluster) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, c.hactl, args...)
-	cmd.Env = append(os.Environ(), "HACTL_DEV_DIR="+c.dir)
-	return cmd
-}
-
 // run runs hactl and waits for it.
 func (c *cluster) run(ctx context.Context, args ...string) result {
-	cmd := c.command(ctx, args...)
+	cmd := c.Command(ctx, args...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
@@ -119,19 +105,21 @@ func (c *cluster) must(tb testing.TB, args ...string) result {
 // up starts the cluster.
 func (c *cluster) up(tb testing.TB, more ...string) {
 	tb.Helper()
-	c.must(tb, append([]string{"dev", "up", "--network", c.network, "--front-door", c.frontDoor}, more...)...)
+	ctx, cancel := context.WithTimeout(tb.Context(), 5*time.Minute)
+	defer cancel()
+	if _, err := c.Up(ctx, more...); err != nil {
+		tb.Fatal(err)
+	}
 }
 
 // first returns the first master's address.
-func (c *cluster) first() string { return strings.TrimSuffix(c.network, "0") + "1" }
-
-func (c *cluster) kubeconfig() string { return filepath.Join(c.dir, "kubeconfig") }
+func (c *cluster) first() string { return c.Address(1) }
 
 // masters returns the names of the masters: m1, m2, …
 func (c *cluster) masters(tb testing.TB) []string {
 	tb.Helper()
 	var info struct{ Masters int }
-	data, err := os.ReadFile(filepath.Join(c.dir, "dev.json"))
+	data, err := os.ReadFile(filepath.Join(c.Dir, "dev.json"))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -148,55 +136,23 @@ func (c *cluster) masters(tb testing.TB) []string {
 // client returns the server and the administrator's credentials from the kubeconfig.
 func (c *cluster) client(tb testing.TB) (server string, cfg *tls.Config) {
 	tb.Helper()
-	data, err := os.ReadFile(c.kubeconfig())
+	admin, err := c.Client()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	var kc struct {
-		Clusters []struct {
-			Cluster struct {
-				Server string `yaml:"server"`
-				CA     string `yaml:"certificate-authority-data"`
-			} `yaml:"cluster"`
-		} `yaml:"clusters"`
-		Users []struct {
-			User struct {
-				Cert string `yaml:"client-certificate-data"`
-				Key  string `yaml:"client-key-data"`
-			} `yaml:"user"`
-		} `yaml:"users"`
-	}
-	if err := yaml.Unmarshal(data, &kc); err != nil || len(kc.Clusters) != 1 || len(kc.Users) != 1 {
-		tb.Fatalf("read %s: %v", c.kubeconfig(), err)
-	}
-	decode := func(s string) []byte {
-		b, err := base64.StdEncoding.DecodeString(s)
-		if err != nil {
-			tb.Fatal(err)
-		}
-		return b
-	}
-	cert, err := tls.X509KeyPair(decode(kc.Users[0].User.Cert), decode(kc.Users[0].User.Key))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(decode(kc.Clusters[0].Cluster.CA)) {
-		tb.Fatal("no CA in the kubeconfig")
-	}
-	return kc.Clusters[0].Cluster.Server, &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{cert}}
+	return admin.Server, admin.TLS
 }
 
-// keepLogs copies the logs of a failed test to a folder that is not removed.
+// keepLogs copies the logs of a failed test to a directory that is not removed.
 func (c *cluster) keepLogs(tb testing.TB) {
-	logs, _ := filepath.Glob(filepath.Join(c.dir, "*", "var", "log", "hactl", "*.log"))
+	logs, _ := filepath.Glob(filepath.Join(c.Dir, "*", "var", "log", "hactl", "*.log"))
 	if len(logs) == 0 {
 		return // the test has removed the cluster
 	}
 	keep := filepath.Join(os.TempDir(), "hactl-e2e-logs", strings.ReplaceAll(tb.Name(), "/", "_"))
 	_ = os.RemoveAll(keep)
 	for _, path := range logs {
-		rel, err := filepath.Rel(c.dir, path)
+		rel, err := filepath.Rel(c.Dir, path)
 		if err != nil {
 			continue
 		}

@@ -48,7 +48,7 @@ func TestClusterContents(t *testing.T) {
 	c := contents{cluster: newCluster(t, "127.0.71.0")}
 	c.up(t, "--masters", "1")
 	var err error
-	if c.api, err = kube.API(filepath.Join(c.dir, superAdmin)); err != nil {
+	if c.api, err = kube.API(filepath.Join(c.Dir, superAdmin)); err != nil {
 		t.Fatal(err)
 	}
 	defer c.api.Close()
@@ -181,7 +181,7 @@ func (c contents) revokedNodeStaysOut(t *testing.T) {
 	c.pod(t, "shop", "stolen", `{name: a, secret: {secretName: db}}`)
 	testwait.For(t, "the node to read its pod's Secret", time.Minute, reads)
 
-	revoke := []string{"cert", "revoke-node", "stolen", "--root", filepath.Join(c.dir, "m1")}
+	revoke := []string{"cert", "revoke-node", "stolen", "--root", filepath.Join(c.Dir, "m1")}
 	if r := c.must(t, revoke...); !strings.Contains(r.stderr, "default/db") || reads() != nil {
 		t.Errorf("without --yes: %v", r)
 	}

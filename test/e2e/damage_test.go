@@ -30,13 +30,13 @@ func TestDamageIsRepaired(t *testing.T) {
 	c.waitHealthy(t)
 	const key, good, evil = "/damage", "the good value", "the evil value"
 	member := func(n int) (*clientv3.Client, layout.Layout) {
-		l := layout.Layout{Root: filepath.Join(c.dir, fmt.Sprint("m", n))}
+		l := layout.Layout{Root: filepath.Join(c.Dir, fmt.Sprint("m", n))}
 		files := etcdcluster.ClientFiles(l)
 		conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 		if err != nil {
 			t.Fatal(err)
 		}
-		endpoint := fmt.Sprintf("https://%s%d:2379", strings.TrimSuffix(c.network, "0"), n)
+		endpoint := fmt.Sprintf("https://%s%d:2379", strings.TrimSuffix(c.Network, "0"), n)
 		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: conf, Logger: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)

@@ -19,11 +19,11 @@ import (
 // showsElsewhere opens the dashboard on a machine that has nothing but the file for it.
 func (c *cluster) showsElsewhere(t *testing.T) {
 	dir := t.TempDir()
-	file := c.must(t, "kubeconfig", "--user", "dashboard", "--root", filepath.Join(c.dir, "m1")).stdout
+	file := c.must(t, "kubeconfig", "--user", "dashboard", "--root", filepath.Join(c.Dir, "m1")).stdout
 	if err := os.WriteFile(filepath.Join(dir, "dashboard.conf"), []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := c.command(t.Context(), "dashboard", "--kubeconfig", "dashboard.conf", "--listen", "127.0.0.1:0")
+	cmd := c.Command(t.Context(), "dashboard", "--kubeconfig", "dashboard.conf", "--listen", "127.0.0.1:0")
 	cmd.Dir = dir
 	out, err := cmd.StdoutPipe()
 	if err != nil {

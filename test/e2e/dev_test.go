@@ -28,12 +28,12 @@ func TestThreeMasters(t *testing.T) {
 	t.Run("an interrupted up leaves nothing running", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // if it were killed, its processes would remain
 		defer cancel()
-		cmd := c.command(ctx, "dev", "up", "--network", c.network, "--front-door", c.frontDoor)
+		cmd := c.Command(ctx, "dev", "up", "--network", c.Network, "--front-door", c.Endpoint)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 		testwait.For(t, "the first process of a master", time.Minute, func() error {
-			if len(processes(c.dir, "kube-apiserver")) == 0 {
+			if len(processes(c.Dir, "kube-apiserver")) == 0 {
 				return fmt.Errorf("no kube-apiserver yet")
 			}
 			return nil
@@ -58,7 +58,7 @@ func TestThreeMasters(t *testing.T) {
 		if after := c.daemons(); fmt.Sprint(after) != fmt.Sprint(before) {
 			t.Errorf("processes changed\nbefore %v\nafter  %v\n%v", before, after, r)
 		}
-		for _, want := range []string{"kubeconfig: " + c.kubeconfig(), "get --raw /readyz", "dev stop m2"} {
+		for _, want := range []string{"kubeconfig: " + c.Kubeconfig(), "get --raw /readyz", "dev stop m2"} {
 			if !strings.Contains(r.stdout, want) {
 				t.Errorf("output lacks %q:\n%s", want, r.stdout)
 			}
@@ -75,7 +75,7 @@ func TestThreeMasters(t *testing.T) {
 			{"another number of masters", []string{"dev", "up", "--masters", "5"}, 3, []string{"--masters 3, not 5", "down --purge"}},
 			{"an even number", []string{"dev", "up", "--dir", t.TempDir(), "--masters", "2"}, 2, []string{"--masters 2"}},
 			{"a missing program", []string{"dev", "up", "--kube-bin", "/nowhere"}, 1, []string{"/nowhere/kube-apiserver", "make build kube"}},
-			{"a port that is taken", []string{"dev", "up", "--dir", filepath.Join(t.TempDir(), "x"), "--network", "127.0.23.0", "--front-door", c.frontDoor}, 1, []string{c.frontDoor + " is taken by process", "hactl"}},
+			{"a port that is taken", []string{"dev", "up", "--dir", filepath.Join(t.TempDir(), "x"), "--network", "127.0.23.0", "--front-door", c.Endpoint}, 1, []string{c.Endpoint + " is taken by process", "hactl"}},
 			{"no such master", []string{"dev", "stop", "m9"}, 2, []string{`no master "m9"`}},
 			{"no such process", []string{"dev", "kill", "m1", "nginx"}, 1, []string{"nginx", "kube-apiserver"}},
 			{"a folder with something else in it", []string{"dev", "up", "--dir", "/etc"}, 3, []string{"not empty"}},
@@ -129,7 +129,7 @@ func TestThreeMasters(t *testing.T) {
 		}
 	})
 
-	t.Run("keys are private", func(t *testing.T) { keysArePrivate(t, c.dir) })
+	t.Run("keys are private", func(t *testing.T) { keysArePrivate(t, c.Dir) })
 
 	t.Run("down stops everything and keeps the data", func(t *testing.T) {
 		c.answer(t, admin, "create", "configmap", "kept")
@@ -156,7 +156,7 @@ func TestThreeMasters(t *testing.T) {
 	t.Run("down --purge leaves nothing", func(t *testing.T) {
 		c.must(t, "dev", "down", "--purge", "--yes")
 		c.nothingRuns(t)
-		if _, err := os.Stat(c.dir); !os.IsNotExist(err) {
+		if _, err := os.Stat(c.Dir); !os.IsNotExist(err) {
 			t.Errorf("the folder is still there: %v", err)
 		}
 	})
@@ -164,7 +164,7 @@ func TestThreeMasters(t *testing.T) {
 
 // daemonsTell checks the health and the metrics of each daemon on each host.
 func (c *cluster) daemonsTell(t *testing.T) {
-	base := strings.TrimSuffix(c.network, "0")
+	base := strings.TrimSuffix(c.Network, "0")
 	for i := range c.masters(t) {
 		host := fmt.Sprintf("%s%d", base, i+1)
 		for what, port := range map[string]int{"etcd": 2381, "balancer": 9445, "agent": 9446, "podmaster of the scheduler": 9450, "podmaster of the controllers": 9451} {
@@ -207,7 +207,7 @@ func (c *cluster) daemons() []string { return c.pids("backup") }
 func (c *cluster) pids(without ...string) []string {
 	var all []string
 	for _, p := range []string{"hactl", "podmaster", "kube-apiserver", "kube-scheduler", "kube-controller-manager"} {
-		for _, pid := range processes(c.dir, p, without...) {
+		for _, pid := range processes(c.Dir, p, without...) {
 			all = append(all, fmt.Sprintf("%s:%d", p, pid))
 		}
 	}
@@ -223,7 +223,7 @@ func (c *cluster) nothingRuns(t *testing.T) {
 		}
 		return nil
 	})
-	ln, err := net.Listen("tcp", c.frontDoor)
+	ln, err := net.Listen("tcp", c.Endpoint)
 	if err != nil {
 		t.Errorf("the front door's port is not free: %v", err)
 		return

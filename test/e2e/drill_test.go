@@ -18,7 +18,7 @@ import (
 // beside another drill.
 func (c *cluster) drills(t *testing.T) {
 	c.waitHealthy(t) // otherwise it would be refused, and earlier tests may have restarted something
-	k := kubectl{c.kubectl, c.kubeconfig()}
+	k := kubectl{c.kubectl, c.Kubeconfig()}
 	// begun is what a drill leaves behind if its command is killed.
 	begun := func(name string, ends time.Time) {
 		k.eventually(t, "", fmt.Sprintf(`{"apiVersion":"v1","kind":"Namespace","metadata":{"name":%q,"labels":{"hactl.dev/drill":""},"annotations":{"hactl.dev/drill-until":%q}}}`,

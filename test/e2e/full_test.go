@@ -28,7 +28,7 @@ func TestFullOfHistory(t *testing.T) {
 	}
 	c.up(t, "--drop-in", dropIn)
 	c.waitHealthy(t)
-	k := kubectl{c.kubectl, c.kubeconfig()}
+	k := kubectl{c.kubectl, c.Kubeconfig()}
 	k.eventually(t, "", "", "create", "configmap", "large", "--from-file="+large)
 	changes := 0
 	change := func() error {

@@ -87,7 +87,7 @@ func (p *kmsPlugin) Decrypt(_ context.Context, r *kmsv2.DecryptRequest) (*kmsv2.
 func TestRotateToKMS(t *testing.T) {
 	t.Parallel()
 	c := rotated(t, "127.0.37.0", "--masters", "1")
-	socket := filepath.Join(c.dir, "kms.sock")
+	socket := filepath.Join(c.Dir, "kms.sock")
 	plugin := startKMS(t, socket)
 	secret := func(name string) {
 		t.Helper()

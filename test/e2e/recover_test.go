@@ -29,7 +29,7 @@ func (c *cluster) recover(t *testing.T, k kubectl) {
 		return nil
 	})
 	for _, m := range []string{"m1", "m2"} {
-		if err := os.RemoveAll(filepath.Join(c.dir, m, "var/lib/hactl/etcd")); err != nil {
+		if err := os.RemoveAll(filepath.Join(c.Dir, m, "var/lib/hactl/etcd")); err != nil {
 			t.Fatal(err)
 		}
 		c.must(t, "dev", "start", m)

@@ -51,7 +51,7 @@ func TestBadDays(t *testing.T) {
 	key, file := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "prod.age")
 	old.up(t, "--masters", "1")
 	programs, kubeconfig := kwokPrograms(t), filepath.Join(t.TempDir(), "kubeconfig")
-	text, err := os.ReadFile(old.kubeconfig())
+	text, err := os.ReadFile(old.Kubeconfig())
 	if err == nil {
 		err = os.WriteFile(kubeconfig, text, 0o600)
 	}
@@ -63,7 +63,7 @@ func TestBadDays(t *testing.T) {
 	watches := informer.Start(t, exec.Command(filepath.Join(programs, "informer"), kubeconfig))
 	k.eventually(t, "", workload, "apply", "-f", "-")
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
-	root := filepath.Join(old.dir, "m1")
+	root := filepath.Join(old.Dir, "m1")
 	old.must(t, "backup", "save", file, "--root", root, "--name", "m1")
 	if err := os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600); err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestBadDays(t *testing.T) {
 	}
 	old.must(t, "dev", "down", "--purge", "--yes")
 
-	c.frontDoor = old.frontDoor
+	c.Endpoint = old.Endpoint
 	if t.Run("restore", func(t *testing.T) { c.restore(t, k, file, key, revision) }) {
 		if known := k.isKnown(t, watches); strings.Contains(known, "default/lost@") { // nobody has deleted it: it is missing in a new list
 			t.Errorf("the informer still knows %s", known)
@@ -107,13 +107,13 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 
 	// Back to the same backup with the files of one master: the others join it, and keep their data.
 	c.must(t, "dev", "down")
-	c.must(t, "restore", file, "--identity", key, "--root", filepath.Join(c.dir, "m1"), "--name", "m1", "--yes")
+	c.must(t, "restore", file, "--identity", key, "--root", filepath.Join(c.Dir, "m1"), "--name", "m1", "--yes")
 	began = time.Now()
 	up := c.must(t, "dev", "up")
 	t.Logf("measure: one master restored, two joined: %.1fs", time.Since(began).Seconds())
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.spec.replicas}")
 	for _, m := range []string{"m2", "m3"} {
-		kept, _ := filepath.Glob(filepath.Join(c.dir, m, "var/lib/hactl/etcd.replaced-*"))
+		kept, _ := filepath.Glob(filepath.Join(c.Dir, m, "var/lib/hactl/etcd.replaced-*"))
 		if len(kept) != 1 || !strings.Contains(up.stderr, m+": joins the restored cluster; its old data are kept in "+kept[0]) {
 			t.Errorf("the old data of %s: %v; %v", m, kept, up)
 		}

@@ -25,7 +25,7 @@ import (
 // ask runs kubectl with a kubeconfig of the cluster's folder.
 func (c *cluster) ask(t *testing.T, kubeconfig, stdin string, args ...string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), c.kubectl, append([]string{"--kubeconfig", filepath.Join(c.dir, kubeconfig), "--request-timeout=20s"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), c.kubectl, append([]string{"--kubeconfig", filepath.Join(c.Dir, kubeconfig), "--request-timeout=20s"}, args...)...)
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()
 	var exit *exec.ExitError
@@ -62,7 +62,7 @@ func (c *cluster) rights(t *testing.T) {
 	})
 	t.Run("an API server may talk to kubelets, the agent read metrics by its certificate, and no more", func(t *testing.T) {
 		for _, m := range c.masters(t) {
-			text, err := os.ReadFile(filepath.Join(c.dir, m, "etc/kubernetes/pki/apiserver-kubelet-client.crt"))
+			text, err := os.ReadFile(filepath.Join(c.Dir, m, "etc/kubernetes/pki/apiserver-kubelet-client.crt"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +138,7 @@ func (c *cluster) secretsAreLogged(t *testing.T) {
 		t.Fatalf("read %q", got)
 	}
 	testwait.For(t, "the entry of who read the Secret", time.Minute, func() error {
-		logs, err := filepath.Glob(filepath.Join(c.dir, "m*/var/log/hactl/audit.log"))
+		logs, err := filepath.Glob(filepath.Join(c.Dir, "m*/var/log/hactl/audit.log"))
 		if err != nil || len(logs) != len(c.masters(t)) {
 			t.Fatalf("%v, %v", logs, err)
 		}

@@ -41,7 +41,7 @@ func rotated(t *testing.T, network string, more ...string) *cluster {
 	return c
 }
 
-func (c *cluster) root(m string) string { return filepath.Join(c.dir, m) }
+func (c *cluster) root(m string) string { return filepath.Join(c.Dir, m) }
 
 // change runs a command that changes a key, without a time limit.
 func (c *cluster) change(t *testing.T, args ...string) result {
@@ -61,7 +61,7 @@ func (c *cluster) underLoad(t *testing.T, do func()) (ends []fault) {
 	defer stop()
 	var wg sync.WaitGroup
 	wg.Go(func() { ends = c.apiServerEnds(ctx) })
-	in := informer.Start(t, exec.Command(informer.Program(t), "-strict", c.kubeconfig()))
+	in := informer.Start(t, exec.Command(informer.Program(t), "-strict", c.Kubeconfig()))
 	streams := c.startLoad(t, ctx, &wg)
 	do()
 	stop()
@@ -79,14 +79,14 @@ func (c *cluster) underLoad(t *testing.T, do func()) (ends []fault) {
 func (c *cluster) apiServerEnds(ctx context.Context) (ends []fault) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for before := processes(c.dir, "kube-apiserver"); ; {
+	for before := processes(c.Dir, "kube-apiserver"); ; {
 		seen := time.Now()
 		select {
 		case <-ctx.Done():
 			return ends
 		case <-tick.C:
 		}
-		now := processes(c.dir, "kube-apiserver")
+		now := processes(c.Dir, "kube-apiserver")
 		for _, pid := range before {
 			if !slices.Contains(now, pid) { // its connections end shortly before it does
 				ends = append(ends, fault{what: fmt.Sprintf("the end of API server %d", pid), at: seen.Add(-noticed), by: time.Now()})
@@ -240,7 +240,7 @@ func (c *cluster) tokenIs(t *testing.T, token string, want int) {
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
 		// Every authenticated user may ask for the API's groups.
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.network, "0"), i+1), nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -363,7 +363,7 @@ func (c *cluster) apiKnows(t *testing.T, conf *tls.Config, want bool) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: 20 * time.Second}
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
-		resp, err := client.Get(fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.network, "0"), i+1))
+		resp, err := client.Get(fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1))
 		if err != nil {
 			t.Fatal(err)
 		}

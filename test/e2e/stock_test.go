@@ -63,7 +63,7 @@ func (c *cluster) runsStock(t *testing.T) {
 		}
 	}
 	for _, m := range c.masters(t) {
-		dir := filepath.Join(c.dir, m, "etc/hactl/cluster.yaml.d")
+		dir := filepath.Join(c.Dir, m, "etc/hactl/cluster.yaml.d")
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "90-stock.yaml"), []byte("etcd: {stock: true}\n"), 0o644)); err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func (c *cluster) runsStock(t *testing.T) {
 	}
 	rep, _ := c.status(t)
 	kill(rep.Etcd.Leader)
-	c.must(t, "etcd", "defrag", "--root", filepath.Join(c.dir, "m1"))
+	c.must(t, "etcd", "defrag", "--root", filepath.Join(c.Dir, "m1"))
 	work()
 	judge()
 
@@ -108,7 +108,7 @@ func (c *cluster) standsIn() error {
 	if err != nil {
 		return err
 	}
-	conn, err := net.Dial("tcp", net.JoinHostPort(strings.TrimSuffix(c.network, "0")+"200", port))
+	conn, err := net.Dial("tcp", net.JoinHostPort(strings.TrimSuffix(c.Network, "0")+"200", port))
 	if err != nil {
 		return err
 	}

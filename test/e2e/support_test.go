@@ -18,7 +18,7 @@ import (
 // should.
 func (c *cluster) supports(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "support.tar.gz")
-	r := c.must(t, "support", "--root", filepath.Join(c.dir, "m1"), file)
+	r := c.must(t, "support", "--root", filepath.Join(c.Dir, "m1"), file)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func (c *cluster) supports(t *testing.T) {
 	secrets := map[string]string{}
 	for _, m := range c.masters(t) {
 		for _, name := range []string{"etc/hactl/token", "etc/kubernetes/pki/ca.key", "etc/kubernetes/pki/apiserver.key", "etc/kubernetes/pki/hactl/gossip.key", "etc/kubernetes/encryption.yaml", "etc/kubernetes/admin.conf"} {
-			text, err := os.ReadFile(filepath.Join(c.dir, m, name))
+			text, err := os.ReadFile(filepath.Join(c.Dir, m, name))
 			if err != nil {
 				t.Fatal(err)
 			}

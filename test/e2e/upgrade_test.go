@@ -36,8 +36,8 @@ func TestUpgrade(t *testing.T) {
 func upgradeFrom(t *testing.T, release programs.Release) {
 	old, bin := programsOf(t, release), t.TempDir()
 	c := newCluster(t, "127.0.31.0")
-	today := filepath.Dir(c.hactl)
-	c.hactl = filepath.Join(bin, "hactl")
+	today := c.Bin
+	c.Bin = bin
 	if err := os.Symlink(filepath.Join(today, "kube"), filepath.Join(bin, "kube")); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 	defer stop()
 	var wg sync.WaitGroup
 	watch := &singletonWatch{}
-	wg.Go(func() { watch.run(ctx, c.dir) })
+	wg.Go(func() { watch.run(ctx, c.Dir) })
 	streams := c.startLoad(t, ctx, &wg)
 	var faults []fault
 	do := func(what string, args ...string) {
@@ -178,7 +178,7 @@ func (c *cluster) oldSecret(t *testing.T) {
 // fields returns the fields of all JSON that a healthy cluster prints.
 func (c *cluster) fields(t *testing.T) map[string]compat.Fields {
 	t.Helper()
-	root := filepath.Join(c.dir, "m1")
+	root := filepath.Join(c.Dir, "m1")
 	wrong := filepath.Join(t.TempDir(), "wrong.yaml")
 	if err := os.WriteFile(wrong, []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nnonsense: 1\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func (c *cluster) metrics(t *testing.T) []string {
 	t.Helper()
 	var pages strings.Builder
 	for _, port := range []int{2381, 9445, 9446, 9450} {
-		resp, err := http.Get(fmt.Sprintf("http://%s1:%d/metrics", strings.TrimSuffix(c.network, "0"), port))
+		resp, err := http.Get(fmt.Sprintf("http://%s1:%d/metrics", strings.TrimSuffix(c.Network, "0"), port))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +250,7 @@ func (c *cluster) tableIsWhole(t *testing.T) {
 			t.Errorf("docs/compatibility.md does not know %s", what)
 		}
 	}
-	root := filepath.Join(c.dir, "m1")
+	root := filepath.Join(c.Dir, "m1")
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			look(strings.TrimPrefix(path, root))

@@ -128,7 +128,7 @@ func (c *cluster) later(t *testing.T) *atomic.Int64 {
 func (c *cluster) owns(pid int) bool {
 	for _, file := range []string{"cmdline", "environ"} {
 		text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), file))
-		if err == nil && bytes.Contains(text, []byte(c.dir)) {
+		if err == nil && bytes.Contains(text, []byte(c.Dir)) {
 			return true
 		}
 	}

@@ -18,22 +18,27 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 )
 
 const (
-	hactl   = "/opt/hactl/bin/hactl"
-	kubectl = "/opt/hactl/kube/kubectl"
+	hactl   = hostcluster.Hactl
+	kubectl = hostcluster.Kubectl
 	// patience is how long anything may take here on a busy machine. The times themselves are
 	// printed, not asserted.
 	patience = 5 * time.Minute
 )
 
-// masters is a lab whose hosts are prepared as a user would prepare them.
-type masters struct {
-	*hosts.Lab
+// masters adds assertions to a cluster.
+type masters struct{ *hostcluster.Cluster }
+
+// succeeds ends the test if err is not nil.
+func succeeds(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // up brings up n hosts with hactl, Kubernetes' programs and the same token, but without a
@@ -55,28 +60,14 @@ func upWith(t *testing.T, cfg hosts.Config) *masters {
 // start boots hosts that see hactl and Kubernetes' programs. The caller ends them.
 func start(t *testing.T, cfg hosts.Config) *masters {
 	t.Helper()
-	bin, err := filepath.Abs(filepath.Join("..", "..", "bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	kube, err := filepath.EvalSymlinks(filepath.Join(bin, "kube"))
-	if err != nil {
-		t.Fatalf("%v: run `make build kube` first", err)
-	}
-	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: bin, Target: "/opt/hactl/bin"}, hosts.Bind{Source: kube, Target: "/opt/hactl/kube"})
-	lab, err := hosts.Up(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &masters{lab}
+	c, err := hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg)
+	succeeds(t, err)
+	return &masters{c}
 }
 
 func (m *masters) giveToken(t *testing.T) {
 	t.Helper()
-	token := pki.NewToken(time.Now().Add(24 * time.Hour))
-	for _, h := range m.Hosts() {
-		m.write(t, h.Name(), "/etc/hactl/token", token+"\n", 0o600)
-	}
+	succeeds(t, m.GiveToken(t.Context(), 24*time.Hour, m.Names()...))
 }
 
 func (m *masters) end(t *testing.T) {
@@ -101,13 +92,7 @@ func (m *masters) tellAll(t *testing.T, ctx context.Context) {
 
 func (m *masters) write(t *testing.T, host, path, text string, perm os.FileMode) {
 	t.Helper()
-	h, err := m.Named(host)
-	if err == nil {
-		err = h.WriteFile(t.Context(), path, []byte(text), perm)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, m.Write(t.Context(), host, path, text, perm))
 }
 
 // admin runs kubectl on a host with its admin.conf.
@@ -118,26 +103,13 @@ func (m *masters) admin(t *testing.T, host string, args ...string) outcome {
 // configure writes the configuration with the named masters to every host that is on.
 func (m *masters) configure(t *testing.T, names ...string) {
 	t.Helper()
-	text := m.configText(t, names...)
-	for _, h := range m.Hosts() {
-		if s, err := h.Status(t.Context()); err != nil {
-			t.Fatal(err)
-		} else if s.State == hosts.On {
-			m.write(t, h.Name(), "/etc/hactl/cluster.yaml", text, 0o644)
-		}
-	}
+	succeeds(t, m.Configure(t.Context(), names...))
 }
 
 func (m *masters) configText(t *testing.T, names ...string) string {
 	t.Helper()
-	text := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n"
-	for _, n := range names {
-		h, err := m.Named(n)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text += fmt.Sprintf("  - {name: %s, address: %s}\n", n, h.Address())
-	}
+	text, err := m.Config(names...)
+	succeeds(t, err)
 	return text
 }
 
@@ -162,12 +134,7 @@ func (m *masters) command(ctx context.Context, host string, argv ...string) outc
 	o := outcome{host: host, command: strings.Join(argv, " "), code: -1}
 	began := time.Now()
 	defer func() { o.took = time.Since(began) }()
-	h, err := m.Named(host)
-	if err != nil {
-		o.stderr = err.Error()
-		return o
-	}
-	cmd, err := h.Command(ctx, argv...)
+	cmd, err := m.Command(ctx, host, argv...)
 	if err != nil {
 		o.stderr = err.Error()
 		return o
@@ -236,13 +203,9 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 	began := time.Now()
 	for _, n := range names {
 		testwait.For(t, "a healthy cluster, as seen from "+n, patience, func() error {
-			o := m.run(t.Context(), n, "status", "-o", "json")
-			var r status.Report
-			if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
-				return fmt.Errorf("%w: %v", err, o)
-			}
-			if o.code != 0 || r.Verdict != status.Healthy {
-				return fmt.Errorf("%s: %v", r.Verdict, r.Reasons)
+			r, err := m.Report(t.Context(), n)
+			if err != nil {
+				return err
 			}
 			if len(r.Masters) != len(names) || len(r.Etcd.Members) != len(names) {
 				return fmt.Errorf("%d masters and %d members, want %d", len(r.Masters), len(r.Etcd.Members), len(names))
@@ -348,30 +311,12 @@ func (m *masters) voters(t *testing.T, host string) []string {
 // powerOn boots hosts, all at the same time.
 func (m *masters) powerOn(t *testing.T, names ...string) {
 	t.Helper()
-	var wg sync.WaitGroup
-	errs := make([]error, len(names))
-	for i, n := range names {
-		h, err := m.Named(n)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wg.Go(func() { errs[i] = h.PowerOn(t.Context()) })
-	}
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, m.PowerOn(t.Context(), names...))
 }
 
 func (m *masters) powerOff(t *testing.T, names ...string) {
 	t.Helper()
 	for _, n := range names {
-		h, err := m.Named(n)
-		if err == nil {
-			err = h.PowerOff(t.Context())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, m.PowerOff(t.Context(), n))
 	}
 }

@@ -27,7 +27,6 @@ import (
 
 const (
 	network    = "127.0.1.0"
-	frontDoor  = "127.0.1.100:6443"
 	firstGroup = 5000 // of the front door; those of the masters follow
 	// singleton is a third singleton, besides Kubernetes' two. Its program logs when it runs.
 	singleton = "ledger"
@@ -45,7 +44,7 @@ watchdog: {window: 1m}
 // cluster is three or five masters and a balancer in front of them. All processes of one host have the same
 // group.
 type cluster struct {
-	devcluster.Cluster
+	*devcluster.Cluster
 	names  []string                  // of the masters
 	disks  string                    // of the masters
 	disk   map[string]*drill.Machine // of each master; only used to fill it
@@ -108,8 +107,7 @@ func (c *cluster) up(ctx context.Context) error {
 func (c *cluster) start(ctx context.Context, hosts ...string) error {
 	for _, h := range hosts {
 		err := devcluster.WaitUntil(ctx, h+" to start", func() error { // its ports may still be in use for a moment
-			cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, "hactl"), "dev", "start", h)
-			cmd.Env = append(os.Environ(), "HACTL_DEV_DIR="+c.Dir)
+			cmd := c.Command(ctx, "dev", "start", h)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Gid: uint32(c.group(h))}}
 			if out, err := cmd.CombinedOutput(); err != nil && !strings.Contains(string(out), "running already") {
 				return fmt.Errorf("%w: %s", err, out)

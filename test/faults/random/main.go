@@ -57,9 +57,9 @@ func newTrial(programs string, masters int, seed uint64) (*trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &trial{dir: dir, seed: seed, cluster: &cluster{disk: map[string]*drill.Machine{}, logs: filepath.Join(dir, "terms"), disks: filepath.Join(dir, "disks"), Cluster: devcluster.Cluster{
-		Bin: programs, Dir: filepath.Join(dir, "dev"), Network: network, FrontDoor: frontDoor, DropIn: filepath.Join(dir, "settings.yaml"), Masters: masters,
-	}}}
+	dev := devcluster.New(programs, filepath.Join(dir, "dev"), network)
+	dev.DropIn, dev.Masters = filepath.Join(dir, "settings.yaml"), masters
+	t := &trial{dir: dir, seed: seed, cluster: &cluster{Cluster: dev, disk: map[string]*drill.Machine{}, logs: filepath.Join(dir, "terms"), disks: filepath.Join(dir, "disks")}}
 	for i := range masters {
 		m := fmt.Sprintf("m%d", i+1)
 		t.names = append(t.names, m)
