@@ -17,60 +17,67 @@ type env struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	getenv         func(string) string
+	machine        layout.Layout // where a real master or worker has its files
 
+	foundDev bool     // --root was set to a master of the dev cluster
 	declined bool     // a confirmation was not given
 	warned   []string // switches that were reported as coming from the environment
 }
 
+func commandGroups(e *env) []group {
+	return []group{
+		{"Set up", []*cli.Command{
+			configCommand(e), kubeCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), completionCommand(e),
+		}},
+		{"Observe", []*cli.Command{
+			statusCommand(e), dashboardCommand(e),
+			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptions{layout: layoutOf(c)}, nil }),
+			logsCommand(e), supportCommand(e), versionCommand(e),
+		}},
+		{"Maintain", []*cli.Command{
+			upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
+			leaveCommand(e), resetCommand(e),
+		}},
+		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},
+		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), statusOptionsAt)}},
+		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e)}},
+	}
+}
+
 func newApp(e *env) *cli.App {
+	groups := commandGroups(e)
+	commands := []*cli.Command{completeCommand(e)}
+	for _, g := range groups {
+		commands = append(commands, g.commands...)
+	}
+	walk("", commands, func(path string, c *cli.Command) {
+		recorded(e, path, c)
+		fallBackToDev(e, path, c)
+		present(path, c)
+		strict(c)
+	})
 	return &cli.App{
-		Name:                 "hactl",
-		Usage:                "a highly available Kubernetes control plane on plain Linux machines",
-		Version:              version.String(),
-		EnableBashCompletion: true,
-		Reader:               e.stdin,
-		Writer:               e.stdout,
-		ErrWriter:            e.stderr,
-		ExitErrHandler:       func(*cli.Context, error) {}, // main exits, so that deferred clean-up runs
-		OnUsageError:         usageError,
-		CommandNotFound:      nil,
+		Name:      "hactl",
+		Usage:     "a highly available Kubernetes control plane on plain Linux machines",
+		UsageText: "hactl COMMAND [options]\nhactl COMMAND --help",
+		Description: "Try it on one machine: hactl dev up. On real machines, begin with hactl bootstrap --help.\n" +
+			"A master is a control-plane node. Commands that change a cluster take --dry-run, --yes and --reason; on a terminal,\n" +
+			"those that destroy something ask first. On a machine whose only cluster is a dev cluster, commands use that one.",
+		CustomAppHelpTemplate: groupedHelp(groups),
+		Version:               version.String(),
+		EnableBashCompletion:  true,
+		Reader:                e.stdin,
+		Writer:                e.stdout,
+		ErrWriter:             e.stderr,
+		ExitErrHandler:        func(*cli.Context, error) {}, // main exits, so that deferred clean-up runs
+		OnUsageError:          usageError,
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return unknownCommand(c.App.Commands, c.Args().First(), "hactl", "hactl --help")
 			}
 			return cli.ShowAppHelp(c)
 		},
-		Commands: strict(recorded(e, "", []*cli.Command{
-			agentCommand(e),
-			backupCommand(e),
-			bootstrapCommand(e),
-			certCommand(e),
-			completionCommand(e),
-			configCommand(e),
-			dashboardCommand(e),
-			devCommand(e),
-			drillCommand(e, rootFlag(), statusOptionsAt),
-			etcdCommand(e),
-			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptions{layout: layoutOf(c)}, nil }),
-			joinCommand(e),
-			kubeCommand(e),
-			kubeconfigCommand(e),
-			lbCommand(e),
-			leaveCommand(e),
-			preflightCommand(e),
-			recoverCommand(e),
-			resetCommand(e),
-			restoreCommand(e),
-			secretsCommand(e),
-			singletonCommand(e),
-			statusCommand(e),
-			supportCommand(e),
-			tokenCommand(e),
-			upgradeCommand(e),
-			versionCommand(e),
-			watchdogCommand(e),
-			completeCommand(e),
-		})),
+		Commands: commands,
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/lb"
@@ -22,6 +24,8 @@ func asTyped(ctx context.Context, args ...string) (stdout string, err error) {
 	var b strings.Builder
 	getenv := func(name string) string { return map[string]string{"HOME": compat.Home}[name] }
 	app := newApp(&env{stdin: strings.NewReader(""), stdout: &b, stderr: io.Discard, getenv: getenv})
+	// Hidden spellings must keep working, too.
+	walk("", app.Commands, func(path string, c *cli.Command) { c.Hidden = c.Hidden && !slices.Contains(superseded, path) })
 	err = app.RunContext(ctx, flagsFirst(app, append([]string{"hactl"}, args...)))
 	return b.String(), err
 }

@@ -204,7 +204,7 @@ func (t typed) argument(e *env) []offer {
 			all = append(all, offers(t.masters(e)...)...)
 		case word == "NAME" && t.path[0] == "singleton":
 			all = append(all, offers(t.singletons(e)...)...)
-		case word == "PROCESS":
+		case word == "PROCESS", word == "UNIT":
 			all = append(all, offers("etcd", "kube-apiserver", "lb", "agent", "kube-scheduler", "kube-controller-manager")...)
 		case word == "FILE", word == "DROP-IN", word == "DIR":
 			all = append(all, files...)

@@ -41,7 +41,7 @@ func preflightCommand(e *env) *cli.Command {
 		Flags: []cli.Flag{
 			rootFlag(),
 			&cli.StringFlag{
-				Name: "config", EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
+				Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
 				Usage: "the cluster's configuration `FILE`, with its drop-ins in FILE.d and /etc/hactl/cluster.yaml.d; empty: /etc/hactl/cluster.yaml",
 			},
 			&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: determined from addresses and host name"},

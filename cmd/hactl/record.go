@@ -32,31 +32,26 @@ var changing = []string{
 
 const maxReason = 500
 
-// recorded makes those commands that change a cluster write an event when they end. path is the
-// command to which they all belong.
-func recorded(e *env, path string, commands []*cli.Command) []*cli.Command {
-	for _, c := range commands {
-		name := strings.TrimSpace(path + " " + c.Name)
-		recorded(e, name, c.Subcommands)
-		if !slices.Contains(changing, name) {
-			continue
-		}
-		if !hasFlag(c, "yes") {
-			c.Flags = append(c.Flags, yesFlag())
-		}
-		c.Flags = append(c.Flags, &cli.StringFlag{Name: "reason", EnvVars: []string{"HACTL_REASON"}, Usage: "`TEXT` that hactl events and the dashboard show with this command"})
-		action := c.Action
-		c.Action = func(ctx *cli.Context) error {
-			if n := len(ctx.String("reason")); n > maxReason {
-				return exitcode.Errorf(exitcode.Usage, "--reason has %d bytes: want at most %d", n, maxReason)
-			}
-			began := time.Now()
-			err := action(ctx)
-			record(ctx, e, name, began, err)
-			return err
-		}
+// recorded gives a command that changes a cluster its common flags, and makes it write an event
+// when it ends.
+func recorded(e *env, path string, c *cli.Command) {
+	if !slices.Contains(changing, path) {
+		return
 	}
-	return commands
+	if !hasFlag(c, "yes") {
+		c.Flags = append(c.Flags, yesFlag())
+	}
+	c.Flags = append(c.Flags, &cli.StringFlag{Name: "reason", EnvVars: []string{"HACTL_REASON"}, Usage: "`TEXT` that hactl events and the dashboard show with this command"})
+	action := c.Action
+	c.Action = func(ctx *cli.Context) error {
+		if n := len(ctx.String("reason")); n > maxReason {
+			return exitcode.Errorf(exitcode.Usage, "--reason has %d bytes: want at most %d", n, maxReason)
+		}
+		began := time.Now()
+		err := action(ctx)
+		record(ctx, e, path, began, err)
+		return err
+	}
 }
 
 // record writes the event of a command that has ended, unless the command could not change

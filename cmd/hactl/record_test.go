@@ -9,7 +9,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -18,28 +17,22 @@ var looking = []string{
 	"agent", "backup config", "backup copy", "backup key", "backup ls", "backup verify", "cert ls", "completion", "config cis", "config fetch", "config import kubeadm",
 	"config print-defaults", "config render-monitoring", "config render-units", "config show", "config validate", "dashboard",
 	"dev dashboard", "dev drill list", "dev drill report", "dev events", "dev logs", "dev status", "dev supervise", "drill list", "drill report", "etcd alarm list", "etcd env", "etcd member list", "etcd run",
-	"etcd snapshot save", "etcd usage", "events", "kube get", "kube ls", "kubeconfig", "lb run", "lb status", "preflight",
+	"etcd snapshot save", "etcd usage", "events", "kube get", "kube ls", "kubeconfig", "lb run", "lb status", "logs", "preflight",
 	"singleton ls", "status", "support", "token ls", "upgrade plan", "upgrade status", "upgrade work", "version", "watchdog status",
 }
 
 // Every new command must say whether it is recorded as an event.
 func TestEveryCommandIsClassified(t *testing.T) {
 	var found []string
-	var walk func(path string, commands []*cli.Command)
-	walk = func(path string, commands []*cli.Command) {
-		for _, c := range commands {
-			name := strings.TrimSpace(path + " " + c.Name)
-			if len(c.Subcommands) > 0 {
-				walk(name, c.Subcommands)
-				continue
-			}
-			found = append(found, name)
-			if c.Name != "__complete" && slices.Contains(changing, name) == slices.Contains(looking, name) {
-				t.Errorf("%q: changing or looking?", name)
-			}
+	walk("", testApp().Commands, func(name string, c *cli.Command) {
+		if len(c.Subcommands) > 0 {
+			return
 		}
-	}
-	walk("", newApp(&env{getenv: func(string) string { return "" }, stdout: io.Discard, stderr: plain.Messages(io.Discard)}).Commands)
+		found = append(found, name)
+		if c.Name != "__complete" && slices.Contains(changing, name) == slices.Contains(looking, name) {
+			t.Errorf("%q: changing or looking?", name)
+		}
+	})
 	for _, name := range slices.Concat(changing, looking) {
 		if !slices.Contains(found, name) {
 			t.Errorf("there is no command %q", name)

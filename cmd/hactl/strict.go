@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -10,31 +9,25 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 )
 
-// strict makes every command answer wrong use with an error, exit code 2 and the right command.
+// strict makes a command answer wrong use with an error, exit code 2 and the right command.
 // urfave/cli does not apply the application's OnUsageError to subcommands, prints the whole help
 // on stdout instead, and takes an unknown subcommand for a request for help.
-func strict(commands []*cli.Command) []*cli.Command {
-	for _, c := range commands {
-		if c.OnUsageError == nil {
-			c.OnUsageError = usageError
-		}
-		if len(c.Subcommands) == 0 {
-			c.HideHelpCommand = true // "hactl status help" would be an argument
-			answerVersion(c)
-			continue
-		}
-		strict(c.Subcommands)
-		if c.Action == nil {
-			c.Action = unknownSubcommand
-		}
+func strict(c *cli.Command) {
+	if c.OnUsageError == nil {
+		c.OnUsageError = usageError
 	}
-	return commands
+	if len(c.Subcommands) == 0 {
+		c.HideHelpCommand = true // "hactl status help" would be an argument
+		answerVersion(c)
+	} else if c.Action == nil {
+		c.Action = unknownSubcommand
+	}
 }
 
 // answerVersion makes a daemon's --version print the version and exit before anything else is
 // checked.
 func answerVersion(c *cli.Command) {
-	if !slices.ContainsFunc(c.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), "version") }) {
+	if !hasFlag(c, "version") {
 		return
 	}
 	action := c.Action

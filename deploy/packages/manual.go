@@ -175,6 +175,8 @@ func body(text *bytes.Buffer, heading string, lines []string) {
 			}
 		case (heading == "OPTIONS" || heading == "COMMANDS") && m != nil:
 			fmt.Fprintf(text, ".TP\n\\fB%s\\fR\n%s\n", escape(m[1]), escape(m[2]))
+		case heading == "COMMANDS" && strings.HasSuffix(line, ":"): // a group
+			fmt.Fprintf(text, ".SS %s\n", escape(strings.Trim(line, " :")))
 		case heading == "USAGE" || strings.HasPrefix(line, " "):
 			literally(true)
 			fmt.Fprintf(text, "%s\n", escape(line))

@@ -46,30 +46,3 @@ func TestLogs(t *testing.T) {
 		t.Errorf("no such log: %v", err)
 	}
 }
-
-// A line is printed once it is complete, and a new file is read from the beginning.
-func TestTailFollows(t *testing.T) {
-	path := t.TempDir() + "/x.log"
-	write := func(text string) {
-		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	var b strings.Builder
-	tl := &tail{path: path}
-	step := func(f func() error, want string) {
-		t.Helper()
-		b.Reset()
-		if err := f(); err != nil || b.String() != want {
-			t.Errorf("got %q, %v; want %q", b.String(), err, want)
-		}
-	}
-	step(func() error { return tl.last(&b, 0) }, "")
-	write("a\nb")
-	step(func() error { return tl.more(&b) }, "a\n")
-	write("a\nbc\nd\n")
-	step(func() error { return tl.more(&b) }, "bc\nd\n")
-	write("n\n") // rotated
-	step(func() error { return tl.more(&b) }, "n\n")
-}

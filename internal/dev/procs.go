@@ -4,33 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units/child"
 )
-
-// shortNames are short names for units and programs.
-var shortNames = map[string]string{
-	"etcd":       "hactl-etcd",
-	"lb":         "hactl-lb",
-	"agent":      "hactl-agent",
-	"apiserver":  "kube-apiserver",
-	"scheduler":  "kube-scheduler",
-	"kcm":        "kube-controller-manager",
-	"controller": "kube-controller-manager",
-}
-
-// unitName returns the name of the unit or process that the user typed.
-func unitName(typed string) string {
-	typed = strings.TrimSuffix(typed, ".service")
-	if full, ok := shortNames[typed]; ok {
-		return full
-	}
-	return typed
-}
 
 // Paused lists the processes of a master that are frozen, each with the name by which Signal finds
 // it. It lists none if the master's supervisor does not answer.
@@ -56,10 +36,10 @@ func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Sign
 	if err := f.host(host); err != nil {
 		return nil, err
 	}
-	pids, err := f.client(host).SignalProcess(ctx, unitName(proc), sig)
+	pids, err := f.client(host).SignalProcess(ctx, master.FullName(proc), sig)
 	other := ""
 	if errors.Is(err, child.ErrNoProcess) {
-		other = f.runs(ctx, unitName(proc))
+		other = f.runs(ctx, master.FullName(proc))
 	}
 	switch {
 	case errors.Is(err, child.ErrUnreachable):

@@ -121,7 +121,7 @@ func LostOptions(program string, now []Option) []string {
 			if o.Value != (f[2] == "value") {
 				lost = append(lost, fmt.Sprintf("%s %s was a %s", f[0], name, f[2]))
 			}
-			if o.Default != f[3] {
+			if off := !o.Value && o.Default == "" && f[3] == "false"; o.Default != f[3] && !off { // help need not say that a switch is off
 				lost = append(lost, fmt.Sprintf("%s %s: default %s, was %s", f[0], name, o.Default, f[3]))
 			}
 			for _, env := range strings.Split(f[4], ",") {

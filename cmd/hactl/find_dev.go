@@ -1,0 +1,55 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/dev"
+)
+
+// forThisMachine are the commands, with their subcommands, that never fall back to a dev cluster:
+// they set up or dismantle the machine on which they are typed, or a supervisor runs them.
+var forThisMachine = []string{
+	"agent", "backup copy", "bootstrap", "config fetch", "config render-units", "config validate", "dev", "etcd run", "join", "kube",
+	"lb run", "leave", "preflight", "recover", "reset", "restore", "token create", "upgrade apply", "upgrade rollback", "upgrade work",
+}
+
+// targetFlags say where the cluster or its key is, so that there is nothing to find.
+var targetFlags = []string{"root", "admin", "etcd-servers", "identity", "kubeconfig"}
+
+// fallBackToDev sets a command's --root to a master of the dev cluster, if this machine has no
+// other cluster.
+func fallBackToDev(e *env, path string, command *cli.Command) {
+	if !hasFlag(command, "root") || slices.ContainsFunc(forThisMachine, func(p string) bool { return strings.HasPrefix(path+" ", p+" ") }) {
+		return
+	}
+	action := command.Action
+	command.Action = func(c *cli.Context) error {
+		dir, err := filepath.Abs(cmp.Or(e.getenv("HACTL_DEV_DIR"), defaultDevDir(e)))
+		if err != nil || slices.ContainsFunc(targetFlags, c.IsSet) {
+			return action(c)
+		}
+		f := dev.Find(e.machine, dir)
+		if f == nil {
+			return action(c)
+		}
+		name := c.String("name")
+		if path == "etcd member replace" { // it must run on that master
+			name = c.Args().First()
+		}
+		if name, err = f.Pick(c.Context, name); err != nil {
+			return err
+		}
+		fmt.Fprintf(e.stderr, "using master %s of the dev cluster in %s\n", name, f.Dir)
+		e.foundDev = true
+		if err := c.Set("root", f.Layout(name).Root); err != nil {
+			return err
+		}
+		return action(c)
+	}
+}

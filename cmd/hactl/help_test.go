@@ -1,0 +1,55 @@
+package main
+
+import (
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+)
+
+func testApp() *cli.App {
+	return newApp(&env{getenv: func(string) string { return "" }, stdout: io.Discard, stderr: io.Discard})
+}
+
+func TestHelpListsEveryCommandInAGroup(t *testing.T) {
+	help, err := asTyped(t.Context(), "--help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var titles []string
+	for _, m := range regexp.MustCompile(`(?m)^  ([A-Z][a-z ]*[a-z]).*:$`).FindAllStringSubmatch(help, -1) {
+		titles = append(titles, m[1])
+	}
+	if want := []string{"Set up", "Observe", "Maintain", "Recover", "Test", "Run by systemd"}; !slices.Equal(titles, want) {
+		t.Errorf("groups %q, want %q", titles, want)
+	}
+	for _, c := range testApp().VisibleCommands() {
+		if n := strings.Count(help, "\n   "+c.Name+"  "); n != 1 {
+			t.Errorf("%s is listed %d times", c.Name, n)
+		}
+	}
+}
+
+func TestBothSpellingsWork(t *testing.T) {
+	walk("", testApp().Commands, func(path string, c *cli.Command) {
+		if c.HasName("ls") != c.HasName("list") || c.HasName("rm") != c.HasName("remove") {
+			t.Errorf("%s is only called %q", path, c.Names())
+		}
+	})
+	if out, err := asTyped(t.Context(), "drill", "ls"); err != nil || !strings.Contains(out, "kill-etcd-leader") {
+		t.Errorf("drill ls: %v\n%s", err, out)
+	}
+}
+
+func TestListsNameCommandsThatExist(t *testing.T) {
+	var paths []string
+	walk("", testApp().Commands, func(path string, _ *cli.Command) { paths = append(paths, path) })
+	for _, path := range slices.Concat(forThisMachine, superseded) {
+		if !slices.Contains(paths, path) {
+			t.Errorf("there is no command %q", path)
+		}
+	}
+}
