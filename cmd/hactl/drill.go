@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/pki"
@@ -253,8 +254,8 @@ func (d drillRun) wait(ctx context.Context) error {
 	}
 	fmt.Fprintf(d.env.stderr, "waiting until %s; Ctrl-C cancels the drill\n", d.begins.Format(momentLayout))
 	for time.Now().Before(d.begins) {
-		if err := pauseFor(ctx, min(time.Second, time.Until(d.begins))); err != nil {
-			return err
+		if !sleep.For(ctx, min(time.Second, time.Until(d.begins))) {
+			return context.Cause(ctx)
 		}
 	}
 	if late := time.Since(d.begins); late > tooLate {
@@ -382,7 +383,7 @@ func (d drillRun) heal(ctx context.Context, orders map[string]drill.Order, withi
 	var errs []error
 	for name := range orders {
 		err := d.ask(ctx, name, http.MethodDelete, nil)
-		for err != nil && pauseFor(ctx, time.Second) == nil {
+		for err != nil && sleep.For(ctx, time.Second) {
 			err = d.ask(ctx, name, http.MethodDelete, nil)
 		}
 		if err != nil {

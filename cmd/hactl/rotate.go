@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
@@ -158,7 +159,7 @@ func (r *rotating) ready(ctx context.Context) error {
 		if len(away) == 0 {
 			return nil
 		}
-		if time.Since(began) < awayFor && pauseFor(ctx, time.Second) == nil {
+		if time.Since(began) < awayFor && sleep.For(ctx, time.Second) {
 			continue
 		}
 		hint := "hactl status" + r.layout.RootFlag()

@@ -1,26 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"net/http"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube/binaries"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/ops/preflight"
-	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
-	"github.com/hactl/hactl/internal/status"
 )
 
 func upgradeCommand(e *env) *cli.Command {
@@ -34,9 +24,9 @@ func upgradeCommand(e *env) *cli.Command {
 			{
 				Name:  "plan",
 				Usage: "show what an upgrade would do, in which order, and what prevents it",
-				Description: "Checks the API servers, the new programs and every part of the cluster, and changes nothing. It reports everything\n" +
+				Description: "Checks the API servers, the new binaries and every part of the cluster, and changes nothing. It reports everything\n" +
 					"that prevents the upgrade, and how to fix it: a skipped minor release, kubelets that are too old or too new, APIs in\n" +
-					"use that the new version removes, unknown flags, webhooks that do not answer, an unhealthy cluster, no recent\n" +
+					"use that the new version removes, unknown flags, unreachable webhooks, an unhealthy cluster, no recent\n" +
 					"backup. docs/upgrade.md lists the checks.\n\n" +
 					"Exit code 0: the upgrade is possible (there may be warnings); 4: it is not.",
 				Flags:  append(planFlags(), jsonFlag("table")),
@@ -45,7 +35,7 @@ func upgradeCommand(e *env) *cli.Command {
 			{
 				Name:  "apply",
 				Usage: "do what plan says, one master after the other; run it again to continue after a pause or a failure",
-				Description: "The other masters fetch the programs from this one. First all API servers are upgraded, then kube-controller-manager and\n" +
+				Description: "The other masters fetch the binaries from this one. First all API servers are upgraded, then kube-controller-manager and\n" +
 					"kube-scheduler. The first master is the canary: the others wait for --canary. Each one must serve and accept a write\n" +
 					"before the next one starts. If one does not, it is rolled back, and no other master starts.\n\n" +
 					"The command shows the progress. Ctrl-C only ends the command, not the upgrade: see hactl upgrade status.\n\n" +
@@ -55,9 +45,8 @@ func upgradeCommand(e *env) *cli.Command {
 					&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "how long the other masters wait after the first"},
 					&cli.DurationFlag{Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, Usage: "how long each master waits after the previous one"},
 					&cli.StringFlag{Name: "window", EnvVars: []string{"HACTL_WINDOW"}, Usage: "`WHEN` a master may start, in UTC: \"Sat 02:00-05:00\", \"Mon-Fri 22:00-04:00\""},
-					&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "only say what would be done: hactl upgrade plan"},
-					followFlag()),
-				Action: func(c *cli.Context) error { return upgradeApply(c, e) },
+					dryRunFlag(), followFlag()),
+				Action: upgradeAction(e, proceedUnattended, control.Apply),
 			},
 			{
 				Name:        "status",
@@ -70,21 +59,17 @@ func upgradeCommand(e *env) *cli.Command {
 				Name:        "pause",
 				Usage:       "upgrade no further masters; hactl upgrade apply continues",
 				Description: "A master that has started finishes its part.",
-				Flags:       []cli.Flag{rootFlag()},
-				Action:      func(c *cli.Context) error { return upgradePause(c, e) },
+				Flags:       []cli.Flag{dryRunFlag(), rootFlag()},
+				Action:      upgradeAction(e, proceedUnattended, control.Pause),
 			},
 			{
 				Name:  "rollback",
 				Usage: "undo the last upgrade, or the part of it that was done",
-				Description: "Each master has kept its old programs. First kube-controller-manager and kube-scheduler are rolled back, then the API\n" +
+				Description: "Each master has kept its old binaries. First kube-controller-manager and kube-scheduler are rolled back, then the API\n" +
 					"servers. Kubernetes does not promise that an older minor release can read everything that a newer one wrote.\n\n" +
 					"Exit code 4: a kubelet is newer than the old API servers; --ignore Kubelets rolls back anyway.",
-				Flags: []cli.Flag{
-					yesFlag(), ignoreCheckFlag(),
-					&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "only say what would be done"},
-					followFlag(), rootFlag(),
-				},
-				Action: func(c *cli.Context) error { return upgradeRollback(c, e) },
+				Flags:  []cli.Flag{yesFlag(), ignoreCheckFlag(), dryRunFlag(), followFlag(), rootFlag()},
+				Action: upgradeAction(e, refuseUnattended, control.Rollback),
 			},
 			{
 				Name:   "work",
@@ -105,12 +90,12 @@ func planFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
 			Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true,
-			Usage: "`FOLDER` with Kubernetes' new programs, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get",
+			Usage: "`DIR` with Kubernetes' new binaries, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get",
 		},
-		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this program; with --from, before Kubernetes"},
+		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this binary; with --from, before Kubernetes"},
 		&cli.StringFlag{
 			Name: "package", EnvVars: []string{"HACTL_PACKAGE"}, TakesFile: true,
-			Usage: "with --hactl: the .deb or .rpm `FILE` from which this program was installed; the other masters install it, too",
+			Usage: "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too",
 		},
 		ignoreCheckFlag(), nameFlag(), rootFlag(),
 	}
@@ -120,123 +105,88 @@ func ignoreCheckFlag() cli.Flag {
 	return &cli.StringSliceFlag{Name: "ignore", EnvVars: []string{"HACTL_IGNORE"}, Usage: "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated"}
 }
 
-func upgradePlan(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
+// upgradeOptions reads the flags of any upgrade command.
+func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
+	o = control.Options{
+		Layout: layoutOf(c), Name: c.String("name"),
+		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"),
+		Canary: c.Duration("canary"), Between: c.Duration("pause-between"), Follow: c.Duration("timeout"),
+		DryRun: c.Bool("dry-run"), By: by(), Progress: e.stderr,
 	}
-	if err := checkPackageFlag(c); err != nil {
+	if err := noArguments(c); err != nil {
+		return o, err
+	}
+	if o.Package != "" && !o.Hactl {
+		return o, exitcode.Errorf(exitcode.Usage, "--package only goes with --hactl: it names hactl's own package").WithHint("--from DIR, for Kubernetes' binaries")
+	}
+	if o.Window, err = upgrade.ParseWindow(c.String("window")); err != nil {
+		return o, exitcode.Errorf(exitcode.Usage, "--window: %w", err).WithHint("hactl upgrade apply --help")
+	}
+	if o.Canary < 0 || o.Between < 0 {
+		return o, exitcode.Errorf(exitcode.Usage, "--canary and --pause-between cannot be less than 0").WithHint("hactl upgrade apply --help")
+	}
+	o.Executable, err = hactlProgram()
+	return o, err
+}
+
+// upgradeAction is the action of a command that changes the upgrade's record.
+func upgradeAction(e *env, otherwise unattended, do func(context.Context, control.Options) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		o, err := upgradeOptions(c, e)
+		if err != nil {
+			return err
+		}
+		o.Confirm = confirmer(c, e, otherwise)
+		return etcdError(do(c.Context, o))
+	}
+}
+
+func upgradePlan(c *cli.Context, e *env) error {
+	o, err := upgradeOptions(c, e)
+	if err != nil {
 		return err
 	}
 	asJSON, err := wantsJSON(c, "table")
 	if err != nil {
 		return err
 	}
-	if c.Bool("hactl") {
-		if c.String("from") != "" {
-			return exitcode.Errorf(exitcode.Usage, "one plan covers either hactl or Kubernetes").WithHint("hactl upgrade plan --hactl, then hactl upgrade plan --from FOLDER")
-		}
-		return withUpgrade(c, e, func(ctx context.Context, t upgradeTool) error {
-			p, _, err := t.planHactl(ctx, c)
-			if err != nil {
-				return err
-			}
-			return show(p, e, asJSON)
-		})
+	if o.Hactl && o.From != "" {
+		return exitcode.Errorf(exitcode.Usage, "one plan covers either hactl or Kubernetes").WithHint("hactl upgrade plan --hactl, then hactl upgrade plan --from DIR")
 	}
-	return withPrograms(c, func(from string) error {
-		p, err := planOf(c, from)
-		if err != nil {
-			return err
-		}
-		return show(p, e, asJSON)
-	})
-}
-
-func show(p *plan.Plan, e *env, asJSON bool) (err error) {
+	p, err := control.Plan(c.Context, o)
+	if err != nil {
+		return err
+	}
 	if asJSON {
-		err = writeJSON(e.stdout, p)
-	} else {
-		err = p.Table(e.stdout)
+		return cmp.Or(writeJSON(e.stdout, p), p.Err())
 	}
-	if err != nil {
-		return err
-	}
-	return p.Err()
+	return cmp.Or(p.Table(e.stdout), p.Err())
 }
 
-// planOf checks the upgrade to the programs in a folder.
-func planOf(c *cli.Context, from string) (*plan.Plan, error) {
-	if err := plan.CheckIgnore(c.StringSlice("ignore")); err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "--ignore: %w", err).WithHint("hactl upgrade plan --help")
+func upgradeStatus(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "table")
+	if err = cmp.Or(err, noArguments(c)); err != nil {
+		return err
 	}
-	ctx, l := c.Context, layoutOf(c)
-	cluster, err := config.Load(l)
-	if err != nil {
-		return nil, err
+	report, err := control.Status(c.Context, control.Options{Layout: layoutOf(c)})
+	switch {
+	case err != nil:
+		return err
+	case asJSON:
+		err = writeJSON(e.stdout, report)
+	default:
+		err = report.Table(e.stdout)
 	}
-	self, err := bootstrap.WhoAmI(cluster, c.String("name"))
-	if err != nil {
-		return nil, err
+	if err == nil && report.Stopped() {
+		return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
 	}
-	facts, err := plan.Gather(ctx, plan.Config{
-		Cluster: cluster, Layout: l, Master: self.Name, From: from,
-		Report: func(ctx context.Context) (*status.Report, error) { return api.ClusterReport(ctx, cluster, l) },
-		Agent:  func(ctx context.Context, m config.Master) error { return takesPart(ctx, l, cluster, m) },
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err // an interrupted check is not the cluster's fault
-	}
-	return plan.New(facts, c.StringSlice("ignore")), nil
+	return err
 }
 
-// withPrograms calls f with the folder of the new programs. Programs from an archive are
-// unpacked, and removed after f returns.
-func withPrograms(c *cli.Context, f func(dir string) error) error {
-	const hint = "hactl kube get VERSION, then the same command with --from and the folder that it prints"
-	l := layoutOf(c)
-	cluster, _, err := clusterOrDefault(c)
-	if err != nil {
+func upgradeWork(c *cli.Context, e *env) error {
+	self, err := hactlProgram()
+	if err = cmp.Or(noArguments(c), err); err != nil {
 		return err
 	}
-	bin, managed := preflight.KubeBin(l, cluster, true)
-	from := c.String("from")
-	if from == "" {
-		if from = bin.Newest(c.Context); from == "" {
-			return exitcode.Errorf(exitcode.Usage, "--from is missing: where are Kubernetes' new programs?").WithHint(hint)
-		}
-	}
-	if _, err := os.Stat(from); err != nil {
-		return exitcode.Errorf(exitcode.Usage, "--from: %s: %w", binaries.Redacted(from), errors.Unwrap(err)).WithHint(hint)
-	}
-	if from, err = filepath.Abs(from); err != nil {
-		return err
-	}
-	scratch := bin.Dir // /tmp is often small or mounted noexec
-	if !managed || unix.Access(scratch, unix.W_OK) != nil {
-		scratch = os.TempDir()
-	}
-	dir, done, err := binaries.Open(c.Context, from, scratch)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return f(dir)
-}
-
-// takesPart returns an error if a master's agent is too old to take part in upgrades.
-func takesPart(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	answer, err := api.Opener(l, cluster, m)(ctx, rollout.PathPrograms)
-	var refused *api.Error
-	if errors.As(err, &refused) && refused.Code == http.StatusNotFound {
-		return errors.New("it is an older release, which cannot take part in upgrades")
-	}
-	if err != nil {
-		return err
-	}
-	return answer.Close()
+	return etcdError(rollout.Run(c.Context, rollout.Options{Name: c.String("name"), Hactl: self, Journaled: killAt(e), Progress: e.stderr}))
 }

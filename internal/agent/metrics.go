@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
+	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/support"
 )
@@ -84,7 +84,7 @@ func passOn(s master.MetricsSource, conf *tls.Config, mayMiss bool, log *slog.Lo
 // last week, and its part of `hactl support`.
 func (a *Agent) handlers() map[string]http.Handler {
 	c, name, l := a.cfg.Cluster, a.self.Name, a.cfg.Layout
-	all := rollout.Handlers(c.Kubernetes.BinDir, rollout.ShelfIn(c.Kubernetes.BinDir))
+	all := artifacts.Handlers(c.Kubernetes.BinDir, artifacts.HactlStoreIn(c.Kubernetes.BinDir))
 	maps.Copy(all, job.Handlers(c, l))
 	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.drills, a.drills
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })

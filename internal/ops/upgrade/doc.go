@@ -1,19 +1,23 @@
 // Package upgrade decides in which steps a cluster gets from one version of Kubernetes, or of
 // hactl itself, to another. The state of the upgrade is in etcd, where all masters see it.
 //
-//	record in etcd ──▶ Decide(record, now) ──▶ this master's turn: it does one part, and tests it
+//	record in etcd ──▶ Decide(record, now) ──▶ the next master does one part, and verifies it
 //	      ▲                                          │
 //	      └─────────────── done, or failed ──────────┘
 //
-// Guarantees, whichever programs or machines fail meanwhile:
+// Guarantees, whichever processes or machines fail meanwhile:
 //
 //   - Only one master changes at a time, and only one part of it. The first one is the canary:
 //     once its API server has changed, the others wait for a while.
 //   - No kube-scheduler or kube-controller-manager is ever newer than an API server that it can
 //     reach. In an upgrade all API servers come first, in a downgrade last.
-//   - The programs of a cluster are never more than one minor version apart.
+//   - The components of a cluster are never more than one minor version apart.
 //   - If a part fails, the upgrade stops until a user decides how to continue.
 //
-// Decide is a pure function. Package rollout replaces the programs, and package plan judges whether
-// the cluster is ready for an upgrade.
+// This package has the record and Decide, a pure function. The rest is in its subpackages:
+//
+//	plan        the pre-upgrade checks
+//	control     what a user does: start, pause, continue, roll back, show the progress
+//	rollout     what each master does
+//	artifacts   the binaries and packages, and how they reach each master
 package upgrade

@@ -9,7 +9,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/etcdclient"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // Key is the record's key in etcd.
@@ -23,6 +26,24 @@ const callTimeout = 5 * time.Second
 
 // Store keeps the record in etcd.
 type Store struct{ Client *clientv3.Client }
+
+// Connect loads the configuration of the master in l, and connects to its cluster's etcd. The caller
+// closes the Store.
+func Connect(l layout.Layout) (*config.Cluster, Store, error) {
+	cluster, err := config.Load(l)
+	if err != nil {
+		return nil, Store{}, err
+	}
+	conf, err := master.EtcdTLS(l)
+	if err != nil {
+		return nil, Store{}, err
+	}
+	client, err := etcdclient.New(etcdclient.Config{Endpoints: cluster.EtcdClientURLs(), TLS: conf})
+	return cluster, Store{client}, err
+}
+
+// Close closes the client.
+func (s Store) Close() { _ = s.Client.Close() }
 
 // Read returns the record, or ErrNone.
 func (s Store) Read(ctx context.Context) (Record, error) {

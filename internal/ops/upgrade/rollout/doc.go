@@ -1,11 +1,19 @@
-// Package rollout does one master's part of an upgrade when it is its turn.
+// Package rollout does one master's parts of an upgrade. When the record in etcd says that this master
+// is next, its agent starts `hactl upgrade work`, which calls Run.
 //
-//	healthy? ──▶ programs ──▶ restart ──▶ serves? takes a write? ──▶ done
-//	                                           │ no
-//	                                           ▼
-//	                        the old programs, restart ──▶ failed, and why
+//	healthy? ──▶ switch binaries ──▶ restart ──▶ serves? accepts a write? ──▶ done
+//	                                                  │ no
+//	                                                  ▼
+//	                                old binaries, restart ──▶ failed, and why
 //
-// Each part can be repeated: if it is interrupted anywhere, it starts again and finds what is
-// already done. The record in etcd says whose turn it is, and the restart itself waits for the
-// cluster's restart lock. The caller provides functions for both.
+// Read it in this order:
+//
+//	run.go          Run, and the wait for a healthy cluster
+//	runner.go       the loop: begin a part in the record, do it, roll it back if it fails, record the result
+//	kubernetes.go   a part of a Kubernetes upgrade: switch, restart, verify
+//	hactl.go        the same for hactl's own binaries
+//	prove.go        the test write and the test pod
+//
+// Each part is idempotent: after an interruption it starts again, and finds what is already done.
+// The restart itself waits for the cluster's restart lock, in bootstrap.Restart.
 package rollout

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -27,7 +28,7 @@ func ownPrograms(t *testing.T, dir, version string) {
 		t.Fatal(err)
 	}
 	release, commit, _ := strings.Cut(version, "+")
-	for _, name := range OwnPrograms() {
+	for _, name := range artifacts.HactlBinaries() {
 		text := fmt.Sprintf("#!/bin/sh\necho '{\"version\": %q, \"commit\": %q}'\n", release, commit)
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
 			t.Fatal(err)
@@ -37,20 +38,20 @@ func ownPrograms(t *testing.T, dir, version string) {
 
 // hactlHost is m2, whose programs are in a folder. It can get the new ones from m1.
 type hactlHost struct {
-	Hactl
+	hactlWork
 	*memory
-	runs   string // what its units run since the last bootstrap
-	broken string // a version whose agent does not answer
-	giver  Shelf  // m1's
+	runs   string               // what its units run since the last bootstrap
+	broken string               // a version whose agent does not answer
+	giver  artifacts.HactlStore // m1's
 	calls  []string
 }
 
-func newHactlHost(t *testing.T) (*hactlHost, Host) {
+func newHactlHost(t *testing.T) (*hactlHost, runner) {
 	t.Helper()
-	m1 := Shelf{Dir: t.TempDir()}
-	ownPrograms(t, m1.folder(youngHactl), youngHactl)
+	m1 := artifacts.HactlStore{Dir: t.TempDir()}
+	ownPrograms(t, m1.Path(youngHactl), youngHactl)
 	mux := http.NewServeMux()
-	for pattern, h := range Handlers(t.TempDir(), m1) {
+	for pattern, h := range artifacts.Handlers(t.TempDir(), m1) {
 		mux.Handle(pattern, h)
 	}
 	server := httptest.NewServer(mux)
@@ -64,9 +65,9 @@ func newHactlHost(t *testing.T) (*hactlHost, Host) {
 	h := &hactlHost{memory: &memory{r}, runs: oldHactl, giver: m1}
 	in, running := t.TempDir(), t.TempDir()
 	ownPrograms(t, in, oldHactl)
-	h.Hactl = Hactl{
+	h.hactlWork = hactlWork{
 		In: in,
-		Shelf: Shelf{Dir: filepath.Join(t.TempDir(), "programs"), Others: map[string]func(context.Context, string) (io.ReadCloser, error){
+		Store: artifacts.HactlStore{Dir: filepath.Join(t.TempDir(), "programs"), Others: map[string]func(context.Context, string) (io.ReadCloser, error){
 			"m1": func(_ context.Context, path string) (io.ReadCloser, error) {
 				resp, err := http.Get(server.URL + path)
 				if err == nil && resp.StatusCode != http.StatusOK {
@@ -84,7 +85,7 @@ func newHactlHost(t *testing.T) (*hactlHost, Host) {
 		},
 		Try: func(context.Context, string) error { return nil },
 		Bootstrap: func(ctx context.Context, file string) (err error) {
-			h.runs, err = HactlVersion(ctx, file)
+			h.runs, err = artifacts.HactlVersion(ctx, file)
 			h.calls = append(h.calls, h.runs)
 			return err
 		},
@@ -95,8 +96,8 @@ func newHactlHost(t *testing.T) (*hactlHost, Host) {
 			return nil
 		},
 	}
-	return h, Host{
-		Name: "m2", Store: h.memory, Program: upgrade.ProgramHactl, Work: h.Hactl, Say: t.Logf, Record: func(event.Event) {},
+	return h, runner{
+		Name: "m2", Store: h.memory, Program: upgrade.ProgramHactl, Work: h.hactlWork, Say: t.Logf, Record: func(event.Event) {},
 		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return nil },
 	}
 }
@@ -130,5 +131,64 @@ func TestAHactlThatDoesNotWorkIsPutBack(t *testing.T) {
 	h.Sums["podmaster"] = "of another"
 	if err := host.Run(t.Context()); err != nil || h.Failed == nil || !strings.Contains(h.Failed.Why, "checksum") || len(h.calls) > 0 {
 		t.Errorf("another program: %v, %+v, %q", err, h.Failed, h.calls)
+	}
+}
+
+// If a package manager has installed hactl, it also installs the package of an upgrade. Without a
+// package, or if the package manager fails, the binaries are replaced anyway.
+func TestThePackageManagerHearsOfIt(t *testing.T) {
+	bin := t.TempDir() // with fakes of Debian's commands
+	installed := filepath.Join(bin, "installed")
+	for name, script := range map[string]string{"dpkg-query": "true", "apt-get": `for file; do :; done; echo "$file" >>` + installed} {
+		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", bin)
+	for _, c := range []struct {
+		name, sum string
+		want      string // what was installed, in m2's store
+		fails     string
+	}{
+		{"with the package", "", youngHactl + "/hactl.deb", ""},
+		{"without", "none", "", ""},
+		{"with another package", "wrong", "", "checksum"},
+	} {
+		h, host := newHactlHost(t)
+		file := filepath.Join(t.TempDir(), "hactl_0.2.0_amd64.deb")
+		if err := os.WriteFile(file, []byte("a package"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		sum, err := h.giver.KeepPackage(youngHactl, "hactl.deb", file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if h.Packages = map[string]string{"hactl.deb": sum}; c.sum == "none" {
+			h.Packages = nil
+		} else if c.sum != "" {
+			h.Packages["hactl.deb"] = c.sum
+		}
+		h.Manager, h.Say = artifacts.PackageManagerOf(t.Context(), "/usr/libexec/hactl/hactl"), t.Logf
+		host.Work = h.hactlWork
+		if err := host.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if c.fails != "" {
+			if h.Failed == nil || !strings.Contains(h.Failed.Why, c.fails) || h.runs != oldHactl {
+				t.Errorf("%s: it runs %s: %+v", c.name, h.runs, h.Failed)
+			}
+		} else if h.Failed != nil || h.runs != youngHactl {
+			t.Errorf("%s: it runs %s: %+v", c.name, h.runs, h.Failed)
+		}
+		said, err := os.ReadFile(installed)
+		if c.want != "" {
+			c.want = filepath.Join(h.Store.Dir, c.want) + "\n"
+		} else if os.IsNotExist(err) {
+			err = nil
+		}
+		if err != nil || string(said) != c.want {
+			t.Errorf("%s: installed %q, want %q (%v)", c.name, said, c.want, err)
+		}
+		_ = os.Remove(installed)
 	}
 }

@@ -31,7 +31,7 @@ func (m *mortal) do(thing func() error) error {
 }
 
 // run runs h, and reports whether it was killed.
-func (m *mortal) run(ctx context.Context, h Host) (killed bool, err error) {
+func (m *mortal) run(ctx context.Context, h runner) (killed bool, err error) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -51,7 +51,7 @@ func (f records) Change(ctx context.Context, change func(*upgrade.Record) error)
 }
 
 // as returns h with everything that it does divided into steps.
-func (m *mortal) as(h Host) Host {
+func (m *mortal) as(h runner) runner {
 	was := h
 	h.Store = records(func(ctx context.Context, change func(*upgrade.Record) error) (r upgrade.Record, err error) {
 		err = m.do(func() error { r, err = was.Store.Change(ctx, change); return err })
@@ -59,7 +59,7 @@ func (m *mortal) as(h Host) Host {
 	})
 	h.Record = func(e event.Event) { _ = m.do(func() error { was.Record(e); return nil }) }
 	switch w := h.Work.(type) {
-	case *Kubernetes:
+	case *kubernetesWork:
 		k := *w
 		k.Fetch = func(ctx context.Context, version string, sums map[string]string) error {
 			return m.do(func() error { return w.Fetch(ctx, version, sums) })
@@ -69,7 +69,7 @@ func (m *mortal) as(h Host) Host {
 			return m.do(func() error { return w.Restart(ctx, r, part) })
 		}
 		h.Work = k
-	case Hactl:
+	case hactlWork:
 		k := w
 		k.Try = func(ctx context.Context, file string) error { return m.do(func() error { return w.Try(ctx, file) }) }
 		k.Bootstrap = func(ctx context.Context, file string) error {
@@ -84,7 +84,7 @@ func (m *mortal) as(h Host) Host {
 // result.
 func TestKilledAtEachStep(t *testing.T) {
 	type begun struct {
-		Host
+		runner
 		record *upgrade.Record
 		runs   func() string // what the master runs, in words
 	}
@@ -144,7 +144,7 @@ func TestKilledAtEachStep(t *testing.T) {
 					*b.record = back
 				}
 				var err error
-				if killed, err = (&mortal{last: last}).run(t.Context(), b.Host); killed {
+				if killed, err = (&mortal{last: last}).run(t.Context(), b.runner); killed {
 					err = b.Run(t.Context())
 				}
 				f := b.record.Failed

@@ -2,37 +2,57 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Kubernetes is the Work for Kubernetes' programs.
-type Kubernetes struct {
-	Dir string // with the programs in use: kubernetes.binDir
+// kubernetesWork upgrades Kubernetes' binaries. Its effects on the machine are functions, which tests
+// replace.
+type kubernetesWork struct {
+	Dir string // with the binaries in use: kubernetes.binDir
 
-	// Fetch puts the programs of a version into the folder where Dir keeps them. sums are
+	// Fetch puts the binaries of a version into the directory where Dir keeps them. sums are
 	// their SHA-256, by name; nil: unknown.
 	Fetch func(ctx context.Context, version string, sums map[string]string) error
-	// Ask returns an error if the programs in dir, of that version, reject this master's flags.
+	// Ask returns an error if the binaries in dir, of that version, reject this master's flags.
 	Ask func(ctx context.Context, version, dir string) error
 	// SetVersion writes the version into the configuration.
 	SetVersion func(version string) error
-	// Restart restarts the units that run the part's programs, and returns when they serve.
+	// Restart restarts the units that run the part's binaries, and returns when they serve.
 	Restart func(context.Context, upgrade.Record, upgrade.Part) error
 	// Prove returns an error if the part does not work.
 	Prove func(context.Context, upgrade.Record, upgrade.Part) error
 }
 
-// Gather implements Work. It also deletes programs that are older than both versions.
-func (k Kubernetes) Gather(ctx context.Context, r upgrade.Record) error {
+func (m *host) kubernetes() (work, error) {
+	store, err := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
+	return kubernetesWork{Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Restart: m.restart, Prove: m.prove}, err
+}
+
+// Gather implements work. It also deletes binaries that are older than both versions.
+func (k kubernetesWork) Gather(ctx context.Context, r upgrade.Record) error {
 	if err := k.Fetch(ctx, r.From, nil); err != nil {
-		return fmt.Errorf("keep the programs of %s: %w", r.From, err)
+		return fmt.Errorf("keep the binaries of %s: %w", r.From, err)
 	}
 	if err := k.Fetch(ctx, r.To, r.Sums); err != nil {
-		return fmt.Errorf("get the programs of %s: %w", r.To, err)
+		return fmt.Errorf("get the binaries of %s: %w", r.To, err)
 	}
 	if err := k.Ask(ctx, r.To, binaries.Kept(k.Dir, r.To)); err != nil {
 		return err
@@ -44,18 +64,18 @@ func (k Kubernetes) Gather(ctx context.Context, r upgrade.Record) error {
 	return binaries.Forget(k.Dir, oldest)
 }
 
-// Begun implements Work.
-func (k Kubernetes) Begun(r upgrade.Record, part upgrade.Part) bool {
+// Begun implements work.
+func (k kubernetesWork) Begun(r upgrade.Record, part upgrade.Part) bool {
 	return binaries.Uses(k.Dir, r.To, namesOf(part)...)
 }
 
-// Change implements Work.
-func (k Kubernetes) Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error {
+// Change implements work.
+func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error {
 	if err := binaries.Use(k.Dir, version, namesOf(part)...); err != nil {
 		return err
 	}
-	// The configuration names the version that all of a master's programs have: from the
-	// last part on, and after a way back from the first.
+	// The configuration names the version that all of a master's binaries have, so it
+	// changes with the last part.
 	if part == r.Last() {
 		if err := k.SetVersion(version); err != nil {
 			return err
@@ -72,4 +92,92 @@ func namesOf(part upgrade.Part) []string {
 		return []string{"kube-apiserver"}
 	}
 	return []string{config.KubeControllerManager, config.KubeScheduler, "kubectl"}
+}
+
+// checkFlags tries this master's flags with the binaries in dir.
+func (m *host) checkFlags(ctx context.Context, version, dir string) error {
+	future := *m.cluster
+	future.Kubernetes.Version, future.Kubernetes.BinDir = version, dir
+	refusals, err := kube.Ask(ctx, &future, m.self.Name)
+	errs := []error{err}
+	for _, r := range refusals {
+		errs = append(errs, fmt.Errorf("%s %s does not start with this configuration: %s", r.Program, version, r.Why))
+	}
+	return errors.Join(errs...)
+}
+
+func (m *host) setVersion(version string) error {
+	m.Journaled("version", steps.Begun)
+	defer m.Journaled("version", steps.Done)
+	return config.SetKubernetesVersion(m.Layout, version)
+}
+
+// restart restarts the units of a part, under the cluster's restart lock.
+func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
+	journaled := func(step, state string) { m.Journaled(string(part)+"/"+step, state) }
+	journaled("restart", steps.Begun)
+	if m.spare {
+		return nil
+	}
+	report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
+	if err != nil {
+		return err
+	}
+	units := m.unitsOf(part)
+	if part == upgrade.Controllers && slices.Contains(r.Broken(Down(report)), m.self.Name) {
+		for _, unit := range units { // no waiting: this master serves again only after the next part
+			if err := m.units.Restart(ctx, unit, false); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return bootstrap.Restart(ctx, bootstrap.Config{
+		Hactl: m.Hactl, Podmaster: filepath.Join(filepath.Dir(m.Hactl), "podmaster"),
+		Layout: m.Layout, Name: m.self.Name, AllowEven: true, Systemd: m.units,
+		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
+			return api.ClusterReport(ctx, cluster, m.Layout)
+		},
+		Journaled: journaled, Progress: m.Progress, Logger: logging.Discard(),
+	}, units...)
+}
+
+func (m *host) unitsOf(part upgrade.Part) (units []string) {
+	if part == upgrade.APIServer {
+		return []string{systemd.FileName(master.APIServer)}
+	}
+	for _, name := range []string{config.KubeControllerManager, config.KubeScheduler} {
+		if slices.ContainsFunc(m.cluster.Singletons, func(s config.Singleton) bool { return s.Name == name }) {
+			units = append(units, systemd.FileName(master.Podmaster+name))
+		}
+	}
+	return units
+}
+
+// prove returns an error if a part does not work. An API server is asked directly; the controllers are
+// observed through this master's balancer.
+func (m *host) prove(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
+	if m.spare {
+		return nil
+	}
+	k, err := pki.ReadKubeconfig(m.Layout.Kubeconfig("admin"))
+	if err != nil {
+		return err
+	}
+	if part == upgrade.APIServer {
+		k.Server = "https://" + m.cluster.APIServerAddress(m.self)
+	}
+	client, err := apiclient.New(apiclient.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if part == upgrade.APIServer {
+		return proveWrite(ctx, client, m.self.Name)
+	}
+	report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
+	if err != nil || r.WayBack && Unserved(report) { // the API servers are rolled back next
+		return err
+	}
+	return proveScheduling(ctx, client, m.self.Name)
 }

@@ -30,9 +30,9 @@ func named(kind, master string) (object, string) {
 	return object{APIVersion: "v1", Kind: kind, Metadata: map[string]string{"name": name}}, "/" + name
 }
 
-// Write returns an error unless c's API server accepts a write. If a policy or a quota denies it,
+// proveWrite returns an error unless c's API server accepts a write. If a policy or a quota denies it,
 // there is nothing to test; but a webhook that cannot be called may be the new version's fault.
-func Write(ctx context.Context, c *apiclient.Client, master string) error {
+func proveWrite(ctx context.Context, c *apiclient.Client, master string) error {
 	o, path := named("ConfigMap", master)
 	err := create(ctx, c, writes, path, o)
 	if err == nil {
@@ -60,10 +60,10 @@ func remove(ctx context.Context, c *apiclient.Client, path string) error {
 	return err
 }
 
-// Schedule returns an error unless the scheduler decides about a new pod. The pod never runs,
+// proveScheduling returns an error unless the scheduler decides about a new pod. The pod never runs,
 // because its image does not exist. If there are no nodes, or admission keeps the pod from the
 // scheduler, there is nothing to test.
-func Schedule(ctx context.Context, c *apiclient.Client, master string) error {
+func proveScheduling(ctx context.Context, c *apiclient.Client, master string) error {
 	var nodes struct{ Items []struct{} }
 	if err := c.Do(ctx, http.MethodGet, "/api/v1/nodes?limit=1", nil, &nodes); err != nil || len(nodes.Items) == 0 {
 		return err

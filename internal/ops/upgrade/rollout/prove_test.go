@@ -82,27 +82,27 @@ func serve(t *testing.T, a *apiServer) *apiclient.Client {
 	return c
 }
 
-// Write leaves nothing behind, and deletes what an interrupted run has left.
+// proveWrite leaves nothing behind, and deletes what an interrupted run has left.
 func TestProofByAWrite(t *testing.T) {
 	a := &apiServer{}
 	c := serve(t, a)
 	a.objects[writes+"/hactl-upgrade-m1"] = 0
-	if err := Write(t.Context(), c, "m1"); err != nil {
+	if err := proveWrite(t.Context(), c, "m1"); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"DELETE hactl-upgrade-m1", "POST configmaps", "DELETE hactl-upgrade-m1"}; !slices.Equal(a.calls, want) || len(a.objects) > 0 {
 		t.Errorf("calls %q, left behind %v", a.calls, a.objects)
 	}
 	a.refusal = "no space"
-	if err := Write(t.Context(), c, "m1"); err == nil || !strings.Contains(err.Error(), "no space") {
+	if err := proveWrite(t.Context(), c, "m1"); err == nil || !strings.Contains(err.Error(), "no space") {
 		t.Errorf("a refused write: %v", err)
 	}
 	a.refusal = deadWebhook
-	if err := Write(t.Context(), c, "m1"); apiclient.ObstacleOf(err) == nil {
+	if err := proveWrite(t.Context(), c, "m1"); apiclient.ObstacleOf(err) == nil {
 		t.Errorf("a dead webhook: %v", err)
 	}
 	a.refusal = "exceeded quota: few, requested: configmaps=1"
-	if err := Write(t.Context(), c, "m1"); err != nil {
+	if err := proveWrite(t.Context(), c, "m1"); err != nil {
 		t.Errorf("a quota stops the upgrade: %v", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestProofByAPod(t *testing.T) {
 		if c.want == "" {
 			ctx = t.Context()
 		}
-		err := Schedule(ctx, client, "m1")
+		err := proveScheduling(ctx, client, "m1")
 		cancel()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)

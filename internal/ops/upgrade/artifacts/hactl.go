@@ -1,4 +1,4 @@
-package rollout
+package artifacts
 
 import (
 	"context"
@@ -19,32 +19,32 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 )
 
-// OwnPrograms returns the names of hactl's programs on a master, which always have the same version.
-func OwnPrograms() []string { return []string{"hactl", "podmaster"} }
+// HactlBinaries returns the names of hactl's binaries on a master, which always have the same version.
+func HactlBinaries() []string { return []string{"hactl", "podmaster"} }
 
-// Shelf keeps hactl's own programs, with a folder for each version.
-type Shelf struct {
-	Dir string
-	// Others has, for each other master by name, a function that opens a path of its agent.
-	Others map[string]func(ctx context.Context, path string) (io.ReadCloser, error)
+// HactlStore keeps hactl's own binaries, with a directory for each version.
+type HactlStore struct {
+	Dir    string
+	Others Peers
 }
 
-// ShelfIn returns the Shelf in the folder of Kubernetes' programs.
-func ShelfIn(binDir string) Shelf { return Shelf{Dir: filepath.Join(binDir, "hactl")} }
+// HactlStoreIn returns the HactlStore in the directory of Kubernetes' binaries.
+func HactlStoreIn(binDir string) HactlStore { return HactlStore{Dir: filepath.Join(binDir, "hactl")} }
 
-func (s Shelf) folder(version string) string { return filepath.Join(s.Dir, version) }
+// Path returns the directory of a version.
+func (s HactlStore) Path(version string) string { return filepath.Join(s.Dir, version) }
 
-// Has reports whether all programs of a version are there and, unless sums is nil, match it.
-func (s Shelf) Has(version string, sums map[string]string) bool {
+// Has reports whether all binaries of a version are there and, unless sums is nil, match it.
+func (s HactlStore) Has(version string, sums map[string]string) bool {
 	have, err := s.Sums(version)
 	return err == nil && (sums == nil || maps.Equal(have, sums))
 }
 
-// Sums returns the SHA-256 of a version's programs, by name.
-func (s Shelf) Sums(version string) (map[string]string, error) {
+// Sums returns the SHA-256 of a version's binaries, by name.
+func (s HactlStore) Sums(version string) (map[string]string, error) {
 	sums := map[string]string{}
-	for _, name := range OwnPrograms() {
-		sum, err := sumOf(filepath.Join(s.folder(version), name))
+	for _, name := range HactlBinaries() {
+		sum, err := sumOf(filepath.Join(s.Path(version), name))
 		if err != nil {
 			return nil, err
 		}
@@ -63,15 +63,15 @@ func sumOf(file string) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), errors.Join(err, f.Close())
 }
 
-// KeepPackage stores the package from which the programs of a version were installed, and returns its
-// SHA-256. The programs must already be on the shelf.
-func (s Shelf) KeepPackage(version, name, file string) (sum string, err error) {
+// KeepPackage stores the package from which the binaries of a version were installed, and returns its
+// SHA-256. The binaries must already be in the store.
+func (s HactlStore) KeepPackage(version, name, file string) (sum string, err error) {
 	return s.putPackage(version, name, "", func(to string) error { return copyFile(file, to) })
 }
 
 // FetchPackage gets the package of a version from another master, unless it is already there.
-func (s Shelf) FetchPackage(ctx context.Context, version, name, sum string) error {
-	if have, err := sumOf(filepath.Join(s.folder(version), name)); err == nil && have == sum {
+func (s HactlStore) FetchPackage(ctx context.Context, version, name, sum string) error {
+	if have, err := sumOf(filepath.Join(s.Path(version), name)); err == nil && have == sum {
 		return nil
 	}
 	errs := []error{fmt.Errorf("the package of hactl %s is not available from any other master", version)}
@@ -88,11 +88,11 @@ func (s Shelf) FetchPackage(ctx context.Context, version, name, sum string) erro
 }
 
 // putPackage stores the package that get writes, if its SHA-256 is want or want is empty.
-func (s Shelf) putPackage(version, name, want string, get func(to string) error) (sum string, err error) {
+func (s HactlStore) putPackage(version, name, want string, get func(to string) error) (sum string, err error) {
 	if !slices.Contains(packageNames(), name) {
 		return "", fmt.Errorf("%q is not a package of hactl", name)
 	}
-	to := filepath.Join(s.folder(version), name)
+	to := filepath.Join(s.Path(version), name)
 	tmp := to + ".new"
 	if err := os.RemoveAll(tmp); err != nil { // left by a process that was killed
 		return "", err
@@ -110,13 +110,13 @@ func (s Shelf) putPackage(version, name, want string, get func(to string) error)
 	return sum, os.Rename(tmp, to)
 }
 
-// Fetch gets the programs of a version from another master. It rejects them if they do not match
+// Fetch gets the binaries of a version from another master. It rejects them if they do not match
 // sums.
-func (s Shelf) Fetch(ctx context.Context, version string, sums map[string]string) error {
+func (s HactlStore) Fetch(ctx context.Context, version string, sums map[string]string) error {
 	errs := []error{fmt.Errorf("hactl %s is not available from any other master", version)}
 	for _, name := range slices.Sorted(maps.Keys(s.Others)) {
-		err := s.put(ctx, version, sums, func(program, to string) error {
-			return fetchFile(ctx, s.Others[name], PathHactl+"/"+version+"/"+program, to)
+		err := s.put(ctx, version, sums, func(binary, to string) error {
+			return fetchFile(ctx, s.Others[name], PathHactl+"/"+version+"/"+binary, to)
 		})
 		if err == nil {
 			return nil
@@ -126,13 +126,13 @@ func (s Shelf) Fetch(ctx context.Context, version string, sums map[string]string
 	return errors.Join(errs...)
 }
 
-// Keep copies the programs of a version to the shelf. files has them by name.
-func (s Shelf) Keep(ctx context.Context, version string, files map[string]string) error {
-	return s.put(ctx, version, nil, func(program, to string) error { return copyFile(files[program], to) })
+// Keep copies the binaries of a version to the store. files has them by name.
+func (s HactlStore) Keep(ctx context.Context, version string, files map[string]string) error {
+	return s.put(ctx, version, nil, func(binary, to string) error { return copyFile(files[binary], to) })
 }
 
-// put stores the programs that get writes, if they are complete, run, and have that version.
-func (s Shelf) put(ctx context.Context, version string, sums map[string]string, get func(program, to string) error) error {
+// put stores the binaries that get writes, if they are complete, run, and have that version.
+func (s HactlStore) put(ctx context.Context, version string, sums map[string]string, get func(binary, to string) error) error {
 	const prefix = ".new-"
 	left, err := filepath.Glob(filepath.Join(s.Dir, prefix+"*"))
 	if err != nil {
@@ -146,47 +146,47 @@ func (s Shelf) put(ctx context.Context, version string, sums map[string]string, 
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
-	tmp := s.folder(prefix + version)
+	tmp := s.Path(prefix + version)
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	for _, program := range OwnPrograms() {
-		if err := get(program, filepath.Join(tmp, program)); err != nil {
+	for _, binary := range HactlBinaries() {
+		if err := get(binary, filepath.Join(tmp, binary)); err != nil {
 			return err
 		}
 	}
-	if sums != nil && !(Shelf{Dir: s.Dir}).Has(filepath.Base(tmp), sums) {
-		return errors.New("its programs have different checksums")
+	if sums != nil && !(HactlStore{Dir: s.Dir}).Has(filepath.Base(tmp), sums) {
+		return errors.New("its binaries have different checksums")
 	}
 	if is, err := HactlVersion(ctx, filepath.Join(tmp, "hactl")); err != nil || is != version {
 		return errors.Join(err, fmt.Errorf("its hactl reports version %s, not %s", is, version))
 	}
-	if err := os.RemoveAll(s.folder(version)); err != nil {
+	if err := os.RemoveAll(s.Path(version)); err != nil {
 		return err
 	}
-	if err := os.Rename(tmp, s.folder(version)); err != nil {
+	if err := os.Rename(tmp, s.Path(version)); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(s.Dir)
 }
 
-// Use replaces the programs in a folder that differ from those of the version. Running processes
+// Use replaces the binaries in a directory that differ from those of the version. Running processes
 // are not affected.
-func (s Shelf) Use(version, in string) error {
+func (s HactlStore) Use(version, in string) error {
 	sums, err := s.Sums(version)
 	if err != nil {
 		return err
 	}
-	for _, program := range OwnPrograms() {
-		to, tmp := filepath.Join(in, program), filepath.Join(in, "."+program+".new")
-		if have, err := sumOf(to); err == nil && have == sums[program] {
+	for _, binary := range HactlBinaries() {
+		to, tmp := filepath.Join(in, binary), filepath.Join(in, "."+binary+".new")
+		if have, err := sumOf(to); err == nil && have == sums[binary] {
 			continue
 		}
 		if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		if err := copyFile(filepath.Join(s.folder(version), program), tmp); err != nil {
+		if err := copyFile(filepath.Join(s.Path(version), binary), tmp); err != nil {
 			return err
 		}
 		if err := os.Rename(tmp, to); err != nil {
@@ -197,7 +197,7 @@ func (s Shelf) Use(version, in string) error {
 }
 
 // Forget deletes all versions except those in but.
-func (s Shelf) Forget(but ...string) error {
+func (s HactlStore) Forget(but ...string) error {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return err

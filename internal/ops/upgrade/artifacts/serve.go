@@ -1,4 +1,4 @@
-package rollout
+package artifacts
 
 import (
 	"encoding/json"
@@ -14,51 +14,54 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
-// PathPrograms is where a master's agent lists the versions of Kubernetes' programs that it keeps.
-// Other masters fetch those programs, and the ones in use, from VERSION/NAME below it.
-const PathPrograms = "/v1/programs"
+// FetchTimeout limits the transfer of a version: some 300 MB, perhaps over a slow network.
+const FetchTimeout = 30 * time.Minute
 
-// PathHactl is where a master's agent reports its own version. Other masters fetch the programs of
+// PathKubernetes is where a master's agent lists the versions of Kubernetes' binaries that it keeps.
+// Other masters fetch those binaries, and the ones in use, from VERSION/NAME below it.
+const PathKubernetes = "/v1/programs"
+
+// PathHactl is where a master's agent reports its own version. Other masters fetch the binaries of
 // hactl that it keeps, and the package from which they were installed, from VERSION/NAME below it.
 const PathHactl = "/v1/hactl"
 
-// HactlInfo is the answer to GET PathHactl.
-type HactlInfo struct {
+// hactlInfo is the answer to GET PathHactl.
+type hactlInfo struct {
 	Version string `json:"version"` // of the agent itself
 }
 
-// Kept has the versions of which a master keeps all programs: the answer to GET PathPrograms.
-type Kept struct {
+// kept has the versions of which a master keeps all binaries: the answer to GET PathKubernetes.
+type kept struct {
 	Versions []string `json:"versions"`
 }
 
-// Handlers returns handlers by their patterns. They serve the programs of Kubernetes that dir
-// keeps, and those of hactl on the shelf.
-func Handlers(dir string, shelf Shelf) map[string]http.Handler {
+// Handlers returns handlers by their patterns. They serve the binaries of Kubernetes that dir
+// keeps, and those of hactl in the store.
+func Handlers(dir string, own HactlStore) map[string]http.Handler {
 	return map[string]http.Handler{
 		"GET " + PathHactl: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(HactlInfo{version.Build().ID()}) // the client may be gone
+			_ = json.NewEncoder(w).Encode(hactlInfo{version.Build().ID()}) // the client may be gone
 		}),
 		"GET " + PathHactl + "/{version}/{name}": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			version, name := r.PathValue("version"), r.PathValue("name")
-			if !semver.IsValid(version) || !slices.Contains(append(OwnPrograms(), packageNames()...), name) {
+			if !semver.IsValid(version) || !slices.Contains(append(HactlBinaries(), packageNames()...), name) {
 				http.NotFound(w, r)
 				return
 			}
-			serveFile(w, r, filepath.Join(shelf.folder(version), name))
+			serveFile(w, r, filepath.Join(own.Path(version), name))
 		}),
-		"GET " + PathPrograms: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		"GET " + PathKubernetes: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(Kept{binaries.Versions(dir)}) // the client may be gone
+			_ = json.NewEncoder(w).Encode(kept{binaries.Versions(dir)}) // the client may be gone
 		}),
-		"GET " + PathPrograms + "/{version}/{name}": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			serveProgram(w, r, dir)
+		"GET " + PathKubernetes + "/{version}/{name}": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			serveKubernetes(w, r, dir)
 		}),
 	}
 }
 
-func serveProgram(w http.ResponseWriter, r *http.Request, dir string) {
+func serveKubernetes(w http.ResponseWriter, r *http.Request, dir string) {
 	version, name := r.PathValue("version"), r.PathValue("name")
 	if !semver.IsValid(version) || !slices.Contains(binaries.Names(), name) {
 		http.NotFound(w, r)
@@ -79,7 +82,7 @@ func serveFile(w http.ResponseWriter, r *http.Request, path string) {
 	}
 	defer f.Close()
 	// On a slow network, 100 MB take longer than the usual limit for an answer.
-	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(programsTimeout)); err != nil {
+	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(FetchTimeout)); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}

@@ -6,34 +6,32 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// A part that takes longer than this has failed. It may have to fetch some 300 MB over a slow
-// network, or to wait for other masters before a restart.
-const (
-	programsTimeout = 30 * time.Minute
-	changeTimeout   = 5 * time.Minute
-)
+// changeTimeout limits a part, which may have to wait for other masters before its restart.
+const changeTimeout = 5 * time.Minute
 
-// Host is the master whose turn it is.
-type Host struct {
+// runner does the parts of one master, and keeps the upgrade's record up to date.
+type runner struct {
 	Name    string
-	Store   Records
-	Program string // of the upgrades that Work is for: upgrade.Record.Program
-	Work    Work
-	// Healthy returns an error if the cluster cannot do without what the part stops.
+	Store   recordStore
+	Program string // what Work upgrades: upgrade.Record.Program
+	Work    work
+	// Healthy returns an error if the cluster cannot spare what the part restarts.
 	Healthy func(context.Context, upgrade.Record, upgrade.Part) error
 	// Say reports progress to users, and Record records how a part ended.
 	Say    func(format string, args ...any)
 	Record func(event.Event)
-	// Journaled is called when etcd has the beginning and the end of a part; nil: nobody is told.
+	// Journaled is called when etcd has the beginning or the end of a part; nil: not called.
 	Journaled func(part, state string)
 }
 
-// Work changes the programs of an upgrade: Kubernetes', or hactl's own.
-type Work interface {
+// work changes the binaries of Kubernetes, or those of hactl.
+type work interface {
 	// Gather makes sure that this master has both versions, and can run the new one, before
 	// anything changes.
 	Gather(context.Context, upgrade.Record) error
@@ -43,22 +41,22 @@ type Work interface {
 	Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error
 }
 
-// Records stores the record of the upgrade; upgrade.Store is one.
-type Records interface {
+// recordStore stores the record of the upgrade; upgrade.Store is one.
+type recordStore interface {
 	Change(context.Context, func(*upgrade.Record) error) (upgrade.Record, error)
 }
 
-// Run does one part after another while it is this master's turn. A part that fails ends the
+// Run does one part after another while this master is next. A part that fails ends the
 // upgrade, and the record says why; Run does not return that as an error.
-func (h Host) Run(ctx context.Context) error {
+func (h runner) Run(ctx context.Context) error {
 	for {
 		var part upgrade.Part
-		cut := false
+		resumed := false
 		r, err := h.Store.Change(ctx, func(r *upgrade.Record) (err error) {
 			if r.Program != h.Program {
 				return upgrade.ErrNotItsTurn
 			}
-			cut = r.Doing != nil
+			resumed = r.Doing != nil
 			part, err = r.Begin(h.Name, time.Now().UTC())
 			return err
 		})
@@ -68,15 +66,15 @@ func (h Host) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h.journaled(part, "begun")
+		h.journaled(part, steps.Begun)
 		h.Say("%s: begins: %s, from %s to %s", h.Name, part, r.From, r.To)
 		began := time.Now()
-		changed, failed := h.do(ctx, r, part, cut)
+		changed, failed := h.do(ctx, r, part, resumed)
 		if ctx.Err() != nil {
 			return context.Cause(ctx) // the next run continues
 		}
 		e := event.Event{
-			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "its turn", Detail: r.From + " to " + r.To,
+			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "next in the rollout order", Detail: r.From + " to " + r.To,
 			Result: "ok", Took: time.Since(began).Seconds(),
 		}
 		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }
@@ -84,7 +82,7 @@ func (h Host) Run(ctx context.Context) error {
 			h.Say("%s: failed: %v", h.Name, failed)
 			notBack := ""
 			if changed {
-				notBack = h.back(ctx, r, part)
+				notBack = h.rollBack(ctx, r, part)
 			}
 			e.Result = failed.Error()
 			end = func(r *upgrade.Record) { r.Fail(failed.Error(), notBack, time.Now().UTC()) }
@@ -92,20 +90,20 @@ func (h Host) Run(ctx context.Context) error {
 		if err := h.end(ctx, part, end); err != nil {
 			return err
 		}
-		h.journaled(part, "done")
+		h.journaled(part, steps.Done)
 		h.Record(e)
 		h.Say("%s: ends: %s", h.Name, part)
 	}
 }
 
-func (h Host) journaled(part upgrade.Part, state string) {
+func (h runner) journaled(part upgrade.Part, state string) {
 	if h.Journaled != nil {
 		h.Journaled(string(part), state)
 	}
 }
 
 // end records how a part ended, if this master is still working on it.
-func (h Host) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
+func (h runner) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
 	_, err := h.Store.Change(ctx, func(r *upgrade.Record) error {
 		if r.Doing == nil || r.Doing.Master != h.Name || r.Doing.Part != part {
 			return upgrade.ErrNotItsTurn
@@ -116,11 +114,11 @@ func (h Host) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Reco
 	return err
 }
 
-// do returns whether the running programs may have changed, and why the part failed. cut: an earlier
+// do returns whether the running binaries may have changed, and why the part failed. resumed: an earlier
 // run was interrupted in the middle of the part.
-func (h Host) do(ctx context.Context, r upgrade.Record, part upgrade.Part, cut bool) (changed bool, failed error) {
+func (h runner) do(ctx context.Context, r upgrade.Record, part upgrade.Part, resumed bool) (changed bool, failed error) {
 	if part == upgrade.Programs {
-		ctx, cancel := context.WithTimeout(ctx, programsTimeout)
+		ctx, cancel := context.WithTimeout(ctx, artifacts.FetchTimeout)
 		defer cancel()
 		return false, h.Work.Gather(ctx, r)
 	}
@@ -129,19 +127,19 @@ func (h Host) do(ctx context.Context, r upgrade.Record, part upgrade.Part, cut b
 	// An interrupted part may itself be the problem, and has to be completed.
 	if !h.Work.Begun(r, part) {
 		if err := h.Healthy(ctx, r, part); err != nil {
-			return cut, fmt.Errorf("the cluster is not healthy: %w", err)
+			return resumed, fmt.Errorf("the cluster is not healthy: %w", err)
 		}
 	}
 	return true, h.Work.Change(ctx, r, part, r.To)
 }
 
-// back makes this master run as before the part, or returns why that failed.
-func (h Host) back(ctx context.Context, r upgrade.Record, part upgrade.Part) string {
-	h.Say("%s: going back to %s", h.Name, r.From)
+// rollBack undoes the part on this master, or returns why that failed.
+func (h runner) rollBack(ctx context.Context, r upgrade.Record, part upgrade.Part) string {
+	h.Say("%s: rolling back to %s", h.Name, r.From)
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := h.Work.Change(ctx, r, part, r.From); err != nil {
-		h.Say("%s: could not go back: %v", h.Name, err)
+		h.Say("%s: could not roll back: %v", h.Name, err)
 		return err.Error()
 	}
 	return ""

@@ -66,9 +66,9 @@ func (m *machine) install(dir, version string) {
 	}
 }
 
-func (m *machine) host(r upgrade.Record) (Host, *memory) {
+func (m *machine) host(r upgrade.Record) (runner, *memory) {
 	store := &memory{r}
-	work := &Kubernetes{
+	work := &kubernetesWork{
 		Dir: m.dir,
 		Fetch: func(_ context.Context, version string, _ map[string]string) error {
 			m.install(binaries.Kept(m.dir, version), version)
@@ -96,7 +96,7 @@ func (m *machine) host(r upgrade.Record) (Host, *memory) {
 		},
 		Prove: func(context.Context, upgrade.Record, upgrade.Part) error { return m.unproven },
 	}
-	return Host{
+	return runner{
 		Name: "m1", Store: store, Work: work,
 		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return m.ill },
 		Say:     func(format string, args ...any) { m.t.Logf(format, args...) },

@@ -1,4 +1,4 @@
-package rollout
+package artifacts
 
 import (
 	"context"
@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// Manager is a package manager. If it has installed hactl's programs, it must also replace them.
+// PackageManager is a package manager. If it has installed hactl's binaries, it must also replace them.
 // Otherwise its next upgrade would find files that it does not know.
-type Manager struct {
+type PackageManager struct {
 	ending  string   // the extension of its packages' files
-	owner   []string // fails for a program that is not from a package
+	owner   []string // fails for a binary that is not from a package
 	file    []string // prints the name, version and architecture of a package's file
 	here    []string // prints the same for the installed hactl
 	install []string
@@ -23,7 +23,7 @@ type Manager struct {
 	held, hold []string
 }
 
-var managers = []Manager{{
+var managers = []PackageManager{{
 	ending: ".deb",
 	owner:  []string{"dpkg-query", "--search"},
 	file:   []string{"dpkg-deb", "--show", "--showformat=${Package} ${Version} ${Architecture}"},
@@ -44,10 +44,10 @@ var managers = []Manager{{
 	install: []string{"rpm", "--upgrade", "--oldpackage", "--replacepkgs"},
 }}
 
-// ManagerOf returns the package manager that has installed a program; nil: none has.
-func ManagerOf(ctx context.Context, program string) *Manager {
+// PackageManagerOf returns the package manager that has installed a binary; nil: none has.
+func PackageManagerOf(ctx context.Context, binary string) *PackageManager {
 	for i := range managers {
-		if _, err := run(ctx, managers[i].owner, program); err == nil {
+		if _, err := run(ctx, managers[i].owner, binary); err == nil {
 			return &managers[i]
 		}
 	}
@@ -55,10 +55,10 @@ func ManagerOf(ctx context.Context, program string) *Manager {
 }
 
 // Kind returns the extension of m's packages: .deb or .rpm.
-func (m *Manager) Kind() string { return m.ending }
+func (m *PackageManager) Kind() string { return m.ending }
 
-// Package returns the name of m's package of hactl on a Shelf.
-func (m *Manager) Package() string { return "hactl" + m.ending }
+// Package returns the name of m's package of hactl on a HactlStore.
+func (m *PackageManager) Package() string { return "hactl" + m.ending }
 
 // packageNames returns all names that Package can return.
 func packageNames() (names []string) {
@@ -69,7 +69,7 @@ func packageNames() (names []string) {
 }
 
 // Check returns an error unless file is the package from which this machine's hactl was installed.
-func (m *Manager) Check(ctx context.Context, file string) error {
+func (m *PackageManager) Check(ctx context.Context, file string) error {
 	here, err := run(ctx, m.here)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (m *Manager) Check(ctx context.Context, file string) error {
 
 // Install installs a package's file. A hold is meant for unattended upgrades, so a held package is
 // replaced, and held again. Changed configuration files stay as they are.
-func (m *Manager) Install(ctx context.Context, file string) error {
+func (m *PackageManager) Install(ctx context.Context, file string) error {
 	if _, err := os.Stat(file); err != nil {
 		return errors.New("the package is missing")
 	}

@@ -1,4 +1,4 @@
-package rollout
+package artifacts
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
+const old, young = "v1.35.4", "v1.36.1"
+
 // programs puts scripts into dir that report a version.
 func programs(t *testing.T, dir, version string) {
 	t.Helper()
@@ -28,9 +30,9 @@ func programs(t *testing.T, dir, version string) {
 	}
 }
 
-func library(t *testing.T, others map[string]string) Library {
+func kubeStore(t *testing.T, others map[string]string) KubeStore {
 	t.Helper()
-	l := Library{Dir: t.TempDir(), Others: map[string]func(context.Context, string) (io.ReadCloser, error){}}
+	l := KubeStore{Dir: t.TempDir(), Others: map[string]func(context.Context, string) (io.ReadCloser, error){}}
 	programs(t, l.Dir, old)
 	var err error
 	if l.Store, err = binaries.New(binaries.Config{Cache: l.Dir}); err != nil {
@@ -38,7 +40,7 @@ func library(t *testing.T, others map[string]string) Library {
 	}
 	for name, dir := range others {
 		mux := http.NewServeMux()
-		for pattern, h := range Handlers(dir, Shelf{}) {
+		for pattern, h := range Handlers(dir, HactlStore{}) {
 			mux.Handle(pattern, h)
 		}
 		s := httptest.NewServer(mux)
@@ -69,7 +71,7 @@ func TestGather(t *testing.T) {
 		t.Fatal(err)
 	}
 	programs(t, m2, "v1.34.3") // in use there
-	l := library(t, map[string]string{"m2": m2, "m3": m3})
+	l := kubeStore(t, map[string]string{"m2": m2, "m3": m3})
 	if err := l.Gather(t.Context(), "v1.34.3", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +102,7 @@ func TestOtherProgramsAreNotTaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := library(t, map[string]string{"m2": m2})
+	l := kubeStore(t, map[string]string{"m2": m2})
 	if err := os.WriteFile(filepath.Join(binaries.Kept(m2, young), "kubectl"), []byte("#!/bin/sh\necho Kubernetes "+young+" # and more\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +118,7 @@ func TestOtherProgramsAreNotTaken(t *testing.T) {
 	}
 }
 
-// Only the programs can be fetched.
+// Only the binaries can be fetched.
 func TestOnlyProgramsAreServed(t *testing.T) {
 	dir := t.TempDir()
 	programs(t, binaries.Kept(dir, young), young)
@@ -127,13 +129,13 @@ func TestOnlyProgramsAreServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	for pattern, h := range Handlers(dir, Shelf{}) {
+	for pattern, h := range Handlers(dir, HactlStore{}) {
 		mux.Handle(pattern, h)
 	}
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	for path, want := range map[string]int{
-		PathPrograms: 200, "/v1/programs/" + young + "/kubectl": 200, "/v1/programs/" + young + "/secret": 404, "/v1/programs/" + old + "/kubectl": 404,
+		PathKubernetes: 200, "/v1/programs/" + young + "/kubectl": 200, "/v1/programs/" + young + "/secret": 404, "/v1/programs/" + old + "/kubectl": 404,
 		"/v1/programs/%2e%2e/kubectl": 404, "/v1/programs/v1.36.1%2f..%2f../secret": 404, "/v1/programs/" + young + "/..%2f..%2fsecret": 404,
 	} {
 		resp, err := http.Get(s.URL + path)

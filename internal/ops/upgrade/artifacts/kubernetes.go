@@ -1,4 +1,4 @@
-package rollout
+package artifacts
 
 import (
 	"context"
@@ -14,18 +14,35 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
-// Library stores Kubernetes' programs in the folder that keeps them by version.
-type Library struct {
-	Dir   string          // with the programs in use
-	Store *binaries.Store // checks and copies them
-	// Others has, for each other master by name, a function that opens a path of its agent.
-	Others map[string]func(ctx context.Context, path string) (io.ReadCloser, error)
+// KubeStore stores Kubernetes' binaries in the directory that keeps them by version.
+type KubeStore struct {
+	Dir    string          // with the binaries in use
+	Store  *binaries.Store // checks and copies them
+	Others Peers
 }
 
-// Gather makes sure that all programs of a version are stored. It copies the ones in use on this
+// NewKubeStore returns the store in dir, which is kubernetes.binDir. It reports copies to progress.
+func NewKubeStore(dir string, others Peers, progress io.Writer) (KubeStore, error) {
+	store, err := binaries.New(binaries.Config{Name: "hactl", Cache: dir, Stderr: progress})
+	return KubeStore{dir, store, others}, err
+}
+
+// Keep copies the binaries of a version from a directory into the store, and returns their SHA-256,
+// by name.
+func (l KubeStore) Keep(ctx context.Context, version, from string) (map[string]string, error) {
+	kept := binaries.Kept(l.Dir, version)
+	if from != kept {
+		if _, err := l.Store.Get(ctx, binaries.Order{From: from, To: kept}); err != nil {
+			return nil, err
+		}
+	}
+	return binaries.Sums(kept)
+}
+
+// Gather makes sure that all binaries of a version are stored. It copies the ones in use on this
 // master, or gets them from another one. sums has their SHA-256 by name; nil: it is enough that
 // they report that version.
-func (l Library) Gather(ctx context.Context, version string, sums map[string]string) error {
+func (l KubeStore) Gather(ctx context.Context, version string, sums map[string]string) error {
 	kept := binaries.Kept(l.Dir, version)
 	if sums == nil {
 		if binaries.Look(ctx, kept).Version() == version {
@@ -57,22 +74,22 @@ func (l Library) Gather(ctx context.Context, version string, sums map[string]str
 	return errors.Join(errs...)
 }
 
-// take copies the programs in a folder to their place, if they are complete, run, and have that
+// take copies the binaries in a directory to their place, if they are complete, run, and have that
 // version.
-func (l Library) take(ctx context.Context, from, version string) error {
+func (l KubeStore) take(ctx context.Context, from, version string) error {
 	_, err := l.Store.Get(ctx, binaries.Order{Version: version, From: from, To: binaries.Kept(l.Dir, version)})
 	return err
 }
 
-// fetch gets the programs from one master.
-func (l Library) fetch(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), version string, sums map[string]string) error {
+// fetch gets the binaries from one master.
+func (l KubeStore) fetch(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), version string, sums map[string]string) error {
 	dir, err := os.MkdirTemp(l.Dir, ".fetched-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	for _, name := range binaries.Names() {
-		if err := fetchFile(ctx, open, PathPrograms+"/"+version+"/"+name, filepath.Join(dir, name)); err != nil {
+		if err := fetchFile(ctx, open, PathKubernetes+"/"+version+"/"+name, filepath.Join(dir, name)); err != nil {
 			return err
 		}
 		if sum := sums[name]; sum != "" { // take compares it

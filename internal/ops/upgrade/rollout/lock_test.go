@@ -13,17 +13,17 @@ func TestOneProcessDoesAMastersPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, said := t.TempDir(), 0
 		say := func(string) { said++ }
-		unlock, err := Alone(t.Context(), dir, say)
+		unlock, err := lockRollout(t.Context(), dir, say)
 		if err != nil || said > 0 {
 			t.Fatalf("nobody else is at work: %v; it waited %d times", err, said)
 		}
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := Alone(short, dir, say); !errors.Is(err, context.DeadlineExceeded) || said != 1 {
+		if _, err := lockRollout(short, dir, say); !errors.Is(err, context.DeadlineExceeded) || said != 1 {
 			t.Errorf("beside the first: %v; it said %d times that it waits", err, said)
 		}
 		time.AfterFunc(time.Minute, unlock)
-		again, err := Alone(t.Context(), dir, say)
+		again, err := lockRollout(t.Context(), dir, say)
 		if err != nil {
 			t.Fatal(err)
 		}

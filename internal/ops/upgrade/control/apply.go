@@ -1,0 +1,232 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
+	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+)
+
+// Apply starts an upgrade, or continues one that was paused or has failed, and shows its progress.
+func Apply(ctx context.Context, o Options) error {
+	s, err := connect(o)
+	if err != nil {
+		return err
+	}
+	defer s.store.Close()
+	now, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	if now.UnderWay() {
+		if err := s.resume(ctx, now); err != nil {
+			return err
+		}
+		return s.follow(ctx)
+	}
+	if o.Hactl {
+		err = s.run(ctx, s.beginHactl)
+	}
+	if err == nil && (!o.Hactl || o.From != "") {
+		err = s.run(ctx, s.beginKubernetes)
+	}
+	if errors.Is(err, errDeclined) {
+		return nil
+	}
+	return err
+}
+
+// errDeclined ends Apply when the user has answered no.
+var errDeclined = errors.New("declined")
+
+// run follows an upgrade if begin starts one.
+func (s *session) run(ctx context.Context, begin func(context.Context) (begun bool, err error)) error {
+	if begun, err := begin(ctx); err != nil || !begun {
+		return err
+	}
+	return s.follow(ctx)
+}
+
+// rootNeedsDryRun refuses to upgrade masters under a root directory, such as those of hactl dev.
+const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master from another root directory"
+
+// beginKubernetes stores the binaries where the other masters fetch them, and writes the record.
+func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
+	if s.Layout.Root != "" && !s.DryRun {
+		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up --kube-bin DIR")
+	}
+	dir, done, err := s.openBinaries(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	p, err := s.planKubernetes(ctx, dir)
+	if err != nil {
+		return false, err
+	}
+	if proceed, err := s.show(p); !proceed {
+		return false, err
+	}
+	r := *p.Record
+	if err := s.confirm(r); err != nil {
+		return false, err
+	}
+	store, err := artifacts.NewKubeStore(s.cluster.Kubernetes.BinDir, nil, s.Progress)
+	if err != nil {
+		return false, err
+	}
+	if r.Sums, err = store.Keep(ctx, r.To, dir); err != nil {
+		return false, err
+	}
+	return true, s.write(ctx, r)
+}
+
+// beginHactl is beginKubernetes for the hactl that runs this command, and for its package.
+func (s *session) beginHactl(ctx context.Context) (begun bool, err error) {
+	p, manager, err := s.planHactl(ctx)
+	if err != nil {
+		return false, err
+	}
+	if proceed, err := s.show(p); !proceed {
+		return false, err
+	}
+	if s.Layout.Root != "" {
+		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up, with the new binary")
+	}
+	r := *p.Record
+	if err := s.confirm(r); err != nil {
+		return false, err
+	}
+	store := artifacts.HactlStoreIn(s.cluster.Kubernetes.BinDir)
+	files := map[string]string{"hactl": s.Executable, "podmaster": filepath.Join(filepath.Dir(s.Executable), "podmaster")}
+	if err := store.Keep(ctx, r.To, files); err != nil {
+		return false, exitcode.Errorf(exitcode.Failed, "store the binaries for the other masters: %w", err).
+			WithHint("put podmaster of the same release in hactl's directory")
+	}
+	if r.Sums, err = store.Sums(r.To); err != nil {
+		return false, err
+	}
+	if s.Package != "" {
+		sum, err := store.KeepPackage(r.To, manager.Package(), s.Package)
+		if err != nil {
+			return false, fmt.Errorf("store the package for the other masters: %w", err)
+		}
+		r.Packages = map[string]string{manager.Package(): sum}
+	}
+	return true, s.write(ctx, r)
+}
+
+// show prints a plan, and reports whether it is to be carried out.
+func (s *session) show(p *plan.Plan) (proceed bool, err error) {
+	err = errors.Join(p.Table(s.Progress), p.Err())
+	return err == nil && !s.DryRun && len(p.Steps) > 0, err
+}
+
+func (s *session) confirm(r upgrade.Record) error {
+	yes, err := s.Confirm(fmt.Sprintf("Upgrade %s to %s on all masters?", r.Of(), r.To))
+	if err == nil && !yes {
+		return errDeclined
+	}
+	return err
+}
+
+// write writes a new upgrade's record to etcd, unless another upgrade has begun in the meantime.
+func (s *session) write(ctx context.Context, r upgrade.Record) error {
+	r.By, r.Began = s.By, time.Now().UTC()
+	r.Canary, r.Between, r.Window = upgrade.In(s.Canary), upgrade.In(s.Between), s.Window
+	_, err := s.store.Change(ctx, func(now *upgrade.Record) error {
+		if now.UnderWay() {
+			return exitcode.Errorf(exitcode.Refused, "%s started an upgrade to %s in the meantime", now.By, now.To).WithHint("hactl upgrade status")
+		}
+		*now = r
+		return nil
+	})
+	return err
+}
+
+// resume continues the upgrade that is in progress, unless the options ask for another one.
+func (s *session) resume(ctx context.Context, now upgrade.Record) error {
+	ofHactl := now.Program == upgrade.ProgramHactl
+	if s.Hactl && !ofHactl || s.From != "" && ofHactl && !s.Hactl {
+		return exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).
+			WithHint("hactl upgrade apply without arguments continues it; hactl upgrade rollback undoes it")
+	}
+	if s.From != "" && !ofHactl {
+		dir, done, err := s.openBinaries(ctx)
+		if err != nil {
+			return err
+		}
+		version := binaries.Look(ctx, dir).Version()
+		done()
+		if version != now.To {
+			return exitcode.Errorf(exitcode.Refused, "an upgrade to %s is in progress, but %s has %s", now.To, s.From, cmp.Or(plain.Text(version), "-")).
+				WithHint("hactl upgrade apply continues it, hactl upgrade rollback undoes it")
+		}
+	}
+	if s.DryRun {
+		return exitcode.Errorf(exitcode.Refused, "an upgrade to %s is in progress", now.To).WithHint("hactl upgrade status")
+	}
+	if now.Paused != nil || now.Failed != nil {
+		fmt.Fprintf(s.Progress, "continuing the upgrade from %s to %s\n", now.From, now.To)
+	}
+	var masters []string
+	for _, m := range s.cluster.Masters {
+		masters = append(masters, m.Name)
+	}
+	_, err := s.store.Change(ctx, func(r *upgrade.Record) error {
+		r.Resume(masters, time.Now().UTC())
+		return nil
+	})
+	return err
+}
+
+// Pause keeps further masters from starting. One that has started finishes its part.
+func Pause(ctx context.Context, o Options) error {
+	s, err := connect(o)
+	if err != nil {
+		return err
+	}
+	defer s.store.Close()
+	none := exitcode.Errorf(exitcode.Refused, "no upgrade is in progress").WithHint("hactl upgrade status")
+	if o.DryRun {
+		r, err := s.current(ctx)
+		if err != nil {
+			return err
+		}
+		if !r.UnderWay() {
+			return none
+		}
+		fmt.Fprintf(o.Progress, "would pause the upgrade of %s to %s\n", r.Of(), plain.Text(r.To))
+		return nil
+	}
+	r, err := s.store.Change(ctx, func(r *upgrade.Record) error {
+		if !r.UnderWay() {
+			return none
+		}
+		s.pause(r)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if d := r.Doing; d != nil {
+		fmt.Fprintf(o.Progress, "%s finishes its part (%s); ", d.Master, d.Part)
+	}
+	fmt.Fprintln(o.Progress, "no other master starts. hactl upgrade apply continues")
+	return nil
+}
+
+func (s *session) pause(r *upgrade.Record) {
+	if r.UnderWay() && r.Paused == nil {
+		r.Paused = &upgrade.Pause{By: s.By, At: time.Now().UTC()}
+	}
+}

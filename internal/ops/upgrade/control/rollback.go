@@ -1,0 +1,102 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
+)
+
+// Rollback undoes the last upgrade, or the part of it that was done, and shows the progress.
+func Rollback(ctx context.Context, o Options) error {
+	s, err := connect(o)
+	if err != nil {
+		return err
+	}
+	defer s.store.Close()
+	now, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := reversible(now); err != nil {
+		return err
+	}
+	fmt.Fprintf(o.Progress, "rolling back %s from %s to %s\n", now.Of(), now.To, now.From)
+	if err := s.checkRollback(ctx, now); err != nil || o.DryRun {
+		return err
+	}
+	if yes, err := o.Confirm("Roll all masters back to " + now.From + "?"); err != nil || !yes {
+		return err
+	}
+	if err := s.reverse(ctx); err != nil {
+		return err
+	}
+	return s.follow(ctx)
+}
+
+// reversible refuses if r is not an upgrade that can be rolled back.
+func reversible(r upgrade.Record) error {
+	switch {
+	case r.Format == 0:
+		return exitcode.Errorf(exitcode.Refused, "there is no upgrade to undo").WithHint("hactl upgrade plan --from DIR")
+	case r.WayBack && r.UnderWay():
+		return exitcode.Errorf(exitcode.Refused, "the rollback to %s is in progress", r.To).WithHint("hactl upgrade apply continues it")
+	case r.WayBack:
+		return exitcode.Errorf(exitcode.Refused, "the last upgrade has already been undone").WithHint("hactl upgrade plan --from DIR")
+	case r.OneWay && !r.UnderWay():
+		return exitcode.Errorf(exitcode.Refused, "hactl %s cannot be rolled back: once all masters ran it, its etcd converted the data", r.To).
+			WithHint("hactl restore FROM, with the binaries of %s and a backup from before the upgrade", r.From)
+	}
+	return nil
+}
+
+// checkRollback prints the findings against rolling back r, and returns an error if one prevents it.
+func (s *session) checkRollback(ctx context.Context, r upgrade.Record) error {
+	if err := plan.CheckIgnore(s.Ignore); err != nil {
+		return badIgnore(err, "rollback")
+	}
+	if r.Program == upgrade.ProgramHactl {
+		return nil
+	}
+	found := plan.Rollback(ctx, s.Layout, r.From, s.Ignore)
+	fmt.Fprint(s.Progress, found.String())
+	if failed := found.Errors(); len(failed) > 0 {
+		return exitcode.Errorf(exitcode.Unhealthy, "%s should not be rolled back now", s.cluster.Name).
+			WithHint("follow the advice above, or insist with --ignore %s", strings.Join(failed, ","))
+	}
+	return nil
+}
+
+// reverse pauses the upgrade, waits until no master is in the middle of a part, and replaces the record
+// with that of the rollback.
+func (s *session) reverse(ctx context.Context) error {
+	report, err := s.report(ctx)
+	if err != nil {
+		return err
+	}
+	waiting := ""
+	for {
+		r, err := s.store.Change(ctx, func(r *upgrade.Record) (err error) {
+			if s.pause(r); r.Doing == nil {
+				*r, err = r.Back(s.By, time.Now().UTC(), rollout.Down(report)...)
+			}
+			return err
+		})
+		if err != nil || r.Doing == nil {
+			return err
+		}
+		if waiting != r.Doing.Master {
+			waiting = r.Doing.Master
+			fmt.Fprintf(s.Progress, "waiting for %s to finish its part; %s: hactl upgrade apply then continues without it\n", waiting, report.TakeOut(waiting))
+		}
+		if !sleep.For(ctx, time.Second) {
+			return context.Cause(ctx)
+		}
+	}
+}
