@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/hactl/hactl/internal/etcdcluster/additions/keyguard"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // compareWait is how long clients wait until a restarted member has been compared with the
@@ -98,7 +101,16 @@ func (m *Member) ending() bool {
 // interceptors returns the interceptors for all calls, with the outermost first.
 func (m *Member) interceptors() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, m.guardKubernetes, m.detourCall, m.repeatWrites),
-		grpc.ChainStreamInterceptor(m.admitStream, m.detourStream),
+		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, keyguard.New(m.cfg, m.Server), m.detour.Unary, m.repeat.Unary),
+		grpc.ChainStreamInterceptor(m.admitStream, m.detour.Stream),
 	}
+}
+
+// admitCluster refuses a call that is meant for another generation of the cluster.
+func (m *Member) admitCluster(ctx context.Context) error {
+	s := m.server.Load()
+	if s == nil {
+		return nil
+	}
+	return clusterid.Admit(ctx, uint64(s.Cluster().ID()))
 }

@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 // A call before the comparison waits for it and is then answered, because an error would reach
@@ -50,16 +52,16 @@ func TestACallWaitsForTheComparison(t *testing.T) {
 // not be hidden.
 func TestAPanicCountsOnlyWhileTheMemberLives(t *testing.T) {
 	t.Parallel()
-	m := newMasters(t, 1)[0]
-	m.writeIntent([]*master{m})
-	member, err := New(m.cfg)
+	m := membertest.NewMasters(t, 1)[0]
+	m.WriteIntent([]*membertest.Master{m})
+	member, err := New(m.Cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()
-	mustPut(t, m, "k", "v")
+	membertest.MustPut(t, m, "k", "v")
 	panics := func() (recovered any, err error) {
 		defer func() { recovered = recover() }()
 		_, err = member.answerWhileStopping(t.Context(), nil, nil, func(context.Context, any) (any, error) { panic("closed") })

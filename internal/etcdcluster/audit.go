@@ -19,6 +19,10 @@ import (
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/tally"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // A member compares its own data with the other voters', and stops if a majority has other data.
@@ -105,17 +109,17 @@ func (m *Member) compare(ctx context.Context, s *etcdserver.EtcdServer) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("etcd member %s: compare its data with the others': %w", m.cfg.Name, err)
-		case slices.Contains(c.majority, self):
-			return removeNote(m.cfg.StateDir, faultFile)
-		case slices.Contains(c.damaged, self):
+		case slices.Contains(c.Majority, self):
+			return etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdFaultName)
+		case slices.Contains(c.Damaged, self):
 			var names []string
-			for _, id := range c.majority {
-				names = append(names, memberName(s, types.ID(id)))
+			for _, id := range c.Majority {
+				names = append(names, wire.MemberName(s.Cluster(), types.ID(id)))
 			}
 			why := fmt.Errorf("%w: %s have the same, and are a majority", ErrCorrupt, strings.Join(names, " and "))
 			return errors.Join(exitcode.Errorf(exitcode.Refused, "etcd member %s: %w", m.cfg.Name, why).
 				WithHint("check the disk and the memory; the agent fetches the data again, or do it now: hactl etcd member replace %s, on this machine", m.cfg.Name),
-				RecordDifference(m.cfg.StateDir, why.Error()))
+				etcddata.RecordDifference(m.cfg.StateDir, why.Error()))
 		}
 		if !sleep.For(ctx, pause.Next()) {
 			return ctx.Err()
@@ -126,29 +130,29 @@ func (m *Member) compare(ctx context.Context, s *etcdserver.EtcdServer) error {
 // askVoters hashes this member's data, and asks one voter after the other for its hash at the same
 // revision, until there is a majority. It asks again those that are down or behind. It returns without
 // a majority if all have answered, a compaction came in between, or ctx ends.
-func (m *Member) askVoters(ctx context.Context, s *etcdserver.EtcdServer) (comparison, error) {
+func (m *Member) askVoters(ctx context.Context, s *etcdserver.EtcdServer) (tally.Comparison, error) {
 	self := uint64(s.MemberID())
 	if voters, ids := votersOf(s); len(voters) == 0 {
-		return tally(map[uint64]digest{self: {}}, ids), nil
+		return tally.Count(map[uint64]tally.Digest{self: {}}, ids), nil
 	}
 	began := time.Now()
 	h, _, err := s.KV().HashStorage().HashByRev(0)
 	if err != nil {
-		return comparison{}, err
+		return tally.Comparison{}, err
 	}
-	own, limit := digest{h.Revision, h.CompactRevision, h.Hash}, s.Cfg.ReqTimeout()+4*time.Since(began)
-	at := own.revision
-	if at == own.compacted {
+	own, limit := tally.Digest{Revision: h.Revision, Compacted: h.CompactRevision, Hash: h.Hash}, s.Cfg.ReqTimeout()+4*time.Since(began)
+	at := own.Revision
+	if at == own.Compacted {
 		at = 0 // see commonRevision
 	}
 	transport, err := rafthttp.NewRoundTripper(s.Cfg.PeerTLSInfo, s.Cfg.PeerDialTimeout())
 	if err != nil {
-		return comparison{}, err
+		return tally.Comparison{}, err
 	}
 	client := &http.Client{Transport: transport}
 	defer client.CloseIdleConnections()
 
-	digests := map[uint64]digest{self: own}
+	digests := map[uint64]tally.Digest{self: own}
 	pause := backoff.Backoff{Base: 20 * time.Millisecond, Max: 2 * time.Second}
 	for {
 		others, ids := votersOf(s)
@@ -158,30 +162,30 @@ func (m *Member) askVoters(ctx context.Context, s *etcdserver.EtcdServer) (compa
 				continue
 			}
 			asked, cancel := context.WithTimeout(ctx, limit)
-			r, err := etcdserver.HashByRev(asked, s.Cluster().ID(), client, firstOf(other.PeerURLs), at)
+			r, err := etcdserver.HashByRev(asked, s.Cluster().ID(), client, wire.FirstURL(other.PeerURLs), at)
 			if asked.Err() != nil {
-				limit = min(2*limit, hashTimeout) // its disk may be slower than this one
+				limit = min(2*limit, tally.HashTimeout) // its disk may be slower than this one
 			}
 			cancel()
 			switch {
-			case errors.Is(err, rpctypes.ErrCompacted), err == nil && !digestOf(r).sameRange(own):
+			case errors.Is(err, rpctypes.ErrCompacted), err == nil && !tally.DigestOf(r).SameRange(own):
 				outdated = true
 			case err != nil:
 				missing = true
 			default:
-				if digests[uint64(other.ID)] = digestOf(r); digestOf(r) != own {
+				if digests[uint64(other.ID)] = tally.DigestOf(r); tally.DigestOf(r) != own {
 					m.cfg.Logger.Warn("the data of another member differs from this one's; a majority decides which is damaged", "member", other.Name)
 				}
-				if c := tally(digests, ids); len(c.majority) > 0 {
+				if c := tally.Count(digests, ids); len(c.Majority) > 0 {
 					return c, nil
 				}
 			}
 		}
 		if outdated || !missing {
-			return tally(digests, ids), nil
+			return tally.Count(digests, ids), nil
 		}
 		if !sleep.For(ctx, pause.Next()) {
-			return comparison{}, nil
+			return tally.Comparison{}, nil
 		}
 	}
 }
@@ -201,16 +205,4 @@ func votersOf(s *etcdserver.EtcdServer) (others []*membership.Member, ids []uint
 		}
 	}
 	return others, ids
-}
-
-// RecordDifference records that the data of this machine's member differs from the majority's. From
-// then on the member serves no client until a majority has the same data as it.
-func RecordDifference(stateDir, why string) error {
-	return note{Why: why, Differs: true}.write(stateDir, faultFile)
-}
-
-// differs reports whether RecordDifference was called for the machine's present member.
-func differs(stateDir string) bool {
-	n := readNote(stateDir, faultFile)
-	return n.Differs && n.whyIfCurrent(stateDir) != ""
 }

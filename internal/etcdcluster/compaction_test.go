@@ -7,20 +7,22 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 // Clients wait while etcd compacts a part of its history, so the parts are small.
 func TestHistoryIsCompactedInSteps(t *testing.T) {
-	ms := newMasters(t, 1)
+	ms := membertest.NewMasters(t, 1)
 	m := ms[0]
-	m.writeIntent(ms)
-	m.start()
-	m.waitSaid("READY=1")
+	m.WriteIntent(ms)
+	m.Start()
+	m.WaitSaid("READY=1")
 	// etcd's own is 10 ms after 1,000 revisions, and zero means that.
-	if c := m.member.server.Load().Cfg; c.CompactionSleepInterval == 0 || c.CompactionSleepInterval*1000 > 10*time.Millisecond*time.Duration(c.CompactionBatchLimit) {
+	if c := m.Server().Cfg; c.CompactionSleepInterval == 0 || c.CompactionSleepInterval*1000 > 10*time.Millisecond*time.Duration(c.CompactionBatchLimit) {
 		t.Errorf("a pause of %v after %d revisions makes compactions slower than etcd's", c.CompactionSleepInterval, c.CompactionBatchLimit)
 	}
-	cl := m.client()
+	cl := m.Client()
 	const writes = 3*compactionBatch - 50
 	for i := range writes {
 		if _, err := cl.Put(t.Context(), fmt.Sprint(i), "v"); err != nil {
@@ -32,11 +34,11 @@ func TestHistoryIsCompactedInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	const steps = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds"
-	before := observed(t, prometheus.DefaultGatherer, steps)
+	before := membertest.Observed(t, prometheus.DefaultGatherer, steps)
 	if _, err := cl.Compact(t.Context(), now.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 		t.Fatal(err)
 	}
-	if n := observed(t, prometheus.DefaultGatherer, steps) - before; n < 3 {
+	if n := membertest.Observed(t, prometheus.DefaultGatherer, steps) - before; n < 3 {
 		t.Errorf("%d writes were compacted in %d steps, want 3", writes, n)
 	}
 }

@@ -10,36 +10,40 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 func TestReadData(t *testing.T) {
 	t.Parallel()
-	if d, err := readData(filepath.Join(t.TempDir(), "none")); err != nil || d.wal || d.db {
+	if d, err := etcddata.ReadIdentity(filepath.Join(t.TempDir(), "none")); err != nil || d.WAL || d.DB {
 		t.Errorf("of no folder: %+v, %v", d, err)
 	}
-	m := newMaster(t, "m1")
-	startAll([]*master{m})
-	if _, err := readData(m.cfg.DataDir); !errors.Is(err, ErrInUse) {
+	m := membertest.NewMaster(t, "m1")
+	membertest.StartAll([]*membertest.Master{m})
+	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
-	if err := m.stopNow(); err != nil {
+	if err := m.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	in, err := ReadIntent(m.cfg.StateDir)
+	in, err := etcddata.ReadIntent(m.Cfg.StateDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := readData(m.cfg.DataDir)
-	if err != nil || !d.wal || !d.db || idString(d.memberID) != in.MemberID || idString(d.clusterID) != in.ClusterID ||
-		d.name != "m1" || !slices.Equal(d.peerURLs, []string{m.cfg.PeerURL}) || d.removed {
+	d, err := etcddata.ReadIdentity(m.Cfg.DataDir)
+	if err != nil || !d.WAL || !d.DB || wire.ID(d.MemberID) != in.MemberID || wire.ID(d.ClusterID) != in.ClusterID ||
+		d.Name != "m1" || !slices.Equal(d.PeerURLs, []string{m.Cfg.PeerURL}) || d.Removed {
 		t.Errorf("got %+v, %v; want what the intent says: %+v", d, err, in)
 	}
 
-	walFiles, err := filepath.Glob(filepath.Join(datadir.ToWALDir(m.cfg.DataDir), "*.wal"))
+	walFiles, err := filepath.Glob(filepath.Join(datadir.ToWALDir(m.Cfg.DataDir), "*.wal"))
 	if err != nil || len(walFiles) == 0 {
 		t.Fatal(walFiles, err)
 	}
-	db := datadir.ToBackendFileName(m.cfg.DataDir)
+	db := datadir.ToBackendFileName(m.Cfg.DataDir)
 	good := map[string][]byte{}
 	for _, f := range append(walFiles, db) {
 		if good[f], err = os.ReadFile(f); err != nil {
@@ -62,14 +66,14 @@ func TestReadData(t *testing.T) {
 		if err := os.WriteFile(tt.file, tt.content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if d, err := readData(m.cfg.DataDir); err == nil || !strings.Contains(err.Error(), tt.want) {
+		if d, err := etcddata.ReadIdentity(m.Cfg.DataDir); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %+v, %v; want an error with %q", name, d, err, tt.want)
 		}
 		if err := os.WriteFile(tt.file, good[tt.file], 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := readData(m.cfg.DataDir); err != nil {
+	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); err != nil {
 		t.Errorf("with everything back: %v", err)
 	}
 }
@@ -78,4 +82,19 @@ func flip(b []byte, at int) []byte {
 	b = bytes.Clone(b)
 	b[at] ^= 1
 	return b
+}
+
+func TestTheCopyOfAnInterruptedDefragmentationIsRemoved(t *testing.T) {
+	t.Parallel()
+	m := membertest.NewMaster(t, "m1")
+	membertest.StartAll([]*membertest.Master{m})
+	membertest.StopEach(m)
+	left := filepath.Join(m.Cfg.DataDir, "member", "snap", "db.tmp.1234567")
+	if err := os.WriteFile(left, []byte("half of the database"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.Start()
+	m.WaitSaid("READY=1")
+	_, err := os.Stat(left)
+	membertest.WantErr(t, err, os.ErrNotExist)
 }

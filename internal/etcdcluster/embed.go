@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -17,10 +16,12 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/features"
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/etcdcluster/relay"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // These settings are the same for every member.
@@ -40,7 +41,6 @@ const (
 
 	snapshotCount   = 10_000      // entries between two Raft snapshots; etcd's own
 	snapshotCatchUp = 5_000       // entries kept for a slow follower; etcd's own
-	maxRequestBytes = 3 << 19     // 1.5 MiB, etcd's own and what Kubernetes expects
 	serverPingEvery = time.Minute // finds clients that have disappeared, whose watches use memory
 	serverPingWait  = 20 * time.Second
 	// progressEvery is how often a quiet watch is told the current revision. If the client must
@@ -49,13 +49,9 @@ const (
 	progressEvery = 5 * time.Second
 )
 
-// privateDir is the folder for sockets without authentication. Its name is short, because the
-// path of a socket must not be long.
-const privateDir = ".http"
-
 // embedConfig returns the configuration for etcd's package embed. When streams ends, so does
 // every stream to a client.
-func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Logger) (*embed.Config, error) {
+func embedConfig(streams context.Context, c etcdconf.Config, plan startPlan, lg *zap.Logger) (*embed.Config, error) {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.DataDir
 	for _, u := range []struct {
@@ -69,7 +65,7 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 		if u.text == "" {
 			continue
 		}
-		parsed, err := parseURL(u.text)
+		parsed, err := wire.ParseURL(u.text)
 		if err != nil {
 			return nil, err
 		}
@@ -82,19 +78,19 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 	// gRPC would run inside Go's HTTP/2 server, in which watches starve under load
 	// (etcd-io/etcd#15402). The HTTP listener has no authentication, and nobody needs it, so it
 	// is a socket in a folder that only this user can enter.
-	private := filepath.Join(c.StateDir, privateDir)
+	private := filepath.Join(c.StateDir, etcddata.PrivateDir)
 	if err := os.Mkdir(private, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("make a folder for the HTTP socket: %w", err)
 	}
 	e.ListenClientHttpUrls = []url.URL{{Scheme: "unix", Path: filepath.Join(private, "s")}}
 	e.EnableGRPCGateway = false
 
-	e.ClientTLSInfo = c.ServerTLS.info()
-	e.PeerTLSInfo = c.PeerTLS.info()
+	e.ClientTLSInfo = c.ServerTLS.Info()
+	e.PeerTLSInfo = c.PeerTLS.Info()
 	peerHost := e.ListenPeerUrls[0].Hostname()
 	ipv6 := strings.Contains(peerHost, ":")
 	if c.PeerTLS.Cert != "" {
-		e.PeerTLSInfo.AllowedHostnames = []string{peerCertName}
+		e.PeerTLSInfo.AllowedHostnames = []string{etcdconf.PeerCertName}
 		// etcd cannot connect from a given IPv6 address, so the system chooses one, which may
 		// not be in the certificate. The certificate's name is still checked.
 		e.PeerTLSInfo.SkipClientSANVerify = ipv6
@@ -106,7 +102,7 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 	e.PreVote, e.StrictReconfigCheck, e.InitialElectionTickAdvance = true, true, true
 	e.MaxLearners = 1
 	e.QuotaBackendBytes = c.Quota
-	e.MaxRequestBytes = maxRequestBytes
+	e.MaxRequestBytes = etcdconf.MaxRequestBytes
 	e.SnapshotCount, e.SnapshotCatchUpEntries = snapshotCount, snapshotCatchUp
 	e.CompactionBatchLimit, e.CompactionSleepInterval = compactionBatch, compactionPause
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, compactRetention
@@ -127,67 +123,15 @@ func (c Config) embedConfig(streams context.Context, plan startPlan, lg *zap.Log
 		string(features.CompactHashCheck):    true,
 		// Peers check the source address of a connection, so a machine with several addresses
 		// must use the one in its certificate.
-		string(features.SetMemberLocalAddr): !ipv6 && ownAddress(peerHost),
+		string(features.SetMemberLocalAddr): !ipv6 && etcdconf.OwnAddress(peerHost),
 	}); err != nil {
 		return nil, err
 	}
 	e.ServerFeatureGate = gates
 
 	e.GRPCAdditionalServerOptions = []grpc.ServerOption{
-		grpc.ChainStreamInterceptor(relay.EndWith(streams)), grpc.StaticConnWindowSize(Window), grpc.StaticStreamWindowSize(Window),
+		grpc.ChainStreamInterceptor(relay.EndWith(streams)), grpc.StaticConnWindowSize(etcdconf.Window), grpc.StaticStreamWindowSize(etcdconf.Window),
 	}
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(lg)
 	return e, nil
 }
-
-// Window is how many bytes may be under way on a gRPC connection, and on each of its streams. gRPC
-// would let it grow up to this size by itself. But for that it measures the connection with a ping
-// after nearly each call, which wakes up both sides once more.
-const Window = 16 << 20
-
-func (f TLSFiles) info() transport.TLSInfo {
-	if f.Cert == "" {
-		return transport.TLSInfo{}
-	}
-	return transport.TLSInfo{CertFile: f.Cert, KeyFile: f.Key, TrustedCAFile: f.CA, ClientCertAuth: true}
-}
-
-// zapLogger makes etcd log through cfg.Logger.
-func (c Config) zapLogger(on logHooks) *zap.Logger {
-	core := &zapCore{handler: c.Logger.Handler(), on: on}
-	return zap.New(core, zap.WithFatalHook(fatalHook{c.Notify}))
-}
-
-// fatalHook tells the supervisor why etcd exits the process, and lets it exit, because after a
-// failed write to the disk nothing is safe.
-type fatalHook struct{ notify func(string) }
-
-// OnWrite is called after the message was logged. It does not return.
-func (h fatalHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
-	msg := ce.Message
-	for _, f := range fields {
-		if err, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {
-			msg += ": " + err.Error()
-		}
-	}
-	h.notify("STATUS=etcd ended the process: " + oneLine(msg))
-	_ = os.Stderr.Sync()
-	zapcore.WriteThenFatal.OnWrite(ce, fields)
-}
-
-// ownAddress reports whether host is an address of this machine. Behind address translation it
-// is not.
-func ownAddress(host string) bool {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok && n.IP.Equal(net.ParseIP(host)) {
-			return true
-		}
-	}
-	return false
-}
-
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

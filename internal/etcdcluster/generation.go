@@ -1,252 +1,18 @@
 package etcdcluster
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
-
-// Cause is how a generation began.
-type Cause string
-
-// The causes.
-const (
-	Founding   Cause = "founded"
-	Restoring  Cause = "restored"  // from a backup
-	Recovering Cause = "recovered" // from the data of a surviving member
-)
-
-// Generation is one life of the cluster's data. The first begins when the cluster is founded,
-// and another one with each restore and recovery. Each has a new cluster ID, and members of
-// earlier generations must not continue beside it.
-type Generation struct {
-	Number    int       `json:"number"`    // 1 for the first
-	ClusterID string    `json:"clusterID"` // etcd's, hexadecimal
-	Began     time.Time `json:"began,omitzero"`
-	Cause     Cause     `json:"cause"`
-	From      string    `json:"from,omitempty"`      // the name of the backup, or of the master with the data
-	On        string    `json:"on,omitempty"`        // the master where it began
-	Ancestors []string  `json:"ancestors,omitempty"` // cluster IDs of all earlier generations, as far as they are known
-	// Labelled says that its API servers have ClusterID in their certificates. Those of the first
-	// generation do not, nor those of one that an older release began. Nor do they if the CA's key is
-	// kept elsewhere: no balancer would use them until its owner has signed new ones.
-	Labelled bool `json:"labelled,omitempty"`
-}
-
-// Label returns the cluster ID in the certificates of g's API servers, or "".
-func (g Generation) Label() string {
-	if !g.Labelled {
-		return ""
-	}
-	return g.ClusterID
-}
-
-// ReportedGeneration is what another master's agent says about its generation.
-type ReportedGeneration struct {
-	Generation
-	By string `json:"-"` // the master that says so
-	// Masters are the addresses of the masters in its configuration. Older agents do not send
-	// them.
-	Masters map[string]string `json:"masters,omitempty"`
-}
-
-// Names reports whether the other master's configuration has this master at this address.
-func (t ReportedGeneration) Names(master, address string) bool {
-	return t.Masters == nil || address != "" && t.Masters[master] == address
-}
-
-// GenerationsIn returns the generations in told.
-func GenerationsIn(told []ReportedGeneration) []Generation {
-	var all []Generation
-	for _, t := range told {
-		all = append(all, t.Generation)
-	}
-	return all
-}
-
-// generationPrefix is the prefix for a key for each generation except the first, named by its
-// cluster ID. Each key is written only once, because a restore writes its own into the database
-// without reading the others.
-const generationPrefix = layout.KeyGenerations
-
-// generationFile, in the state folder, is for questions while etcd does not answer.
-const generationFile = layout.EtcdGenerationName
-
-// nextGenerationFile is the same for data that are about to replace the old ones.
-const nextGenerationFile = layout.EtcdGenerationNextName
-
-// String is for people: "generation 3, restored from X on m1 at …".
-func (g Generation) String() string {
-	text := fmt.Sprintf("generation %d, %s", g.Number, g.Cause)
-	if g.From != "" {
-		text += " from " + g.From
-	}
-	if g.On != "" {
-		text += " on " + g.On
-	}
-	if !g.Began.IsZero() {
-		text += " at " + g.Began.UTC().Format(time.RFC3339)
-	}
-	return text
-}
-
-// Replaces reports whether g is a later generation of the same cluster than own. If a backup
-// was restored twice, the second generation may not know of the first; then the time decides.
-func (g Generation) Replaces(own Generation) bool {
-	switch {
-	case own.ClusterID == "" || g.ClusterID == own.ClusterID || slices.Contains(own.Ancestors, g.ClusterID):
-		return false
-	case slices.Contains(g.Ancestors, own.ClusterID):
-		return true
-	default:
-		return g.Began.After(own.Began)
-	}
-}
-
-// Overtaken returns the latest generation in seen that replaces own, or false if none does. All
-// must be of the same cluster, as those are that other masters' agents send.
-func Overtaken(own Generation, seen []Generation) (Generation, bool) {
-	later := slices.DeleteFunc(slices.Clone(seen), func(g Generation) bool { return !g.Replaces(own) })
-	if len(later) == 0 {
-		return Generation{}, false
-	}
-	return slices.MaxFunc(later, func(a, b Generation) int { return cmp.Or(cmp.Compare(a.Number, b.Number), a.Began.Compare(b.Began)) }), true
-}
-
-// ReadGeneration returns the generation of this machine's member from its files, or
-// fs.ErrNotExist if it is not a member. A cluster that was neither restored nor recovered is in
-// its first generation.
-func ReadGeneration(stateDir string) (Generation, error) {
-	in, err := ReadIntent(stateDir)
-	if err != nil {
-		return Generation{}, err
-	}
-	if in.ClusterID == "" {
-		return Generation{}, fmt.Errorf("the member has not started yet: %w", fs.ErrNotExist)
-	}
-	first := Generation{Number: 1, ClusterID: in.ClusterID, Cause: Founding}
-	g, err := recordedGeneration(stateDir, in.ClusterID)
-	if err != nil || g == nil {
-		return first, err
-	}
-	return *g, nil
-}
-
-// recordedGeneration returns the generation with this cluster ID from the files in stateDir, or nil
-// if they are about other data.
-func recordedGeneration(stateDir, clusterID string) (*Generation, error) {
-	for _, file := range []string{generationFile, nextGenerationFile} {
-		g, err := readGenerationFile(stateDir, file)
-		if err != nil || g != nil && g.ClusterID == clusterID {
-			return g, err
-		}
-	}
-	return nil, nil
-}
-
-// readGenerationFile returns nil if there is no such file, or it is damaged.
-func readGenerationFile(stateDir, file string) (*Generation, error) {
-	text, err := os.ReadFile(filepath.Join(stateDir, file))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var g Generation
-	if err != nil || json.Unmarshal(text, &g) != nil {
-		return nil, err
-	}
-	return &g, nil
-}
-
-// LeftBy reports whether a machine's member was in g, and now has other data, because somebody
-// undid the restore there (PutBack). That also counts if the machine was in another restored
-// generation, but g had begun by then: it must not be made to join g without a word.
-func (g Generation) LeftBy(stateDir string) bool {
-	in, err := ReadIntent(stateDir)
-	if err != nil || in.ClusterID == g.ClusterID {
-		return false
-	}
-	if recorded, _ := recordedGeneration(stateDir, g.ClusterID); recorded != nil {
-		return true
-	}
-	left, err := readGenerationFile(stateDir, generationFile)
-	return err == nil && left != nil && slices.Contains(left.Ancestors, in.ClusterID) && in.Changed.Truncate(time.Second).After(g.Began)
-}
-
-// announce records g before the machine's data are replaced with those of g, so that the machine
-// always knows its generation. The other file then has the one that the machine leaves.
-func (g Generation) announce(stateDir string) error {
-	if now, err := ReadGeneration(stateDir); err == nil && now.ClusterID != g.ClusterID {
-		if err := now.Save(stateDir); err != nil {
-			return err
-		}
-	}
-	return g.write(stateDir, nextGenerationFile)
-}
-
-// Save records in the state folder that this machine's member is in g.
-func (g Generation) Save(stateDir string) error { return g.write(stateDir, generationFile) }
-
-func (g Generation) write(stateDir, file string) error {
-	text, err := json.MarshalIndent(g, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, file), append(text, '\n'), 0o600)
-}
-
-// databaseRecord returns the record of g for the database, written at revision.
-func (g Generation) databaseRecord(revision int64) ([]byte, error) {
-	text, err := json.Marshal(g)
-	if err != nil {
-		return nil, err
-	}
-	return proto.Marshal(&mvccpb.KeyValue{
-		Key: []byte(generationPrefix + g.ClusterID), Value: text,
-		CreateRevision: revision, ModRevision: revision, Version: 1,
-	})
-}
-
-// latest returns the generation with that cluster ID from etcd's records, with all the others
-// as its ancestors. The order of the records is that in which they were written.
-func latest(clusterID string, records []*mvccpb.KeyValue) Generation {
-	slices.SortFunc(records, func(a, b *mvccpb.KeyValue) int { return cmp.Compare(a.GetModRevision(), b.GetModRevision()) })
-	g := Generation{Number: 1, ClusterID: clusterID, Cause: Founding}
-	if len(records) > 0 {
-		g.Number = len(records) + 2 // another tool began it, unless there is a record
-	}
-	var before []string
-	for i, kv := range records {
-		var next Generation
-		if json.Unmarshal(kv.GetValue(), &next) != nil {
-			next = Generation{ClusterID: strings.TrimPrefix(string(kv.GetKey()), generationPrefix)}
-		}
-		before = append(append(before, next.Ancestors...), next.ClusterID)
-		if next.ClusterID == clusterID {
-			next.Number = i + 2
-			g = next
-		}
-	}
-	slices.Sort(before)
-	g.Ancestors = slices.DeleteFunc(slices.Compact(before), func(id string) bool { return id == clusterID || id == "" })
-	return g
-}
 
 // generationEvery is how often a member compares its file with the records in etcd. A new
 // member has no data yet when it begins to serve.
@@ -268,22 +34,13 @@ func (m *Member) keepGeneration(ctx context.Context, s *etcdserver.EtcdServer) {
 	}
 }
 
-// GenerationOf returns the generation of client's cluster. It needs a quorum.
-func GenerationOf(ctx context.Context, client *clientv3.Client) (Generation, error) {
-	resp, err := client.Get(ctx, generationPrefix, clientv3.WithPrefix())
-	if err != nil {
-		return Generation{}, fmt.Errorf("ask which generation of the cluster this is: %w", err)
-	}
-	return latest(idString(resp.Header.GetClusterId()), resp.Kvs), nil
-}
-
 func (m *Member) recordGeneration(ctx context.Context, s *etcdserver.EtcdServer) error {
-	resp, err := s.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(generationPrefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(generationPrefix)), Serializable: true})
+	resp, err := s.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(layout.KeyGenerations), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(layout.KeyGenerations)), Serializable: true})
 	if err != nil || len(resp.GetKvs()) == 0 {
 		return err
 	}
-	now := latest(idString(uint64(s.Cluster().ID())), resp.GetKvs())
-	was, err := ReadGeneration(m.cfg.StateDir)
+	now := etcddata.LatestGeneration(wire.ID(uint64(s.Cluster().ID())), resp.GetKvs())
+	was, err := etcddata.ReadGeneration(m.cfg.StateDir)
 	if err == nil && was.Number == now.Number && was.Labelled == now.Labelled && slices.Equal(was.Ancestors, now.Ancestors) {
 		return nil
 	}
@@ -302,27 +59,27 @@ func (m *Member) checkOvertaken(ctx context.Context, clusterID uint64) error {
 	if m.cfg.Generations == nil {
 		return nil
 	}
-	own, err := ReadGeneration(m.cfg.StateDir)
-	if err != nil || own.ClusterID != idString(clusterID) {
-		own = Generation{Number: 1, ClusterID: idString(clusterID), Cause: Founding} // data without an intent
+	own, err := etcddata.ReadGeneration(m.cfg.StateDir)
+	if err != nil || own.ClusterID != wire.ID(clusterID) {
+		own = etcddata.Generation{Number: 1, ClusterID: wire.ID(clusterID), Cause: etcddata.Founding} // data without an intent
 	}
 	told := m.cfg.Generations(ctx)
 	for _, t := range told {
 		m.answered[t.By] = true
 	}
-	g, ok := Overtaken(own, GenerationsIn(told))
+	g, ok := etcddata.Overtaken(own, etcddata.GenerationsIn(told))
 	if !ok {
 		return nil
 	}
-	if !Yields(m.cfg.StateDir, m.cfg.DataDir, g) {
+	if !etcddata.Yields(m.cfg.StateDir, m.cfg.DataDir, g) {
 		if m.otherCluster != g.ClusterID {
 			m.cfg.Logger.Warn("the cluster was recovered elsewhere while this member served: there are now two clusters", "member", m.cfg.Name, "other", g.String())
 			m.otherCluster = g.ClusterID
 		}
 		return nil
 	}
-	refusal := refuse(ErrOvertaken, "the data of %s are of cluster %s, the others are in %s", m.cfg.Name, idString(clusterID), g)
-	if g.Cause == Restoring {
+	refusal := refuse(ErrOvertaken, "the data of %s are of cluster %s, the others are in %s", m.cfg.Name, wire.ID(clusterID), g)
+	if g.Cause == etcddata.Restoring {
 		return refusal.WithHint("hactl restore, with the same backup, lets this machine join them; its old data are kept aside")
 	}
 	return refusal.WithHint("its agent makes it a member again by itself, and keeps its old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name)
@@ -350,7 +107,7 @@ func (m *Member) guardGeneration(ctx context.Context, clusterID uint64, led func
 		}
 		known := len(m.answered) >= m.cfg.Others
 		if !since.IsZero() && (known || time.Since(since) >= settled) {
-			if err := removeNote(m.cfg.StateDir, absenceFile); err != nil {
+			if err := etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdAbsencesName); err != nil {
 				m.cfg.Logger.Warn("could not clear the recorded downtime of the member", "member", m.cfg.Name, "err", err)
 			}
 			continue
@@ -360,3 +117,7 @@ func (m *Member) guardGeneration(ctx context.Context, clusterID uint64, led func
 		}
 	}
 }
+
+// settled is how long a member must have followed a leader before its writes count. Masters
+// that get their power back at the same time are all up by then.
+const settled = 10 * time.Minute

@@ -2,100 +2,17 @@ package etcdcluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
-	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
-
-// The records in etcd of a cluster that was restored, and then recovered.
-func TestGenerationsAreCounted(t *testing.T) {
-	record := func(revision int64, g Generation) *mvccpb.KeyValue {
-		text, err := json.Marshal(g)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &mvccpb.KeyValue{Key: []byte(generationPrefix + g.ClusterID), Value: text, ModRevision: revision}
-	}
-	restored := record(20, Generation{ClusterID: "b", Cause: Restoring, From: "prod", Ancestors: []string{"a"}})
-	recovered := record(30, Generation{ClusterID: "c", Cause: Recovering, From: "m2", Ancestors: []string{"b"}})
-	for _, tt := range []struct {
-		name, id string
-		records  []*mvccpb.KeyValue
-		number   int
-		by       Cause
-		before   []string
-	}{
-		{"never restored", "a", nil, 1, Founding, nil},
-		{"restored", "b", []*mvccpb.KeyValue{restored}, 2, Restoring, []string{"a"}},
-		{"and recovered", "c", []*mvccpb.KeyValue{recovered, restored}, 3, Recovering, []string{"a", "b"}},
-		{"restored by another tool", "d", []*mvccpb.KeyValue{restored, recovered}, 4, Founding, []string{"a", "b", "c"}},
-		{"a damaged record", "d", []*mvccpb.KeyValue{restored, {Key: []byte(generationPrefix + "c"), ModRevision: 30}}, 4, Founding, []string{"a", "b", "c"}},
-	} {
-		if g := latest(tt.id, tt.records); g.Number != tt.number || g.Cause != tt.by || g.ClusterID != tt.id || !slices.Equal(g.Ancestors, tt.before) {
-			t.Errorf("%s: %+v", tt.name, g)
-		}
-	}
-}
-
-func TestWhoIsOvertaken(t *testing.T) {
-	if fault := overtakenFault(func(*Generation) {}); fault != "" {
-		t.Error(fault)
-	}
-	for what, mistake := range map[string]func(*Generation){
-		"a generation does not know its ancestors":     func(g *Generation) { g.Ancestors = nil },
-		"two restores of one backup count as the same": func(g *Generation) { g.Began = time.Time{} },
-	} {
-		if overtakenFault(mistake) == "" {
-			t.Errorf("no fault is found if %s", what)
-		}
-	}
-}
-
-// overtakenFault returns the first case in which Overtaken gives a wrong answer, or "". mistake
-// may change each generation first.
-func overtakenFault(mistake func(*Generation)) string {
-	day := func(n int) time.Time { return time.Date(2026, 12, n, 0, 0, 0, 0, time.UTC) }
-	first := Generation{Number: 1, ClusterID: "a"}
-	second := Generation{Number: 2, ClusterID: "b", Began: day(2), Ancestors: []string{"a"}}
-	third := Generation{Number: 3, ClusterID: "c", Began: day(3), Ancestors: []string{"a", "b"}}
-	early := Generation{Number: 3, ClusterID: "c", Began: day(1), Ancestors: []string{"a", "b"}} // the clock was wrong
-	again := Generation{Number: 2, ClusterID: "d", Began: day(4), Ancestors: []string{"a"}}      // from a backup of the second generation, on empty machines
-	for _, tt := range []struct {
-		own  Generation
-		seen []Generation
-		by   string
-	}{
-		{first, nil, ""},
-		{first, []Generation{first}, ""},
-		{first, []Generation{second}, "b"},
-		{first, []Generation{third, second}, "c"},
-		{second, []Generation{second, first}, ""},
-		{second, []Generation{early}, "c"},
-		{early, []Generation{second}, ""},
-		{second, []Generation{again}, "d"},
-		{again, []Generation{second}, ""},
-		{third, []Generation{again}, "d"},
-		{Generation{}, []Generation{second}, ""},
-	} {
-		mistake(&tt.own)
-		for i := range tt.seen {
-			mistake(&tt.seen[i])
-		}
-		if g, _ := Overtaken(tt.own, tt.seen); g.ClusterID != tt.by {
-			return fmt.Sprintf("%+v beside %+v is overtaken by %q, want %q", tt.own, tt.seen, g.ClusterID, tt.by)
-		}
-	}
-	return ""
-}
 
 // If not all others answered at a member's start, it stops when one of them says later that
 // there is a new generation. After it has followed a leader for long enough, its writes count,
@@ -118,15 +35,15 @@ func TestAMemberAsksAgain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			reached := time.Now().Add(tt.after)
-			old := ReportedGeneration{Generation: Generation{Number: 1, ClusterID: "a"}, By: "m2"}
-			later := ReportedGeneration{Generation: Generation{Number: 2, ClusterID: "b", Cause: Restoring, Ancestors: []string{"a"}}, By: "m3"}
-			m := &Member{answered: map[string]bool{}, cfg: Config{
+			old := etcddata.ReportedGeneration{Generation: etcddata.Generation{Number: 1, ClusterID: "a"}, By: "m2"}
+			later := etcddata.ReportedGeneration{Generation: etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, Ancestors: []string{"a"}}, By: "m3"}
+			m := &Member{answered: map[string]bool{}, cfg: etcdconf.Config{
 				Name: "m1", StateDir: t.TempDir(), Others: tt.others, Logger: logging.Discard(),
-				Generations: func(context.Context) []ReportedGeneration {
+				Generations: func(context.Context) []etcddata.ReportedGeneration {
 					if time.Now().Before(reached) {
-						return []ReportedGeneration{old}
+						return []etcddata.ReportedGeneration{old}
 					}
-					return []ReportedGeneration{old, later}
+					return []etcddata.ReportedGeneration{old, later}
 				},
 			}}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
@@ -138,29 +55,78 @@ func TestAMemberAsksAgain(t *testing.T) {
 	}
 }
 
-// The file is used only for the cluster for which it was written.
-func TestReadGeneration(t *testing.T) {
-	dir := t.TempDir()
-	if _, err := ReadGeneration(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("without a member: %v", err)
-	}
-	in := NewIntent("prod", "m1", []Peer{{"m1", "https://127.0.0.1:2380"}})
-	if err := in.advance(dir, Used, 1, 0xa); err != nil {
+// One of three masters begins a new generation of the cluster. If the other two were running at
+// that time, they keep their later writes. If they were off, they stop, even if they find each
+// other first.
+func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
+	in, err := etcddata.ReadIntent(ms[0].Cfg.StateDir)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if g, err := ReadGeneration(dir); err != nil || g.Number != 1 || g.ClusterID != "a" || g.Cause != Founding {
-		t.Errorf("a cluster of before: %+v, %v", g, err)
+	var began atomic.Pointer[time.Time] // nil: the master in the new generation does not answer
+	others := ms[1:]
+	for _, m := range others {
+		m.Cfg.Others = 2
+		m.Cfg.Generations = func(context.Context) []etcddata.ReportedGeneration {
+			at := began.Load()
+			if at == nil {
+				return nil
+			}
+			return []etcddata.ReportedGeneration{{By: "m1", Generation: etcddata.Generation{Number: 2, ClusterID: "b", Began: *at, Cause: etcddata.Recovering, Ancestors: []string{in.ClusterID}}}}
+		}
 	}
-	if err := (Generation{Number: 4, ClusterID: "d"}).Save(dir); err != nil {
+	if err := ms[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	if g, err := ReadGeneration(dir); err != nil || g.Number != 1 {
-		t.Errorf("the file of another cluster: %+v, %v", g, err)
+	restart := func() {
+		t.Helper()
+		for _, m := range others {
+			if err := m.Stop(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, m := range others {
+			m.Start()
+		}
 	}
-	if err := in.advance(dir, Used, 1, 0xd); err != nil {
-		t.Fatal(err)
+
+	membertest.MustPut(t, others[0], "k", "written meanwhile")
+	earlier := time.Now().Add(-time.Minute)
+	began.Store(&earlier)
+	restart()
+	for _, m := range others {
+		m.WaitSaid("READY=1")
 	}
-	if g, err := ReadGeneration(dir); err != nil || g.Number != 4 {
-		t.Errorf("its own: %+v, %v", g, err)
+	began.Store(new(time.Time)) // without the time it would be unknown that they have newer writes
+	restart()
+	for _, m := range others {
+		membertest.WantErr(t, m.Wait(), ErrOvertaken)
+	}
+
+	began.Store(nil)
+	for _, m := range others {
+		m.Start()
+	}
+	for _, m := range others {
+		m.WaitSaid("READY=1")
+	}
+	for _, m := range others {
+		if err := m.Stop(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	now := time.Now()
+	for _, m := range others {
+		m.Start()
+	}
+	for _, m := range others {
+		m.WaitSaid("READY=1")
+	}
+	began.Store(&now)
+	for _, m := range others {
+		membertest.WantErr(t, m.Wait(), ErrOvertaken)
 	}
 }

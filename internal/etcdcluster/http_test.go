@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 // etcd's HTTP listener answers everybody who can connect. So its socket is in a folder that
@@ -12,17 +14,17 @@ import (
 // permissions.
 func TestHTTPIsOutOfReach(t *testing.T) {
 	t.Parallel()
-	m := newMaster(t, "m1")
-	startAll([]*master{m})
+	m := membertest.NewMaster(t, "m1")
+	membertest.StartAll([]*membertest.Master{m})
 	table, err := os.ReadFile("/proc/self/net/unix")
 	if err != nil {
 		t.Fatal(err)
 	}
-	socket := filepath.Join(m.cfg.StateDir, ".http", "s")
+	socket := filepath.Join(m.Cfg.StateDir, ".http", "s")
 	if !strings.Contains(string(table), socket) {
 		t.Errorf("no socket at %s: where does etcd's HTTP listen?", socket)
 	}
-	if address := strings.TrimPrefix(m.cfg.ClientURL, "http://"); strings.Contains(string(table), "@hactl-etcd-"+address) {
+	if address := strings.TrimPrefix(m.Cfg.ClientURL, "http://"); strings.Contains(string(table), "@hactl-etcd-"+address) {
 		t.Error("etcd's HTTP listens on an abstract socket")
 	}
 	if info, err := os.Stat(filepath.Dir(socket)); err != nil || info.Mode().Perm() != 0o700 {

@@ -16,6 +16,15 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/detour"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/repeat"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // patienceStep is the extra time for which the supervisor is asked while a member starts, again
@@ -25,16 +34,16 @@ const patienceStep = 30 * time.Second
 // Member is an etcd member that is embedded in this process. etcd exits the process if its disk
 // fails, so nothing else should run in it.
 type Member struct {
-	cfg        Config
+	cfg        etcdconf.Config
 	metrics    *metrics
 	stopReason atomic.Pointer[string] // why etcd stopped, from its log
 	removed    atomic.Bool
 	// admitted is set once clients may be answered.
 	admitted atomic.Bool
 	server   atomic.Pointer[etcdserver.EtcdServer] // nil until it was started
-	repeater atomic.Pointer[repeater]              // nil until the member serves, and if writes are not repeated
-	detour   *detour
-	// refusedLearner gets a value if the server must start again; see replayedAddition.
+	repeat   repeat.Interceptor
+	detour   *detour.Detour
+	// refusedLearner gets a value if the server must start again; see ReplayedAddition.
 	refusedLearner chan struct{}
 
 	answered     map[string]bool // masters that have reported their generation since the start
@@ -42,17 +51,22 @@ type Member struct {
 }
 
 // New returns a member that does not run yet, or all errors in cfg.
-func New(cfg Config) (*Member, error) {
-	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+func New(cfg etcdconf.Config) (*Member, error) {
+	cfg = cfg.WithDefaults()
+	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	m, err := newMetrics(cfg.Registerer)
+	metrics, err := newMetrics(cfg.Registerer)
 	if err != nil {
 		return nil, err
 	}
-	return &Member{cfg: cfg, metrics: m, detour: newDetour(), refusedLearner: make(chan struct{}, 1), answered: map[string]bool{}}, nil
+	m := &Member{cfg: cfg, metrics: metrics, refusedLearner: make(chan struct{}, 1), answered: map[string]bool{}}
+	m.detour = detour.New(cfg, m.Server, metrics.detour)
+	return m, nil
 }
+
+// Server returns the embedded server, or nil until it has started.
+func (m *Member) Server() *etcdserver.EtcdServer { return m.server.Load() }
 
 // Run runs the member until ctx ends, and then stops it gracefully: a leader hands its leadership
 // over, clients are sent to other members, and the server closes. It then returns nil, or
@@ -66,7 +80,7 @@ func (m *Member) Run(ctx context.Context) error {
 	if err := os.MkdirAll(m.cfg.StateDir, 0o700); err != nil {
 		return fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	}
-	unlock, err := lockState(m.cfg.StateDir)
+	unlock, err := etcddata.Lock(m.cfg.StateDir)
 	if err != nil {
 		return inUse(err, m.cfg.Name)
 	}
@@ -86,7 +100,7 @@ func (m *Member) Run(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	if err := recordReturn(m.cfg.StateDir, m.cfg.DataDir, time.Now().UTC()); err != nil {
+	if err := etcddata.RecordReturn(m.cfg.StateDir, m.cfg.DataDir, time.Now().UTC()); err != nil {
 		m.cfg.Logger.Warn("since when the member was off is not recorded", "member", m.cfg.Name, "err", err)
 	}
 
@@ -134,7 +148,7 @@ func inUse(err error, name string) error {
 		return err
 	}
 	err = fmt.Errorf("etcd member %s: %w", name, err)
-	if errors.Is(err, ErrInUse) {
+	if errors.Is(err, etcddata.ErrInUse) {
 		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("stop the other process first: systemctl stop hactl-etcd, or hactl dev stop %s", name)
 	}
 	return err
@@ -152,11 +166,11 @@ func (m *Member) mayContinue(ctx context.Context, plan startPlan) error {
 // takes no context, and may wait for other members.
 func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etcd, error) {
 	started := make(chan struct{})
-	cfg, err := m.cfg.embedConfig(streams, plan, m.cfg.zapLogger(logHooks{
-		forgotten:        m.noteForgotten,
-		serverError:      m.noteStopReason,
-		refusedChange:    func() { m.forgetRefusedChange(started) },
-		replayedAddition: func(id string) { m.replayedAddition(id, plan, started) },
+	cfg, err := embedConfig(streams, m.cfg, plan, etcdlog.New(m.cfg, etcdlog.Hooks{
+		Forgotten:        m.noteForgotten,
+		ServerError:      m.noteStopReason,
+		RefusedChange:    func() { m.forgetRefusedChange(started) },
+		ReplayedAddition: func(id string) { m.replayedAddition(id, plan, started) },
 	}))
 	if err != nil {
 		return nil, fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
@@ -204,12 +218,12 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 }
 
 // startError adds to the usual errors of a start what to do about them.
-func startError(err error, cfg Config) error {
+func startError(err error, cfg etcdconf.Config) error {
 	text := err.Error()
 	e := exitcode.Errorf(exitcode.Failed, "etcd member %s: start: %w", cfg.Name, err)
 	switch {
 	case strings.Contains(text, "already been bootstrapped"):
-		e = exitcode.Errorf(exitcode.Refused, "etcd member %s: %w: the other members already know it by this intent", cfg.Name, ErrDataLost)
+		e = exitcode.Errorf(exitcode.Refused, "etcd member %s: %w: the other members already know it by this intent", cfg.Name, etcddata.ErrDataLost)
 		return e.WithHint("hactl etcd member replace %s, on this machine, makes it a new member", cfg.Name)
 	case strings.Contains(text, "address already in use"):
 		return e.WithHint("find who has the port: ss -ltnp")
@@ -221,9 +235,9 @@ func startError(err error, cfg Config) error {
 
 func (p startPlan) describe() string {
 	switch {
-	case p.clusterID != 0 && p.intent.State != Pending:
-		return "member " + idString(p.memberID)
-	case p.intent.Action == Create:
+	case p.clusterID != 0 && p.intent.State != etcddata.Pending:
+		return "member " + wire.ID(p.memberID)
+	case p.intent.Action == etcddata.Create:
 		return "founder of a new cluster"
 	default:
 		return "new member of an existing cluster"
@@ -234,21 +248,21 @@ func (p startPlan) describe() string {
 func (m *Member) record(e *embed.Etcd, plan startPlan) error {
 	member, cluster := uint64(e.Server.MemberID()), uint64(e.Server.Cluster().ID())
 	if plan.memberID != 0 && member != plan.memberID || plan.clusterID != 0 && cluster != plan.clusterID {
-		return refuse(ErrOtherMember, "etcd is member %s of cluster %s, the intent says member %s of cluster %s",
-			idString(member), idString(cluster), idString(plan.memberID), idString(plan.clusterID))
+		return refuse(etcddata.ErrOtherMember, "etcd is member %s of cluster %s, the intent says member %s of cluster %s",
+			wire.ID(member), wire.ID(cluster), wire.ID(plan.memberID), wire.ID(plan.clusterID))
 	}
-	if err := removeNote(m.cfg.StateDir, startingFile); err != nil {
+	if err := etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdStartingName); err != nil {
 		return err
 	}
-	if !differs(m.cfg.StateDir) { // only a comparison ends that fault
-		if err := removeNote(m.cfg.StateDir, faultFile); err != nil {
+	if !etcddata.Differs(m.cfg.StateDir) { // only a comparison ends that fault
+		if err := etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdFaultName); err != nil {
 			return err
 		}
 	}
-	if plan.intent.State == Used {
+	if plan.intent.State == etcddata.Used {
 		return nil
 	}
-	if err := plan.intent.advance(m.cfg.StateDir, Used, member, cluster); err != nil {
+	if err := plan.intent.Advance(m.cfg.StateDir, etcddata.Used, member, cluster); err != nil {
 		return fmt.Errorf("record what this machine is: %w", err)
 	}
 	return nil
@@ -280,7 +294,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 	})
 	background.Go(func() { replaced <- m.guardHistory(ctx, func() bool { return e.Server.Leader() != 0 }) })
 	inVain := make(chan struct{})
-	if !plan.restart && plan.intent.Action == Join {
+	if !plan.restart && plan.intent.Action == etcddata.Join {
 		background.Go(func() {
 			if waitsInVain(ctx, e.Server.ReadyNotify(), func() bool { return hasName(e.Server) }) {
 				close(inVain)
@@ -297,7 +311,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			return errRefusedLearner
 		case <-quorum:
 			quorum = nil
-			if !differs(m.cfg.StateDir) {
+			if !etcddata.Differs(m.cfg.StateDir) {
 				ready = time.After(compareWait)
 			}
 			m.startAudit(ctx, e.Server, plan.restart, compared)
@@ -311,9 +325,9 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 		case <-ready:
 			ready = nil
 			if m.cfg.Uses(config.RepeatWrites) {
-				m.repeater.Store(newRepeater(e.Server, newFence(e.Server), m.metrics.heldWrite))
+				m.repeat.Start(e.Server, m.metrics.heldWrite)
 			}
-			if err := removeNote(m.cfg.StateDir, outdatedFile); err != nil { // it has caught up under another leader
+			if err := etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdOutdatedName); err != nil { // it has caught up under another leader
 				return err
 			}
 			m.admitted.Store(true)
@@ -323,11 +337,11 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			m.metrics.ready.Set(1)
 			background.Go(func() { m.watch(ctx, e.Server) })
 			if m.cfg.Uses(config.EarlyElection) {
-				background.Go(func() { m.watchLeader(ctx, e.Server) })
+				background.Go(func() { election.Run(ctx, m.cfg, e.Server) })
 			}
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
 			background.Go(func() { m.serveDatabase(ctx, e.Server) })
-			background.Go(func() { m.serveLocal(ctx, e) })
+			background.Go(func() { standin.ServeOwn(ctx, m.cfg, e) })
 		case <-ticker.C:
 			m.askForTime()
 		case <-ctx.Done():
@@ -335,7 +349,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 		case <-e.Server.StopNotify():
 			return m.stopped(e)
 		case err := <-e.Err():
-			return fmt.Errorf("etcd member %s: %w: %w", m.cfg.Name, ErrStopped, orUnknown(err))
+			return fmt.Errorf("etcd member %s: %w: %w", m.cfg.Name, ErrStopped, wire.ListenerError(err))
 		}
 	}
 }
@@ -368,20 +382,13 @@ func (m *Member) stopped(e *embed.Etcd) error {
 		}
 		return fmt.Errorf("etcd member %s: %w: %s", m.cfg.Name, ErrStopped, why)
 	}
-	err := error(refuse(ErrRemoved, "member %s (%s)", m.cfg.Name, e.Server.MemberID()).
+	err := error(refuse(etcddata.ErrRemoved, "member %s (%s)", m.cfg.Name, e.Server.MemberID()).
 		WithHint("hactl etcd member replace %s, on this machine, makes it a member again", m.cfg.Name))
-	in, rerr := ReadIntent(m.cfg.StateDir)
+	in, rerr := etcddata.ReadIntent(m.cfg.StateDir)
 	if rerr == nil {
-		rerr = in.advance(m.cfg.StateDir, Removed, uint64(e.Server.MemberID()), uint64(e.Server.Cluster().ID()))
+		rerr = in.Advance(m.cfg.StateDir, etcddata.Removed, uint64(e.Server.MemberID()), uint64(e.Server.Cluster().ID()))
 	}
 	return errors.Join(err, rerr)
-}
-
-func orUnknown(err error) error {
-	if err == nil {
-		return errors.New("a listener ended")
-	}
-	return err
 }
 
 // close closes the server, or gives up after CloseTimeout, because etcd's Close can hang.

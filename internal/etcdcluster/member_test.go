@@ -20,37 +20,40 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 func TestThreeMembers(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
+	ms := membertest.NewMasters(t, 3)
 	for _, m := range ms {
-		m.cfg.WatchdogEvery = 50 * time.Millisecond
+		m.Cfg.WatchdogEvery = 50 * time.Millisecond
 	}
 	began := time.Now()
-	startAll(ms)
+	membertest.StartAll(ms)
 	t.Logf("three members served after %v", time.Since(began).Round(time.Millisecond))
-	mustPut(t, ms[0], "k", "v")
+	membertest.MustPut(t, ms[0], "k", "v")
 	for _, m := range ms {
-		m.waitSaid("WATCHDOG=1")
+		m.WaitSaid("WATCHDOG=1")
 		for _, path := range []string{"/livez", "/readyz", "/metrics"} {
-			wantOK(t, m.cfg.MetricsURL+path)
+			wantOK(t, m.Cfg.MetricsURL+path)
 		}
-		in, err := ReadIntent(m.cfg.StateDir)
-		if err != nil || in.State != Used || in.MemberID == "" || in.ClusterID == "" {
-			t.Errorf("%s keeps the intent %+v, %v; want it used, with the ids", m.cfg.Name, in, err)
+		in, err := etcddata.ReadIntent(m.Cfg.StateDir)
+		if err != nil || in.State != etcddata.Used || in.MemberID == "" || in.ClusterID == "" {
+			t.Errorf("%s keeps the intent %+v, %v; want it used, with the ids", m.Cfg.Name, in, err)
 		}
 	}
 
 	// A stopping leader hands its leadership over, ends watches at once, and notifies the
 	// service manager in the right order.
-	leader := leaderOf(t, ms)
-	watch := leader.client().Watch(t.Context(), "k")
-	if err := leader.stopNow(); err != nil {
+	leader := membertest.LeaderOf(t, ms)
+	watch := leader.Client().Watch(t.Context(), "k")
+	if err := leader.Stop(); err != nil {
 		t.Fatalf("stop the leader: %v", err)
 	}
-	said := leader.said()
+	said := leader.Said()
 	order := []string{"STATUS=starting", "STATUS=waiting for a quorum", "READY=1", "STATUS=leader, 3 members", "STOPPING=1", "STATUS=closing"}
 	at := 0
 	for _, s := range said {
@@ -61,8 +64,8 @@ func TestThreeMembers(t *testing.T) {
 	if at != len(order) {
 		t.Errorf("it said %q, want in this order %q", said, order)
 	}
-	next := leaderOf(t, ms)
-	mustPut(t, next, "k", "after the hand-over")
+	next := membertest.LeaderOf(t, ms)
+	membertest.MustPut(t, next, "k", "after the hand-over")
 	select {
 	case r, ok := <-watch:
 		// The client tries another member. It must not believe that it has cancelled the watch
@@ -74,13 +77,13 @@ func TestThreeMembers(t *testing.T) {
 	}
 
 	// It starts again as the same member.
-	before, err := ReadIntent(leader.cfg.StateDir)
+	before, err := etcddata.ReadIntent(leader.Cfg.StateDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader.start()
-	leader.waitSaid("READY=1")
-	if after, err := ReadIntent(leader.cfg.StateDir); err != nil || after.MemberID != before.MemberID || !after.Changed.Equal(before.Changed) {
+	leader.Start()
+	leader.WaitSaid("READY=1")
+	if after, err := etcddata.ReadIntent(leader.Cfg.StateDir); err != nil || after.MemberID != before.MemberID || !after.Changed.Equal(before.Changed) {
 		t.Errorf("after a restart the intent is %+v, %v; want it as before: %+v", after, err, before)
 	}
 }
@@ -88,7 +91,7 @@ func TestThreeMembers(t *testing.T) {
 func wantOK(t *testing.T, url string) {
 	t.Helper()
 	defer http.DefaultClient.CloseIdleConnections()
-	testwait.For(t, "200 from "+url, patience, func() error {
+	testwait.For(t, "200 from "+url, membertest.Patience, func() error {
 		resp, err := http.Get(url)
 		if err != nil {
 			return err
@@ -103,17 +106,17 @@ func wantOK(t *testing.T, url string) {
 
 func TestWaitsForAQuorumWithoutEnding(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
-	ms[0].writeIntent(ms)
-	ms[0].start()
-	ms[0].waitSaid("STATUS=waiting for a quorum")
-	ms[0].waitSaid("EXTEND_TIMEOUT_USEC=30000000")
-	if slices.Contains(ms[0].said(), "READY=1") {
+	ms := membertest.NewMasters(t, 3)
+	ms[0].WriteIntent(ms)
+	ms[0].Start()
+	ms[0].WaitSaid("STATUS=waiting for a quorum")
+	ms[0].WaitSaid("EXTEND_TIMEOUT_USEC=30000000")
+	if slices.Contains(ms[0].Said(), "READY=1") {
 		t.Error("it is ready without a quorum")
 	}
 	// /livez is about the process, /readyz about the service.
-	wantOK(t, ms[0].cfg.MetricsURL+"/livez")
-	resp, err := http.Get(ms[0].cfg.MetricsURL + "/readyz")
+	wantOK(t, ms[0].Cfg.MetricsURL+"/livez")
+	resp, err := http.Get(ms[0].Cfg.MetricsURL + "/readyz")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,19 +125,19 @@ func TestWaitsForAQuorumWithoutEnding(t *testing.T) {
 	if resp.StatusCode == http.StatusOK {
 		t.Error("/readyz is well without a quorum")
 	}
-	ms[1].writeIntent(ms)
-	ms[1].start()
-	ms[0].waitSaid("READY=1")
-	ms[1].waitSaid("READY=1")
+	ms[1].WriteIntent(ms)
+	ms[1].Start()
+	ms[0].WaitSaid("READY=1")
+	ms[1].WaitSaid("READY=1")
 }
 
 func TestStopsWhileWaiting(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
-	ms[0].writeIntent(ms)
-	ms[0].start()
-	ms[0].waitSaid("STATUS=waiting for a quorum")
-	if err := ms[0].stopNow(); err != nil {
+	ms := membertest.NewMasters(t, 3)
+	ms[0].WriteIntent(ms)
+	ms[0].Start()
+	ms[0].WaitSaid("STATUS=waiting for a quorum")
+	if err := ms[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -142,18 +145,18 @@ func TestStopsWhileWaiting(t *testing.T) {
 // A member that has lost its quorum stops without waiting for requests that need one.
 func TestStopsWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
+	ms := membertest.NewMasters(t, 3)
 	last := ms[2]
-	last.cfg.CloseTimeout = 3 * time.Second // etcd lets a request wait for 5 s and more
-	startAll(ms)
+	last.Cfg.CloseTimeout = 3 * time.Second // etcd lets a request wait for 5 s and more
+	membertest.StartAll(ms)
 	for _, m := range ms[:2] {
-		if err := m.stopNow(); err != nil {
+		if err := m.Stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cl := last.client()
-	testwait.For(t, "a member without a leader", patience, func() error {
-		st, err := cl.Status(t.Context(), last.cfg.ClientURL)
+	cl := last.Client()
+	testwait.For(t, "a member without a leader", membertest.Patience, func() error {
+		st, err := cl.Status(t.Context(), last.Cfg.ClientURL)
 		if err == nil && st.Leader != 0 {
 			err = fmt.Errorf("it follows %x", st.Leader)
 		}
@@ -173,7 +176,7 @@ func TestStopsWithoutAQuorum(t *testing.T) {
 	if _, err := cl.Put(ctx, "k", "v"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("a write without a quorum: %v, want it to wait", err)
 	}
-	if err := last.stopNow(); err != nil {
+	if err := last.Stop(); err != nil {
 		t.Error(err)
 	}
 	giveUp()
@@ -186,53 +189,53 @@ func TestStopsWithoutAQuorum(t *testing.T) {
 
 func TestARestartNeverFoundsASecondCluster(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
-	startAll(ms)
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
 	lost := ms[0]
-	if err := lost.stopNow(); err != nil {
+	if err := lost.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	removeAll(t, lost.cfg.DataDir)
-	lost.start()
-	err := lost.wait()
-	wantErr(t, err, ErrDataLost)
+	membertest.RemoveAll(t, lost.Cfg.DataDir)
+	lost.Start()
+	err := lost.Wait()
+	membertest.WantErr(t, err, etcddata.ErrDataLost)
 	if code := exitcode.Of(err); code != exitcode.Refused {
 		t.Errorf("exit code %d, want %d", code, exitcode.Refused)
 	}
-	if _, err := os.Stat(lost.cfg.DataDir); err == nil {
+	if _, err := os.Stat(lost.Cfg.DataDir); err == nil {
 		t.Error("the refused start made a data folder")
 	}
 
 	// The same if the intent was also lost and written again, because the others still know the
 	// member.
-	removeAll(t, lost.cfg.StateDir+"/"+intentFile)
-	lost.writeIntent(ms)
-	lost.start()
-	err = lost.wait()
-	wantErr(t, err, ErrDataLost)
-	mustPut(t, ms[1], "k", "the others go on")
+	membertest.RemoveAll(t, lost.Cfg.StateDir+"/"+layout.EtcdIntentName)
+	lost.WriteIntent(ms)
+	lost.Start()
+	err = lost.Wait()
+	membertest.WantErr(t, err, etcddata.ErrDataLost)
+	membertest.MustPut(t, ms[1], "k", "the others go on")
 }
 
 // All members start again at the same time, as after a power cut, without waiting for each
 // other's comparison. When all stop, the leader loses no time on the others.
 func TestAllAtOnce(t *testing.T) {
 	t.Parallel()
-	ms, _, _ := tlsMasters(t, 3)
-	startAll(ms)
+	ms, _, _ := membertest.TLSMasters(t, 3)
+	membertest.StartAll(ms)
 	for _, m := range ms {
-		m.stop()
+		m.Cancel()
 	}
 	for _, m := range ms {
-		if err := m.wait(); err != nil {
-			t.Errorf("stop %s: %v", m.cfg.Name, err)
+		if err := m.Wait(); err != nil {
+			t.Errorf("stop %s: %v", m.Cfg.Name, err)
 		}
 	}
 	began := time.Now()
 	for _, m := range ms {
-		m.start()
+		m.Start()
 	}
 	for _, m := range ms {
-		m.waitSaid("READY=1")
+		m.WaitSaid("READY=1")
 	}
 	t.Logf("three members served again after %v", time.Since(began).Round(time.Millisecond))
 }
@@ -240,53 +243,53 @@ func TestAllAtOnce(t *testing.T) {
 // A member whose data were changed while it was off does not serve them.
 func TestDamagedMemberServesNobody(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
-	startAll(ms)
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
 	for _, m := range ms {
-		mustPut(t, m, "some key", "some value")
+		membertest.MustPut(t, m, "some key", "some value")
 	}
 	bad := ms[1]
-	if err := bad.stopNow(); err != nil {
+	if err := bad.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	damage(t, bad.cfg.DataDir, "some value", "same value")
-	bad.start()
-	err := bad.wait()
-	wantErr(t, err, ErrCorrupt)
+	damage(t, bad.Cfg.DataDir, "some value", "same value")
+	bad.Start()
+	err := bad.Wait()
+	membertest.WantErr(t, err, ErrCorrupt)
 	if code := exitcode.Of(err); code != exitcode.Refused {
 		t.Errorf("exit code %d, want %d", code, exitcode.Refused)
 	}
-	if slices.Contains(bad.said(), "READY=1") {
+	if slices.Contains(bad.Said(), "READY=1") {
 		t.Error("it was ready")
 	}
-	mustPut(t, ms[0], "k", "the others go on")
+	membertest.MustPut(t, ms[0], "k", "the others go on")
 }
 
 // A member does not start with a log that is damaged, or lacks entries that it has
 // acknowledged.
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
+	ms := membertest.NewMasters(t, 3)
 	// Only the leader to which the member has acknowledged the entries misses them: a later one would
 	// send them again. So the member is a follower, and nobody is quick to elect.
 	for _, m := range ms {
-		m.cfg.Heartbeat, m.cfg.Election = calm.Heartbeat, calm.Election
+		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
 	}
-	startAll(ms)
+	membertest.StartAll(ms)
 	bad := ms[2]
-	stopEach(bad)
-	leaderOf(t, ms[:2])
-	startEach(bad)
-	mustPut(t, ms[0], "a", "said before")
-	mustPut(t, ms[0], "b", "said at last")
-	if got, err := bad.client().Get(t.Context(), "b"); err != nil || len(got.Kvs) != 1 { // it has both entries
+	membertest.StopEach(bad)
+	membertest.LeaderOf(t, ms[:2])
+	membertest.StartEach(bad)
+	membertest.MustPut(t, ms[0], "a", "said before")
+	membertest.MustPut(t, ms[0], "b", "said at last")
+	if got, err := bad.Client().Get(t.Context(), "b"); err != nil || len(got.Kvs) != 1 { // it has both entries
 		t.Fatalf("%v, %v", got, err)
 	}
-	if err := bad.stopNow(); err != nil {
+	if err := bad.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	file, last := inLog(t, bad.cfg.DataDir, "said at last")
-	_, before := inLog(t, bad.cfg.DataDir, "said before")
+	file, last := inLog(t, bad.Cfg.DataDir, "said at last")
+	_, before := inLog(t, bad.Cfg.DataDir, "said before")
 	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -301,11 +304,11 @@ func TestDamagedLog(t *testing.T) {
 		if err := os.WriteFile(file, c.log, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p := runMemberProcess(t, bad) // etcd exits
-		if code := p.wait(); code == 0 || !strings.Contains(p.log(), c.says) || strings.Contains(p.log(), "READY=1") {
-			t.Errorf("%s: exit code %d; its log:\n%s", c.what, code, p.log())
+		p := membertest.RunProcess(t, bad) // etcd exits
+		if code := p.Wait(); code == 0 || !strings.Contains(p.Log(), c.says) || strings.Contains(p.Log(), "READY=1") {
+			t.Errorf("%s: exit code %d; its log:\n%s", c.what, code, p.Log())
 		}
-		mustPut(t, ms[0], "k", "the others go on")
+		membertest.MustPut(t, ms[0], "k", "the others go on")
 	}
 }
 
@@ -332,7 +335,7 @@ func inLog(t *testing.T, dataDir, words string) (file string, at int) {
 // damage changes a value in a member's database.
 func damage(t *testing.T, dataDir, from, to string) {
 	t.Helper()
-	db, err := bolt.Open(datadir.ToBackendFileName(dataDir), 0o600, &bolt.Options{Timeout: patience})
+	db, err := bolt.Open(datadir.ToBackendFileName(dataDir), 0o600, &bolt.Options{Timeout: membertest.Patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -373,60 +376,60 @@ func TestAdmission(t *testing.T) {
 
 func TestRemovedMemberStaysOut(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
-	startAll(ms)
-	leader := leaderOf(t, ms)
-	gone := ms[slices.IndexFunc(ms, func(m *master) bool { return m != leader })]
-	in, err := ReadIntent(gone.cfg.StateDir)
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
+	leader := membertest.LeaderOf(t, ms)
+	gone := ms[slices.IndexFunc(ms, func(m *membertest.Master) bool { return m != leader })]
+	in, err := etcddata.ReadIntent(gone.Cfg.StateDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, _, err := in.ids()
+	id, _, err := in.IDs()
 	if err != nil {
 		t.Fatal(err)
 	}
 	// etcd accepts no change until its members have been connected for some time.
-	cl := leader.client()
-	testwait.For(t, "the removal", patience, func() error {
+	cl := leader.Client()
+	testwait.For(t, "the removal", membertest.Patience, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		_, err := cl.MemberRemove(ctx, id)
 		return err
 	})
-	wantErr(t, gone.wait(), ErrRemoved)
-	gone.start()
-	wantErr(t, gone.wait(), ErrRemoved)
-	if after, err := ReadIntent(gone.cfg.StateDir); err != nil || after.State != Removed {
+	membertest.WantErr(t, gone.Wait(), etcddata.ErrRemoved)
+	gone.Start()
+	membertest.WantErr(t, gone.Wait(), etcddata.ErrRemoved)
+	if after, err := etcddata.ReadIntent(gone.Cfg.StateDir); err != nil || after.State != etcddata.Removed {
 		t.Errorf("the intent is %+v, %v; want it removed", after, err)
 	}
 }
 
 func TestSecondProcessIsRefused(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 1)
-	startAll(ms)
-	twin := &master{tb: t, cfg: ms[0].cfg}
-	twin.start()
-	err := twin.wait()
-	wantErr(t, err, ErrInUse)
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
+	twin := &membertest.Master{TB: t, Cfg: ms[0].Cfg}
+	twin.Start()
+	err := twin.Wait()
+	membertest.WantErr(t, err, etcddata.ErrInUse)
 	if pid := fmt.Sprint(os.Getpid()); !strings.Contains(err.Error(), "process "+pid+" holds") {
 		t.Errorf("the error %q does not name the process %s", err, pid)
 	}
 
 	// Another etcd does not know our lock, but has its own.
-	twin.cfg.StateDir = t.TempDir()
-	twin.start()
-	wantErr(t, twin.wait(), ErrInUse)
+	twin.Cfg.StateDir = t.TempDir()
+	twin.Start()
+	membertest.WantErr(t, twin.Wait(), etcddata.ErrInUse)
 }
 
 func TestPortTaken(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 2)
-	startAll(ms[:1])
-	ms[1].cfg.ClientURL = ms[0].cfg.ClientURL
-	ms[1].writeIntent(ms[1:])
-	ms[1].start()
-	err := ms[1].wait()
+	ms := membertest.NewMasters(t, 2)
+	membertest.StartAll(ms[:1])
+	ms[1].Cfg.ClientURL = ms[0].Cfg.ClientURL
+	ms[1].WriteIntent(ms[1:])
+	ms[1].Start()
+	err := ms[1].Wait()
 	if err == nil || !strings.Contains(err.Error(), "address already in use") || exitcode.Of(err) != exitcode.Failed {
 		t.Fatalf("got %v, want that the address is in use", err)
 	}
@@ -434,25 +437,25 @@ func TestPortTaken(t *testing.T) {
 
 func TestLogSaysWhyTheProcessEnded(t *testing.T) {
 	t.Parallel()
-	m := newMaster(t, "m1")
-	p := startMemberProcess(t, m, nil)
-	m.waitServing()
+	m := membertest.NewMaster(t, "m1")
+	p := membertest.StartProcess(t, m, nil)
+	m.WaitServing()
 	// Simulate a full disk: no file may grow any more.
 	limit := syscall.Rlimit{Cur: 1 << 10, Max: 1 << 10}
-	if err := prlimitFileSize(p.pid(), limit); err != nil {
+	if err := membertest.LimitFileSize(p.PID(), limit); err != nil {
 		t.Fatal(err)
 	}
-	cl := m.client()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	cl := m.Client()
+	ctx, cancel := context.WithTimeout(context.Background(), membertest.Patience)
 	defer cancel()
 	value := strings.Repeat("x", 1<<20)
-	for i := 0; ctx.Err() == nil && !p.ended(); i++ {
+	for i := 0; ctx.Err() == nil && !p.Ended(); i++ {
 		wctx, done := context.WithTimeout(ctx, 2*time.Second)
 		_, _ = cl.Put(wctx, fmt.Sprint("k", i), value)
 		done()
 	}
-	code := p.wait()
-	log := p.log()
+	code := p.Wait()
+	log := p.Log()
 	if code == 0 || code == exitcode.Refused {
 		t.Errorf("exit code %d, want a failure", code)
 	}

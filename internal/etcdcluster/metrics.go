@@ -6,10 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
-
-// DetourMetric exists if a member can be defragmented without making its clients wait.
-const DetourMetric = "hactl_etcd_detour"
 
 // metrics are hactl's own; those of etcd are in Prometheus' default registry.
 type metrics struct {
@@ -40,7 +38,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 			Buckets: prometheus.ExponentialBuckets(0.05, 2, 7),
 		}),
 		detour: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: DetourMetric, Help: "1 while another member answers this one's clients, since it is being defragmented.",
+			Name: etcdadmin.DetourMetric, Help: "1 while another member answers this one's clients, since it is being defragmented.",
 		}),
 	}
 	return m, health.Register(reg, m.ready, m.selfRead, m.selfReadErrors, m.moves, m.held, m.detour)

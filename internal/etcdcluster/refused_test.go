@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {
@@ -26,31 +27,34 @@ func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {
 // eachMessage is a log handler that passes on each line's message, in the goroutine that logs it.
 type eachMessage func(string)
 
-func (eachMessage) Enabled(context.Context, slog.Level) bool        { return true }
-func (f eachMessage) WithAttrs([]slog.Attr) slog.Handler            { return f }
-func (f eachMessage) WithGroup(string) slog.Handler                 { return f }
+func (eachMessage) Enabled(context.Context, slog.Level) bool { return true }
+
+func (f eachMessage) WithAttrs([]slog.Attr) slog.Handler { return f }
+
+func (f eachMessage) WithGroup(string) slog.Handler { return f }
+
 func (f eachMessage) Handle(_ context.Context, r slog.Record) error { f(r.Message); return nil }
 
 func refuseAndRestart(t *testing.T, killed bool) {
-	m := newMaster(t, "m1")
+	m := membertest.NewMaster(t, "m1")
 	disk, copied := filepath.Join(t.TempDir(), "etcd"), make(chan error, 1)
 	var once sync.Once
-	m.cfg.Logger = slog.New(eachMessage(func(message string) {
+	m.Cfg.Logger = slog.New(eachMessage(func(message string) {
 		if killed && message == "triggering snapshot" {
 			once.Do(func() { // the disk as it is when etcd has committed, and not written the snapshot yet
-				m.member.server.Load().KV().Commit()
-				copied <- os.CopyFS(disk, os.DirFS(m.cfg.DataDir))
+				m.Server().KV().Commit()
+				copied <- os.CopyFS(disk, os.DirFS(m.Cfg.DataDir))
 			})
 		}
 	}))
-	startAll([]*master{m})
+	membertest.StartAll([]*membertest.Master{m})
 	add := func(calls *atomic.Int32) error {
 		peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			calls.Add(1)
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}))
 		t.Cleanup(peer.Close)
-		_, err := m.client().MemberAddAsLearner(t.Context(), []string{peer.URL})
+		_, err := m.Client().MemberAddAsLearner(t.Context(), []string{peer.URL})
 		return err
 	}
 	var added, refused atomic.Int32
@@ -60,21 +64,21 @@ func refuseAndRestart(t *testing.T, killed bool) {
 	if err := add(&refused); !errors.Is(err, rpctypes.ErrTooManyLearners) {
 		t.Fatalf("a second learner: %v", err)
 	}
-	if err := m.stopNow(); err != nil {
+	if err := m.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if killed {
-		if err := errors.Join(<-copied, os.RemoveAll(m.cfg.DataDir), os.Rename(disk, m.cfg.DataDir)); err != nil {
+		if err := errors.Join(<-copied, os.RemoveAll(m.Cfg.DataDir), os.Rename(disk, m.Cfg.DataDir)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	m.start()
-	m.waitSaid("READY=1")
+	m.Start()
+	m.WaitSaid("READY=1")
 	if killed {
 		refused.Store(0) // it was called for a moment, until the server started again
 	}
 	enough := added.Load() + 20
-	testwait.For(t, "calls to the learner", patience, func() error {
+	testwait.For(t, "calls to the learner", membertest.Patience, func() error {
 		if n := added.Load(); n < enough {
 			return fmt.Errorf("%d of %d", n, enough)
 		}

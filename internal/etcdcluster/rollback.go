@@ -7,16 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/etcd/server/v3/storage/datadir"
-
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
-)
-
-// These notes are beside the intent. They say why the member does not start.
-const (
-	outdatedFile = layout.EtcdOutdatedName
-	divergedFile = layout.EtcdDivergedName
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 const (
@@ -30,30 +23,9 @@ const (
 	damagedPause = 4 * time.Second
 )
 
-// Outdated returns why this machine's member has to be rebuilt although its data are whole, or "".
-func Outdated(stateDir string) string { return readNote(stateDir, outdatedFile).whyIfCurrent(stateDir) }
-
-// Diverged returns which masters lack writes that this machine's member has acknowledged, or "". A person
-// must then decide which data to keep.
-func Diverged(stateDir string) string { return readNote(stateDir, divergedFile).whyIfCurrent(stateDir) }
-
-// Successor returns the ID under which the cluster ms knows cfg's machine, if that is not the one in
-// its intent: the disk is from before the member was last rebuilt.
-func Successor(ms []MemberStatus, in Intent, cfg Config) (id string, ok bool) {
-	if !slices.ContainsFunc(ms, func(m MemberStatus) bool { return m.Role == Leader && m.ClusterID == in.ClusterID }) {
-		return "", false
-	}
-	for _, m := range ms {
-		if !m.Unlisted && !m.Reachable && m.Name == cfg.Name && slices.Contains(m.PeerURLs, cfg.PeerURL) {
-			return m.IDText, m.IDText != in.MemberID
-		}
-	}
-	return "", false
-}
-
 // noteForgotten is called just before Raft panics over entries that the member once had.
 func (m *Member) noteForgotten() {
-	if err := writeNote(m.cfg.StateDir, outdatedFile, forgotWhy); err != nil {
+	if err := etcddata.WriteNote(m.cfg.StateDir, layout.EtcdOutdatedName, forgotWhy); err != nil {
 		m.cfg.Logger.Error("the agent cannot be told that the member is outdated", "member", m.cfg.Name, "err", err)
 	}
 }
@@ -64,7 +36,7 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 	said := ""
 	for began := time.Now(); ; {
 		// The mark comes first. So of two members that ask at the same time, at least one sees the other.
-		if leave, err = mark(m.cfg.StateDir, runningPart); err != nil || !plan.restart {
+		if leave, err = etcddata.Mark(m.cfg.StateDir, etcddata.RunningPart); err != nil || !plan.restart {
 			return leave, err
 		}
 		s, silent := m.compareHistories(ctx, len(plan.at.others) == 0)
@@ -98,7 +70,7 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 // mayBeOutdated reports whether silent masters may have newer data. That includes a sole voter, whose
 // disk may be from before the others joined, but not its first start after a restore or a recovery.
 func (s historySight) mayBeOutdated() bool {
-	return len(s.voters) > 1 || s.own.Last.Index > firstIndex
+	return len(s.voters) > 1 || s.own.Last.Index > etcddata.FirstIndex
 }
 
 // guardHistory returns why a running member must stop, or nil when ctx ends. Others may have gone on
@@ -128,7 +100,7 @@ func (m *Member) stayOut(c course, why string) error {
 	if c == outdated {
 		return errors.Join(refuse(ErrOutdated, "%s: %s", m.cfg.Name, why).
 			WithHint("its agent rebuilds it, and keeps the old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name),
-			writeNote(m.cfg.StateDir, outdatedFile, why), m.noteDiverged(""))
+			etcddata.WriteNote(m.cfg.StateDir, layout.EtcdOutdatedName, why), m.noteDiverged(""))
 	}
 	return errors.Join(refuse(ErrDiverged, "%s: %s", m.cfg.Name, why).
 		WithHint("choose the data to keep: hactl recover --keep MASTER"), m.noteDiverged(why))
@@ -137,19 +109,19 @@ func (m *Member) stayOut(c course, why string) error {
 // noteDiverged records why the member has diverged, or with "" that it has not. For the API server a
 // change is an exchange of the data, because other members answer it while this one stays out.
 func (m *Member) noteDiverged(why string) error {
-	was := Diverged(m.cfg.StateDir)
+	was := etcddata.Diverged(m.cfg.StateDir)
 	if was == why {
 		return nil
 	}
 	if was == "" || why == "" {
-		if err := noteExchange(m.cfg.StateDir, true); err != nil {
+		if err := etcddata.NoteExchange(m.cfg.StateDir, true); err != nil {
 			return err
 		}
 	}
 	if why == "" {
-		return removeNote(m.cfg.StateDir, divergedFile)
+		return etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdDivergedName)
 	}
-	return writeNote(m.cfg.StateDir, divergedFile, why)
+	return etcddata.WriteNote(m.cfg.StateDir, layout.EtcdDivergedName, why)
 }
 
 // compareHistories asks the other masters, and also returns how many did not answer. Reading who the
@@ -159,14 +131,14 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 	if m.cfg.Histories == nil {
 		return s, 0
 	}
-	if differs(m.cfg.StateDir) {
+	if etcddata.Differs(m.cfg.StateDir) {
 		return m.damagedSight(ctx), 0
 	}
-	own, err := ReadHistory(m.cfg.StateDir, m.cfg.DataDir, 0)
+	own, err := etcddata.ReadHistory(m.cfg.StateDir, m.cfg.DataDir, 0)
 	if err != nil || own.ClusterID == "" {
 		return s, 0
 	}
-	s = historySight{own: own, forgot: Outdated(m.cfg.StateDir) != "", diverged: Diverged(m.cfg.StateDir)}
+	s = historySight{own: own, forgot: etcddata.Outdated(m.cfg.StateDir) != "", diverged: etcddata.Diverged(m.cfg.StateDir)}
 	told, led := m.cfg.Histories(ctx, own), false
 	for _, h := range told {
 		if h.ClusterID == own.ClusterID && h.MemberID != own.MemberID {
@@ -175,10 +147,7 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 		}
 	}
 	if !led || withVoters || s.diverged != "" {
-		end, _ := readLogEnd(datadir.ToWALDir(m.cfg.DataDir))
-		for id := range end.voters {
-			s.voters = append(s.voters, idString(id))
-		}
+		s.voters = etcddata.ReadVoters(m.cfg.DataDir)
 	}
 	return s, m.cfg.Others - len(told)
 }
@@ -186,11 +155,11 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 // damagedSight is what an outvoted member sees. It has no history to compare, and only asks who has a leader.
 func (m *Member) damagedSight(ctx context.Context) historySight {
 	s := historySight{damaged: true}
-	in, err := ReadIntent(m.cfg.StateDir)
+	in, err := etcddata.ReadIntent(m.cfg.StateDir)
 	if err != nil {
 		return s
 	}
-	for _, h := range m.cfg.Histories(ctx, History{ClusterID: in.ClusterID, MemberID: in.MemberID}) {
+	for _, h := range m.cfg.Histories(ctx, etcddata.History{ClusterID: in.ClusterID, MemberID: in.MemberID}) {
 		if h.ClusterID == in.ClusterID {
 			s.peers = append(s.peers, peerHistory{History: h})
 		}
@@ -199,13 +168,13 @@ func (m *Member) damagedSight(ctx context.Context) historySight {
 }
 
 // conflicts compares the two logs at the last acknowledged entry of the one that is behind.
-func (m *Member) conflicts(own, other History) bool {
+func (m *Member) conflicts(own, other etcddata.History) bool {
 	if other.Asked.Index != 0 {
 		return other.Asked != own.Acknowledged
 	}
 	if other.Acknowledged.Index > own.Acknowledged.Index {
 		return false // its log no longer reaches back that far
 	}
-	here, err := ReadHistory(m.cfg.StateDir, m.cfg.DataDir, other.Acknowledged.Index)
+	here, err := etcddata.ReadHistory(m.cfg.StateDir, m.cfg.DataDir, other.Acknowledged.Index)
 	return err == nil && here.Asked.Index != 0 && here.Asked != other.Acknowledged
 }

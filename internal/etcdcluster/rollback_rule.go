@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // Raft relies on members that never forget what they have written. One whose disk was rolled back to
@@ -24,13 +25,13 @@ const (
 
 // peerHistory is another master's History, compared with this member's.
 type peerHistory struct {
-	History
+	etcddata.History
 	conflicts bool // the two have committed different entries at the same index
 }
 
 // historySight is all that decides a member's course.
 type historySight struct {
-	own    History
+	own    etcddata.History
 	peers  []peerHistory // those of the same cluster that have answered
 	voters []string      // their IDs, according to its own log; nil: several, and it does not matter which
 	forgot bool          // a leader has counted on entries that it does not have
@@ -60,8 +61,8 @@ func (s historySight) decide() (course, string) {
 	case s.damaged && len(led) > 0: // it would only make them hash all their data, and be outvoted again
 		return holdBack, "its data differ from the majority's, and the others have a quorum without it; it has to be replaced"
 	}
-	for _, ahead := range s.which(func(p peerHistory) bool { return !p.conflicts && s.own.Last.before(p.Acknowledged) }) {
-		alike := s.which(func(p peerHistory) bool { return p.Runs && s.votes(p.History) && p.Last.before(ahead.Acknowledged) })
+	for _, ahead := range s.which(func(p peerHistory) bool { return !p.conflicts && s.own.Last.Before(p.Acknowledged) }) {
+		alike := s.which(func(p peerHistory) bool { return p.Runs && s.votes(p.History) && p.Last.Before(ahead.Acknowledged) })
 		switch {
 		case !s.votes(s.own):
 		case quorum == 1: // it would elect itself
@@ -85,7 +86,7 @@ func (s historySight) isConfirmed() bool {
 
 const forgotWhy = "its data are older than what it had confirmed to the others, as after a return to an older disk image"
 
-func (s historySight) votes(h History) bool { return slices.Contains(s.voters, h.MemberID) }
+func (s historySight) votes(h etcddata.History) bool { return slices.Contains(s.voters, h.MemberID) }
 
 func (s historySight) which(is func(peerHistory) bool) []peerHistory {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peerHistory) bool { return !is(p) })

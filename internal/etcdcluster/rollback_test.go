@@ -9,20 +9,20 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
-	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
 // logAt is the history of a member whose log ends, all committed, at index.
 func logAt(id string, index uint64, state string) peerHistory {
-	e := Entry{Term: 2, Index: index, Sum: 1}
+	e := etcddata.Entry{Term: 2, Index: index, Sum: 1}
 	has := func(word string) bool { return strings.Contains(state, word) }
-	return peerHistory{History{Master: id, MemberID: id, Last: e, Acknowledged: e, Runs: has("runs") || has("led"), Led: has("led"), Diverged: has("out")}, has("conflicts")}
+	return peerHistory{etcddata.History{Master: id, MemberID: id, Last: e, Acknowledged: e, Runs: has("runs") || has("led"), Led: has("led"), Diverged: has("out")}, has("conflicts")}
 }
 
 var courses = map[string]struct {
@@ -105,40 +105,17 @@ func TestADivergedMemberNeedsProofToReturn(t *testing.T) {
 	}
 }
 
-// A deposed leader's last entries stay in its files when it gets a snapshot. They were never committed.
-func TestEntriesBeforeAForeignSnapshotDoNotCount(t *testing.T) {
-	var tail logTail
-	take := func(kind int64, m proto.Message) {
-		data, err := proto.Marshal(m)
-		if err == nil {
-			err = tail.take(&walpb.Record{Type: &kind, Data: data})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for index := range uint64(3) {
-		take(wal.EntryType, &raftpb.Entry{Term: new(uint64(2)), Index: new(index + 1), Data: []byte("x")})
-	}
-	take(wal.StateType, &raftpb.HardState{Commit: new(uint64(1))})
-	take(wal.SnapshotType, &walpb.Snapshot{Term: new(uint64(3)), Index: new(uint64(9))})
-	take(wal.StateType, &raftpb.HardState{Commit: new(uint64(9))})
-	if tail.acknowledged().Index != 1 || tail.committedAt(2).Index != 0 || tail.last().Index != 9 {
-		t.Errorf("%+v", tail)
-	}
-}
-
 // tellHistories lets the members read each other's logs, as their agents do.
-func tellHistories(ms []*master) {
+func tellHistories(ms []*membertest.Master) {
 	for _, m := range ms {
-		m.cfg.Others = len(ms) - 1
-		m.cfg.Histories = func(ctx context.Context, own History) (all []History) {
+		m.Cfg.Others = len(ms) - 1
+		m.Cfg.Histories = func(ctx context.Context, own etcddata.History) (all []etcddata.History) {
 			for _, o := range ms {
-				h, err := ReadHistory(o.cfg.StateDir, o.cfg.DataDir, own.Acknowledged.Index)
+				h, err := etcddata.ReadHistory(o.Cfg.StateDir, o.Cfg.DataDir, own.Acknowledged.Index)
 				if o == m || err != nil {
 					continue
 				}
-				h.Master, h.Led = o.cfg.Name, h.Runs && Observe(ctx, []string{o.cfg.ClientURL}, nil)[0].LeaderID != ""
+				h.Master, h.Led = o.Cfg.Name, h.Runs && etcdadmin.Observe(ctx, []string{o.Cfg.ClientURL}, nil)[0].LeaderID != ""
 				all = append(all, h)
 			}
 			return all
@@ -147,53 +124,36 @@ func tellHistories(ms []*master) {
 }
 
 // image copies the disk of a stopped member, and returns what puts the copy back.
-func (m *master) image() (back func()) {
-	dir := m.tb.TempDir()
+func image(m *membertest.Master) (back func()) {
+	dir := m.TB.TempDir()
 	copyDir := func(to, from string) {
-		removeAll(m.tb, from+"/"+privateDir)
-		removeAll(m.tb, to)
+		membertest.RemoveAll(m.TB, from+"/"+etcddata.PrivateDir)
+		membertest.RemoveAll(m.TB, to)
 		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-			m.tb.Fatal(err)
+			m.TB.Fatal(err)
 		}
 	}
-	copyDir(dir, m.cfg.StateDir)
-	return func() { copyDir(m.cfg.StateDir, dir) }
-}
-
-func stopEach(ms ...*master) {
-	for _, m := range ms {
-		if err := m.stopNow(); err != nil {
-			m.tb.Fatal(err)
-		}
-	}
-}
-
-func startEach(ms ...*master) {
-	for _, m := range ms {
-		m.start()
-	}
-	for _, m := range ms {
-		m.waitSaid("READY=1")
-	}
+	copyDir(dir, m.Cfg.StateDir)
+	return func() { copyDir(m.Cfg.StateDir, dir) }
 }
 
 // twoOldImages returns three stopped members, of which only the last still has the key "late".
-func twoOldImages(t *testing.T) []*master {
-	ms := newMasters(t, 3)
-	startAll(ms)
-	stopEach(ms...)
-	back := []func(){ms[0].image(), ms[1].image()}
-	startEach(ms...)
-	mustPut(t, ms[2], "late", "acknowledged")
-	stopEach(ms...)
+func twoOldImages(t *testing.T) []*membertest.Master {
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
+	membertest.StopEach(ms...)
+	back := []func(){image(ms[0]), image(ms[1])}
+	membertest.StartEach(ms...)
+	membertest.MustPut(t, ms[2], "late", "acknowledged")
+	membertest.StopEach(ms...)
 	back[0]()
 	back[1]()
 	return ms
 }
 
-func hasLate(t *testing.T, m *master) bool {
+func hasLate(t *testing.T, m *membertest.Master) bool {
 	t.Helper()
-	got, err := m.client().Get(within(t), "late")
+	got, err := m.Client().Get(membertest.Within(t), "late")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,14 +164,14 @@ func TestTwoOldImagesWaitForTheNewest(t *testing.T) {
 	t.Parallel()
 	ms := twoOldImages(t)
 	tellHistories(ms)
-	ms[0].start()
-	ms[0].waitSaid("waiting for a quorum")
-	ms[1].start()
-	ms[1].waitSaid("m3 has acknowledged writes")
-	startEach(ms[2])
+	ms[0].Start()
+	ms[0].WaitSaid("waiting for a quorum")
+	ms[1].Start()
+	ms[1].WaitSaid("m3 has acknowledged writes")
+	membertest.StartEach(ms[2])
 	for _, m := range ms {
-		if m.waitSaid("READY=1"); !hasLate(t, m) {
-			t.Errorf("%s lacks the write", m.cfg.Name)
+		if m.WaitSaid("READY=1"); !hasLate(t, m) {
+			t.Errorf("%s lacks the write", m.Cfg.Name)
 		}
 	}
 }
@@ -221,46 +181,46 @@ func TestTwoOldImagesWaitForTheNewest(t *testing.T) {
 func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	t.Parallel()
 	ms := twoOldImages(t)
-	startEach(ms[:2]...)
+	membertest.StartEach(ms[:2]...)
 	for i := range 20 { // their log becomes the longer one
-		mustPut(t, ms[0], "other", fmt.Sprint(i))
+		membertest.MustPut(t, ms[0], "other", fmt.Sprint(i))
 	}
-	stopEach(ms[:2]...)
+	membertest.StopEach(ms[:2]...)
 	tellHistories(ms)
-	for _, others := range []func(...*master){func(...*master) {}, startEach} {
+	for _, others := range []func(...*membertest.Master){func(...*membertest.Master) {}, membertest.StartEach} {
 		others(ms[:2]...)
-		ms[2].start()
-		wantErr(t, ms[2].wait(), ErrDiverged)
+		ms[2].Start()
+		membertest.WantErr(t, ms[2].Wait(), ErrDiverged)
 	}
-	if why := ReadHolding(ms[2].cfg.StateDir, ms[2].cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
+	if why := etcddata.ReadHolding(ms[2].Cfg.StateDir, ms[2].Cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
 		t.Errorf("it says %q", why)
 	}
-	if h, err := ReadHistory(ms[2].cfg.StateDir, ms[2].cfg.DataDir, 0); err != nil || !h.Diverged {
+	if h, err := etcddata.ReadHistory(ms[2].Cfg.StateDir, ms[2].Cfg.DataDir, 0); err != nil || !h.Diverged {
 		t.Errorf("the others are told %+v, %v", h, err)
 	}
-	ms[2].cfg.Histories = func(context.Context, History) []History { return nil } // the agents fall silent
-	ms[2].start()
-	wantErr(t, ms[2].wait(), ErrDiverged)
+	ms[2].Cfg.Histories = func(context.Context, etcddata.History) []etcddata.History { return nil } // the agents fall silent
+	ms[2].Start()
+	membertest.WantErr(t, ms[2].Wait(), ErrDiverged)
 
-	old, err := ReadIntent(ms[2].cfg.StateDir)
+	old, err := etcddata.ReadIntent(ms[2].Cfg.StateDir)
 	if err == nil {
-		err = Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Order(ms[2].cfg.StateDir)
+		err = etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Order(ms[2].Cfg.StateDir)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{discardFile, rejoinFile} { // either makes the agent stop the member again
-		if how := CancelDiscard(ms[2].cfg.StateDir); !strings.Contains(how, ms[2].cfg.StateDir+"/"+file) {
+	for _, file := range []string{layout.EtcdDiscardName, layout.EtcdRejoinName} { // either makes the agent stop the member again
+		if how := etcddata.CancelDiscard(ms[2].Cfg.StateDir); !strings.Contains(how, ms[2].Cfg.StateDir+"/"+file) {
 			t.Errorf("%q leaves %s", how, file)
 		}
 	}
-	if _, err := adminOf(ms[:2]).Replace(within(t), ms[2].cfg); err != nil {
+	if _, err := adminOf(ms[:2]).Replace(membertest.Within(t), ms[2].Cfg); err != nil {
 		t.Fatal(err)
 	}
-	if e, _ := LastExchange(ms[2].cfg.StateDir); !e.OtherHistory || !e.At.Saw(os.Getpid()) || Diverged(ms[2].cfg.StateDir) != "" {
+	if e, _ := etcddata.LastExchange(ms[2].Cfg.StateDir); !e.OtherHistory || !e.At.Saw(os.Getpid()) || etcddata.Diverged(ms[2].Cfg.StateDir) != "" {
 		t.Errorf("after the replacement: %+v", e)
 	}
-	if err := old.write(ms[2].cfg.StateDir); err != nil || Discarded(ms[2].cfg.StateDir) != nil {
+	if err := old.Write(ms[2].Cfg.StateDir); err != nil || etcddata.Discarded(ms[2].Cfg.StateDir) != nil {
 		t.Errorf("data that are put back would be discarded again: %v", err)
 	}
 }
@@ -268,55 +228,55 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 // Raft panics if the leader counts on entries that a member no longer has. The member says so first.
 func TestOneOldImageIsNoticed(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 3)
+	ms := membertest.NewMasters(t, 3)
 	for _, m := range ms {
-		m.cfg.Heartbeat, m.cfg.Election = calm.Heartbeat, calm.Election
+		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
 	}
-	startAll(ms)
+	membertest.StartAll(ms)
 	old := ms[2]
-	stopEach(old)
-	back := old.image()
-	leaderOf(t, ms[:2])
-	startEach(old)
-	mustPut(t, old, "late", "acknowledged")
-	stopEach(old)
+	membertest.StopEach(old)
+	back := image(old)
+	membertest.LeaderOf(t, ms[:2])
+	membertest.StartEach(old)
+	membertest.MustPut(t, old, "late", "acknowledged")
+	membertest.StopEach(old)
 	back()
-	p := runMemberProcess(t, old)
-	if p.wait(); Outdated(old.cfg.StateDir) == "" {
-		t.Fatalf("nothing is recorded; its log:\n%s", p.log())
+	p := membertest.RunProcess(t, old)
+	if p.Wait(); etcddata.Outdated(old.Cfg.StateDir) == "" {
+		t.Fatalf("nothing is recorded; its log:\n%s", p.Log())
 	}
 	tellHistories(ms)
-	old.start()
-	wantErr(t, old.wait(), ErrOutdated)
+	old.Start()
+	membertest.WantErr(t, old.Wait(), ErrOutdated)
 
 	admin := adminOf(ms[:2])
-	if done, err := admin.Rejoin(within(t), old.cfg); err != nil || !hasData(done.Aside) {
+	if done, err := admin.Rejoin(membertest.Within(t), old.Cfg); err != nil || !etcddata.HasData(done.Aside) {
 		t.Fatalf("%+v, %v", done, err)
 	}
-	startEach(old)
-	if _, err := admin.Do(within(t), Step{Kind: Promote, Peer: Peer{old.cfg.Name, old.cfg.PeerURL}}); err != nil || !hasLate(t, old) {
+	membertest.StartEach(old)
+	if _, err := admin.Do(membertest.Within(t), etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: old.Cfg.Name, URL: old.Cfg.PeerURL}}); err != nil || !hasLate(t, old) {
 		t.Fatalf("the new member lacks the write: %v", err)
 	}
 
 	// The same image again is from before that.
-	stopEach(old)
+	membertest.StopEach(old)
 	back()
-	in, err := ReadIntent(old.cfg.StateDir)
+	in, err := etcddata.ReadIntent(old.Cfg.StateDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	members, err := admin.Members(within(t))
-	if _, ok := Successor(members, in, old.cfg); err != nil || !ok {
+	members, err := admin.Members(membertest.Within(t))
+	if _, ok := etcdadmin.Successor(members, in, old.Cfg); err != nil || !ok {
 		t.Errorf("no successor of %s in %+v: %v", in.MemberID, members, err)
 	}
 }
 
 func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 1)
-	startAll(ms)
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
 	put := func(pin clusterid.Pin) error {
-		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{ms[0].cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
+		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{ms[0].Cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -329,7 +289,7 @@ func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 	if err := put(clusterid.Pin{ID: func() string { return "abc" }}); err == nil || hasLate(t, ms[0]) {
 		t.Errorf("another generation: %v", err)
 	}
-	if err := put(Pin(ms[0].cfg.StateDir)); err != nil {
+	if err := put(etcddata.Pin(ms[0].Cfg.StateDir)); err != nil {
 		t.Errorf("its own: %v", err)
 	}
 }
@@ -337,15 +297,15 @@ func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 // Its disk may be from before the others joined.
 func TestASoleVoterWaitsOnlyIfThereAreOtherMasters(t *testing.T) {
 	t.Parallel()
-	ms := newMasters(t, 1)
-	startAll(ms)
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
 	tellHistories(ms)
 	for _, others := range []int{0, 2} {
-		stopEach(ms...)
-		ms[0].cfg.Others = others
-		startEach(ms...)
-		if waited := strings.Contains(fmt.Sprint(ms[0].said()), "not all masters"); waited != (others > 0) {
-			t.Errorf("with %d silent masters it said %q", others, ms[0].said())
+		membertest.StopEach(ms...)
+		ms[0].Cfg.Others = others
+		membertest.StartEach(ms...)
+		if waited := strings.Contains(fmt.Sprint(ms[0].Said()), "not all masters"); waited != (others > 0) {
+			t.Errorf("with %d silent masters it said %q", others, ms[0].Said())
 		}
 	}
 }

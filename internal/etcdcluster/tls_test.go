@@ -17,64 +17,27 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// tlsMasters returns masters from a configuration, with real certificates, each in its own
-// folder.
-func tlsMasters(t testing.TB, n int) ([]*master, []layout.Layout, *config.Cluster) {
-	t.Helper()
-	c := config.Default()
-	c.Name = "prod"
-	for _, name := range []string{"m1", "m2", "m3"}[:n] {
-		c.Masters = append(c.Masters, config.Master{Name: name, Address: etcdtest.Address(t)})
-	}
-	var ms []*master
-	var ls []layout.Layout
-	var cas pki.CASet // those of the first master
-	for i, m := range c.Masters {
-		l := layout.Layout{Root: t.TempDir()}
-		if err := l.MkdirAll(); err != nil {
-			t.Fatal(err)
-		}
-		store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if i == 0 {
-			if _, err = store.EnsureCAs(); err == nil {
-				cas, err = store.ReadCAs()
-			}
-		} else {
-			_, err = store.WriteCAs(cas)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: m.Name, Address: m.Address}, ServiceIP: "10.96.0.1"}); err != nil {
-			t.Fatal(err)
-		}
-		cfg, err := FromConfig(c, l, m.Name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.NoFsync = true
-		ms, ls = append(ms, &master{tb: t, cfg: cfg}), append(ls, l)
-	}
-	return ms, ls, c
-}
-
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
-	ms, ls, c := tlsMasters(t, 3)
-	startAll(ms)
-	good := ClientFiles(ls[0])
+	ms, ls, c := membertest.TLSMasters(t, 3)
+	membertest.StartAll(ms)
+	good := etcdconf.ClientFiles(ls[0])
 	client, err := pki.ClientTLS(pki.Files{Cert: good.Cert, Key: good.Key, CA: good.CA})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range observe(t.Context(), c.EtcdClientURLs(), client, patience, nil) {
+	all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range all {
 		if !m.Reachable || m.LeaderID == "" {
 			t.Errorf("with the right certificate: %+v", m)
 		}
@@ -91,30 +54,30 @@ func TestMutualTLS(t *testing.T) {
 		return &pair, err
 	}
 	for name, conf := range map[string]*tls.Config{"no certificate": bare, "TLS 1.2": old, "a certificate of Kubernetes' CA": kube} {
-		if m := Observe(t.Context(), c.EtcdClientURLs()[:1], conf)[0]; m.Reachable {
+		if m := etcdadmin.Observe(t.Context(), c.EtcdClientURLs()[:1], conf)[0]; m.Reachable {
 			t.Errorf("with %s: %+v", name, m)
 		}
 	}
 
 	// A client certificate is accepted only at the client port.
-	if err := handshake(t, ms[0].cfg.ClientURL, client); err != nil {
+	if err := handshake(t, ms[0].Cfg.ClientURL, client); err != nil {
 		t.Errorf("the tool's certificate at the client port: %v", err)
 	}
-	if err := handshake(t, ms[0].cfg.PeerURL, client); err == nil {
+	if err := handshake(t, ms[0].Cfg.PeerURL, client); err == nil {
 		t.Error("the tool's certificate is taken at the peer port")
 	}
 	peer := client.Clone()
 	peer.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(ms[1].cfg.PeerTLS.Cert, ms[1].cfg.PeerTLS.Key)
+		pair, err := tls.LoadX509KeyPair(ms[1].Cfg.PeerTLS.Cert, ms[1].Cfg.PeerTLS.Key)
 		return &pair, err
 	}
-	if err := handshake(t, ms[0].cfg.PeerURL, peer); err != nil {
+	if err := handshake(t, ms[0].Cfg.PeerURL, peer); err != nil {
 		t.Errorf("a member's certificate at the peer port: %v", err)
 	}
 
 	// Only the master itself may read these files.
 	for path, want := range map[string]os.FileMode{
-		ms[0].cfg.DataDir: 0o700, filepath.Join(ms[0].cfg.StateDir, intentFile): 0o600, filepath.Join(ms[0].cfg.StateDir, lockFile): 0o600,
+		ms[0].Cfg.DataDir: 0o700, filepath.Join(ms[0].Cfg.StateDir, layout.EtcdIntentName): 0o600, filepath.Join(ms[0].Cfg.StateDir, etcddata.LockFile): 0o600,
 	} {
 		if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != want {
 			t.Errorf("%s: %v, %v; want mode %v", path, fi.Mode(), err, want)
@@ -132,7 +95,7 @@ func handshake(t *testing.T, to string, conf *tls.Config) error {
 	}
 	conf = conf.Clone()
 	conf.NextProtos = []string{"h2"}
-	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", u.Host, conf)
+	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: membertest.Patience}, "tcp", u.Host, conf)
 	if err != nil {
 		return err
 	}
@@ -149,31 +112,31 @@ func handshake(t *testing.T, to string, conf *tls.Config) error {
 }
 
 func TestConfigIsChecked(t *testing.T) {
-	files := TLSFiles{"c", "k", "a"}
-	good := Config{
+	files := etcdconf.TLSFiles{Cert: "c", Key: "k", CA: "a"}
+	good := etcdconf.Config{
 		Name: "m1", Cluster: "prod", DataDir: "/d", StateDir: "/s",
 		ClientURL: "https://10.0.0.1:2379", PeerURL: "https://10.0.0.1:2380", ServerTLS: files, PeerTLS: files,
 	}
 	if _, err := New(good); err != nil {
 		t.Fatal(err)
 	}
-	for want, f := range map[string]func(*Config){
-		"Name is missing":                       func(c *Config) { c.Name = "" },
-		"Cluster is missing":                    func(c *Config) { c.Cluster = "" },
-		"DataDir is missing":                    func(c *Config) { c.DataDir = "" },
-		"StateDir is missing":                   func(c *Config) { c.StateDir = "" },
-		"are the same folder":                   func(c *Config) { c.DataDir = c.StateDir },
-		"ClientURL: \"\"":                       func(c *Config) { c.ClientURL = "" },
-		"PeerURL: \"https://m1:2380\"":          func(c *Config) { c.PeerURL = "https://m1:2380" },
-		"10.0.0.1 is not a loopback address":    func(c *Config) { c.PeerURL = "http://10.0.0.1:2380" },
-		"nothing more":                          func(c *Config) { c.ClientURL += "/x" },
-		"needs a certificate, a key and a CA":   func(c *Config) { c.PeerTLS.CA = "" },
-		"MetricsURL: \"http://10.0.0.1:2381\"":  func(c *Config) { c.MetricsURL = "http://10.0.0.1:2381" },
-		"only plain http on a loopback address": func(c *Config) { c.MetricsURL = "https://127.0.0.1:2381" },
-		"Heartbeat 1µs: must be at least 1ms":   func(c *Config) { c.Heartbeat = time.Microsecond },
-		"Election 400ms: must be at least 5":    func(c *Config) { c.Election = 400 * time.Millisecond },
-		"Election 1m0s":                         func(c *Config) { c.Election = time.Minute },
-		"Quota -1":                              func(c *Config) { c.Quota = -1 },
+	for want, f := range map[string]func(*etcdconf.Config){
+		"Name is missing":                       func(c *etcdconf.Config) { c.Name = "" },
+		"Cluster is missing":                    func(c *etcdconf.Config) { c.Cluster = "" },
+		"DataDir is missing":                    func(c *etcdconf.Config) { c.DataDir = "" },
+		"StateDir is missing":                   func(c *etcdconf.Config) { c.StateDir = "" },
+		"are the same folder":                   func(c *etcdconf.Config) { c.DataDir = c.StateDir },
+		"ClientURL: \"\"":                       func(c *etcdconf.Config) { c.ClientURL = "" },
+		"PeerURL: \"https://m1:2380\"":          func(c *etcdconf.Config) { c.PeerURL = "https://m1:2380" },
+		"10.0.0.1 is not a loopback address":    func(c *etcdconf.Config) { c.PeerURL = "http://10.0.0.1:2380" },
+		"nothing more":                          func(c *etcdconf.Config) { c.ClientURL += "/x" },
+		"needs a certificate, a key and a CA":   func(c *etcdconf.Config) { c.PeerTLS.CA = "" },
+		"MetricsURL: \"http://10.0.0.1:2381\"":  func(c *etcdconf.Config) { c.MetricsURL = "http://10.0.0.1:2381" },
+		"only plain http on a loopback address": func(c *etcdconf.Config) { c.MetricsURL = "https://127.0.0.1:2381" },
+		"Heartbeat 1µs: must be at least 1ms":   func(c *etcdconf.Config) { c.Heartbeat = time.Microsecond },
+		"Election 400ms: must be at least 5":    func(c *etcdconf.Config) { c.Election = 400 * time.Millisecond },
+		"Election 1m0s":                         func(c *etcdconf.Config) { c.Election = time.Minute },
+		"Quota -1":                              func(c *etcdconf.Config) { c.Quota = -1 },
 	} {
 		c := good
 		f(&c)
@@ -188,7 +151,7 @@ func TestFromConfig(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}, {Name: "m2", Address: "fd00::2"}}
 	l := layout.Layout{Root: "/r"}
-	cfg, err := FromConfig(c, l, "m2")
+	cfg, err := etcdconf.FromConfig(c, l, "m2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,14 +162,14 @@ func TestFromConfig(t *testing.T) {
 	if _, err := New(cfg); err != nil {
 		t.Errorf("what the configuration makes is refused: %v", err)
 	}
-	if _, err := FromConfig(c, l, "m9"); err == nil || !strings.Contains(err.Error(), `no master "m9"`) {
+	if _, err := etcdconf.FromConfig(c, l, "m9"); err == nil || !strings.Contains(err.Error(), `no master "m9"`) {
 		t.Errorf("a name that is not there: %v", err)
 	}
-	if ps := Peers(c); len(ps) != 2 || ps[1] != (Peer{"m2", "https://[fd00::2]:2380"}) {
+	if ps := etcdconf.Peers(c); len(ps) != 2 || ps[1] != (etcddata.Peer{Name: "m2", URL: "https://[fd00::2]:2380"}) {
 		t.Errorf("peers %v", ps)
 	}
-	in := NewIntent(c.Name, "m2", Peers(c))
-	if err := in.validate(); err != nil {
+	in := etcddata.NewIntent(c.Name, "m2", etcdconf.Peers(c))
+	if err := in.Validate(); err != nil {
 		t.Errorf("the intent of these masters: %v", err)
 	}
 }
@@ -216,16 +179,16 @@ func TestFromConfig(t *testing.T) {
 // certificate.
 func TestPeersOverIPv6(t *testing.T) {
 	for address, ipv6 := range map[string]bool{"https://[::1]:2380": true, "https://10.0.0.1:2380": false} {
-		files := TLSFiles{"c", "k", "a"}
-		cfg := Config{
+		files := etcdconf.TLSFiles{Cert: "c", Key: "k", CA: "a"}
+		cfg := etcdconf.Config{
 			Name: "m1", Cluster: "prod", DataDir: t.TempDir(), StateDir: t.TempDir(),
 			ClientURL: strings.Replace(address, "2380", "2379", 1), PeerURL: address, ServerTLS: files, PeerTLS: files,
-		}.withDefaults()
-		e, err := cfg.embedConfig(t.Context(), startPlan{}, zap.NewNop())
+		}.WithDefaults()
+		e, err := embedConfig(t.Context(), cfg, startPlan{}, zap.NewNop())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.PeerTLSInfo.SkipClientSANVerify != ipv6 || !slices.Equal(e.PeerTLSInfo.AllowedHostnames, []string{peerCertName}) {
+		if e.PeerTLSInfo.SkipClientSANVerify != ipv6 || !slices.Equal(e.PeerTLSInfo.AllowedHostnames, []string{etcdconf.PeerCertName}) {
 			t.Errorf("%s: peers are checked by %+v", address, e.PeerTLSInfo)
 		}
 		if ipv6 && e.ServerFeatureGate.Enabled(features.SetMemberLocalAddr) {

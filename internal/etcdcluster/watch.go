@@ -8,9 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 const (
@@ -69,7 +72,7 @@ func awaitTerm(ctx context.Context, s *etcdserver.EtcdServer) error {
 func describeRole(s *etcdserver.EtcdServer) string {
 	n := len(s.Cluster().Members())
 	lead := s.Leader()
-	what := fmt.Sprintf("follower of %s", memberName(s, lead))
+	what := fmt.Sprintf("follower of %s", wire.MemberName(s.Cluster(), lead))
 	self := s.Cluster().Member(s.MemberID()) // not s.IsLearner, which panics for a removed member
 	switch {
 	case self == nil:
@@ -77,18 +80,11 @@ func describeRole(s *etcdserver.EtcdServer) string {
 	case lead == 0:
 		return fmt.Sprintf("no leader, %d members, term %d", n, s.Term())
 	case self.IsLearner:
-		what = fmt.Sprintf("learner from %s", memberName(s, lead))
+		what = fmt.Sprintf("learner from %s", wire.MemberName(s.Cluster(), lead))
 	case lead == s.MemberID():
 		what = "leader"
 	}
 	return fmt.Sprintf("%s, %d members, term %d", what, n, s.Term())
-}
-
-func memberName(s *etcdserver.EtcdServer, id types.ID) string {
-	if m := s.Cluster().Member(id); m != nil && m.Name != "" {
-		return m.Name
-	}
-	return id.String()
 }
 
 // feedWatchdog sends WATCHDOG=1 after each read that the member answers, and not otherwise, so
@@ -138,4 +134,19 @@ func selfRead(ctx context.Context, s *etcdserver.EtcdServer) error {
 		return errors.New("no answer")
 	}
 	return err
+}
+
+// ownWork returns the work of this process's member that now blocks all reads, or "".
+func ownWork() string {
+	families, err := prometheus.DefaultGatherer.Gather()
+	if err != nil && len(families) == 0 {
+		return ""
+	}
+	signs := etcdadmin.WorkGauges()
+	for _, f := range families {
+		if at := signs[f.GetName()]; at != "" && len(f.GetMetric()) > 0 && f.GetMetric()[0].GetGauge().GetValue() > 0 {
+			return at
+		}
+	}
+	return ""
 }

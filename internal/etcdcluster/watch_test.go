@@ -5,35 +5,37 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 // Agents make an event of each term that a leader's status names.
 func TestALeaderNamesOnlyItsOwnTerm(t *testing.T) {
-	ms := newMasters(t, 3)
+	ms := membertest.NewMasters(t, 3)
 	for _, m := range ms {
-		m.cfg.Heartbeat, m.cfg.Election, m.cfg.NoFsync = calm.Heartbeat, calm.Election, false
+		m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.NoFsync = membertest.Calm.Heartbeat, membertest.Calm.Election, false
 	}
-	startAll(ms)
+	membertest.StartAll(ms)
 	for range 6 {
-		old := leaderOf(t, ms)
+		old := membertest.LeaderOf(t, ms)
 		next := ms[(slices.Index(ms, old)+1)%len(ms)]
-		server := next.member.server.Load()
-		if _, err := old.client().MoveLeader(t.Context(), uint64(server.MemberID())); err != nil {
+		server := next.Server()
+		if _, err := old.Client().MoveLeader(t.Context(), uint64(server.MemberID())); err != nil {
 			t.Fatal(err)
 		}
-		mustPut(t, next, "k", "v")
-		next.waitSaid(fmt.Sprintf("STATUS=leader, 3 members, term %d", server.Term()))
+		membertest.MustPut(t, next, "k", "v")
+		next.WaitSaid(fmt.Sprintf("STATUS=leader, 3 members, term %d", server.Term()))
 	}
 	leaders := map[string]string{}
 	for _, m := range ms {
-		for _, said := range m.said() {
+		for _, said := range m.Said() {
 			if !strings.HasPrefix(said, "STATUS=leader") {
 				continue
 			}
-			if other, known := leaders[said]; known && other != m.cfg.Name {
-				t.Errorf("both %s and %s said %s", other, m.cfg.Name, said)
+			if other, known := leaders[said]; known && other != m.Cfg.Name {
+				t.Errorf("both %s and %s said %s", other, m.Cfg.Name, said)
 			}
-			leaders[said] = m.cfg.Name
+			leaders[said] = m.Cfg.Name
 		}
 	}
 }

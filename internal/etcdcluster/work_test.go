@@ -13,14 +13,16 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
 // While a member is defragmented, it answers no reads. Its metrics say so for hactl's watchdog,
 // and it still pings systemd's watchdog.
 func TestDefragmentationIsTold(t *testing.T) {
-	ms := newMasters(t, 1)
-	ms[0].writeIntent(ms)
-	cfg := ms[0].cfg
+	ms := membertest.NewMasters(t, 1)
+	ms[0].WriteIntent(ms)
+	cfg := ms[0].Cfg
 	var fed atomic.Int64
 	ready := make(chan struct{})
 	cfg.WatchdogEvery = 50 * time.Millisecond
@@ -55,7 +57,7 @@ func TestDefragmentationIsTold(t *testing.T) {
 	// Wait until the new member has written its entry about itself. Nothing can be written
 	// during the read below, and etcd would then accept no clients.
 	server := member.server.Load()
-	testwait.For(t, "the cluster to know its version", patience, func() error {
+	testwait.For(t, "the cluster to know its version", membertest.Patience, func() error {
 		if c, s := server.ClusterVersion(), server.StorageVersion(); c == nil || s == nil || c.Minor < 7 || s.Minor < 7 {
 			return fmt.Errorf("cluster %v, storage %v", c, s)
 		}
@@ -69,17 +71,17 @@ func TestDefragmentationIsTold(t *testing.T) {
 	reader.RLock()
 	finished := sync.OnceFunc(reader.RUnlock)
 	defer finished() // else the member would never close
-	client, defragmented := ms[0].client(), make(chan error, 1)
+	client, defragmented := ms[0].Client(), make(chan error, 1)
 	go func() {
 		_, err := client.Defragment(ctx, cfg.ClientURL)
 		defragmented <- err
 	}()
-	testwait.For(t, "the member to say what it does", patience, func() error {
+	testwait.For(t, "the member to say what it does", membertest.Patience, func() error {
 		text, err := get(ctx, cfg.MetricsURL+"/metrics")
 		if err != nil {
 			return err
 		}
-		for gauge := range WorkGauges() {
+		for gauge := range etcdadmin.WorkGauges() {
 			if !strings.Contains(text, "\n"+gauge+" ") {
 				t.Fatalf("etcd has no gauge %s", gauge)
 			}
@@ -95,7 +97,7 @@ func TestDefragmentationIsTold(t *testing.T) {
 		t.Error("it answers a read: this is no defragmentation")
 	}
 	before := fed.Load()
-	testwait.For(t, "systemd's watchdog to be fed on", patience, func() error {
+	testwait.For(t, "systemd's watchdog to be fed on", membertest.Patience, func() error {
 		if n := fed.Load() - before; n < 5 {
 			return fmt.Errorf("%d times", n)
 		}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 // The limits of the rules, in percent of a member's quota.
 const (
 	// Full is when a database file is too large for the alarm NOSPACE to end.
-	Full = etcdcluster.QuotaShare
+	Full = etcdadmin.QuotaShare
 	// MaxDataShare is how large the data may be for a defragmentation to end the alarm for more
 	// than a moment.
 	MaxDataShare = 80
@@ -43,7 +43,7 @@ type Action struct {
 
 // View is everything on which the decision depends.
 type View struct {
-	Members []etcdcluster.MemberStatus
+	Members []etcdadmin.MemberStatus
 	Self    string // the client URL of this master's member
 	// Share is how much of its file must be unused for a member to be defragmented, in percent;
 	// 0: defragment only to end an alarm.
@@ -62,8 +62,8 @@ type View struct {
 }
 
 // Own returns this master's member, or nil.
-func (v View) Own() *etcdcluster.MemberStatus {
-	i := slices.IndexFunc(v.Members, func(m etcdcluster.MemberStatus) bool { return m.Endpoint == v.Self })
+func (v View) Own() *etcdadmin.MemberStatus {
+	i := slices.IndexFunc(v.Members, func(m etcdadmin.MemberStatus) bool { return m.Endpoint == v.Self })
 	if i < 0 {
 		return nil
 	}
@@ -73,19 +73,19 @@ func (v View) Own() *etcdcluster.MemberStatus {
 // Next returns what this master should do now. If something is wrong with the cluster, this is
 // nothing, except to end the alarm NOSPACE.
 func Next(v View) Action {
-	v.Members = etcdcluster.WithoutUnlisted(v.Members)
+	v.Members = etcdadmin.WithoutUnlisted(v.Members)
 	own := v.Own()
 	if own == nil || !own.Healthy() {
 		return nothing("this master's member is not well")
 	}
 	self := *own
 	for _, m := range v.Members {
-		if m.Role == etcdcluster.Learner {
+		if m.Role == etcdadmin.Learner {
 			return nothing("%s is a learner", title(m))
 		}
 	}
-	for _, a := range etcdcluster.Alarms(v.Members) {
-		if a.Kind != etcdcluster.NoSpace {
+	for _, a := range etcdadmin.Alarms(v.Members) {
+		if a.Kind != etcdadmin.NoSpace {
 			return nothing("there is the alarm %s of %s", a.Kind, a.Cause())
 		}
 	}
@@ -93,7 +93,7 @@ func Next(v View) Action {
 		return v.repair(self)
 	}
 	a := v.tidy(self)
-	if well, all := etcdcluster.Voters(v.Members); a.Kind != Nothing || well < all {
+	if well, all := etcdadmin.Voters(v.Members); a.Kind != Nothing || well < all {
 		return a
 	}
 	if to, why := Lead(v.Leading); to != "" {
@@ -103,8 +103,8 @@ func Next(v View) Action {
 }
 
 // IsOutOfSpace reports whether etcd refuses writes because a database has reached its quota.
-func IsOutOfSpace(ms []etcdcluster.MemberStatus) bool {
-	return etcdcluster.HasAlarm(ms, etcdcluster.NoSpace)
+func IsOutOfSpace(ms []etcdadmin.MemberStatus) bool {
+	return etcdadmin.HasAlarm(ms, etcdadmin.NoSpace)
 }
 
 func nothing(format string, args ...any) Action {
@@ -113,21 +113,21 @@ func nothing(format string, args ...any) Action {
 
 // repair returns the next step to end the alarm: drop all history, free the space that it used,
 // and disarm. A quorum is enough for this, because the cluster accepts no writes anyway.
-func (v View) repair(self etcdcluster.MemberStatus) Action {
-	if !etcdcluster.Quorum(v.Members) {
+func (v View) repair(self etcdadmin.MemberStatus) Action {
+	if !etcdadmin.Quorum(v.Members) {
 		return nothing("there is no quorum")
 	}
-	acts := self.Role == etcdcluster.Leader || v.Late
+	acts := self.Role == etcdadmin.Leader || v.Late
 	if acts && !v.Compacted {
 		return Action{Kind: Compact, Why: "etcd is out of space"}
 	}
-	other := slices.IndexFunc(v.Members, func(m etcdcluster.MemberStatus) bool {
+	other := slices.IndexFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
 		return m.Endpoint != v.Self && m.Healthy() && isFull(m) && DefragHelps(m)
 	})
 	switch {
 	case isFull(self) && !DefragHelps(self):
 		return nothing("the data themselves take up %s's quota", title(self))
-	case isFull(self) && self.Role == etcdcluster.Leader && other >= 0 && !v.Late:
+	case isFull(self) && self.Role == etcdadmin.Leader && other >= 0 && !v.Late:
 		return nothing("followers come first")
 	case isFull(self):
 		return v.withRoom(self, "etcd is out of space")
@@ -145,11 +145,11 @@ func (v View) repair(self etcdcluster.MemberStatus) Action {
 }
 
 // tidy returns a defragmentation if there is enough unused space.
-func (v View) tidy(self etcdcluster.MemberStatus) Action {
+func (v View) tidy(self etcdadmin.MemberStatus) Action {
 	if v.Share <= 0 {
 		return nothing("it is switched off")
 	}
-	well, all := etcdcluster.Voters(v.Members)
+	well, all := etcdadmin.Voters(v.Members)
 	if well < all {
 		return nothing("only %d of %d voters are healthy", well, all)
 	}
@@ -162,7 +162,7 @@ func (v View) tidy(self etcdcluster.MemberStatus) Action {
 			return nothing("its clients would have to wait")
 		}
 	}
-	if self.Role == etcdcluster.Leader && slices.ContainsFunc(v.Members, func(m etcdcluster.MemberStatus) bool {
+	if self.Role == etcdadmin.Leader && slices.ContainsFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
 		return m.Endpoint != v.Self && v.wasteful(m)
 	}) {
 		return nothing("followers come first")
@@ -170,27 +170,27 @@ func (v View) tidy(self etcdcluster.MemberStatus) Action {
 	return v.withRoom(self, fmt.Sprintf("%d %% of its file are free", 100*(self.DBSize-self.DBInUse)/self.DBSize))
 }
 
-func (v View) wasteful(m etcdcluster.MemberStatus) bool {
+func (v View) wasteful(m etcdadmin.MemberStatus) bool {
 	free := m.DBSize - m.DBInUse
 	return free >= MinGain && free*100 >= m.DBSize*int64(v.Share)
 }
 
 // withRoom returns a defragmentation if the disk has room for the copy that it makes.
-func (v View) withRoom(self etcdcluster.MemberStatus, why string) Action {
+func (v View) withRoom(self etcdadmin.MemberStatus, why string) Action {
 	if need := self.DBInUse + self.DBInUse/10 + 64<<20; v.Free < need {
 		return nothing("its disk has %d MiB left, the copy needs %d", v.Free>>20, need>>20)
 	}
 	return Action{Kind: Defragment, Why: why}
 }
 
-func isFull(m etcdcluster.MemberStatus) bool {
+func isFull(m etcdadmin.MemberStatus) bool {
 	return m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*Full
 }
 
 // DefragHelps reports whether a defragmentation would free enough of the member's quota to end the
 // alarm.
-func DefragHelps(m etcdcluster.MemberStatus) bool {
+func DefragHelps(m etcdadmin.MemberStatus) bool {
 	return m.DBQuota == 0 || m.DBInUse*100 < m.DBQuota*MaxDataShare
 }
 
-func title(m etcdcluster.MemberStatus) string { return cmp.Or(m.Name, m.IDText, m.Endpoint) }
+func title(m etcdadmin.MemberStatus) string { return cmp.Or(m.Name, m.IDText, m.Endpoint) }

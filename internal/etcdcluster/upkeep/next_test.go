@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 const mib = 1 << 20
 
 // member parses a member such as "m1 leader 1000/400": the MiB of its file, and those in use.
-func member(t *testing.T, text string) etcdcluster.MemberStatus {
+func member(t *testing.T, text string) etcdadmin.MemberStatus {
 	t.Helper()
 	f := strings.Fields(text)
-	m := etcdcluster.MemberStatus{
-		Name: f[0], IDText: f[0], Endpoint: f[0], Role: etcdcluster.Role(f[1]), Reachable: true, LeaderID: "m1", DBQuota: 2000 * mib,
+	m := etcdadmin.MemberStatus{
+		Name: f[0], IDText: f[0], Endpoint: f[0], Role: etcdadmin.Role(f[1]), Reachable: true, LeaderID: "m1", DBQuota: 2000 * mib,
 	}
 	if _, err := fmt.Sscanf(f[2], "%d/%d", &m.DBSize, &m.DBInUse); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestNext(t *testing.T) {
 		t.Error(f)
 	}
 	// seen returns Next with changed members.
-	seen := func(change func(self bool, m *etcdcluster.MemberStatus)) func(View) Action {
+	seen := func(change func(self bool, m *etcdadmin.MemberStatus)) func(View) Action {
 		return func(v View) Action {
 			v.Members = slices.Clone(v.Members)
 			for i := range v.Members {
@@ -133,19 +133,19 @@ func TestNext(t *testing.T) {
 		}
 	}
 	for name, mutant := range map[string]func(View) Action{
-		"learners are voters": seen(func(_ bool, m *etcdcluster.MemberStatus) {
-			if m.Role == etcdcluster.Learner {
-				m.Role = etcdcluster.Voter
+		"learners are voters": seen(func(_ bool, m *etcdadmin.MemberStatus) {
+			if m.Role == etcdadmin.Learner {
+				m.Role = etcdadmin.Voter
 			}
 		}),
-		"who is down is well": seen(func(_ bool, m *etcdcluster.MemberStatus) { m.Reachable, m.LeaderID = true, "m1" }),
-		"damage is no matter": seen(func(_ bool, m *etcdcluster.MemberStatus) {
+		"who is down is well": seen(func(_ bool, m *etcdadmin.MemberStatus) { m.Reachable, m.LeaderID = true, "m1" }),
+		"damage is no matter": seen(func(_ bool, m *etcdadmin.MemberStatus) {
 			m.Alarms = slices.DeleteFunc(slices.Clone(m.Alarms), func(a string) bool { return a == "CORRUPT" })
 		}),
-		"alarms are not noticed": seen(func(_ bool, m *etcdcluster.MemberStatus) { m.Alarms = nil }),
-		"the leader is one of many": seen(func(self bool, m *etcdcluster.MemberStatus) {
-			if self && m.Role == etcdcluster.Leader {
-				m.Role = etcdcluster.Voter
+		"alarms are not noticed": seen(func(_ bool, m *etcdadmin.MemberStatus) { m.Alarms = nil }),
+		"the leader is one of many": seen(func(self bool, m *etcdadmin.MemberStatus) {
+			if self && m.Role == etcdadmin.Leader {
+				m.Role = etcdadmin.Voter
 			}
 		}),
 		"the disk is endless":       func(v View) Action { v.Free = 1 << 50; return Next(v) },

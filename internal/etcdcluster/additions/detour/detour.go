@@ -1,0 +1,435 @@
+package detour
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+)
+
+// Detour lets another member answer this one's clients while its database is defragmented.
+type Detour struct {
+	cfg    etcdconf.Config
+	server func() *etcdserver.EtcdServer
+	active prometheus.Gauge
+
+	mu          sync.Mutex
+	destination *destination // the present one of clients' calls
+
+	snapshots  atomic.Int32                                // snapshots of this member that are being read
+	helping    atomic.Int32                                // streams from members that are being defragmented
+	busy       atomic.Bool                                 // a defragmentation is under way or about to begin
+	lastStatus atomic.Pointer[etcdserverpb.StatusResponse] // this member's status before the last defragmentation
+}
+
+const (
+	// detourMark is in the metadata of forwarded calls, which are not forwarded again.
+	detourMark = "hactl-detour"
+	// clusterMark is beside it, with the ID of the cluster that the call is for.
+	clusterMark = "hactl-cluster"
+	// detourTry is how long another member may take to show that it works, and how long to wait
+	// until other members no longer need this one.
+	detourTry = time.Second
+	// detourPatience is how long to wait for calls that are under way before the
+	// defragmentation begins. Calls that take longer must wait for its end.
+	detourPatience = 2 * time.Second
+	// catchUpLimit is how long it may take to apply the entries that were committed meanwhile.
+	catchUpLimit = time.Minute
+)
+
+// New returns the Detour of a member. server returns nil until the member has started. active is
+// 1 while another member answers.
+func New(cfg etcdconf.Config, server func() *etcdserver.EtcdServer, active prometheus.Gauge) *Detour {
+	return &Detour{cfg: cfg, server: server, active: active, destination: newDestination(nil)}
+}
+
+// Snapshot calls read, which reads a snapshot of the member, and refuses defragmentations meanwhile:
+// one would lock the database and then wait for the reader. It does nothing if one has begun.
+func (d *Detour) Snapshot(read func() error) error {
+	d.snapshots.Add(1) // before the check, because a defragmentation does it the other way round
+	defer d.snapshots.Add(-1)
+	if d.busy.Load() {
+		return nil
+	}
+	return read()
+}
+
+// destination says which member answers the clients.
+type destination struct {
+	to *grpc.ClientConn // nil: this member itself
+	// ctx ends when clients are redirected. This ends the streams that would otherwise continue
+	// for ever.
+	ctx   context.Context
+	end   context.CancelFunc
+	calls sync.WaitGroup // calls under way
+}
+
+func newDestination(to *grpc.ClientConn) *destination {
+	dest := &destination{to: to}
+	dest.ctx, dest.end = context.WithCancel(context.Background())
+	return dest
+}
+
+// beginCall returns the destination of a new call. At the end, the caller must call Done on the
+// destination's calls.
+func (d *Detour) beginCall() *destination {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.destination.calls.Add(1)
+	return d.destination
+}
+
+func (d *Detour) current() *destination {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.destination
+}
+
+// redirect sends clients to another member, or back to this one if to is nil. It returns a
+// channel that is closed when the calls to the old destination have ended.
+func (d *Detour) redirect(to *grpc.ClientConn) <-chan struct{} {
+	d.mu.Lock()
+	old := d.destination
+	d.destination = newDestination(to)
+	d.mu.Unlock()
+	old.end()
+	ended := make(chan struct{})
+	go func() {
+		old.calls.Wait()
+		close(ended)
+	}()
+	return ended
+}
+
+// callKind says what happens to a method's calls during a detour.
+type callKind int
+
+const (
+	local     callKind = iota // this member answers: the call is about it, or does not need the database
+	forwarded                 // another member answers
+	reopened                  // another member answers; the stream never ends by itself, so each redirection ends it, and its client opens it again
+)
+
+func callKindOf(method string) callKind {
+	service, name := "", method
+	if i := strings.LastIndexByte(method, '/'); i >= 0 {
+		service, name = strings.TrimPrefix(method[:i], "/"), method[i+1:]
+	}
+	switch service {
+	case "etcdserverpb.Watch":
+		return reopened
+	case "etcdserverpb.KV", "etcdserverpb.Cluster", "etcdserverpb.Auth":
+		return forwarded
+	case "etcdserverpb.Lease":
+		if name == "LeaseKeepAlive" { // the answer needs the store's revision
+			return reopened
+		}
+		return forwarded
+	case "etcdserverpb.Maintenance":
+		if name == "Snapshot" || name == "Alarm" || name == "Downgrade" {
+			return forwarded
+		}
+	}
+	return local // also v3lock and v3election, because their sessions belong to this member
+}
+
+// Unary is an interceptor. It comes before the one that repeats lost writes, because the
+// member that answers does that.
+func (d *Detour) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if d.isForAnotherCluster(ctx) {
+		return nil, relay.ErrNotSent
+	}
+	switch info.FullMethod {
+	case etcdserverpb.Maintenance_Defragment_FullMethodName:
+		if server, ok := info.Server.(etcdserverpb.MaintenanceServer); ok && d.current().to == nil {
+			if st, err := server.Status(ctx, &etcdserverpb.StatusRequest{}); err == nil {
+				d.lastStatus.Store(st)
+			}
+		}
+		return d.defragment(ctx, req, handler)
+	case etcdserverpb.Maintenance_Status_FullMethodName:
+		return d.statusDuringDetour(ctx, req, handler)
+	}
+	if callKindOf(info.FullMethod) != forwarded || isMarked(ctx) {
+		return handler(ctx, req)
+	}
+	dest := d.beginCall()
+	defer dest.calls.Done()
+	if dest.to == nil {
+		return handler(ctx, req)
+	}
+	return relay.Call(d.marked(ctx), dest.to, info.FullMethod, req)
+}
+
+// isMarked reports whether a call was forwarded by a member that is being defragmented.
+func isMarked(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, detourMark)) > 0
+}
+
+// marked returns the context for forwarding a call, which the other member does not forward again.
+func (d *Detour) marked(ctx context.Context) context.Context {
+	return relay.Context(ctx, detourMark, "1", clusterMark, d.server().Cluster().ID().String())
+}
+
+// isForAnotherCluster reports whether a member of another cluster has forwarded a call. It still
+// knows this address if this master was recovered or restored without it.
+func (d *Detour) isForAnotherCluster(ctx context.Context) bool {
+	ids, s := metadata.ValueFromIncomingContext(ctx, clusterMark), d.server()
+	return len(ids) > 0 && (s == nil || ids[0] != s.Cluster().ID().String())
+}
+
+// Stream is the interceptor for streams.
+func (d *Detour) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if d.isForAnotherCluster(ss.Context()) {
+		return relay.ErrNotSent
+	}
+	kind := callKindOf(info.FullMethod)
+	if kind == local {
+		return handler(srv, ss)
+	}
+	if kind == reopened && isMarked(ss.Context()) {
+		d.helping.Add(1)
+		defer d.helping.Add(-1)
+		return handler(srv, ss)
+	}
+	if kind == reopened {
+		dest := d.current()
+		if dest.to != nil {
+			handler = func(_ any, ss grpc.ServerStream) error {
+				return relay.Stream(d.marked(ss.Context()), ss, dest.to, info.FullMethod)
+			}
+		}
+		return relay.EndWith(dest.ctx)(srv, ss, info, handler)
+	}
+	dest := d.beginCall()
+	defer dest.calls.Done()
+	if dest.to != nil && !isMarked(ss.Context()) {
+		return relay.Stream(d.marked(ss.Context()), ss, dest.to, info.FullMethod)
+	}
+	if info.FullMethod == etcdserverpb.Maintenance_Snapshot_FullMethodName {
+		d.snapshots.Add(1)
+		defer d.snapshots.Add(-1)
+	}
+	return handler(srv, ss)
+}
+
+// defragment handles each call that starts a defragmentation, whoever makes it.
+func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
+	s := d.server()
+	if s == nil {
+		return handler(ctx, req)
+	}
+	if !d.busy.CompareAndSwap(false, true) {
+		return nil, status.Error(codes.FailedPrecondition, "hactl: this member is being defragmented already")
+	}
+	defer d.busy.Store(false)
+	if s.Leader() == s.MemberID() {
+		// Otherwise no lease could be kept alive meanwhile.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.cfg.MoveTimeout)
+		_, err := election.HandOver(ctx, d.cfg, s)
+		cancel()
+		if err != nil && !errors.Is(err, election.ErrNobody) {
+			return nil, status.Errorf(codes.Unavailable, "hactl: the leadership could not be moved first: %v", err)
+		}
+	}
+	to, err := d.helper(ctx, s)
+	if err != nil {
+		d.cfg.Logger.Warn("no other member answers this one's clients while it is defragmented: they wait", "member", d.cfg.Name, "err", err)
+	} else {
+		stop, err := d.holdHelper(to)
+		if err != nil {
+			_ = to.Close()
+			return nil, status.Errorf(codes.Unavailable, "hactl: the member that should answer meanwhile: %v", err)
+		}
+		defer stop()
+	}
+	if err := d.checkFree(ctx); err != nil {
+		if to != nil {
+			_ = to.Close()
+		}
+		return nil, err
+	}
+	if ctx.Err() != nil { // the caller has given up
+		if to != nil {
+			_ = to.Close()
+		}
+		return nil, status.FromContextError(ctx.Err()).Err()
+	}
+	if to == nil {
+		return handler(ctx, req)
+	}
+	d.active.Set(1)
+	defer d.active.Set(0)
+	before := d.redirect(to)
+	defer func() { // clients come back whatever happens
+		away := d.redirect(nil)
+		go func() {
+			<-away
+			_ = to.Close()
+		}()
+	}()
+	began := time.Now()
+	select {
+	case <-before:
+	case <-time.After(detourPatience):
+	}
+	locked := time.Now()
+	resp, err := handler(ctx, req)
+	unlocked := time.Now()
+	catchUp(s)
+	d.cfg.Logger.Info("another member answered this one's clients while it was defragmented", "member", d.cfg.Name,
+		"ended", locked.Sub(began), "took", unlocked.Sub(locked), "caughtUp", time.Since(unlocked))
+	return resp, err
+}
+
+// checkFree returns an error if this member must not be defragmented now: because a snapshot of
+// it is being read, which would delay the defragmentation with the database locked; or because
+// it answers for another member that is being defragmented.
+func (d *Detour) checkFree(ctx context.Context) error {
+	if d.snapshots.Load() > 0 {
+		return status.Error(codes.FailedPrecondition, "hactl: a snapshot of this member is being read; try again when that is done")
+	}
+	ctx, cancel := context.WithTimeout(ctx, detourTry) // the other one may have just finished
+	defer cancel()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for d.helping.Load() > 0 {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return status.Error(codes.FailedPrecondition, "hactl: another member is being defragmented, and this one answers for it; try again when that is done")
+		}
+	}
+	return nil
+}
+
+// holdHelper opens an idle stream, which tells the other member that it is needed until stop is
+// called.
+func (d *Detour) holdHelper(to *grpc.ClientConn) (stop func(), err error) {
+	ctx, cancel := context.WithCancel(d.marked(context.Background()))
+	if _, err := etcdserverpb.NewWatchClient(to).Watch(ctx); err != nil {
+		cancel()
+		return nil, err
+	}
+	return cancel, nil
+}
+
+// catchUp waits until s has applied the entries that were committed while it could not.
+func catchUp(s *etcdserver.EtcdServer) {
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	limit := time.After(catchUpLimit)
+	for s.AppliedIndex()+10 < s.CommittedIndex() {
+		select {
+		case <-tick.C:
+		case <-s.StoppingNotify():
+			return
+		case <-limit:
+			return
+		}
+	}
+}
+
+// helper connects to another healthy voter, preferably the leader.
+func (d *Detour) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.ClientConn, error) {
+	if !d.cfg.Uses(config.Detour) {
+		return nil, errors.New("the detour is off in the configuration")
+	}
+	if s.AuthStore().IsAuthEnabled() {
+		return nil, errors.New("cannot proxy: etcd authentication is enabled")
+	}
+	creds := insecure.NewCredentials()
+	if d.cfg.ClientTLS.Cert != "" {
+		conf, err := d.cfg.ClientTLS.Info().ClientConfig()
+		if err != nil {
+			return nil, err
+		}
+		creds = credentials.NewTLS(conf)
+	} else if d.cfg.ServerTLS.Cert != "" {
+		return nil, errors.New("there is no certificate to ask others with")
+	}
+	var at []resolver.Address
+	for _, other := range s.Cluster().Members() {
+		if other.ID == s.MemberID() || other.IsLearner || len(other.ClientURLs) == 0 {
+			continue
+		}
+		u, err := url.Parse(other.ClientURLs[0])
+		if err != nil {
+			continue
+		}
+		a := resolver.Address{Addr: u.Host, ServerName: u.Hostname()}
+		if other.ID == s.Leader() {
+			at = slices.Insert(at, 0, a)
+		} else {
+			at = append(at, a)
+		}
+	}
+	err := election.ErrNobody
+	for range at {
+		var conn *grpc.ClientConn
+		if conn, err = connect(at, creds); err != nil {
+			return nil, err
+		}
+		// The linearizable read also ensures that the other member has everything that this one
+		// has answered.
+		if err = d.tryHelper(ctx, conn); err == nil {
+			return conn, nil
+		}
+		_ = conn.Close()
+		at = append(at[1:], at[0])
+	}
+	return nil, err
+}
+
+// connect returns a connection to the first address that accepts, and to another one if that is
+// lost.
+func connect(at []resolver.Address, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
+	names := manual.NewBuilderWithScheme("hactl")
+	names.InitialState(resolver.State{Addresses: at})
+	return grpc.NewClient("hactl:///members", append(relay.Options(creds), grpc.WithResolvers(names))...)
+}
+
+func (d *Detour) tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, detourTry)
+	defer cancel()
+	resp, err := etcdserverpb.NewKVClient(conn).Range(d.marked(ctx), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
+	if err == nil && resp.GetHeader().GetClusterId() != uint64(d.server().Cluster().ID()) { // older releases ignore clusterMark
+		return errors.New("the other member belongs to another cluster")
+	}
+	return err
+}
+
+// statusDuringDetour answers questions for the status of a member that is being defragmented,
+// without its database. The member still votes, and should not seem to be lost.
+func (d *Detour) statusDuringDetour(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
+	s, last := d.server(), d.lastStatus.Load()
+	if d.current().to == nil || s == nil || last == nil {
+		return handler(ctx, req)
+	}
+	current := proto.CloneOf(last)
+	current.Leader, current.RaftTerm = uint64(s.Leader()), s.Term()
+	current.RaftIndex, current.RaftAppliedIndex = s.CommittedIndex(), s.AppliedIndex()
+	return current, nil
+}

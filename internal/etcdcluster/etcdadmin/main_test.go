@@ -1,0 +1,10 @@
+package etcdadmin_test
+
+import (
+	"testing"
+
+	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+)
+
+func TestMain(m *testing.M) { membertest.Main(m, etcdcluster.New) }

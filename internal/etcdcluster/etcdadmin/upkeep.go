@@ -1,0 +1,293 @@
+package etcdadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+)
+
+// defragTimeout is how long the defragmentation of a member may take: enough for 8 GiB on a
+// slow disk.
+const defragTimeout = 10 * time.Minute
+
+// Defragmented is the result of a member's defragmentation.
+type Defragmented struct {
+	Member        string
+	Before, After int64 // bytes of its database file
+	Took          time.Duration
+}
+
+// DefragOrder returns the members in the order in which they may be defragmented. It returns a
+// *RefusedError if there is an alarm, a learner, or a member that does not answer. A member
+// that is being defragmented does not answer, so all the others must be healthy.
+func DefragOrder(ms []MemberStatus) ([]MemberStatus, error) {
+	refused := func(why, safe string) error {
+		return &RefusedError{Step: Step{Kind: "defrag", Peer: etcddata.Peer{Name: "the cluster"}}, Why: why, Safe: safe}
+	}
+	ms = WithoutUnlisted(ms)
+	if all := Alarms(ms); len(all) > 0 {
+		safe := "hactl etcd alarm repair"
+		if HasAlarm(ms, Corrupt) {
+			safe = "hactl etcd alarm list"
+		}
+		return nil, refused(fmt.Sprintf("there is the alarm %s of %s", all[0].Kind, all[0].Cause()), safe)
+	}
+	if i := slices.IndexFunc(ms, func(m MemberStatus) bool { return m.Role == Learner }); i >= 0 {
+		return nil, refused(fmt.Sprintf("%s is a learner", nameOf(ms[i])), "promote or remove it first")
+	}
+	if err := allHealthy(ms); err != nil {
+		return nil, refused(err.Error(), "bring it back first")
+	}
+	return byGain(ms), nil
+}
+
+// byGain sorts the members by how much space they can free, with the leader at the end. So
+// after an interruption, the next round begins with the members that the last one had not
+// reached.
+func byGain(ms []MemberStatus) []MemberStatus {
+	return slices.SortedStableFunc(slices.Values(ms), func(x, y MemberStatus) int {
+		if leads := x.Role == Leader; leads != (y.Role == Leader) {
+			if leads {
+				return 1
+			}
+			return -1
+		}
+		return cmp.Compare(y.DBSize-y.DBInUse, x.DBSize-x.DBInUse)
+	})
+}
+
+func allHealthy(ms []MemberStatus) error {
+	for _, m := range ms {
+		switch {
+		case !m.Reachable:
+			return fmt.Errorf("%s does not answer: %s", nameOf(m), m.Error)
+		case m.LeaderID == "":
+			return fmt.Errorf("%s sees no leader", nameOf(m))
+		}
+	}
+	return nil
+}
+
+func nameOf(m MemberStatus) string {
+	switch {
+	case m.Name != "":
+		return m.Name
+	case m.IDText != "":
+		return m.IDText
+	default:
+		return m.Endpoint
+	}
+}
+
+// Defrag returns the members' free space to their disks. It defragments the followers one by
+// one, each only while all members are healthy, then moves the leadership and defragments the
+// old leader. It calls done after each member. It returns a *RefusedError as DefragOrder does.
+func (a *Admin) Defrag(ctx context.Context, done func(Defragmented)) error {
+	ms, err := a.Members(ctx)
+	if err != nil {
+		return err
+	}
+	if ms, err = DefragOrder(ms); err != nil {
+		return err
+	}
+	return a.defragAll(ctx, ms, done)
+}
+
+// defragAll defragments ms, regardless of alarms, each only while all of them are healthy.
+func (a *Admin) defragAll(ctx context.Context, ms []MemberStatus, done func(Defragmented)) error {
+	left, all := map[uint64]bool{}, map[uint64]bool{}
+	for _, m := range ms {
+		left[m.ID], all[m.ID] = true, true
+	}
+	for len(left) > 0 {
+		ms, err := a.waitHealthy(ctx, all)
+		if err != nil {
+			return fmt.Errorf("defragment: %w", err)
+		}
+		m, some := nextToDefrag(ms, left)
+		if !some {
+			return nil // the membership has changed
+		}
+		if _, voters := Voters(ms); m.Role == Leader && voters > 1 {
+			if _, err := a.MoveLeader(ctx, ""); err != nil {
+				return fmt.Errorf("defragment the leader: %w", err)
+			}
+			continue
+		}
+		d, err := a.DefragMember(ctx, m)
+		if err != nil {
+			return err
+		}
+		delete(left, m.ID)
+		done(d)
+	}
+	return nil
+}
+
+// nextToDefrag returns the next member of those whose IDs are in left, or false if these are no
+// longer members.
+func nextToDefrag(ms []MemberStatus, left map[uint64]bool) (MemberStatus, bool) {
+	for _, m := range byGain(ms) {
+		if left[m.ID] {
+			return m, true
+		}
+	}
+	return MemberStatus{}, false
+}
+
+// DefragMember defragments one member, whatever the state of the others.
+func (a *Admin) DefragMember(ctx context.Context, m MemberStatus) (Defragmented, error) {
+	d := Defragmented{Member: nameOf(m), Before: m.DBSize}
+	began := time.Now()
+	err := a.callFor(ctx, defragTimeout, m, func(ctx context.Context, conn *grpc.ClientConn) error {
+		c := etcdserverpb.NewMaintenanceClient(conn)
+		if _, err := c.Defragment(ctx, &etcdserverpb.DefragmentRequest{}); err != nil {
+			return err
+		}
+		st, err := c.Status(ctx, &etcdserverpb.StatusRequest{})
+		d.After = st.GetDbSize()
+		return err
+	})
+	d.Took = time.Since(began)
+	if err != nil {
+		return d, fmt.Errorf("defragment %s: %w", d.Member, plainError(err))
+	}
+	a.cfg.Logger.Info("etcd member defragmented", "member", d.Member, "before", d.Before, "after", d.After, "took", d.Took)
+	return d, nil
+}
+
+// waitHealthy waits until all members in which answer and follow a leader, and returns them.
+func (a *Admin) waitHealthy(ctx context.Context, which map[uint64]bool) ([]MemberStatus, error) {
+	until := time.Now().Add(settleTime)
+	for {
+		ms, err := a.Members(ctx)
+		ms = slices.DeleteFunc(WithoutUnlisted(ms), func(m MemberStatus) bool { return m.ID != 0 && !which[m.ID] })
+		if err == nil {
+			err = allHealthy(ms)
+		}
+		if err == nil {
+			return ms, nil
+		}
+		if time.Now().After(until) || ctx.Err() != nil {
+			return nil, errors.Join(ctx.Err(), err)
+		}
+		sleep.For(ctx, retryPause)
+	}
+}
+
+// QuotaShare is how full a database may be, in percent, for its alarm to be disarmed. If it
+// were fuller, the alarm would soon be raised again.
+const QuotaShare = 90
+
+// Disarm ends all alarms. It returns a *RefusedError if a member's database is still full or
+// damaged.
+func (a *Admin) Disarm(ctx context.Context) error {
+	ms, err := a.settled(ctx)
+	if err != nil {
+		return err
+	}
+	if err := mayDisarm(ms); err != nil {
+		return err
+	}
+	if _, err := leader(ms); err != nil { // the others may not know of all alarms
+		return fmt.Errorf("disarm: %w", err)
+	}
+	return a.setAlarms(ctx, ms, etcdserverpb.AlarmRequest_DEACTIVATE, Alarms(ms))
+}
+
+// settled returns the members after SettleCorrupt.
+func (a *Admin) settled(ctx context.Context) ([]MemberStatus, error) {
+	ms, err := a.Members(ctx)
+	if err != nil || !HasAlarm(ms, Corrupt) {
+		return ms, err
+	}
+	if _, _, err := a.SettleCorrupt(ctx); err != nil {
+		return nil, err
+	}
+	return a.Members(ctx)
+}
+
+func mayDisarm(ms []MemberStatus) error {
+	for _, m := range WithoutUnlisted(ms) {
+		refused := func(why, safe string) error {
+			return &RefusedError{Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
+		}
+		if slices.Contains(m.Alarms, Corrupt) {
+			return refused("its data differ from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)))
+		}
+		// Whichever member raised the alarm, each one must have room.
+		if m.Reachable && m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*QuotaShare {
+			return refused(fmt.Sprintf("its database has %d of %d bytes", m.DBSize, m.DBQuota), "hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration")
+		}
+	}
+	if HasAlarm(ms, Corrupt) {
+		return &RefusedError{
+			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "not all members that answer could be compared",
+			Safe: "run the same command again; hactl etcd member list shows who is behind",
+		}
+	}
+	return nil
+}
+
+// RepairSpace ends the alarm NOSPACE: it compacts all history, defragments every healthy
+// member, and disarms. It calls done after each member. It returns a *RefusedError if a member
+// is damaged or still full afterwards, or if there is no quorum. A member that is down may be
+// full when it returns, and raise the alarm again.
+func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error {
+	ms, err := a.settled(ctx)
+	if err != nil {
+		return err
+	}
+	if ms = WithoutUnlisted(ms); HasAlarm(ms, Corrupt) {
+		return mayDisarm(ms)
+	}
+	if healthy, all := Voters(ms); !Quorum(ms) {
+		return &RefusedError{
+			Step: Step{Kind: "repair", Peer: etcddata.Peer{Name: "the cluster"}}, Safe: "bring members back until a quorum is there",
+			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all)),
+		}
+	}
+	if _, err := a.Compact(ctx); err != nil {
+		return err
+	}
+	ms = slices.DeleteFunc(ms, func(m MemberStatus) bool { return !m.Healthy() })
+	if err := a.defragAll(ctx, ms, done); err != nil {
+		return err
+	}
+	return a.Disarm(ctx)
+}
+
+// Compact drops all history, and returns the revision before which there is none. Watches from
+// older revisions must start again.
+func (a *Admin) Compact(ctx context.Context) (int64, error) {
+	ms, err := a.Members(ctx)
+	if err != nil {
+		return 0, err
+	}
+	lead, err := leader(ms)
+	if err != nil {
+		return 0, fmt.Errorf("compact: %w", err)
+	}
+	if lead.Revision <= 1 {
+		return lead.Revision, nil
+	}
+	err = a.callFor(ctx, defragTimeout, lead, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := etcdserverpb.NewKVClient(conn).Compact(ctx, &etcdserverpb.CompactionRequest{Revision: lead.Revision, Physical: true})
+		return err
+	})
+	if err != nil && !strings.Contains(err.Error(), "has been compacted") {
+		return 0, fmt.Errorf("compact at revision %d: %w", lead.Revision, plainError(err))
+	}
+	return lead.Revision, nil
+}

@@ -1,0 +1,96 @@
+package etcdadmin
+
+import (
+	"fmt"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+)
+
+func TestVoters(t *testing.T) {
+	elsewhere := MemberStatus{Endpoint: "https://10.0.9.3:2379", Error: "connection refused", Unlisted: true}
+	nobody := MemberStatus{Endpoint: "https://10.0.0.1:2379", Error: "connection refused"}
+	for _, tt := range []struct {
+		name         string
+		members      []MemberStatus
+		healthy, all int
+		quorum       bool
+	}{
+		{"all well", members("m1* m2 m3"), 3, 3, true},
+		{"a master's new address is no fourth voter", append(members("m1* m2 m3!"), elsewhere), 2, 3, true},
+		{"masters that have not joined are no voters", append(members("m1*"), elsewhere, elsewhere), 1, 1, true},
+		{"a learner is none", members("m1* m2! m3?"), 1, 2, false},
+		{"nobody answers", []MemberStatus{nobody, nobody, nobody}, 0, 3, false},
+		{"nothing is known", nil, 0, 0, false},
+	} {
+		if healthy, all := Voters(tt.members); healthy != tt.healthy || all != tt.all || Quorum(tt.members) != tt.quorum {
+			t.Errorf("%s: %d of %d, quorum %v; want %+v", tt.name, healthy, all, Quorum(tt.members), tt)
+		}
+	}
+}
+
+func TestSpares(t *testing.T) {
+	for _, tt := range []struct {
+		members string
+		want    bool
+	}{
+		{"m1* m2 m3", true}, {"m1* m2 m3!", false}, {"m1! m2* m3", true}, {"m1*", false}, {"m1* m2", false},
+		{"m1* m2 m3 m4! m5!", false}, // whatever the configuration says about m4 and m5
+		{"m1* m2 m3 m4!", false}, {"m1* m2 m3?", false},
+	} {
+		ms := members(tt.members)
+		for i := range ms {
+			ms[i].Endpoint = ms[i].Name
+		}
+		if ok, healthy, all := QuorumWithout(ms, "m1"); ok != tt.want {
+			t.Errorf("%s without m1: %v (%d of %d well), want %v", tt.members, ok, healthy, all, tt.want)
+		}
+	}
+}
+
+// With one of three voters down, etcd accepts what Guard allows, and refuses what Guard
+// refuses.
+func TestGuardSaysWhatEtcdSays(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 3, membertest.Calm)
+	admin := New(Config{Endpoints: c.Endpoints()})
+	add := Step{Kind: AddLearner, Peer: etcddata.Peer{Name: "m4", URL: "http://127.9.9.9:2380"}, Why: "test"}
+	down := c.Members[2]
+	down.Kill()
+	var ms []MemberStatus
+	look := func(what string, done func() bool) {
+		t.Helper()
+		testwait.For(t, what, membertest.Patience, func() (err error) {
+			if ms, err = admin.Members(t.Context()); err == nil && !done() {
+				err = fmt.Errorf("the members are %+v", ms)
+			}
+			return err
+		})
+	}
+	look("a leader, and two of three", func() bool {
+		_, err := leader(ms)
+		healthy, all := Voters(ms)
+		return err == nil && healthy == 2 && all == 3
+	})
+	dead, err := Find(ms, down.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Ask etcd directly, without Guard.
+	if err := admin.take(t.Context(), ms, add); !sameError(err, rpctypes.ErrGRPCUnhealthy) {
+		t.Fatalf("etcd says %v to a new member, want that the cluster is unhealthy", err)
+	}
+	if err := Guard(ms, add); err == nil {
+		t.Error("Guard allows a new member that etcd refuses")
+	}
+	for _, s := range []Step{{Kind: Remove, ID: dead.IDText, Why: "test"}, add} {
+		if _, err := admin.Do(membertest.Within(t), s); err != nil {
+			t.Fatalf("%v: Guard should allow it, and etcd take it: %v", s, err)
+		}
+	}
+}

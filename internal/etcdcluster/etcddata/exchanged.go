@@ -1,0 +1,41 @@
+package etcddata
+
+import (
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/mesh/clusterid"
+	proc "github.com/hactl/hactl/internal/units/process"
+)
+
+// exchangeFile is beside the intent.
+const exchangeFile = layout.EtcdExchangedName
+
+// Exchange is the last time that a machine's data were replaced with others. A process that is older
+// may still have the old ones in a cache, and does not notice: it only asks for later revisions.
+type Exchange struct {
+	At proc.Moment `json:"at"`
+	// OtherHistory says that the new data do not continue the old ones.
+	OtherHistory bool `json:"otherHistory,omitempty"`
+}
+
+// LastExchange returns false if the data have never been replaced.
+func LastExchange(stateDir string) (e Exchange, ok bool) {
+	ok = readJSON(stateDir, exchangeFile, &e)
+	return e, ok
+}
+
+// NoteExchange records an Exchange. It must follow the new intent: until that is written, the old cluster can be reached.
+func NoteExchange(stateDir string, otherHistory bool) error {
+	now, err := proc.Now()
+	if err != nil {
+		return err
+	}
+	return writeJSON(stateDir, exchangeFile, Exchange{now, otherHistory})
+}
+
+// Pin returns what keeps a client in the cluster of the machine with this state directory.
+func Pin(stateDir string) clusterid.Pin {
+	return clusterid.Pin{ID: func() string {
+		in, _ := ReadIntent(stateDir) // a spare has none
+		return in.ClusterID
+	}}
+}

@@ -1,0 +1,55 @@
+package etcddata
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// A lock is free as soon as it is released, even if a program that was just being started has a
+// copy of the open file.
+func TestLocksAreReleasedAtOnce(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	unlock, err := Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, err := Lock(dir); err == nil {
+		again()
+		t.Error("it was locked twice")
+	}
+	defer unix.Close(copyOf(t, filepath.Join(dir, LockFile)))
+	unlock()
+	if unlock, err = Lock(dir); err != nil {
+		t.Fatalf("it is still locked: %v", err)
+	}
+	unlock()
+}
+
+// copyOf duplicates this process's descriptor of an open file, as a fork does.
+func copyOf(t *testing.T, path string) int {
+	t.Helper()
+	fds, err := filepath.Glob("/proc/self/fd/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fd := range fds {
+		if to, err := os.Readlink(fd); err == nil && to == path {
+			n, err := strconv.Atoi(filepath.Base(fd))
+			if err != nil {
+				t.Fatal(err)
+			}
+			dup, err := unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return dup
+		}
+	}
+	t.Fatalf("%s is not open", path)
+	return 0
+}

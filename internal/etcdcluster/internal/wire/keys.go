@@ -1,0 +1,15 @@
+package wire
+
+// KeyRange is the keys from From up to, but not including, To. If To is "", the range has no end.
+type KeyRange struct{ From, To string }
+
+// Meets reports whether the ranges have a key in common.
+func (r KeyRange) Meets(o KeyRange) bool {
+	return (o.To == "" || r.From < o.To) && (r.To == "" || o.From < r.To)
+}
+
+// Below returns the keys that begin with dir and a slash.
+func Below(dir string) KeyRange { return KeyRange{dir + "/", dir + "0"} } // "0" follows "/"
+
+// OneKey returns the range that has only key.
+func OneKey(key []byte) KeyRange { return KeyRange{string(key), string(key) + "\x00"} }

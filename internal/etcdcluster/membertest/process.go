@@ -1,0 +1,158 @@
+package membertest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+)
+
+const memberProcessEnv = "HACTL_ETCDCLUSTER_MEMBER"
+
+// memberMain runs a member in the test binary, like hactl etcd run, if RunProcess has
+// started it.
+func memberMain() {
+	text, ok := os.LookupEnv(memberProcessEnv)
+	if !ok {
+		return
+	}
+	signal.Ignore(syscall.SIGXFSZ)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	log, err := logging.New(os.Stderr, logging.Config{})
+	var m Runner
+	if err == nil {
+		cfg := etcdconf.Config{}
+		err = json.Unmarshal([]byte(text), &cfg)
+		cfg.Logger = log
+		cfg.Notify = func(s string) { log.Info("notify", "state", s) }
+		if err == nil {
+			m, err = newMember(cfg)
+		}
+	}
+	if err == nil {
+		err = m.Run(ctx)
+	}
+	exitcode.Print(os.Stderr, "member", err)
+	os.Exit(exitcode.Of(err))
+}
+
+// Process is a member in a process of its own.
+type Process struct {
+	tb   testing.TB
+	Cmd  *exec.Cmd
+	out  LockedBuffer // not a file, because a test with a full disk would lose it
+	Done chan struct{}
+}
+
+// LockedBuffer is a bytes.Buffer for concurrent use.
+type LockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (b *LockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.b.Write(p)
+}
+
+func (b *LockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.b.String()
+}
+
+// StartProcess writes the intent to create a cluster of peers (nil: m alone), and starts a process for m.
+func StartProcess(tb testing.TB, m *Master, peers []*Master) *Process {
+	tb.Helper()
+	if peers == nil {
+		peers = []*Master{m}
+	}
+	m.WriteIntent(peers)
+	return RunProcess(tb, m)
+}
+
+// RunProcess starts a process for a member that has its intent.
+func RunProcess(tb testing.TB, m *Master) *Process {
+	tb.Helper()
+	text, err := json.Marshal(struct {
+		Name, Cluster, DataDir, StateDir, ClientURL, LocalAddress, PeerURL string
+		Heartbeat, Election                                                time.Duration
+	}{m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL, m.Cfg.Heartbeat, m.Cfg.Election})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	exe, err := os.Executable()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	p := &Process{tb: tb, Done: make(chan struct{})}
+	p.Cmd = exec.Command(exe)
+	if nice := os.Getenv("HACTL_NICE"); nice != "" {
+		p.Cmd = exec.Command("nice", "-n", nice, exe)
+	}
+	p.Cmd.Env = append(os.Environ(), memberProcessEnv+"="+string(text))
+	p.Cmd.Stdout, p.Cmd.Stderr = &p.out, &p.out
+	if err := p.Cmd.Start(); err != nil {
+		tb.Fatal(err)
+	}
+	go func() {
+		defer close(p.Done)
+		_ = p.Cmd.Wait()
+	}()
+	tb.Cleanup(func() {
+		_ = p.Cmd.Process.Kill()
+		<-p.Done
+	})
+	return p
+}
+
+// PID returns the process ID.
+func (p *Process) PID() int { return p.Cmd.Process.Pid }
+
+// Ended reports whether the process has ended.
+func (p *Process) Ended() bool {
+	select {
+	case <-p.Done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Wait waits until the process has ended, and returns its exit code.
+func (p *Process) Wait() int {
+	p.tb.Helper()
+	select {
+	case <-p.Done:
+		return p.Cmd.ProcessState.ExitCode()
+	case <-time.After(Patience):
+		p.tb.Fatalf("the process does not end; its log:\n%s", p.Log())
+		return 0
+	}
+}
+
+// Log returns what the process has printed.
+func (p *Process) Log() string { return p.out.String() }
+
+func LimitFileSize(pid int, limit syscall.Rlimit) error {
+	_, _, errno := syscall.RawSyscall6(syscall.SYS_PRLIMIT64, uintptr(pid), uintptr(syscall.RLIMIT_FSIZE), uintptr(unsafe.Pointer(&limit)), 0, 0, 0)
+	if errno != 0 {
+		return fmt.Errorf("prlimit: %w", errors.New(errno.Error()))
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package etcdcluster
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+)
+
+// A master's disk was copied to another machine, which has been that master since. Then the
+// original is switched on again. Two processes with one ID must not run, whichever was first.
+func TestTheOriginalStaysOutOnceItsCopyIsTheMember(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
+	old := ms[2]
+	in, err := etcddata.ReadIntent(old.Cfg.StateDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := old.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	moved := membertest.NewMaster(t, old.Cfg.Name)
+	if err := os.CopyFS(moved.Cfg.StateDir, os.DirFS(old.Cfg.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	admin := etcdadmin.New(etcdadmin.Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL}})
+	testwait.For(t, "the others to know the new address", membertest.Patience, func() error {
+		return admin.Move(t.Context(), in.MemberID, moved.Cfg.PeerURL)
+	})
+	moved.Start()
+	moved.WaitSaid("READY=1")
+
+	old.Start()
+	membertest.WantErr(t, old.Wait(), etcddata.ErrOtherMember)
+
+	// If nobody answered at its start, it stops later.
+	member, err := New(old.Cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := etcddata.ReadIdentity(old.Cfg.DataDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	membertest.WantErr(t, member.watchForTwin(t.Context(), d.ClusterID, d.MemberID, func() (bool, addresses) {
+		return false, addresses{d.PeerURLs, d.Others}
+	}), etcddata.ErrOtherMember)
+	// Do not really start it, because Raft panics in two processes with one ID. Without other
+	// addresses to check it would be allowed to run.
+	if err := member.checkForTwin(t.Context(), d.ClusterID, d.MemberID, addresses{}); err != nil {
+		t.Errorf("without places to look at: %v", err)
+	}
+}
+
+// While the original is off, a copy of its disk cannot replace it.
+func TestACopyReplacesNobody(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 3)
+	membertest.StartAll(ms)
+	if err := ms[0].Stop(); err != nil {
+		t.Fatal(err)
+	}
+	elsewhere := membertest.NewMaster(t, "m1").Cfg
+	elsewhere.PeerURL = "https://192.0.2.9:2380" // an address of no machine; nothing connects to it
+	if err := os.CopyFS(elsewhere.StateDir, os.DirFS(ms[0].Cfg.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	admin := etcdadmin.New(etcdadmin.Config{Endpoints: []string{ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
+	if _, err := admin.Replace(t.Context(), elsewhere); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "192.0.2.9") {
+		t.Errorf("it says %v", err)
+	}
+	ms[0].Start()
+	ms[0].WaitSaid("READY=1")
+}
+
+// A copy of a disk does not start as a member that runs elsewhere, whatever address is in its
+// configuration.
+func TestACopyDoesNotStart(t *testing.T) {
+	t.Parallel()
+	original := membertest.NewMaster(t, "m1")
+	membertest.StartAll([]*membertest.Master{original})
+	if err := original.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	clone := membertest.NewMaster(t, "m1")
+	if err := os.CopyFS(clone.Cfg.StateDir, os.DirFS(original.Cfg.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	original.Start()
+	original.WaitSaid("READY=1")
+	clone.Start()
+	err := clone.Wait()
+	membertest.WantErr(t, err, etcddata.ErrOtherMember)
+	if !strings.Contains(err.Error(), "copy") {
+		t.Errorf("it says %v", err)
+	}
+	// If the original is gone for good, the copy is the master at a new address.
+	if err := original.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	clone.Start()
+	clone.WaitSaid("READY=1")
+}
