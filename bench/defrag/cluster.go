@@ -14,7 +14,8 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/process"
 )
@@ -105,12 +106,12 @@ func (c *cluster) prepare(conf *config.Cluster, m config.Master) (layout.Layout,
 	if err := os.WriteFile(l.ConfigFile(), text, 0o600); err != nil {
 		return l, err
 	}
-	return l, etcdcluster.WriteIntent(l.State(), l.EtcdData(), etcdcluster.NewIntent(conf.Name, m.Name, etcdcluster.Peers(conf)))
+	return l, etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(conf.Name, m.Name, etcdconf.Peers(conf)))
 }
 
 func stockArgs(conf *config.Cluster, m config.Master, l layout.Layout) []string {
 	var cluster []string
-	for _, p := range etcdcluster.Peers(conf) {
+	for _, p := range etcdconf.Peers(conf) {
 		cluster = append(cluster, p.Name+"="+p.URL)
 	}
 	file := func(name string) string { return filepath.Join(l.PKI(), "etcd", name) }
@@ -126,7 +127,7 @@ func stockArgs(conf *config.Cluster, m config.Master, l layout.Layout) []string 
 // client returns a client that is configured like a kube-apiserver's.
 func (c *cluster) client(urls ...string) (*clientv3.Client, error) {
 	file := filepath.Join(c.masters[0].PKI(), "apiserver-etcd-client")
-	conf, err := pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdcluster.ClientFiles(c.masters[0]).CA})
+	conf, err := pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdconf.ClientFiles(c.masters[0]).CA})
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +136,7 @@ func (c *cluster) client(urls ...string) (*clientv3.Client, error) {
 
 // env returns the environment with which hactl and etcdctl find the members.
 func (c *cluster) env() []string {
-	files := etcdcluster.ClientFiles(c.masters[0])
+	files := etcdconf.ClientFiles(c.masters[0])
 	return []string{
 		"HACTL_ROOT=" + c.masters[0].Root, "ETCDCTL_ENDPOINTS=" + strings.Join(c.urls, ","),
 		"ETCDCTL_CACERT=" + files.CA, "ETCDCTL_CERT=" + files.Cert, "ETCDCTL_KEY=" + files.Key,

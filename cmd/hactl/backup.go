@@ -22,7 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -144,7 +144,7 @@ func withBackups(c *cli.Context, e *env, args int, f func(context.Context, backu
 	}
 	t.Job = job.New(job.Config{
 		Cluster: t.cluster, Layout: t.layout, Master: name, Ledger: t.ledger,
-		Admin:  etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: t.cluster.EtcdClientURLs(), TLS: t.tls, StateDir: t.layout.State()}),
+		Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: t.cluster.EtcdClientURLs(), TLS: t.tls, StateDir: t.layout.State()}),
 		Files:  func() (map[string][]byte, error) { return master.BackupFiles(t.layout, t.cluster) },
 		Gentle: beGentle(c),
 	})

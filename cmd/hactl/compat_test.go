@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -69,9 +69,9 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		"hactl bootstrap":          bootstrap.Result{},
 		"hactl cert ls":            certReport{},
 		"hactl config validate":    validateReport{},
-		"hactl etcd alarm list":    []etcdcluster.Alarm{},
+		"hactl etcd alarm list":    []etcdadmin.Alarm{},
 		"hactl etcd member list":   etcdMembersJSON{},
-		"hactl etcd snapshot save": etcdcluster.Snapshot{},
+		"hactl etcd snapshot save": etcdadmin.Snapshot{},
 		"hactl events":             eventReport{},
 		"hactl lb status":          lb.Status{},
 		"hactl preflight":          preflight.Report{},

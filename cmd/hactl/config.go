@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -202,7 +202,7 @@ func unusable(cluster *config.Cluster) []*config.FieldError {
 
 // isMember reports whether this machine is a master, or may be one whose state only root can read.
 func isMember(l layout.Layout) bool {
-	_, err := os.Stat(etcdcluster.IntentFile(l.State()))
+	_, err := os.Stat(etcddata.IntentFile(l.State()))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 func etcdCommand(e *env) *cli.Command {
@@ -72,10 +74,10 @@ func etcdRun(c *cli.Context, e *env) error {
 		}
 	}
 	cfg.Logger = log
-	cfg.Generations = func(ctx context.Context) []etcdcluster.ReportedGeneration {
+	cfg.Generations = func(ctx context.Context) []etcddata.ReportedGeneration {
 		return api.Generations(ctx, cluster, layoutOf(c), cfg.Name)
 	}
-	cfg.Histories = func(ctx context.Context, own etcdcluster.History) []etcdcluster.History {
+	cfg.Histories = func(ctx context.Context, own etcddata.History) []etcddata.History {
 		return api.Histories(ctx, cluster, layoutOf(c), cfg.Name, own)
 	}
 	cfg.Registerer = prometheus.DefaultRegisterer // served together with etcd's own metrics
@@ -110,20 +112,20 @@ func rest(ctx context.Context) {
 }
 
 // etcdMaster reads the configuration and finds the master that --name means.
-func etcdMaster(c *cli.Context) (*config.Cluster, etcdcluster.Config, error) {
+func etcdMaster(c *cli.Context) (*config.Cluster, etcdconf.Config, error) {
 	l := layoutOf(c)
 	cluster, err := config.Load(l)
 	if err != nil {
-		return nil, etcdcluster.Config{}, err
+		return nil, etcdconf.Config{}, err
 	}
 	name := c.String("name")
 	if name == "" {
-		return nil, etcdcluster.Config{}, exitcode.Errorf(exitcode.Usage, "--name is missing").
+		return nil, etcdconf.Config{}, exitcode.Errorf(exitcode.Usage, "--name is missing").
 			WithHint("%s --name NAME, one of %s", c.Command.HelpName, etcdMasterNames(cluster))
 	}
-	cfg, err := etcdcluster.FromConfig(cluster, l, name)
+	cfg, err := etcdconf.FromConfig(cluster, l, name)
 	if err != nil {
-		return nil, etcdcluster.Config{}, exitcode.Errorf(exitcode.Usage, "%w", err).
+		return nil, etcdconf.Config{}, exitcode.Errorf(exitcode.Usage, "%w", err).
 			WithHint("--name is one of %s", etcdMasterNames(cluster))
 	}
 	return cluster, cfg, nil

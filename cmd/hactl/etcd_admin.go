@@ -13,7 +13,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -33,7 +34,7 @@ func etcdFlags(timeout time.Duration, more ...cli.Flag) []cli.Flag {
 
 // etcdTool is what the etcd commands share.
 type etcdTool struct {
-	*etcdcluster.Admin
+	*etcdadmin.Admin
 	env     *env
 	cluster *config.Cluster
 	json    bool // -o json
@@ -56,7 +57,7 @@ func etcdAction(e *env, args int, f func(context.Context, *cli.Context, etcdTool
 		if err != nil {
 			return err
 		}
-		files := etcdcluster.ClientFiles(l)
+		files := etcdconf.ClientFiles(l)
 		tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 		if err != nil {
 			return exitcode.Errorf(exitcode.Failed, "read the certificate for etcd: %w", err).WithHint("is this a master? hactl cert ls")
@@ -64,8 +65,8 @@ func etcdAction(e *env, args int, f func(context.Context, *cli.Context, etcdTool
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
 		return hintsBelow(l.Root, etcdError(f(ctx, c, etcdTool{
-			Admin: etcdcluster.NewAdmin(etcdcluster.AdminConfig{
-				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdcluster.KubernetesKeysOf(cluster),
+			Admin: etcdadmin.New(etcdadmin.Config{
+				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
 			}),
 			env: e, cluster: cluster, json: asJSON, dryRun: c.Bool("dry-run"),
 		})))
@@ -75,7 +76,7 @@ func etcdAction(e *env, args int, f func(context.Context, *cli.Context, etcdTool
 // etcdError adds an exit code and the next command to err.
 func etcdError(err error) error {
 	var coded *exitcode.Error
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	switch {
 	case err == nil, errors.As(err, &coded):
 		return err
@@ -83,9 +84,9 @@ func etcdError(err error) error {
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
 	case errors.Is(err, context.DeadlineExceeded):
 		return exitcode.Errorf(exitcode.TimedOut, "%w", err).WithHint("hactl etcd member list; then run the same command again to continue, with a longer --timeout if needed")
-	case errors.Is(err, etcdcluster.ErrUnreachable):
+	case errors.Is(err, etcdadmin.ErrUnreachable):
 		return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
-	case errors.Is(err, etcdcluster.ErrNoMember):
+	case errors.Is(err, etcdadmin.ErrNoMember):
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl etcd member list")
 	case errors.Is(err, fs.ErrExist):
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use another file name, or remove that file first")
@@ -99,7 +100,7 @@ func (t etcdTool) say(format string, args ...any) {
 }
 
 // steps prints what will be done, and reports whether to continue.
-func (t etcdTool) steps(c *cli.Context, question string, steps []etcdcluster.Step) (bool, error) {
+func (t etcdTool) steps(c *cli.Context, question string, steps []etcdadmin.Step) (bool, error) {
 	for _, s := range steps {
 		t.say("%s", s)
 	}

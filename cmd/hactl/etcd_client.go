@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -24,7 +24,7 @@ func newEtcdClient(endpoints []string, conf *tls.Config) (*clientv3.Client, erro
 
 // masterTLS has the certificate with which a master's commands connect to etcd.
 func masterTLS(l layout.Layout) (*tls.Config, error) {
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Failed, "read the certificate for etcd: %w", err).WithHint("is this a master? hactl cert ls")

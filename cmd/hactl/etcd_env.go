@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 )
 
 func etcdEnvCommand(e *env) *cli.Command {
@@ -82,7 +82,7 @@ func etcdEnv(c *cli.Context, e *env) error {
 }
 
 func etcdEnvOf(cluster *config.Cluster, l layout.Layout) etcdEnvJSON {
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	return etcdEnvJSON{Endpoints: cluster.EtcdClientURLs(), CACert: files.CA, Cert: files.Cert, Key: files.Key, DataDir: l.EtcdData()}
 }
 

@@ -12,7 +12,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 func etcdMemberCommand(e *env) *cli.Command {
@@ -57,21 +59,21 @@ func etcdMemberCommand(e *env) *cli.Command {
 
 // etcdMembersJSON is the shape of member list -o json (docs/etcd.md).
 type etcdMembersJSON struct {
-	Quorum  bool                       `json:"quorum"`           // enough voters answer and follow one leader
-	Leader  string                     `json:"leader,omitempty"` // its name
-	Members []etcdcluster.MemberStatus `json:"members"`
+	Quorum  bool                     `json:"quorum"`           // enough voters answer and follow one leader
+	Leader  string                   `json:"leader,omitempty"` // its name
+	Members []etcdadmin.MemberStatus `json:"members"`
 }
 
 func etcdMemberList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	ms, unreachable := t.Members(ctx)
-	slices.SortStableFunc(ms, func(a, b etcdcluster.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(ms, func(a, b etcdadmin.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
 	out := etcdMembersJSON{Members: ms}
 	for _, m := range ms {
-		if m.Role == etcdcluster.Leader {
+		if m.Role == etcdadmin.Leader {
 			out.Leader = m.Name
 		}
 	}
-	out.Quorum = etcdcluster.Quorum(ms)
+	out.Quorum = etcdadmin.Quorum(ms)
 	if t.json {
 		if err := t.printJSON(out); err != nil {
 			return err
@@ -82,13 +84,13 @@ func etcdMemberList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 		return err
 	}
 	if !out.Quorum && unreachable == nil {
-		well, voters := etcdcluster.Voters(ms)
+		well, voters := etcdadmin.Voters(ms)
 		t.say("no quorum: %d of %d voters answer and see a leader", well, voters)
 	}
 	return unreachable
 }
 
-func printMembers(w io.Writer, ms []etcdcluster.MemberStatus) error {
+func printMembers(w io.Writer, ms []etcdadmin.MemberStatus) error {
 	rows := plain.Rows{{"NAME", "ID", "ROLE", "TERM", "INDEX", "DB", "IN USE", "VERSION", "ENDPOINT", "PROBLEM"}}
 	for _, m := range ms {
 		rows.Add(etcdOrDash(m.Name), etcdOrDash(m.IDText), etcdOrDash(string(m.Role)), etcdOrDash(etcdNumber(m.Term)),
@@ -98,7 +100,7 @@ func printMembers(w io.Writer, ms []etcdcluster.MemberStatus) error {
 	return plain.Table(w, rows)
 }
 
-func memberProblem(m etcdcluster.MemberStatus) string {
+func memberProblem(m etcdadmin.MemberStatus) string {
 	var ps []string
 	if m.Unlisted {
 		ps = append(ps, "is not a member of the cluster")
@@ -145,11 +147,11 @@ func etcdMemberAdd(ctx context.Context, c *cli.Context, t etcdTool) error {
 	if err != nil {
 		return err
 	}
-	s := etcdcluster.Step{Kind: etcdcluster.AddLearner, Peer: etcdcluster.Peer{Name: m.Name, URL: m.EtcdPeerURL()}, Why: "it becomes a new member"}
+	s := etcdadmin.Step{Kind: etcdadmin.AddLearner, Peer: etcddata.Peer{Name: m.Name, URL: m.EtcdPeerURL()}, Why: "it becomes a new member"}
 	if err := t.guard(ctx, s); err != nil {
 		return err
 	}
-	if on, err := t.steps(c, "", []etcdcluster.Step{s}); !on || err != nil {
+	if on, err := t.steps(c, "", []etcdadmin.Step{s}); !on || err != nil {
 		return err
 	}
 	added, err := t.Do(ctx, s)
@@ -170,25 +172,25 @@ func etcdMasterNamed(cluster *config.Cluster, name string) (config.Master, error
 }
 
 // guard asks whether the step is safe, before anything is printed or done.
-func (t etcdTool) guard(ctx context.Context, s etcdcluster.Step) error {
+func (t etcdTool) guard(ctx context.Context, s etcdadmin.Step) error {
 	ms, err := t.Members(ctx)
 	if err != nil {
 		return err
 	}
-	return etcdcluster.Guard(ms, s)
+	return etcdadmin.Guard(ms, s)
 }
 
 // stepFor makes a step for the member that ref names.
-func (t etcdTool) stepFor(ctx context.Context, kind etcdcluster.StepKind, ref, why string) (etcdcluster.Step, []etcdcluster.MemberStatus, error) {
+func (t etcdTool) stepFor(ctx context.Context, kind etcdadmin.StepKind, ref, why string) (etcdadmin.Step, []etcdadmin.MemberStatus, error) {
 	ms, err := t.Members(ctx)
 	if err != nil {
-		return etcdcluster.Step{}, ms, err
+		return etcdadmin.Step{}, ms, err
 	}
-	m, err := etcdcluster.Find(ms, ref)
+	m, err := etcdadmin.Find(ms, ref)
 	if err != nil {
-		return etcdcluster.Step{}, ms, err
+		return etcdadmin.Step{}, ms, err
 	}
-	s := etcdcluster.Step{Kind: kind, Peer: etcdcluster.Peer{Name: m.Name}, ID: m.IDText, Why: why}
+	s := etcdadmin.Step{Kind: kind, Peer: etcddata.Peer{Name: m.Name}, ID: m.IDText, Why: why}
 	if len(m.PeerURLs) > 0 {
 		s.Peer.URL = m.PeerURLs[0]
 	}
@@ -196,11 +198,11 @@ func (t etcdTool) stepFor(ctx context.Context, kind etcdcluster.StepKind, ref, w
 }
 
 func etcdMemberPromote(ctx context.Context, c *cli.Context, t etcdTool) error {
-	s, _, err := t.stepFor(ctx, etcdcluster.Promote, c.Args().First(), "it votes from now on")
+	s, _, err := t.stepFor(ctx, etcdadmin.Promote, c.Args().First(), "it votes from now on")
 	if err != nil {
 		return err
 	}
-	if on, err := t.steps(c, "", []etcdcluster.Step{s}); !on || err != nil {
+	if on, err := t.steps(c, "", []etcdadmin.Step{s}); !on || err != nil {
 		return err
 	}
 	t.say("waiting until %s has caught up …", c.Args().First())
@@ -213,14 +215,14 @@ func etcdMemberPromote(ctx context.Context, c *cli.Context, t etcdTool) error {
 }
 
 func etcdMemberRemove(ctx context.Context, c *cli.Context, t etcdTool) error {
-	s, ms, err := t.stepFor(ctx, etcdcluster.Remove, c.Args().First(), "it leaves the cluster for good: its data cannot rejoin")
+	s, ms, err := t.stepFor(ctx, etcdadmin.Remove, c.Args().First(), "it leaves the cluster for good: its data cannot rejoin")
 	if err != nil {
 		return err
 	}
-	if err := etcdcluster.Guard(ms, s); err != nil {
+	if err := etcdadmin.Guard(ms, s); err != nil {
 		return err
 	}
-	if on, err := t.steps(c, fmt.Sprintf("Remove member %s (%s) at %s?", s.Peer.Name, s.ID, s.Peer.URL), []etcdcluster.Step{s}); !on || err != nil {
+	if on, err := t.steps(c, fmt.Sprintf("Remove member %s (%s) at %s?", s.Peer.Name, s.ID, s.Peer.URL), []etcdadmin.Step{s}); !on || err != nil {
 		return err
 	}
 	if _, err := t.Do(ctx, s); err != nil {
@@ -235,7 +237,7 @@ func etcdMemberReplace(ctx context.Context, c *cli.Context, t etcdTool) error {
 	if _, err := etcdMasterNamed(t.cluster, name); err != nil {
 		return err
 	}
-	cfg, err := etcdcluster.FromConfig(t.cluster, layoutOf(c), name)
+	cfg, err := etcdconf.FromConfig(t.cluster, layoutOf(c), name)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -38,7 +39,7 @@ func etcdTestMaster(t *testing.T) (*etcdtest.Cluster, layout.Layout) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	if err := os.MkdirAll(filepath.Dir(files.CA), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +158,7 @@ func TestEtcdCommands(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "snapshot")
 	out, _ = run(0, "etcd", "snapshot", "save", file, "-o", "json")
-	var s etcdcluster.Snapshot
+	var s etcdadmin.Snapshot
 	if err := json.Unmarshal([]byte(out), &s); err != nil || s.File != file || s.Revision == 0 {
 		t.Errorf("snapshot save: %v\n%s", err, out)
 	}

@@ -8,21 +8,21 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/lb"
 )
 
 // etcdFiles are etcd's own flags for TLS files. By default they are the master's.
 var etcdFiles = []struct {
 	flag, usage string
-	of          func(*etcdcluster.Config) *string
+	of          func(*etcdconf.Config) *string
 }{
-	{"cert-file", "certificate for clients", func(c *etcdcluster.Config) *string { return &c.ServerTLS.Cert }},
-	{"key-file", "its key", func(c *etcdcluster.Config) *string { return &c.ServerTLS.Key }},
-	{"trusted-ca-file", "CA of the clients' certificates", func(c *etcdcluster.Config) *string { return &c.ServerTLS.CA }},
-	{"peer-cert-file", "certificate for the other members", func(c *etcdcluster.Config) *string { return &c.PeerTLS.Cert }},
-	{"peer-key-file", "its key", func(c *etcdcluster.Config) *string { return &c.PeerTLS.Key }},
-	{"peer-trusted-ca-file", "CA of the other members' certificates", func(c *etcdcluster.Config) *string { return &c.PeerTLS.CA }},
+	{"cert-file", "certificate for clients", func(c *etcdconf.Config) *string { return &c.ServerTLS.Cert }},
+	{"key-file", "its key", func(c *etcdconf.Config) *string { return &c.ServerTLS.Key }},
+	{"trusted-ca-file", "CA of the clients' certificates", func(c *etcdconf.Config) *string { return &c.ServerTLS.CA }},
+	{"peer-cert-file", "certificate for the other members", func(c *etcdconf.Config) *string { return &c.PeerTLS.Cert }},
+	{"peer-key-file", "its key", func(c *etcdconf.Config) *string { return &c.PeerTLS.Key }},
+	{"peer-trusted-ca-file", "CA of the other members' certificates", func(c *etcdconf.Config) *string { return &c.PeerTLS.CA }},
 }
 
 // etcdAlways are flags of etcd's that are always true here.
@@ -40,7 +40,7 @@ func etcdTLSFlags() []cli.Flag {
 }
 
 // takeEtcdTLS applies the flags that were given.
-func takeEtcdTLS(c *cli.Context, cfg *etcdcluster.Config) error {
+func takeEtcdTLS(c *cli.Context, cfg *etcdconf.Config) error {
 	for _, name := range etcdAlways {
 		if !c.Bool(name) {
 			return exitcode.Errorf(exitcode.Usage, "--%s=false: hactl's members only talk to clients with a certificate", name).WithHint("leave it out")
@@ -55,7 +55,7 @@ func takeEtcdTLS(c *cli.Context, cfg *etcdcluster.Config) error {
 }
 
 // untoldTLS returns the flags for the settings that apply although they were not given.
-func untoldTLS(c *cli.Context, cfg *etcdcluster.Config) []string {
+func untoldTLS(c *cli.Context, cfg *etcdconf.Config) []string {
 	var args []string
 	for _, f := range etcdFiles {
 		if !c.IsSet(f.flag) {

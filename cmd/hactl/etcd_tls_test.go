@@ -8,15 +8,15 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 )
 
 // etcd's own flags are used if given. The program then starts again with flags for the others,
 // after which none is missing.
 func TestEtcdTLSFlags(t *testing.T) {
-	run := func(args []string) (cfg etcdcluster.Config, untold []string, err error) {
-		cfg.ServerTLS = etcdcluster.TLSFiles{Cert: "/server.crt", Key: "/server.key", CA: "/ca.crt"}
-		cfg.PeerTLS = etcdcluster.TLSFiles{Cert: "/peer.crt", Key: "/peer.key", CA: "/ca.crt"}
+	run := func(args []string) (cfg etcdconf.Config, untold []string, err error) {
+		cfg.ServerTLS = etcdconf.TLSFiles{Cert: "/server.crt", Key: "/server.key", CA: "/ca.crt"}
+		cfg.PeerTLS = etcdconf.TLSFiles{Cert: "/peer.crt", Key: "/peer.key", CA: "/ca.crt"}
 		app := &cli.App{Flags: etcdTLSFlags(), Action: func(c *cli.Context) error {
 			if err := takeEtcdTLS(c, &cfg); err != nil {
 				return err

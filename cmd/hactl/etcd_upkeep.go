@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 func etcdSnapshotCommand(e *env) *cli.Command {
@@ -59,7 +59,7 @@ func etcdDefrag(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	if err != nil {
 		return err
 	}
-	order, err := etcdcluster.DefragOrder(ms)
+	order, err := etcdadmin.DefragOrder(ms)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func etcdDefrag(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	return t.Defrag(ctx, t.sayDefragmented)
 }
 
-func (t etcdTool) sayDefragmented(d etcdcluster.Defragmented) {
+func (t etcdTool) sayDefragmented(d etcdadmin.Defragmented) {
 	t.say("%s: from %s to %s in %v", d.Member, etcdBytes(d.Before), etcdBytes(d.After), d.Took.Round(time.Millisecond))
 }
 
@@ -150,7 +150,7 @@ func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	if err != nil {
 		return err
 	}
-	alarms := append([]etcdcluster.Alarm{}, etcdcluster.Alarms(ms)...) // in JSON a list, even if it is empty
+	alarms := append([]etcdadmin.Alarm{}, etcdadmin.Alarms(ms)...) // in JSON a list, even if it is empty
 	if t.json {
 		return t.printJSON(alarms)
 	}
@@ -163,7 +163,7 @@ func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 	for _, a := range alarms {
 		next := "hactl etcd alarm repair"
 		switch {
-		case a.Kind != etcdcluster.Corrupt:
+		case a.Kind != etcdadmin.Corrupt:
 		case a.Member == "":
 			next = "hactl etcd alarm disarm, which compares the members"
 		default:

@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 )
 
@@ -23,10 +23,10 @@ func etcdUsageCommand(e *env) *cli.Command {
 
 // etcdUsageJSON is the shape of usage -o json (docs/etcd.md).
 type etcdUsageJSON struct {
-	Member string              `json:"member"`
-	InUse  int64               `json:"inUseBytes"` // history included
-	Quota  int64               `json:"quotaBytes"`
-	Kinds  []etcdcluster.Usage `json:"kinds"` // largest first
+	Member string            `json:"member"`
+	InUse  int64             `json:"inUseBytes"` // history included
+	Quota  int64             `json:"quotaBytes"`
+	Kinds  []etcdadmin.Usage `json:"kinds"` // largest first
 }
 
 func etcdUsage(ctx context.Context, _ *cli.Context, t etcdTool) error {

@@ -25,7 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
@@ -109,7 +109,7 @@ func (p *lbProcess) configure(c *cli.Context) error {
 	}
 	if c.Bool("from-masters") {
 		p.cfg.Generation = func() (string, bool) { // a worker has no member
-			g, err := etcdcluster.ReadGeneration(layoutOf(c).State())
+			g, err := etcddata.ReadGeneration(layoutOf(c).State())
 			return g.Label(), err == nil
 		}
 	}

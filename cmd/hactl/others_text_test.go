@@ -16,7 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/pki"
@@ -38,7 +38,7 @@ func TestOthersTextStaysText(t *testing.T) {
 			return printCerts(b, []pki.Cert{{File: "x.crt", Subject: evil, Status: pki.StatusOK, Problem: evil}}, now)
 		},
 		"members": func(b *strings.Builder) error {
-			return printMembers(b, []etcdcluster.MemberStatus{{Name: evil, Error: evil}})
+			return printMembers(b, []etcdadmin.MemberStatus{{Name: evil, Error: evil}})
 		},
 		"watchdogs": func(b *strings.Builder) error {
 			return printWatchdogs(b, watchdogReport{

@@ -20,7 +20,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -61,7 +63,7 @@ type restored struct {
 	Manifest backup.Manifest      `json:"manifest"`
 	Master   string               `json:"master"`
 	DryRun   bool                 `json:"dryRun,omitempty"`
-	Etcd     etcdcluster.Restored `json:"etcd,omitzero"`
+	Etcd     etcdrestore.Restored `json:"etcd,omitzero"`
 	Start    *bootstrap.Result    `json:"start,omitempty"`
 	// Unchanged: this backup had been restored before, and the data are not those in it any more.
 	Unchanged   bool     `json:"unchanged,omitempty"`
@@ -171,15 +173,15 @@ func (t *restoring) mayRestore(c *cli.Context, what string) (bool, error) {
 }
 
 // try checks everything and changes nothing.
-func (t *restoring) try(ctx context.Context) (etcdcluster.Restored, error) {
-	cfg, err := etcdcluster.FromConfig(t.cluster, t.layout, t.self.Name)
+func (t *restoring) try(ctx context.Context) (etcdrestore.Restored, error) {
+	cfg, err := etcdconf.FromConfig(t.cluster, t.layout, t.self.Name)
 	if err != nil {
-		return etcdcluster.Restored{}, err
+		return etcdrestore.Restored{}, err
 	}
 	t.src.trial = true
 	p, err := t.prepare(ctx, cfg)
 	if err != nil {
-		return etcdcluster.Restored{}, err
+		return etcdrestore.Restored{}, err
 	}
 	t.announce()
 	fmt.Fprintln(t.env.stderr, "the backup is whole and fits; dry run: nothing was changed")
@@ -188,7 +190,7 @@ func (t *restoring) try(ctx context.Context) (etcdcluster.Restored, error) {
 
 // restoreBelow restores into the folder of a machine that does not run here. That machine is then
 // the only member.
-func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcdcluster.Restored, err error) {
+func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcdrestore.Restored, err error) {
 	if err := t.alone(ctx); err != nil {
 		return done, err
 	}
@@ -199,7 +201,7 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 	if on, err := t.mayRestore(c, fmt.Sprintf("Make %s the first master of %s in that state?", t.self.Name, t.cluster.Name)); !on || err != nil {
 		return done, err
 	}
-	cfg, err := etcdcluster.FromConfig(t.cluster, t.layout, t.self.Name)
+	cfg, err := etcdconf.FromConfig(t.cluster, t.layout, t.self.Name)
 	if err == nil {
 		err = os.MkdirAll(cfg.StateDir, 0o700)
 	}
@@ -219,10 +221,10 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 	if err := t.alone(ctx); err != nil { // reading may have taken a long time
 		return done, err
 	}
-	if err := etcdcluster.CheckStopped(cfg, "restore"); err != nil {
+	if err := etcdrestore.CheckStopped(cfg, "restore"); err != nil {
 		return done, err
 	}
-	own, _ := etcdcluster.ReadGeneration(cfg.StateDir) // an empty machine has none
+	own, _ := etcddata.ReadGeneration(cfg.StateDir) // an empty machine has none
 	if err := checkpoint.Begin(t.layout, own.ClusterID, t.src.id); err != nil {
 		return done, err
 	}
@@ -247,13 +249,13 @@ func (t *restoring) restoreBelow(ctx context.Context, c *cli.Context) (done etcd
 }
 
 // restoreHere restores on this machine, together with the other masters.
-func (t *restoring) restoreHere(ctx context.Context, c *cli.Context) (done etcdcluster.Restored, start *bootstrap.Result, err error) {
-	generations := func(ctx context.Context) []etcdcluster.Generation {
-		return etcdcluster.GenerationsIn(api.Generations(ctx, t.cluster, t.layout, t.self.Name))
+func (t *restoring) restoreHere(ctx context.Context, c *cli.Context) (done etcdrestore.Restored, start *bootstrap.Result, err error) {
+	generations := func(ctx context.Context) []etcddata.Generation {
+		return etcddata.GenerationsIn(api.Generations(ctx, t.cluster, t.layout, t.self.Name))
 	}
 	again := c.Bool("again")
-	if own, err := etcdcluster.ReadGeneration(t.layout.State()); err == nil && !again {
-		_, again = etcdcluster.Overtaken(own, generations(ctx)) // this machine was restored, but the others have been restored again since
+	if own, err := etcddata.ReadGeneration(t.layout.State()); err == nil && !again {
+		_, again = etcddata.Overtaken(own, generations(ctx)) // this machine was restored, but the others have been restored again since
 	}
 	there, err := bootstrap.Restored(t.layout, t.src.id, again)
 	if err != nil {
@@ -374,9 +376,9 @@ func (t *restoring) isMeant(arg string) error {
 	if named || arg != "" && !strings.Contains(arg, "://") {
 		return nil
 	}
-	own, err := etcdcluster.ReadGeneration(t.layout.State())
-	state, _ := etcdcluster.InspectData(t.layout.State(), t.layout.EtcdData())
-	if err != nil || own.Cause != etcdcluster.Restoring || time.Since(own.Began) > commandRepeated || own.ClusterID != t.src.manifest.EtcdID || state != etcdcluster.DataWhole {
+	own, err := etcddata.ReadGeneration(t.layout.State())
+	state, _ := etcddata.InspectData(t.layout.State(), t.layout.EtcdData())
+	if err != nil || own.Cause != etcddata.Restoring || time.Since(own.Began) > commandRepeated || own.ClusterID != t.src.manifest.EtcdID || state != etcddata.DataWhole {
 		return nil //nolint:nilerr // a machine without a generation is no member
 	}
 	place := ""

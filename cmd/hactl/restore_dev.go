@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 )
@@ -55,7 +55,7 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	if own, ok := files.Read(filepath.Join("/", cluster.APIServer.ExtraArgs["encryption-provider-config"])); ok { // dev takes none of the flags
 		src.secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own
 	}
-	test := func(ctx context.Context, p *etcdcluster.Prepared, c *config.Cluster, l layout.Layout) error {
+	test := func(ctx context.Context, p *etcdrestore.Prepared, c *config.Cluster, l layout.Layout) error {
 		return src.test(ctx, e, p, c, l, master.Disk{})
 	}
 	return &dev.Restore{Backup: src.id, Cluster: cluster, Secrets: src.secrets, Prepare: src.prepare, Test: test}, src.close, nil

@@ -14,7 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
@@ -27,7 +28,7 @@ func skipTestFlag() cli.Flag {
 }
 
 // prepare copies the source's data to this machine, and tests them with the files that it will have.
-func (t *restoring) prepare(ctx context.Context, cfg etcdcluster.Config) (*etcdcluster.Prepared, error) {
+func (t *restoring) prepare(ctx context.Context, cfg etcdconf.Config) (*etcdrestore.Prepared, error) {
 	p, err := t.src.prepare(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func (t *restoring) prepare(ctx context.Context, cfg etcdcluster.Config) (*etcdc
 
 // test tries the prepared data as the master l would run them, with the configuration c and the named
 // files in files. It discards the data if it fails.
-func (s *restoreSource) test(ctx context.Context, e *env, p *etcdcluster.Prepared, c *config.Cluster, l layout.Layout, files master.FileSource) error {
+func (s *restoreSource) test(ctx context.Context, e *env, p *etcdrestore.Prepared, c *config.Cluster, l layout.Layout, files master.FileSource) error {
 	if p.AuthDisabled {
 		warn(e, "etcd's own authentication is on in the data, without users for the control plane: it will be off in the restored cluster")
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -138,7 +138,7 @@ func rootOption(l layout.Layout) string {
 
 // listAside lists etcd's old data on this machine, and says which are which.
 func listAside(e *env, l layout.Layout) {
-	all := etcdcluster.ListAside(l.EtcdData())
+	all := etcdrestore.ListAside(l.EtcdData())
 	if len(all) > 0 {
 		fmt.Fprintln(e.stderr, "Old data, for --put-back, the last ones first:")
 	}

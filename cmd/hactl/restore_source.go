@@ -20,7 +20,9 @@ import (
 	"github.com/hactl/hactl/internal/backup/snapshot"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -128,7 +130,7 @@ func backupSourceOf(ctx context.Context, c *cli.Context, e *env, arg string, src
 	return &restoreSource{
 		name: name, id: strings.TrimSuffix(r.Manifest.Name(), ".tar.zst.age"), manifest: r.Manifest, files: r.Files, secrets: master.SecretsIn(r.Files),
 		database: func() (io.ReadCloser, error) { return piped(r.Snapshot), nil },
-		plain:    etcdcluster.StripHashUnchecked,
+		plain:    etcdrestore.StripHashUnchecked,
 		close:    func() { r.Close(); _ = src.Close() },
 	}, nil
 }
@@ -140,7 +142,7 @@ func piped(write func(io.Writer) error) io.ReadCloser {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		buffered := bufio.NewWriterSize(to, etcdcluster.ReadSize)
+		buffered := bufio.NewWriterSize(to, etcdrestore.ReadSize)
 		err := write(buffered)
 		if err == nil {
 			err = buffered.Flush()
@@ -200,25 +202,25 @@ func snapshotSource(name string, file *snapshot.File, folder, encryption string,
 		database: func() (io.ReadCloser, error) {
 			return piped(func(w io.Writer) error { _, err := io.Copy(w, file.Reader()); return err }), nil
 		},
-		plain: etcdcluster.StripHash,
+		plain: etcdrestore.StripHash,
 		close: func() { _ = file.Close() },
 	}, nil
 }
 
 // prepare copies the source's data to this machine, ready to be used.
-func (s *restoreSource) prepare(ctx context.Context, cfg etcdcluster.Config) (*etcdcluster.Prepared, error) {
+func (s *restoreSource) prepare(ctx context.Context, cfg etcdconf.Config) (*etcdrestore.Prepared, error) {
 	from, err := s.database()
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
 	defer context.AfterFunc(ctx, func() { _ = from.Close() })()
-	src := etcdcluster.Source{Database: s.plain(from), Size: s.manifest.Size, Cause: etcdcluster.Restoring, From: s.id, Trial: s.trial}
+	src := etcdrestore.Source{Database: s.plain(from), Size: s.manifest.Size, Cause: etcddata.Restoring, From: s.id, Trial: s.trial}
 	src.Unlabelled = master.CAElsewhereIn(s.secrets)
 	if s.manifest.EtcdID != "" {
 		src.Ancestors = []string{s.manifest.EtcdID}
 	}
-	p, err := etcdcluster.Prepare(cfg, src)
+	p, err := etcdrestore.Prepare(cfg, src)
 	if ctx.Err() != nil {
 		return nil, errors.Join(context.Cause(ctx), p.Discard())
 	}

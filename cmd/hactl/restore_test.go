@@ -28,6 +28,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
@@ -53,15 +56,15 @@ func newOnlyMaster(t *testing.T) onlyMaster {
 		t.Fatal(err)
 	}
 	cfg := m.member()
-	if err := etcdcluster.WriteIntent(cfg.StateDir, cfg.DataDir, etcdcluster.NewIntent("prod", "m1", []etcdcluster.Peer{{Name: "m1", URL: cfg.PeerURL}})); err != nil {
+	if err := etcddata.WriteIntent(cfg.StateDir, cfg.DataDir, etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: cfg.PeerURL}})); err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-func (m onlyMaster) member() etcdcluster.Config {
+func (m onlyMaster) member() etcdconf.Config {
 	m.Helper()
-	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, "m1")
+	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, "m1")
 	if err != nil {
 		m.Fatal(err)
 	}
@@ -86,7 +89,7 @@ func (m onlyMaster) run(do func(*clientv3.Client)) {
 	ctx, stop := context.WithCancel(m.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()
-	files := etcdcluster.ClientFiles(m.layout)
+	files := etcdconf.ClientFiles(m.layout)
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		m.Fatal(err)
@@ -163,7 +166,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	}
 	empty.run(func(cl *clientv3.Client) {
 		got, err := cl.Get(t.Context(), "/x/kept")
-		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" || got.Header.Revision < etcdcluster.RevisionRaise {
+		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" || got.Header.Revision < etcdrestore.RevisionRaise {
 			t.Errorf("restored: %v, %v", got, err)
 		}
 		if _, err := cl.Put(t.Context(), "/x/later", "after"); err != nil {
@@ -330,7 +333,7 @@ func (m onlyMaster) writeSecret() {
 	}
 	value := secretbox.Seal(make([]byte, 24), []byte(`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}}`), new([24]byte), (*[32]byte)(key))
 	cert := filepath.Join(m.layout.PKI(), "apiserver-etcd-client")
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: cert + ".crt", Key: cert + ".key", CA: etcdcluster.ClientFiles(m.layout).CA})
+	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: cert + ".crt", Key: cert + ".key", CA: etcdconf.ClientFiles(m.layout).CA})
 	if err != nil {
 		m.Fatal(err)
 	}
@@ -351,10 +354,10 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 		return backup.Manifest{Cluster: "prod", ID: "0123abcd", Made: time.Unix(revision, 0), Revision: revision}.Name()
 	}
 	id := func(revision int64) string { return strings.TrimSuffix(name(revision), ".tar.zst.age") }
-	in := etcdcluster.NewIntent("prod", "m1", []etcdcluster.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
-	in.State, in.MemberID, in.ClusterID = etcdcluster.Used, "1", "b"
-	restored := etcdcluster.Generation{Number: 2, ClusterID: "b", Cause: etcdcluster.Restoring, From: id(1), Began: time.Now()}
-	err := errors.Join(l.MkdirAll(), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in), restored.Save(l.State()))
+	in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
+	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "b"
+	restored := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, From: id(1), Began: time.Now()}
+	err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in), restored.Save(l.State()))
 	for _, file := range []string{"member/wal/0000000000000000-0000000000000000.wal", "member/snap/db"} {
 		err = errors.Join(err, atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), file), nil, 0o600, 0o700))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/master"
@@ -177,8 +177,8 @@ func ownMaster(l layout.Layout) (config.Master, *config.Cluster, error) {
 		return config.Master{}, nil, exitcode.Errorf(exitcode.Refused, "this machine is a spare, ready to become a master").
 			WithHint("to make it a worker instead: hactl reset; then run the same command again")
 	}
-	intent, err := etcdcluster.ReadIntent(l.State())
-	if errors.Is(err, fs.ErrNotExist) || err == nil && intent.State == etcdcluster.Removed {
+	intent, err := etcddata.ReadIntent(l.State())
+	if errors.Is(err, fs.ErrNotExist) || err == nil && intent.State == etcddata.Removed {
 		return config.Master{}, nil, nil
 	}
 	if err != nil {

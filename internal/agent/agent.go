@@ -24,7 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/gossip"
@@ -221,12 +221,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	server, err := api.New(api.Config{
 		Listener: tcp, TLS: tlsConfig, Masters: a.masterAddresses(), Local: local, Node: a.node, Health: endpoints,
 		Master: a.self.Name, Watchdog: a.watchdog,
-		Holding: func(context.Context) (etcdcluster.Holding, error) {
-			return etcdcluster.ReadHolding(a.cfg.Layout.State(), a.cfg.Layout.EtcdData()), nil
+		Holding: func(context.Context) (etcddata.Holding, error) {
+			return etcddata.ReadHolding(a.cfg.Layout.State(), a.cfg.Layout.EtcdData()), nil
 		},
 		Generation: a.generation,
 		History:    a.history,
-		Discard:    func(d etcdcluster.Discard) error { return d.Order(a.cfg.Layout.State()) },
+		Discard:    func(d etcddata.Discard) error { return d.Order(a.cfg.Layout.State()) },
 		Handlers:   a.handlers(),
 		Shown:      shown,
 		ReadersCA:  readersCA,

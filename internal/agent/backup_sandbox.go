@@ -8,7 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -37,13 +37,13 @@ func backupSandbox(command string, c *config.Cluster, l layout.Layout) (systemd.
 	hide := []string{"/run/dbus", "/run/systemd/private", l.Run(), l.Logs(), filepath.Dir(l.BackendsFile())}
 	switch command {
 	case "save":
-		needs = append(needs, etcdcluster.ClientFiles(l).Key)
+		needs = append(needs, etcdconf.ClientFiles(l).Key)
 		for _, name := range pki.SharedFiles() {
 			needs = append(needs, filepath.Join(l.PKI(), filepath.FromSlash(name)))
 		}
 		hide = append(hide, l.Rehearsal())
 	case "copy":
-		box.ReadWrite, needs = nil, append(needs, etcdcluster.ClientFiles(l).Key)
+		box.ReadWrite, needs = nil, append(needs, etcdconf.ClientFiles(l).Key)
 		hide = append(hide, l.Rehearsal(), l.Under(c.Token.File), kube.EncryptionFile(l))
 	default:
 		box.ReadWrite, box.Memory = nil, l.RehearsalInMemory()

@@ -12,7 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -38,11 +38,11 @@ const (
 // and only then gives it the certificate of the new generation.
 func (a *Agent) followExchanges(ctx context.Context) error {
 	state := a.cfg.Layout.State()
-	var handled etcdcluster.Exchange
+	var handled etcddata.Exchange
 	label := ""
 	return runEvery(ctx, exchangeEvery, func(ctx context.Context) error {
-		g, unknown := etcdcluster.ReadGeneration(state)
-		if e, ok := etcdcluster.LastExchange(state); ok && e != handled {
+		g, unknown := etcddata.ReadGeneration(state)
+		if e, ok := etcddata.LastExchange(state); ok && e != handled {
 			ctx, cancel := context.WithTimeout(ctx, restartWithin)
 			defer cancel()
 			restarted, err := master.DropCache(ctx, a.cfg.Manager, e)

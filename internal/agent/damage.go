@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -22,7 +22,7 @@ func (r *rejoiner) settleAlarm(ctx context.Context) error {
 	}
 	raised, ended, err := r.admin.SettleCorrupt(ctx)
 	r.settled = time.Now()
-	report := func(action, why string, alarms []etcdcluster.Alarm) {
+	report := func(action, why string, alarms []etcdadmin.Alarm) {
 		for _, a := range alarms {
 			r.record(event.Event{Source: sourceMembership, Unit: master.Etcd, Action: action, Reason: why, Result: "ok", Detail: a.Kind + " of " + a.Cause()})
 		}

@@ -16,6 +16,9 @@ import (
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status/event"
@@ -25,7 +28,7 @@ import (
 // memberUnit runs a real member in this process, in place of the unit hactl-etcd.
 type memberUnit struct {
 	units.Manager
-	cfg   etcdcluster.Config
+	cfg   etcdconf.Config
 	stop  context.CancelFunc
 	ended chan error
 }
@@ -57,15 +60,15 @@ func (u *memberUnit) Stop(_ context.Context, unit string) error {
 func startRejoiners(t *testing.T, n int) []*rejoiner {
 	t.Helper()
 	var rs []*rejoiner
-	var peers []etcdcluster.Peer
+	var peers []etcddata.Peer
 	var endpoints []string
 	for i := range n {
 		address, dir := etcdtest.Address(t), t.TempDir()
-		cfg := etcdcluster.Config{
+		cfg := etcdconf.Config{
 			Name: fmt.Sprint("m", i+1), Cluster: "prod", StateDir: dir, DataDir: filepath.Join(dir, "etcd"),
 			ClientURL: "http://" + address + ":2379", PeerURL: "http://" + address + ":2380", NoFsync: true,
 		}
-		peers, endpoints = append(peers, etcdcluster.Peer{Name: cfg.Name, URL: cfg.PeerURL}), append(endpoints, cfg.ClientURL)
+		peers, endpoints = append(peers, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}), append(endpoints, cfg.ClientURL)
 		self, err := clientv3.New(clientv3.Config{Endpoints: []string{cfg.ClientURL}, Logger: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
@@ -73,13 +76,13 @@ func startRejoiners(t *testing.T, n int) []*rejoiner {
 		t.Cleanup(func() { _ = self.Close() })
 		rs = append(rs, &rejoiner{
 			cluster: config.Default(), etcd: cfg, self: self, manager: &memberUnit{cfg: cfg}, log: logging.Discard(),
-			generations: func(context.Context) []etcdcluster.ReportedGeneration { return nil },
+			generations: func(context.Context) []etcddata.ReportedGeneration { return nil },
 			record:      func(e event.Event) { t.Logf("%s: %s: %s; %s", cfg.Name, e.Action, e.Reason, e.Detail) },
 		})
 	}
 	for _, r := range rs {
-		r.admin = etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: endpoints})
-		err := etcdcluster.WriteIntent(r.etcd.StateDir, r.etcd.DataDir, etcdcluster.NewIntent("prod", r.etcd.Name, peers))
+		r.admin = etcdadmin.New(etcdadmin.Config{Endpoints: endpoints})
+		err := etcddata.WriteIntent(r.etcd.StateDir, r.etcd.DataDir, etcddata.NewIntent("prod", r.etcd.Name, peers))
 		if err = errors.Join(err, r.manager.Start(t.Context(), master.Etcd)); err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +131,7 @@ func TestAgentsRepairDamage(t *testing.T) {
 				return errors.Join(append(errs, promoteAndRead(t, rs))...)
 			})
 			for i, r := range rs {
-				if replaced := etcdcluster.RebuiltSince(r.etcd, time.Time{}); replaced != (i < c.damaged) {
+				if replaced := etcdadmin.RebuiltSince(r.etcd, time.Time{}); replaced != (i < c.damaged) {
 					t.Errorf("%s was replaced: %v", r.etcd.Name, replaced)
 				}
 			}
@@ -155,8 +158,8 @@ func promoteAndRead(t *testing.T, rs []*rejoiner) error {
 	if step, due := new(learnerRules).next(ms, heardOf(ms), time.Now()); due {
 		_, err = rs[0].admin.Do(ctx, step)
 	}
-	if healthy, _ := etcdcluster.Voters(ms); err != nil || healthy < len(rs) {
-		return errors.Join(err, fmt.Errorf("%d healthy voters; alarms: %v", healthy, etcdcluster.Alarms(ms)))
+	if healthy, _ := etcdadmin.Voters(ms); err != nil || healthy < len(rs) {
+		return errors.Join(err, fmt.Errorf("%d healthy voters; alarms: %v", healthy, etcdadmin.Alarms(ms)))
 	}
 	for _, r := range rs {
 		short, cancel := context.WithTimeout(ctx, 2*time.Second) // the member may have just stopped
@@ -172,7 +175,7 @@ func promoteAndRead(t *testing.T, rs []*rejoiner) error {
 	return put(t, rs[0].self, "other", "v")
 }
 
-func heardOf(ms []etcdcluster.MemberStatus) map[string]bool {
+func heardOf(ms []etcdadmin.MemberStatus) map[string]bool {
 	heard := map[string]bool{}
 	for _, m := range ms {
 		heard[m.IDText] = m.Reachable

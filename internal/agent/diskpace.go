@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/mesh/gossip"
 )
@@ -53,7 +53,7 @@ func steps(d time.Duration) int64 {
 // more check.
 func (d *diskPace) leading(v upkeep.View, now time.Time) upkeep.Leading {
 	own := v.Own()
-	if own == nil || own.Role != etcdcluster.Leader {
+	if own == nil || own.Role != etcdadmin.Leader {
 		d.leads, d.slowChecks = time.Time{}, 0
 		return upkeep.Leading{}
 	}
@@ -62,8 +62,8 @@ func (d *diskPace) leading(v upkeep.View, now time.Time) upkeep.Leading {
 	}
 	l := upkeep.Leading{Own: upkeep.Disk{Member: own.Name, Sync: d.now}, Since: now.Sub(d.leads)}
 	for _, o := range d.others() {
-		if slices.ContainsFunc(v.Members, func(m etcdcluster.MemberStatus) bool {
-			return m.Name == o.Member && m.Role == etcdcluster.Voter && m.Healthy()
+		if slices.ContainsFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
+			return m.Name == o.Member && m.Role == etcdadmin.Voter && m.Healthy()
 		}) {
 			l.Others = append(l.Others, o)
 		}

@@ -19,7 +19,8 @@ import (
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -51,8 +52,8 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 		return clientv3.New(clientv3.Config{
 			Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop(),
 			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
-			DialOptions: append(etcdcluster.Pin(l.State()).DialOptions(),
-				grpc.WithStaticConnWindowSize(etcdcluster.Window), grpc.WithStaticStreamWindowSize(etcdcluster.Window),
+			DialOptions: append(etcddata.Pin(l.State()).DialOptions(),
+				grpc.WithStaticConnWindowSize(etcdconf.Window), grpc.WithStaticStreamWindowSize(etcdconf.Window),
 				grpc.WithIdleTimeout(0),
 				// By itself, gRPC would wait for up to two minutes before it tries a member again.
 				grpc.WithConnectParams(grpc.ConnectParams{

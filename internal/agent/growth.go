@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -31,9 +31,9 @@ const (
 type growth struct {
 	file     string
 	samples  []upkeep.Sample
-	usage    []etcdcluster.Usage
+	usage    []etcdadmin.Usage
 	counted  time.Time
-	history  []etcdcluster.Usage                // what filled the database when it was last full of old revisions; nil: it was full of current data
+	history  []etcdadmin.Usage                  // what filled the database when it was last full of old revisions; nil: it was full of current data
 	reported atomic.Pointer[status.WatchNotice] // nil: nothing to report, or another master reports it
 	fullIn   atomic.Int64                       // the time in which the database will be full, in ns; 0: unknown
 }
@@ -78,7 +78,7 @@ func (k *keeper) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
 	o, _ := upkeep.Forecast(g.samples, self.DBQuota)
 	g.fullIn.Store(int64(o.FullIn))
 	var n *status.WatchNotice
-	if self.Role == etcdcluster.Leader { // only one master reports
+	if self.Role == etcdadmin.Leader { // only one master reports
 		n = g.notice(o, full)
 	}
 	if was := g.reported.Load(); n != nil && was != nil && was.Code == n.Code {
@@ -112,7 +112,7 @@ func (g *growth) notice(o upkeep.Outlook, full bool) *status.WatchNotice {
 }
 
 // recordHistory records what the history of a full member consists of, if history is what fills it.
-func (k *keeper) recordHistory(ctx context.Context, self etcdcluster.MemberStatus) {
+func (k *keeper) recordHistory(ctx context.Context, self etcdadmin.MemberStatus) {
 	data := int64(0)
 	for _, u := range k.growth.usage {
 		data += u.Bytes
@@ -145,7 +145,7 @@ func (g *growth) cause() string {
 }
 
 // since returns how much a kind of objects has grown since the first sample of the last day.
-func (g *growth) since(u etcdcluster.Usage) string {
+func (g *growth) since(u etcdadmin.Usage) string {
 	for _, s := range g.samples {
 		was, known := s.Largest[u.Kind]
 		if ago := g.counted.Sub(s.Time); ago > 24*time.Hour || ago <= 0 || !known || u.Bytes < was+was/10 {

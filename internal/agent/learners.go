@@ -15,7 +15,9 @@ import (
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -36,19 +38,19 @@ const (
 type learners struct {
 	self   *clientv3.Client // connected to this master's member
 	exist  func() bool      // reports whether that knows of a learner
-	admin  *etcdcluster.Admin
+	admin  *etcdadmin.Admin
 	tls    *tls.Config
 	logger *slog.Logger
 	learnerRules
 }
 
 func newLearners(c *config.Cluster, l layout.Layout, etcd *etcdAccess, logger *slog.Logger) (*learners, error) {
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return nil, err
 	}
-	admin := etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: logger})
+	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: logger})
 	return &learners{self: etcd.members[etcd.own], exist: etcd.learner.Load, admin: admin, tls: tlsConfig, logger: logger}, nil
 }
 
@@ -89,7 +91,7 @@ func (l *learners) check(ctx context.Context) error {
 		return nil
 	}
 	_, err = l.admin.Do(ctx, s)
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) || errors.Is(err, context.DeadlineExceeded) {
 		return nil // the next check will see what has changed
 	}
@@ -118,10 +120,10 @@ func (l *learners) leads(ctx context.Context) (bool, error) {
 
 // answering returns the learners that answer in any way. One that fetches a snapshot may not serve
 // clients for a long time, but its process still accepts connections from its peers.
-func (l *learners) answering(ctx context.Context, ms []etcdcluster.MemberStatus) map[string]bool {
+func (l *learners) answering(ctx context.Context, ms []etcdadmin.MemberStatus) map[string]bool {
 	heard := map[string]bool{}
 	for _, m := range ms {
-		if m.Role == etcdcluster.Learner && m.IDText != "" {
+		if m.Role == etcdadmin.Learner && m.IDText != "" {
 			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.tls) })
 		}
 	}
@@ -157,14 +159,14 @@ func (n *learnerRules) forget() { n.since = nil }
 
 // next returns the step that is due now; false: none is. heard are the learners that answer, even
 // if only to their peers.
-func (n *learnerRules) next(ms []etcdcluster.MemberStatus, heard map[string]bool, now time.Time) (etcdcluster.Step, bool) {
+func (n *learnerRules) next(ms []etcdadmin.MemberStatus, heard map[string]bool, now time.Time) (etcdadmin.Step, bool) {
 	waiting := map[string]time.Time{}
 	defer func() { n.since = waiting }()
 	for _, m := range ms {
-		if m.Role != etcdcluster.Learner || m.IDText == "" || m.Unlisted {
+		if m.Role != etcdadmin.Learner || m.IDText == "" || m.Unlisted {
 			continue
 		}
-		s := etcdcluster.Step{Peer: etcdcluster.Peer{Name: m.Name}, ID: m.IDText}
+		s := etcdadmin.Step{Peer: etcddata.Peer{Name: m.Name}, ID: m.IDText}
 		if len(m.PeerURLs) > 0 {
 			s.Peer.URL = m.PeerURLs[0]
 		}
@@ -177,16 +179,16 @@ func (n *learnerRules) next(ms []etcdcluster.MemberStatus, heard map[string]bool
 			if now.Sub(first) < learnerDeadline {
 				continue
 			}
-			s.Kind, s.Why = etcdcluster.Remove, fmt.Sprintf("it was added and has not started for %v", learnerDeadline)
+			s.Kind, s.Why = etcdadmin.Remove, fmt.Sprintf("it was added and has not started for %v", learnerDeadline)
 			if m.Name != "" {
 				s.Why = fmt.Sprintf("it has not answered for %v, and keeps others from joining", learnerDeadline)
 			}
 			return s, true
 		}
-		s.Kind, s.Why = etcdcluster.Promote, "it has caught up"
-		if etcdcluster.Guard(ms, s) == nil {
+		s.Kind, s.Why = etcdadmin.Promote, "it has caught up"
+		if etcdadmin.Guard(ms, s) == nil {
 			return s, true
 		}
 	}
-	return etcdcluster.Step{}, false
+	return etcdadmin.Step{}, false
 }

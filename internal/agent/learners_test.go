@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
 func TestLearnersArePromotedOrRemoved(t *testing.T) {
-	lead := etcdcluster.MemberStatus{Name: "m1", IDText: "a", Role: etcdcluster.Leader, Reachable: true, LeaderID: "a", Index: 5000, Applied: 5000, PeerURLs: []string{"https://10.0.0.1:2380"}}
-	unstarted := etcdcluster.MemberStatus{IDText: "b", Role: etcdcluster.Learner, PeerURLs: []string{"https://10.0.0.2:2380"}}
-	behind := etcdcluster.MemberStatus{Name: "m2", IDText: "b", Role: etcdcluster.Learner, Reachable: true, LeaderID: "a", Index: 5000, Applied: 10}
+	lead := etcdadmin.MemberStatus{Name: "m1", IDText: "a", Role: etcdadmin.Leader, Reachable: true, LeaderID: "a", Index: 5000, Applied: 5000, PeerURLs: []string{"https://10.0.0.1:2380"}}
+	unstarted := etcdadmin.MemberStatus{IDText: "b", Role: etcdadmin.Learner, PeerURLs: []string{"https://10.0.0.2:2380"}}
+	behind := etcdadmin.MemberStatus{Name: "m2", IDText: "b", Role: etcdadmin.Learner, Reachable: true, LeaderID: "a", Index: 5000, Applied: 10}
 	caughtUp := behind
 	caughtUp.Applied = 4900
 	down := caughtUp
@@ -20,9 +20,9 @@ func TestLearnersArePromotedOrRemoved(t *testing.T) {
 	start := time.Unix(1000, 0)
 
 	var n learnerRules
-	expect := func(after time.Duration, learner etcdcluster.MemberStatus, heard bool, want etcdcluster.StepKind) {
+	expect := func(after time.Duration, learner etcdadmin.MemberStatus, heard bool, want etcdadmin.StepKind) {
 		t.Helper()
-		s, do := n.next([]etcdcluster.MemberStatus{lead, learner}, map[string]bool{"b": heard}, start.Add(after))
+		s, do := n.next([]etcdadmin.MemberStatus{lead, learner}, map[string]bool{"b": heard}, start.Add(after))
 		if do != (want != "") || s.Kind != want || (do && s.ID != "b") {
 			t.Errorf("after %v: %v %v, want %q about b", after, do, s, want)
 		}
@@ -30,21 +30,21 @@ func TestLearnersArePromotedOrRemoved(t *testing.T) {
 	const silent, heard = false, true
 	expect(0, unstarted, silent, "")
 	expect(learnerDeadline-time.Second, unstarted, silent, "")
-	expect(learnerDeadline, unstarted, silent, etcdcluster.Remove)
+	expect(learnerDeadline, unstarted, silent, etcdadmin.Remove)
 
 	// A learner that answers gets all the time that it needs, even if only its peers can reach it
 	// because it fetches a snapshot.
 	expect(learnerDeadline, behind, heard, "")
 	expect(3*learnerDeadline, unstarted, heard, "")
 	expect(5*learnerDeadline, down, heard, "")
-	expect(5*learnerDeadline, caughtUp, heard, etcdcluster.Promote)
+	expect(5*learnerDeadline, caughtUp, heard, etcdadmin.Promote)
 
 	// A learner that ran but is gone is removed after the deadline, counted from its last answer.
 	expect(6*learnerDeadline, down, silent, "")
 	expect(7*learnerDeadline-time.Second, down, heard, "")
 	expect(7*learnerDeadline, down, silent, "")
 	expect(8*learnerDeadline-time.Second, down, silent, "")
-	expect(8*learnerDeadline, down, silent, etcdcluster.Remove)
+	expect(8*learnerDeadline, down, silent, etcdadmin.Remove)
 
 	// The same holds for one that a new leader sees for the first time.
 	n.forget()

@@ -16,7 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -50,11 +50,11 @@ func TestOnlyAMarkedHostReboots(t *testing.T) {
 func TestARemovedMachineIsNotMarked(t *testing.T) {
 	dir, units := t.TempDir(), []watchdog.TargetStatus{{Unit: "hactl-etcd", Action: watchdog.Action{Kind: watchdog.Hold, Reason: watchdog.Crashing}}}
 	for _, c := range []struct {
-		state etcdcluster.State
+		state etcddata.State
 		want  int
-	}{{"", 1}, {etcdcluster.Used, 1}, {etcdcluster.Removed, 0}} {
+	}{{"", 1}, {etcddata.Used, 1}, {etcddata.Removed, 0}} {
 		if c.state != "" {
-			in := etcdcluster.NewIntent("prod", "m1", []etcdcluster.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
+			in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
 			in.State, in.MemberID, in.ClusterID = c.state, "a", "b"
 			text, err := json.Marshal(in)
 			if err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/watchdog"
 )
@@ -49,10 +49,10 @@ func (a *etcdAccess) withoutOurs(ctx context.Context, ours int) error {
 	}
 	soon, cancel := context.WithTimeout(ctx, othersSoon)
 	defer cancel()
-	if ok, _, _ := etcdcluster.Spares(etcdcluster.Observe(soon, urls, a.tls), urls[ours]); ok {
+	if ok, _, _ := etcdadmin.QuorumWithout(etcdadmin.Observe(soon, urls, a.tls), urls[ours]); ok {
 		return nil
 	}
-	if ok, well, all := etcdcluster.Spares(etcdcluster.Observe(ctx, urls, a.tls), urls[ours]); !ok {
+	if ok, well, all := etcdadmin.QuorumWithout(etcdadmin.Observe(ctx, urls, a.tls), urls[ours]); !ok {
 		return fmt.Errorf("only %d of the other members work, of %d voters in total", well, all)
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status/collect"
@@ -64,7 +64,7 @@ func (o *outsider) step(ctx context.Context, now time.Time) bool {
 		return o.out
 	}
 	o.asked = now
-	in, err := etcdcluster.ReadIntent(o.layout.State())
+	in, err := etcddata.ReadIntent(o.layout.State())
 	if err != nil || in.MemberID == "" {
 		return o.out
 	}
@@ -77,7 +77,7 @@ func (o *outsider) step(ctx context.Context, now time.Time) bool {
 	known := collect.ReadOutside(o.layout)
 	sight := outsideSight{
 		foreign: fmt.Sprintf("%x", list.Header.GetClusterId()) != in.ClusterID,
-		removed: in.State == etcdcluster.Removed,
+		removed: in.State == etcddata.Removed,
 		stopped: o.out || known.Why != "",
 	}
 	var names []string

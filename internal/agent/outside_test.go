@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
@@ -98,29 +98,29 @@ func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *
 	for _, tt := range []struct {
 		what            string
 		member, cluster string
-		state           etcdcluster.State
+		state           etcddata.State
 		after           time.Duration
 		restart, out    bool
 		did             []string
 	}{
-		{"a member", member, ours, etcdcluster.Used, time.Minute, false, false, nil},
-		{"another cluster answers", "a", "b", etcdcluster.Used, time.Hour, false, false, nil},
-		{"another cluster answers, for long", "a", "b", etcdcluster.Used, time.Hour, false, false, nil},
-		{"missing for a moment", "a", ours, etcdcluster.Used, 2 * time.Second, false, false, nil},
-		{"replaced", member, ours, etcdcluster.Used, 2 * time.Second, false, false, nil},
-		{"missing again", "a", ours, etcdcluster.Used, 40 * time.Second, false, false, nil},
-		{"missing for long", "a", ours, etcdcluster.Used, outsideAfter, false, true, stopped},
-		{"still, after a restart of the agent", "a", ours, etcdcluster.Used, 2 * time.Second, true, true, nil},
-		{"a member again", member, ours, etcdcluster.Used, 2 * time.Second, true, false, started},
-		{"switched on after it was replaced", "a", ours, etcdcluster.Used, 2 * time.Second, true, false, nil},
-		{"still none since then", "a", ours, etcdcluster.Used, outsideAtStart, false, true, stopped},
-		{"a member once more", member, ours, etcdcluster.Used, 2 * time.Second, false, false, started},
-		{"a copy of the member's disk", member, ours, etcdcluster.Used, 2 * time.Second, false, false, nil},
-		{"a copy, for long", member, ours, etcdcluster.Used, outsideAfter, false, true, stopped},
-		{"the member itself", member, ours, etcdcluster.Used, 2 * time.Second, false, false, started},
-		{"its own member heard of the removal", "a", ours, etcdcluster.Removed, 2 * time.Second, false, true, stopped},
+		{"a member", member, ours, etcddata.Used, time.Minute, false, false, nil},
+		{"another cluster answers", "a", "b", etcddata.Used, time.Hour, false, false, nil},
+		{"another cluster answers, for long", "a", "b", etcddata.Used, time.Hour, false, false, nil},
+		{"missing for a moment", "a", ours, etcddata.Used, 2 * time.Second, false, false, nil},
+		{"replaced", member, ours, etcddata.Used, 2 * time.Second, false, false, nil},
+		{"missing again", "a", ours, etcddata.Used, 40 * time.Second, false, false, nil},
+		{"missing for long", "a", ours, etcddata.Used, outsideAfter, false, true, stopped},
+		{"still, after a restart of the agent", "a", ours, etcddata.Used, 2 * time.Second, true, true, nil},
+		{"a member again", member, ours, etcddata.Used, 2 * time.Second, true, false, started},
+		{"switched on after it was replaced", "a", ours, etcddata.Used, 2 * time.Second, true, false, nil},
+		{"still none since then", "a", ours, etcddata.Used, outsideAtStart, false, true, stopped},
+		{"a member once more", member, ours, etcddata.Used, 2 * time.Second, false, false, started},
+		{"a copy of the member's disk", member, ours, etcddata.Used, 2 * time.Second, false, false, nil},
+		{"a copy, for long", member, ours, etcddata.Used, outsideAfter, false, true, stopped},
+		{"the member itself", member, ours, etcddata.Used, 2 * time.Second, false, false, started},
+		{"its own member heard of the removal", "a", ours, etcddata.Removed, 2 * time.Second, false, true, stopped},
 	} {
-		in := etcdcluster.NewIntent("prod", "m1", []etcdcluster.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
+		in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
 		in.State, in.MemberID, in.ClusterID = tt.state, tt.member, tt.cluster
 		text, err := json.Marshal(in)
 		if err == nil {

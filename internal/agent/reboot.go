@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
@@ -48,7 +48,7 @@ func unlessRemoved(stateDir string, units []watchdog.TargetStatus) []watchdog.Ta
 	if !slices.ContainsFunc(units, func(u watchdog.TargetStatus) bool { return u.Action.Kind != watchdog.None }) {
 		return units
 	}
-	if in, err := etcdcluster.ReadIntent(stateDir); err == nil && in.State == etcdcluster.Removed {
+	if in, err := etcddata.ReadIntent(stateDir); err == nil && in.State == etcddata.Removed {
 		return nil
 	}
 	return units

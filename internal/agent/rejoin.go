@@ -14,7 +14,9 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -40,11 +42,11 @@ const (
 // kept. It first asks the other masters, and never risks the cluster's quorum.
 type rejoiner struct {
 	cluster     *config.Cluster
-	etcd        etcdcluster.Config
-	self        *clientv3.Client                                  // connected to this master's member
-	admin       *etcdcluster.Admin                                // for the other members
-	adminOf     func(func(config.Master) bool) *etcdcluster.Admin // for some of the other members
-	generations func(ctx context.Context) []etcdcluster.ReportedGeneration
+	etcd        etcdconf.Config
+	self        *clientv3.Client                                // connected to this master's member
+	admin       *etcdadmin.Admin                                // for the other members
+	adminOf     func(func(config.Master) bool) *etcdadmin.Admin // for some of the other members
+	generations func(ctx context.Context) []etcddata.ReportedGeneration
 	master      config.Master // this master, according to its own configuration
 	manager     units.Manager
 	record      func(event.Event)
@@ -61,23 +63,23 @@ type rejoiner struct {
 }
 
 func (a *Agent) newRejoiner() (*rejoiner, error) {
-	cfg, err := etcdcluster.FromConfig(a.cfg.Cluster, a.cfg.Layout, a.self.Name)
+	cfg, err := etcdconf.FromConfig(a.cfg.Cluster, a.cfg.Layout, a.self.Name)
 	if err != nil {
 		return nil, err
 	}
-	adminOf := func(which func(config.Master) bool) *etcdcluster.Admin {
+	adminOf := func(which func(config.Master) bool) *etcdadmin.Admin {
 		var endpoints []string
 		for _, m := range a.cfg.Cluster.Masters {
 			if m.Name != a.self.Name && which(m) {
 				endpoints = append(endpoints, m.EtcdClientURL())
 			}
 		}
-		return etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: endpoints, TLS: a.etcd.tls, Logger: a.cfg.Logger})
+		return etcdadmin.New(etcdadmin.Config{Endpoints: endpoints, TLS: a.etcd.tls, Logger: a.cfg.Logger})
 	}
 	return &rejoiner{
 		cluster: a.cfg.Cluster, etcd: cfg, self: a.etcd.members[a.index()], master: a.self,
 		admin: adminOf(func(config.Master) bool { return true }), adminOf: adminOf,
-		generations: func(ctx context.Context) []etcdcluster.ReportedGeneration {
+		generations: func(ctx context.Context) []etcddata.ReportedGeneration {
 			return api.Generations(ctx, a.cfg.Cluster, a.cfg.Layout, a.self.Name)
 		},
 		manager: a.cfg.Manager, record: a.events.Record, log: a.cfg.Logger,
@@ -85,13 +87,13 @@ func (a *Agent) newRejoiner() (*rejoiner, error) {
 }
 
 // generation returns the answer to GET /v1/generation.
-func (a *Agent) generation(context.Context) (etcdcluster.ReportedGeneration, error) {
-	g, err := etcdcluster.ReadGeneration(a.cfg.Layout.State())
+func (a *Agent) generation(context.Context) (etcddata.ReportedGeneration, error) {
+	g, err := etcddata.ReadGeneration(a.cfg.Layout.State())
 	masters := map[string]string{}
 	for _, m := range a.cfg.Cluster.Masters {
 		masters[m.Name] = m.Address
 	}
-	return etcdcluster.ReportedGeneration{Generation: g, Masters: masters}, err
+	return etcddata.ReportedGeneration{Generation: g, Masters: masters}, err
 }
 
 // Run checks until ctx ends.
@@ -123,7 +125,7 @@ func (r *rejoiner) check(ctx context.Context) error {
 	}
 	if do && r.cluster.HasSpares() {
 		ms, err := r.others(s).Members(ctx)
-		if err != nil || etcdcluster.Replaced(ms, r.cluster, r.etcd.Name) {
+		if err != nil || etcdadmin.Replaced(ms, r.cluster, r.etcd.Name) {
 			r.why.Store(nil)
 			return err // a spare has replaced it: it stays outside
 		}
@@ -142,18 +144,18 @@ func (r *rejoiner) check(ctx context.Context) error {
 				return fmt.Errorf("start the member again: %w", err)
 			}
 		}
-		return etcdcluster.EndRejoin(r.etcd.StateDir)
+		return etcddata.EndRejoin(r.etcd.StateDir)
 	}
 	shown := why
 	if s.keep != nil {
-		shown += "; if that cluster is lost, cancel this on " + r.master.Name + ": " + etcdcluster.CancelDiscard(r.etcd.StateDir)
+		shown += "; if that cluster is lost, cancel this on " + r.master.Name + ": " + etcddata.CancelDiscard(r.etcd.StateDir)
 	}
 	r.why.Store(&shown)
 	return r.rejoin(ctx, why, s)
 }
 
 // others returns a client for the members of the cluster that this member should join.
-func (r *rejoiner) others(s situation) *etcdcluster.Admin {
+func (r *rejoiner) others(s situation) *etcdadmin.Admin {
 	if s.keep != nil {
 		return r.adminOf(func(m config.Master) bool { return slices.Contains(s.keep, m.Name) })
 	}
@@ -190,7 +192,7 @@ type situation struct {
 	keep        []string // the masters whose data a person has chosen instead of its own; nil: none
 	// overtaken is the newer generation of the cluster in which other masters are; nil: there is
 	// none.
-	overtaken      *etcdcluster.Generation
+	overtaken      *etcddata.Generation
 	mastersIn      []string // the masters that report to be in it
 	unnamed        string   // one of them whose configuration has no master with this name and address
 	hasLaterWrites bool     // the member served when that generation began, and has writes that it lacks
@@ -230,7 +232,7 @@ func (s situation) needsRebuild() (why string, do bool) {
 			return why + "; but it has later writes", false
 		}
 		// A restore goes back in time on purpose, and asks the user of each master.
-		return why, s.overtaken.Cause == etcdcluster.Recovering
+		return why, s.overtaken.Cause == etcddata.Recovering
 	case s.rolledBack != "" && s.spared:
 		return s.rolledBack, true
 	case s.fault != "" && s.spared:
@@ -255,42 +257,42 @@ func (s situation) userAction(master string) string {
 }
 
 func (r *rejoiner) situation(ctx context.Context) situation {
-	s := situation{away: !etcdcluster.OwnsAddress(r.etcd), interrupted: etcdcluster.Rejoining(r.etcd.StateDir)}
+	s := situation{away: !etcdconf.OwnsAddress(r.etcd), interrupted: etcddata.Rejoining(r.etcd.StateDir)}
 	s.manual = !r.etcd.Uses(config.AutoRebuild)
 	asked, cancel := context.WithTimeout(ctx, markTimeout)
 	st, err := statusOf(asked, r.self)
 	cancel()
 	s.serves = err == nil && st.Leader != 0
-	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdcluster.Corrupt) })
-	s.keep = etcdcluster.Discarded(r.etcd.StateDir)
+	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdadmin.Corrupt) })
+	s.keep = etcddata.Discarded(r.etcd.StateDir)
 	if s.away || s.keep != nil || s.serves && !s.alarmed {
 		return s
 	}
-	in, err := etcdcluster.ReadIntent(r.etcd.StateDir)
+	in, err := etcddata.ReadIntent(r.etcd.StateDir)
 	if err != nil || in.ClusterID == "" {
 		return s // it was never a member
 	}
 	if !s.serves {
-		own, err := etcdcluster.ReadGeneration(r.etcd.StateDir)
+		own, err := etcddata.ReadGeneration(r.etcd.StateDir)
 		if err != nil {
 			return s
 		}
 		reported := r.generations(ctx)
-		if g, ok := etcdcluster.Overtaken(own, etcdcluster.GenerationsIn(reported)); ok {
+		if g, ok := etcddata.Overtaken(own, etcddata.GenerationsIn(reported)); ok {
 			s.overtaken = &g
 			s.mastersIn, s.unnamed = r.mastersOf(g, reported)
-			s.hasLaterWrites = !etcdcluster.Yields(r.etcd.StateDir, r.etcd.DataDir, g)
+			s.hasLaterWrites = !etcddata.Yields(r.etcd.StateDir, r.etcd.DataDir, g)
 			return s
 		}
 		if s.interrupted == "" {
-			if etcdcluster.Diverged(r.etcd.StateDir) != "" {
+			if etcddata.Diverged(r.etcd.StateDir) != "" {
 				return s // it has the only copy of some writes
 			}
 			if s.rolledBack, s.spared = r.rolledBack(ctx, in); s.rolledBack != "" {
 				return s
 			}
 		}
-		if s.fault = etcdcluster.Fault(r.etcd.StateDir); s.fault == "" && s.interrupted == "" {
+		if s.fault = etcddata.Fault(r.etcd.StateDir); s.fault == "" && s.interrupted == "" {
 			return s
 		}
 	}
@@ -298,8 +300,8 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 	if err != nil {
 		return s
 	}
-	s.corrupt, s.spared = etcdcluster.MayRebuild(ms, in.MemberID, r.etcd.PeerURL)
-	s.canReturn = s.interrupted != "" && etcdcluster.CanReturn(ms, in.MemberID, r.etcd)
+	s.corrupt, s.spared = etcdadmin.MayRebuild(ms, in.MemberID, r.etcd.PeerURL)
+	s.canReturn = s.interrupted != "" && etcdadmin.CanReturn(ms, in.MemberID, r.etcd)
 	if s.interrupted == "" && s.spared && (s.corrupt || s.fault != "") {
 		s.spared = r.isWrong(ctx, ms, in.MemberID)
 	}
@@ -308,7 +310,7 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 
 // mastersOf returns the masters that report to be in g, and one of them that does not know this
 // master.
-func (r *rejoiner) mastersOf(g etcdcluster.Generation, reported []etcdcluster.ReportedGeneration) (names []string, unnamed string) {
+func (r *rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.ReportedGeneration) (names []string, unnamed string) {
 	for _, t := range reported {
 		if t.ClusterID != g.ClusterID {
 			continue
@@ -323,11 +325,11 @@ func (r *rejoiner) mastersOf(g etcdcluster.Generation, reported []etcdcluster.Re
 // isWrong reports whether this member's data are the ones to discard: a majority has others, and it
 // was not replaced recently. After a negative result it waits for a while, since the check reads
 // every key.
-func (r *rejoiner) isWrong(ctx context.Context, ms []etcdcluster.MemberStatus, id string) bool {
+func (r *rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
 	if time.Since(r.doubted) < doubtAgain {
 		return false
 	}
-	if !etcdcluster.RebuiltSince(r.etcd, time.Now().Add(-rebuildAgain)) && r.admin.Agree(ctx, ms, id) {
+	if !etcdadmin.RebuiltSince(r.etcd, time.Now().Add(-rebuildAgain)) && r.admin.Agree(ctx, ms, id) {
 		return true
 	}
 	r.doubted = time.Now()
@@ -337,10 +339,10 @@ func (r *rejoiner) isWrong(ctx context.Context, ms []etcdcluster.MemberStatus, i
 
 // rejoin replaces the member by a new one, in the generation that overtook it, if there is one.
 func (r *rejoiner) rejoin(ctx context.Context, why string, s situation) error {
-	if err := etcdcluster.BeginRejoin(r.etcd.StateDir, why); err != nil {
+	if err := etcddata.BeginRejoin(r.etcd.StateDir, why); err != nil {
 		return err
 	}
-	if !etcdcluster.Rejoined(r.etcd.StateDir) {
+	if !etcddata.Rejoined(r.etcd.StateDir) {
 		began := time.Now()
 		if err := r.manager.Stop(ctx, master.Etcd); err != nil {
 			return fmt.Errorf("stop the member: %w", err)
@@ -377,8 +379,8 @@ func aside(dir string) string {
 
 // ownEtcd is what GET /v1/node reports about this master's member.
 func (r *rejoiner) ownEtcd() *status.OwnEtcd {
-	state, why := etcdcluster.InspectData(r.etcd.StateDir, r.etcd.DataDir)
-	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcdcluster.Diverged(r.etcd.StateDir)}
+	state, why := etcddata.InspectData(r.etcd.StateDir, r.etcd.DataDir)
+	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.etcd.StateDir)}
 	if since := r.alone.Load(); since != nil {
 		o.AloneSince = *since
 	}

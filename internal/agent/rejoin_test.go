@@ -3,11 +3,11 @@ package agent
 import (
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
-func generation(c etcdcluster.Cause) *etcdcluster.Generation {
-	return &etcdcluster.Generation{Number: 2, ClusterID: "c2", Cause: c, Ancestors: []string{"c1"}}
+func generation(c etcddata.Cause) *etcddata.Generation {
+	return &etcddata.Generation{Number: 2, ClusterID: "c2", Cause: c, Ancestors: []string{"c1"}}
 }
 
 // situations are the states of a member, and whether it is replaced with a new one.
@@ -17,11 +17,11 @@ var situations = map[string]struct {
 }{
 	"it serves":                                     {situation{serves: true}, false},
 	"it is alone":                                   {situation{}, false},
-	"the cluster was recovered without it":          {situation{overtaken: generation(etcdcluster.Recovering)}, true},
-	"and names another machine in its place":        {situation{overtaken: generation(etcdcluster.Recovering), unnamed: "m1"}, false},
-	"but it has later writes":                       {situation{overtaken: generation(etcdcluster.Recovering), hasLaterWrites: true}, false},
-	"the cluster was restored from a backup":        {situation{overtaken: generation(etcdcluster.Restoring)}, false},
-	"its own cluster still has a quorum":            {situation{serves: true, overtaken: generation(etcdcluster.Recovering)}, false},
+	"the cluster was recovered without it":          {situation{overtaken: generation(etcddata.Recovering)}, true},
+	"and names another machine in its place":        {situation{overtaken: generation(etcddata.Recovering), unnamed: "m1"}, false},
+	"but it has later writes":                       {situation{overtaken: generation(etcddata.Recovering), hasLaterWrites: true}, false},
+	"the cluster was restored from a backup":        {situation{overtaken: generation(etcddata.Restoring)}, false},
+	"its own cluster still has a quorum":            {situation{serves: true, overtaken: generation(etcddata.Recovering)}, false},
 	"its data differ":                               {situation{serves: true, corrupt: true, spared: true}, true},
 	"its data differ, and the others are no quorum": {situation{serves: true, corrupt: true}, false},
 	"its database is damaged":                       {situation{fault: "damaged", spared: true}, true},
@@ -29,7 +29,7 @@ var situations = map[string]struct {
 	"it was cut off in the middle":                  {situation{interrupted: "damaged"}, true},
 	"cut off, and the others cannot do without it":  {situation{interrupted: "damaged", canReturn: true}, false},
 	"cut off, and they can":                         {situation{interrupted: "damaged", canReturn: true, spared: true}, true},
-	"a copy of its disk, elsewhere":                 {situation{away: true, overtaken: generation(etcdcluster.Recovering)}, false},
+	"a copy of its disk, elsewhere":                 {situation{away: true, overtaken: generation(etcddata.Recovering)}, false},
 	"such a copy that was made in the middle":       {situation{away: true, interrupted: "damaged"}, false},
 	"its disk was rolled back":                      {situation{rolledBack: "older", spared: true}, true},
 	"rolled back, and needed for a quorum":          {situation{rolledBack: "older"}, false},
@@ -52,7 +52,7 @@ func TestRejoinMutants(t *testing.T) {
 		"the others need not be a quorum": func(s *situation) { s.spared = true },
 		"a restored cluster takes everybody in": func(s *situation) {
 			if s.overtaken != nil {
-				s.overtaken = &etcdcluster.Generation{Cause: etcdcluster.Recovering}
+				s.overtaken = &etcddata.Generation{Cause: etcddata.Recovering}
 			}
 		},
 		"a member that works is given up":        func(s *situation) { s.serves = false },

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -289,7 +289,7 @@ func (m *rendezvousHost) text() ([]byte, error) {
 func (m *rendezvousHost) card() rendezvous.Card {
 	keys := m.layout.PKI()
 	stamp := atomicfile.Stamp(m.layout.ConfigFile(), m.layout.ConfigDropIns(), keys, filepath.Join(keys, "etcd"), filepath.Join(keys, "hactl"),
-		m.layout.Kubernetes(), etcdcluster.IntentFile(m.layout.State()))
+		m.layout.Kubernetes(), etcddata.IntentFile(m.layout.State()))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if stamp != m.stamp {
@@ -312,12 +312,12 @@ func (m *rendezvousHost) readCard() rendezvous.Card {
 	if s, err := master.ReadSecrets(m.layout, m.cluster); err == nil {
 		c.CA = s.Fingerprint()
 	}
-	in, err := etcdcluster.ReadIntent(m.layout.State())
+	in, err := etcddata.ReadIntent(m.layout.State())
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && m.cluster.HasSpares():
 		c.Phase = rendezvous.HasSecrets // a spare is not a member
 	case err != nil:
-	case in.State == etcdcluster.Removed:
+	case in.State == etcddata.Removed:
 		c.Phase = rendezvous.Removed
 		fallthrough
 	default:

@@ -22,7 +22,8 @@ import (
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/status"
@@ -45,7 +46,7 @@ type standby struct {
 	self    config.Master
 	busy    func(ctx context.Context) (bool, error) // somebody holds the restart lock
 	backups func(ctx context.Context) (ledger.State, error)
-	members func(ctx context.Context) ([]etcdcluster.MemberStatus, error)
+	members func(ctx context.Context) ([]etcdadmin.MemberStatus, error)
 	missing func(ctx context.Context) api.Witnesses
 	config  func() string // returns the hash of this machine's configuration
 	run     func(ctx context.Context, args ...string) ([]byte, error)
@@ -63,7 +64,7 @@ type standby struct {
 // standsBy reports whether this machine is a spare: the cluster has spares, and this machine
 // neither is nor is about to be a member.
 func standsBy(c *config.Cluster, l layout.Layout) bool {
-	_, err := etcdcluster.ReadIntent(l.State())
+	_, err := etcddata.ReadIntent(l.State())
 	return c.HasSpares() && (errors.Is(err, fs.ErrNotExist) || replacing(l) != "")
 }
 
@@ -128,7 +129,7 @@ func (s *standby) Run(ctx context.Context) error {
 
 // check does what is due, and reports whether this machine is a member now.
 func (s *standby) check(ctx context.Context) bool {
-	_, err := etcdcluster.ReadIntent(s.layout.State())
+	_, err := etcddata.ReadIntent(s.layout.State())
 	lost := replacing(s.layout)
 	switch {
 	case err == nil && lost == "":
@@ -173,7 +174,7 @@ func (s *standby) view(ctx context.Context) (vacancy, error) {
 	defer cancel()
 	v := vacancy{
 		after: s.cluster.Etcd.ReplaceAfter, every: s.cluster.Etcd.Backup.Every, places: s.cluster.Seats(),
-		self: etcdcluster.Peer{Name: s.self.Name, URL: s.self.EtcdPeerURL()}, config: s.config(),
+		self: etcddata.Peer{Name: s.self.Name, URL: s.self.EtcdPeerURL()}, config: s.config(),
 		unfit: s.unfit,
 	}
 	if time.Now().Before(s.pausedUntil) {
@@ -189,7 +190,7 @@ func (s *standby) view(ctx context.Context) (vacancy, error) {
 		return v, errors.New("no etcd member answers it")
 	}
 	// A place that was reserved for this machine, but not taken, counts as free.
-	v.members = slices.DeleteFunc(ms, func(m etcdcluster.MemberStatus) bool { return slices.Contains(m.PeerURLs, v.self.URL) })
+	v.members = slices.DeleteFunc(ms, func(m etcdadmin.MemberStatus) bool { return slices.Contains(m.PeerURLs, v.self.URL) })
 	if !v.open() {
 		return v, nil
 	}
@@ -220,7 +221,7 @@ func (s *standby) replace(ctx context.Context, lost, why string) bool {
 	s.recordEvent("replace", lost, why, result(err), time.Since(began))
 	if err != nil {
 		s.pauseAfter(err)
-		if _, err := etcdcluster.ReadIntent(s.layout.State()); err == nil {
+		if _, err := etcddata.ReadIntent(s.layout.State()); err == nil {
 			return false // this machine has the place, and continues from there
 		}
 	}

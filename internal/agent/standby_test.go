@@ -16,7 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -47,7 +48,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 		cluster: c, layout: l, self: c.Masters[3], config: func() string { return "c" },
 		busy:    func(context.Context) (bool, error) { return busy, nil },
 		backups: func(context.Context) (ledger.State, error) { return backups, nil },
-		members: func(context.Context) ([]etcdcluster.MemberStatus, error) { return slices.Clone(members), nil },
+		members: func(context.Context) ([]etcdadmin.MemberStatus, error) { return slices.Clone(members), nil },
 		missing: func(context.Context) api.Witnesses {
 			reported := api.Missing{Config: "c", For: map[string]status.Seconds{"m2": missed}}
 			return api.Witnesses{"m1": reported, "m3": reported}
@@ -61,8 +62,8 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 				t.Error("nothing would go on if it was cut off now")
 			}
 			if broken == nil {
-				in := etcdcluster.NewIntent("prod", "m4", []etcdcluster.Peer{{Name: "m4", URL: c.Masters[3].EtcdPeerURL()}})
-				return nil, etcdcluster.WriteIntent(l.State(), l.EtcdData(), in)
+				in := etcddata.NewIntent("prod", "m4", []etcddata.Peer{{Name: "m4", URL: c.Masters[3].EtcdPeerURL()}})
+				return nil, etcddata.WriteIntent(l.State(), l.EtcdData(), in)
 			}
 			return nil, broken
 		},

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/internal/etcdcluster/standin"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -62,8 +62,8 @@ func (a *Agent) newStandIn() (*standin.StandIn, error) {
 	return standin.New(standin.Config{
 		Address: c.EtcdLocalAddress(a.self),
 		Others:  others,
-		Cluster: func() (uint64, error) { return etcdcluster.ClusterOf(l.State()) },
-		Serves:  func() bool { return etcdcluster.Serves(l.State()) },
+		Cluster: func() (uint64, error) { return etcddata.ClusterOf(l.State()) },
+		Serves:  func() bool { return etcddata.Serves(l.State()) },
 		TLS:     &standin.TLS{Server: server, Client: func() (*tls.Config, string, error) { return clientOf(files) }},
 		Logger:  a.cfg.Logger,
 	}), nil

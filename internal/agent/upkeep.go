@@ -13,7 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/pki"
@@ -44,7 +45,7 @@ const sourceUpkeep = "upkeep"
 // NOSPACE if possible, and records how the database grows. Package upkeep decides what is due,
 // and the keeper does it while it holds the cluster's restart lock.
 type keeper struct {
-	admin   *etcdcluster.Admin
+	admin   *etcdadmin.Admin
 	client  *clientv3.Client                                      // uses any member that answers
 	self    string                                                // the client URL of this master's member
 	share   int                                                   // see upkeep.View
@@ -61,7 +62,7 @@ type keeper struct {
 }
 
 // memberMetrics are the metrics that a keeper reads from its member.
-var memberMetrics = []string{etcdcluster.DetourMetric, syncSum, syncCount}
+var memberMetrics = []string{etcdadmin.DetourMetric, syncSum, syncCount}
 
 func (a *Agent) newKeeper() (*keeper, error) {
 	c, l := a.cfg.Cluster, a.cfg.Layout
@@ -69,14 +70,14 @@ func (a *Agent) newKeeper() (*keeper, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return nil, err
 	}
 	return &keeper{
-		admin: etcdcluster.NewAdmin(etcdcluster.AdminConfig{
-			Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: a.cfg.Logger, Kubernetes: etcdcluster.KubernetesKeysOf(c),
+		admin: etcdadmin.New(etcdadmin.Config{
+			Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: a.cfg.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c),
 		}),
 		client: a.etcd.cluster, self: a.self.EtcdClientURL(), share: share, data: l.EtcdData(),
 		metrics: func(ctx context.Context) (map[string]float64, error) {
@@ -175,7 +176,7 @@ func (k *keeper) view(ctx context.Context) (upkeep.View, error) {
 	if err != nil {
 		k.logger.Debug("cannot read the member's metrics", "err", err)
 	}
-	_, v.Quiet = got[etcdcluster.DetourMetric]
+	_, v.Quiet = got[etcdadmin.DetourMetric]
 	k.disk.measure(got)
 	return v, nil
 }
@@ -220,10 +221,10 @@ func (k *keeper) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 // defragment defragments this master's member, or the one with the client URL other.
 func (k *keeper) defragment(ctx context.Context, v upkeep.View, other string) (string, error) {
 	which := *v.Own()
-	if i := slices.IndexFunc(v.Members, func(m etcdcluster.MemberStatus) bool { return m.Endpoint == other }); i >= 0 {
+	if i := slices.IndexFunc(v.Members, func(m etcdadmin.MemberStatus) bool { return m.Endpoint == other }); i >= 0 {
 		which = v.Members[i]
 	}
-	if _, voters := etcdcluster.Voters(v.Members); which.Role == etcdcluster.Leader && voters > 1 {
+	if _, voters := etcdadmin.Voters(v.Members); which.Role == etcdadmin.Leader && voters > 1 {
 		if _, err := k.admin.MoveLeader(ctx, ""); err != nil {
 			return "", err
 		}

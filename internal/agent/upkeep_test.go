@@ -16,7 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/status"
@@ -31,10 +31,10 @@ func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*keeper, events *[]event.E
 	endpoints := append(c.Endpoints(), "http://"+etcdtest.Address(t)+":2379")
 	for _, m := range c.Members {
 		ks = append(ks, &keeper{
-			admin:  etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: endpoints}),
+			admin:  etcdadmin.New(etcdadmin.Config{Endpoints: endpoints}),
 			client: c.Client(), self: m.Endpoint(), share: 50, data: t.TempDir(),
 			metrics: func(context.Context) (map[string]float64, error) {
-				return map[string]float64{etcdcluster.DetourMetric: 0}, nil
+				return map[string]float64{etcdadmin.DetourMetric: 0}, nil
 			},
 			record: func(e event.Event) { *events = append(*events, e) },
 			logger: logging.Discard(),

@@ -9,21 +9,22 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 )
 
 // vacancy is everything that decides whether this spare replaces a lost master.
 type vacancy struct {
 	now     time.Time
-	after   time.Duration    // etcd.replaceAfter; 0: only users decide
-	every   time.Duration    // etcd.backup.every
-	places  int              // the number of members that the cluster should have
-	masters []string         // all but this machine
-	self    etcdcluster.Peer // the member that this machine would become
-	config  string           // the hash of its configuration
+	after   time.Duration // etcd.replaceAfter; 0: only users decide
+	every   time.Duration // etcd.backup.every
+	places  int           // the number of members that the cluster should have
+	masters []string      // all but this machine
+	self    etcddata.Peer // the member that this machine would become
+	config  string        // the hash of its configuration
 
-	members []etcdcluster.MemberStatus // as seen from this machine
+	members []etcdadmin.MemberStatus // as seen from this machine
 	missing api.Witnesses
 	backups ledger.State
 	busy    bool   // a restart or another change is in progress, according to the restart lock
@@ -70,7 +71,7 @@ func (v vacancy) open() bool {
 // lost returns the place of the voter that has been lost for longest.
 func (v vacancy) lost() (o opening) {
 	for _, m := range v.members {
-		if m.IDText == "" || m.Unlisted || m.Name == "" || m.Role == etcdcluster.Learner || m.Reachable {
+		if m.IDText == "" || m.Unlisted || m.Name == "" || m.Role == etcdadmin.Learner || m.Reachable {
 			continue
 		}
 		switch gone, err := v.missing.LostFor(m.Name, v.members); {
@@ -132,21 +133,21 @@ func (v vacancy) against(lost string) string {
 // quorum says why the other members have no healthy quorum, or would not accept a new member now.
 func (v vacancy) quorum(lost string) string {
 	rest := v.members
-	if i := slices.IndexFunc(rest, func(m etcdcluster.MemberStatus) bool { return m.Name == lost && m.IDText != "" && !m.Unlisted }); i >= 0 {
-		s := etcdcluster.Step{Kind: etcdcluster.Remove, Peer: etcdcluster.Peer{Name: lost}, ID: rest[i].IDText}
-		if err := etcdcluster.Guard(rest, s); err != nil {
+	if i := slices.IndexFunc(rest, func(m etcdadmin.MemberStatus) bool { return m.Name == lost && m.IDText != "" && !m.Unlisted }); i >= 0 {
+		s := etcdadmin.Step{Kind: etcdadmin.Remove, Peer: etcddata.Peer{Name: lost}, ID: rest[i].IDText}
+		if err := etcdadmin.Guard(rest, s); err != nil {
 			return reason(err)
 		}
 		rest = slices.Delete(slices.Clone(rest), i, i+1)
 	}
-	if err := etcdcluster.Guard(rest, etcdcluster.Step{Kind: etcdcluster.AddLearner, Peer: v.self}); err != nil {
+	if err := etcdadmin.Guard(rest, etcdadmin.Step{Kind: etcdadmin.AddLearner, Peer: v.self}); err != nil {
 		return reason(err)
 	}
 	return ""
 }
 
 func reason(err error) string {
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) {
 		return refused.Why
 	}

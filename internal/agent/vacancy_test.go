@@ -9,7 +9,8 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -28,15 +29,15 @@ func provenAt(ago time.Duration, p ledger.Place) ledger.State {
 func lostForTwoHours() vacancy {
 	v := vacancy{
 		now: vacancyNow, after: time.Hour, every: time.Hour, places: 3, masters: []string{"m1", "m2", "m3"}, config: "c",
-		self: etcdcluster.Peer{Name: "m4", URL: "https://10.0.0.4:2380"}, backups: provenAt(time.Hour, ledger.Place{Master: "m1"}),
+		self: etcddata.Peer{Name: "m4", URL: "https://10.0.0.4:2380"}, backups: provenAt(time.Hour, ledger.Place{Master: "m1"}),
 		missing: api.Witnesses{
 			"m1": {Config: "c", For: map[string]status.Seconds{"m2": 7200}},
 			"m3": {Config: "c", For: map[string]status.Seconds{"m2": 7300}},
 		},
 	}
 	for _, name := range v.masters {
-		v.members = append(v.members, etcdcluster.MemberStatus{
-			Name: name, IDText: "id-" + name, Role: etcdcluster.Voter, Reachable: true, LeaderID: "id-m1", PeerURLs: []string{"https://10.0.0." + name[1:] + ":2380"},
+		v.members = append(v.members, etcdadmin.MemberStatus{
+			Name: name, IDText: "id-" + name, Role: etcdadmin.Voter, Reachable: true, LeaderID: "id-m1", PeerURLs: []string{"https://10.0.0." + name[1:] + ":2380"},
 		})
 	}
 	v.members[1].Reachable, v.members[1].LeaderID = false, ""
@@ -72,7 +73,7 @@ var vacancies = []struct {
 	}, "", false, ""},
 	{"two are lost", func(v *vacancy) { v.members[2].Reachable, v.members[2].LeaderID = false, "" }, "m2", false, "1 of 3 voters"},
 	{"another one joins", func(v *vacancy) {
-		v.members = append(v.members, etcdcluster.MemberStatus{IDText: "id-m5", Role: etcdcluster.Learner, PeerURLs: []string{"https://10.0.0.5:2380"}})
+		v.members = append(v.members, etcdadmin.MemberStatus{IDText: "id-m5", Role: etcdadmin.Learner, PeerURLs: []string{"https://10.0.0.5:2380"}})
 	}, "m2", false, "still a learner"},
 	{"no backup was ever restored as a test", func(v *vacancy) { v.backups.Proven = "" }, "m2", false, "no backup"},
 	{"an old backup", func(v *vacancy) { v.backups = provenAt(3*time.Hour, ledger.Place{Master: "m1"}) }, "m2", false, "not within the last 2 hours"},
@@ -101,7 +102,7 @@ var vacancyMistakes = map[string]func(*vacancy){
 	"the others need not be a healthy quorum": func(v *vacancy) {
 		for i, m := range v.members {
 			if m.Name != "m2" {
-				v.members[i].Reachable, v.members[i].LeaderID, v.members[i].Role = true, "id-m1", etcdcluster.Voter
+				v.members[i].Reachable, v.members[i].LeaderID, v.members[i].Role = true, "id-m1", etcdadmin.Voter
 			}
 		}
 	},

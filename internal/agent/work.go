@@ -5,7 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
@@ -18,6 +18,6 @@ const etcdGrace = 10 * time.Minute
 func (a *Agent) etcdProbe() health.Check {
 	return watchdog.OrWorking(
 		watchdog.HTTP(a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/livez")),
-		watchdog.Work(a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics"), etcdcluster.WorkGauges()),
+		watchdog.Work(a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics"), etcdadmin.WorkGauges()),
 	)
 }

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // If a member answers no reads, but reports that it is at work, the watchdog does not restart it.
 func TestAMemberAtWorkIsNotHung(t *testing.T) {
-	for _, gauge := range slices.Sorted(maps.Keys(etcdcluster.WorkGauges())) {
+	for _, gauge := range slices.Sorted(maps.Keys(etcdadmin.WorkGauges())) {
 		self := config.Master{Name: "m1", Address: etcdtest.Address(t)}
 		listener, err := net.Listen("tcp", net.JoinHostPort(self.MetricsAddress(), strconv.Itoa(config.EtcdMetricsPort)))
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -53,12 +53,12 @@ type Config struct {
 	// Status answers GET /v1/status. Nil: the path does not exist.
 	Status func(ctx context.Context) (*status.Report, error)
 	// Holding answers GET /v1/etcd/holding. Nil: the path does not exist.
-	Holding func(ctx context.Context) (etcdcluster.Holding, error)
+	Holding func(ctx context.Context) (etcddata.Holding, error)
 	// Generation answers GET /v1/generation. Nil: the path does not exist.
-	Generation func(ctx context.Context) (etcdcluster.ReportedGeneration, error)
+	Generation func(ctx context.Context) (etcddata.ReportedGeneration, error)
 	// History answers GET /v1/etcd/history, and Discard POST /v1/etcd/discard. Nil: the path does not exist.
-	History func(ctx context.Context, index uint64) (etcdcluster.History, error)
-	Discard func(etcdcluster.Discard) error
+	History func(ctx context.Context, index uint64) (etcddata.History, error)
+	Discard func(etcddata.Discard) error
 	// Missing answers GET /v1/missing. Nil: the path does not exist.
 	Missing func(ctx context.Context) (Missing, error)
 	// Master is this master's name, for the answers that contain it.

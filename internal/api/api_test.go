@@ -20,7 +20,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -169,8 +169,8 @@ func TestWhoIsRefused(t *testing.T) {
 // An etcd member has no master's certificate, but must be able to learn that it was replaced.
 func TestAnyEtcdClientCanAskForTheGeneration(t *testing.T) {
 	ca := newAuthority(t, "etcd-ca")
-	addr := startTLS(t, ca, Config{Generation: func(context.Context) (etcdcluster.ReportedGeneration, error) {
-		return etcdcluster.ReportedGeneration{Generation: etcdcluster.Generation{Number: 2, ClusterID: "b"}, Masters: map[string]string{"m1": "10.0.0.1"}}, nil
+	addr := startTLS(t, ca, Config{Generation: func(context.Context) (etcddata.ReportedGeneration, error) {
+		return etcddata.ReportedGeneration{Generation: etcddata.Generation{Number: 2, ClusterID: "b"}, Masters: map[string]string{"m1": "10.0.0.1"}}, nil
 	}})
 	c := client(t, addr, ca.leaf(t, t.TempDir(), "healthcheck-client"), "m1")
 	if g, err := c.Generation(t.Context()); err != nil || g.Number != 2 || g.ClusterID != "b" || !g.Names("m1", "10.0.0.1") || g.Names("m1", "10.0.0.9") || g.Names("m2", "") {

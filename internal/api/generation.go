@@ -7,7 +7,8 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -20,26 +21,26 @@ const PathGeneration = "/v1/generation"
 const generationTimeout = time.Second
 
 // Generation returns the generation that the master's member is in.
-func (c *Client) Generation(ctx context.Context) (etcdcluster.ReportedGeneration, error) {
-	var t etcdcluster.ReportedGeneration
+func (c *Client) Generation(ctx context.Context) (etcddata.ReportedGeneration, error) {
+	var t etcddata.ReportedGeneration
 	return t, c.get(ctx, PathGeneration, &t)
 }
 
 // Generations asks the agents of all masters except self at the same time, and returns the
 // answers that come in time. It uses the certificate for etcd clients in l: an etcd member may
 // read no other.
-func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self string) []etcdcluster.ReportedGeneration {
+func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self string) []etcddata.ReportedGeneration {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var all []etcdcluster.ReportedGeneration
+	var all []etcddata.ReportedGeneration
 	for _, m := range c.Masters {
 		if m.Name == self {
 			continue
 		}
 		wg.Go(func() {
-			var t etcdcluster.ReportedGeneration
+			var t etcddata.ReportedGeneration
 			if askAsMember(ctx, c, l, m, PathGeneration, &t) != nil {
 				return
 			}
@@ -55,7 +56,7 @@ func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self s
 
 // askAsMember is askMaster with the certificate for etcd clients.
 func askAsMember(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, path string, into any) error {
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	conf, err := clientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA, ServerName: m.Name})
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 const (
@@ -32,12 +32,12 @@ func (s *Server) historyRoutes() {
 				writeError(w, http.StatusBadRequest, "index: want a number")
 				return
 			}
-			answer(s, func(ctx context.Context) (etcdcluster.History, error) { return s.cfg.History(ctx, index) }).ServeHTTP(w, r)
+			answer(s, func(ctx context.Context) (etcddata.History, error) { return s.cfg.History(ctx, index) }).ServeHTTP(w, r)
 		})
 	}
 	if s.cfg.Discard != nil {
 		s.mux.HandleFunc("POST "+PathDiscard, func(w http.ResponseWriter, r *http.Request) {
-			var order etcdcluster.Discard
+			var order etcddata.Discard
 			if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
 				writeError(w, http.StatusBadRequest, err.Error())
 			} else if err := s.cfg.Discard(order); err != nil {
@@ -52,17 +52,17 @@ func (s *Server) historyRoutes() {
 // Histories asks the agents of all masters except self to compare their logs with own. It returns the
 // answers that come in time, or up to the first that settles the matter. Like Generations, it uses the
 // certificate for etcd clients in l.
-func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self string, own etcdcluster.History) []etcdcluster.History {
+func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self string, own etcddata.History) []etcddata.History {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	answers, asked := make(chan *etcdcluster.History, len(c.Masters)), 0
+	answers, asked := make(chan *etcddata.History, len(c.Masters)), 0
 	for _, m := range c.Masters {
 		if m.Name == self {
 			continue
 		}
 		asked++
 		go func() {
-			h := &etcdcluster.History{Master: m.Name}
+			h := &etcddata.History{Master: m.Name}
 			err := askAsMember(ctx, c, l, m, fmt.Sprintf("%s?index=%d", PathHistory, own.Acknowledged.Index), h)
 			if older := (*Error)(nil); err != nil && (!errors.As(err, &older) || older.Code >= http.StatusInternalServerError) {
 				h = nil // but waiting for an older agent would not help
@@ -70,7 +70,7 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 			answers <- h
 		}()
 	}
-	var all []etcdcluster.History
+	var all []etcddata.History
 	for range asked {
 		if h := <-answers; h != nil {
 			if all = append(all, *h); h.Settles(own) {
@@ -82,7 +82,7 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 }
 
 // OrderDiscard sends the order to the agent of master m. l has the certificates.
-func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcdcluster.Discard) error {
+func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcddata.Discard) error {
 	conf, err := ClientTLS(l, m.Name)
 	if err != nil {
 		return err

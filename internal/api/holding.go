@@ -5,15 +5,15 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // PathHolding returns what etcd data are on a master's disk, whether or not its member runs.
 const PathHolding = "/v1/etcd/holding"
 
 // HoldingOf asks the agent of master m for its data. l has the certificates.
-func HoldingOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcdcluster.Holding, error) {
-	var h etcdcluster.Holding
+func HoldingOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcddata.Holding, error) {
+	var h etcddata.Holding
 	return h, askMaster(ctx, c, l, m, PathHolding, &h)
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -56,14 +56,14 @@ func AskWitnesses(ctx context.Context, c *config.Cluster, l layout.Layout, log *
 // LostFor returns how long the master called name has been lost: the shortest time reported by
 // the other voters of etcd. It returns an error if one of them does not answer, unless all who do
 // report that one as lost, too. A master that answers itself is not lost.
-func (w Witnesses) LostFor(name string, ms []etcdcluster.MemberStatus) (time.Duration, error) {
+func (w Witnesses) LostFor(name string, ms []etcdadmin.MemberStatus) (time.Duration, error) {
 	if _, answers := w[name]; answers {
 		return 0, nil
 	}
 	var told []Missing
-	var silent []etcdcluster.MemberStatus
+	var silent []etcdadmin.MemberStatus
 	for _, m := range ms {
-		if m.IDText == "" || m.Unlisted || m.Role == etcdcluster.Learner || m.Name == name {
+		if m.IDText == "" || m.Unlisted || m.Role == etcdadmin.Learner || m.Name == name {
 			continue
 		}
 		if t, answers := w[m.Name]; answers {

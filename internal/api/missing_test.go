@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -17,52 +17,52 @@ func nobody() Missing { return Missing{For: map[string]status.Seconds{}} }
 // as lost.
 var lostFors = []struct {
 	what   string
-	change func(w Witnesses, ms []etcdcluster.MemberStatus)
+	change func(w Witnesses, ms []etcdadmin.MemberStatus)
 	want   time.Duration
 	err    string
 }{
-	{"all miss it", func(Witnesses, []etcdcluster.MemberStatus) {}, time.Hour, ""},
-	{"one saw it a minute ago", func(w Witnesses, _ []etcdcluster.MemberStatus) { w["m3"].For["m2"] = 60 }, time.Minute, ""},
-	{"one sees it", func(w Witnesses, _ []etcdcluster.MemberStatus) { delete(w["m5"].For, "m2") }, 0, ""},
-	{"its agent answers this machine", func(w Witnesses, _ []etcdcluster.MemberStatus) { w["m2"] = nobody() }, 0, ""},
-	{"an agent is down", func(w Witnesses, _ []etcdcluster.MemberStatus) { delete(w, "m3") }, 0, "the agent of m3 does not say"},
-	{"one is cut off from this machine alone", func(w Witnesses, ms []etcdcluster.MemberStatus) {
+	{"all miss it", func(Witnesses, []etcdadmin.MemberStatus) {}, time.Hour, ""},
+	{"one saw it a minute ago", func(w Witnesses, _ []etcdadmin.MemberStatus) { w["m3"].For["m2"] = 60 }, time.Minute, ""},
+	{"one sees it", func(w Witnesses, _ []etcdadmin.MemberStatus) { delete(w["m5"].For, "m2") }, 0, ""},
+	{"its agent answers this machine", func(w Witnesses, _ []etcdadmin.MemberStatus) { w["m2"] = nobody() }, 0, ""},
+	{"an agent is down", func(w Witnesses, _ []etcdadmin.MemberStatus) { delete(w, "m3") }, 0, "the agent of m3 does not say"},
+	{"one is cut off from this machine alone", func(w Witnesses, ms []etcdadmin.MemberStatus) {
 		delete(w, "m3")
 		ms[2].Reachable = false
 	}, 0, "the agent of m3 does not say"},
-	{"another one is lost, too", func(w Witnesses, ms []etcdcluster.MemberStatus) {
+	{"another one is lost, too", func(w Witnesses, ms []etcdadmin.MemberStatus) {
 		delete(w, "m3")
 		ms[2].Reachable = false
 		for _, told := range w {
 			told.For["m3"] = 60
 		}
 	}, time.Hour, ""},
-	{"nobody answers", func(w Witnesses, ms []etcdcluster.MemberStatus) { clear(w) }, 0, "does not say"},
-	{"another spare misses nobody", func(w Witnesses, _ []etcdcluster.MemberStatus) { w["m7"] = nobody() }, time.Hour, ""},
+	{"nobody answers", func(w Witnesses, ms []etcdadmin.MemberStatus) { clear(w) }, 0, "does not say"},
+	{"another spare misses nobody", func(w Witnesses, _ []etcdadmin.MemberStatus) { w["m7"] = nobody() }, time.Hour, ""},
 }
 
 // Each of lostForMistakes breaks one rule by changing the others' answers.
-var lostForMistakes = map[string]func(w Witnesses, ms []etcdcluster.MemberStatus) []etcdcluster.MemberStatus{
-	"the word of one voter is enough": func(w Witnesses, ms []etcdcluster.MemberStatus) []etcdcluster.MemberStatus {
+var lostForMistakes = map[string]func(w Witnesses, ms []etcdadmin.MemberStatus) []etcdadmin.MemberStatus{
+	"the word of one voter is enough": func(w Witnesses, ms []etcdadmin.MemberStatus) []etcdadmin.MemberStatus {
 		for _, told := range w {
 			told.For["m2"] = 3600
 		}
 		return ms
 	},
-	"who says nothing misses everybody": func(w Witnesses, ms []etcdcluster.MemberStatus) []etcdcluster.MemberStatus {
-		return slices.DeleteFunc(ms, func(m etcdcluster.MemberStatus) bool { _, answers := w[m.Name]; return !answers })
+	"who says nothing misses everybody": func(w Witnesses, ms []etcdadmin.MemberStatus) []etcdadmin.MemberStatus {
+		return slices.DeleteFunc(ms, func(m etcdadmin.MemberStatus) bool { _, answers := w[m.Name]; return !answers })
 	},
-	"who is said to be lost may answer": func(w Witnesses, ms []etcdcluster.MemberStatus) []etcdcluster.MemberStatus {
+	"who is said to be lost may answer": func(w Witnesses, ms []etcdadmin.MemberStatus) []etcdadmin.MemberStatus {
 		delete(w, "m2")
 		return ms
 	},
 }
 
-func lostForFault(i int, mistake func(w Witnesses, ms []etcdcluster.MemberStatus) []etcdcluster.MemberStatus) string {
+func lostForFault(i int, mistake func(w Witnesses, ms []etcdadmin.MemberStatus) []etcdadmin.MemberStatus) string {
 	c := lostFors[i]
-	w, ms := Witnesses{}, []etcdcluster.MemberStatus(nil)
+	w, ms := Witnesses{}, []etcdadmin.MemberStatus(nil)
 	for _, name := range []string{"m1", "m2", "m3", "m4", "m5"} {
-		ms = append(ms, etcdcluster.MemberStatus{Name: name, IDText: "id-" + name, Role: etcdcluster.Voter, Reachable: name != "m2", LeaderID: "id-m1"})
+		ms = append(ms, etcdadmin.MemberStatus{Name: name, IDText: "id-" + name, Role: etcdadmin.Voter, Reachable: name != "m2", LeaderID: "id-m1"})
 		if name != "m2" {
 			w[name] = Missing{For: map[string]status.Seconds{"m2": 3600}}
 		}

@@ -12,15 +12,15 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // generations returns the generation of the cluster to which each master's member belongs.
 // Masters that were never members are missing.
-func (f *Folder) generations() (map[string]etcdcluster.Generation, error) {
-	all := map[string]etcdcluster.Generation{}
+func (f *Folder) generations() (map[string]etcddata.Generation, error) {
+	all := map[string]etcddata.Generation{}
 	for _, name := range f.MasterNames() {
-		g, err := etcdcluster.ReadGeneration(f.Layout(name).State())
+		g, err := etcddata.ReadGeneration(f.Layout(name).State())
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -35,7 +35,7 @@ func (f *Folder) generations() (map[string]etcdcluster.Generation, error) {
 // joining says which masters have to join which others, because these were restored from a
 // backup, or because the masters have lost their files. It is empty if nobody has to.
 type joining struct {
-	to    etcdcluster.Generation
+	to    etcddata.Generation
 	in    []string // masters that are in it already
 	joins []string
 	// lost are masters that have lost their files, too, but cannot join: the others are no quorum.
@@ -46,7 +46,7 @@ type joining struct {
 // of a cluster that the restored one replaced. empty are the masters without any record of what they
 // are: if others are members, so were they. They must not create the cluster again, because as the
 // members that they were they could outvote those that have the data.
-func whoJoins(names, empty []string, all map[string]etcdcluster.Generation) (joining, error) {
+func whoJoins(names, empty []string, all map[string]etcddata.Generation) (joining, error) {
 	replaced := func(id string) bool {
 		for _, g := range all {
 			if slices.Contains(g.Ancestors, id) {
@@ -59,7 +59,7 @@ func whoJoins(names, empty []string, all map[string]etcdcluster.Generation) (joi
 	var never, old []string
 	for _, name := range names {
 		g, member := all[name]
-		restored := g.Cause == etcdcluster.Restoring
+		restored := g.Cause == etcddata.Restoring
 		switch {
 		case !member:
 			never = append(never, name)
@@ -70,16 +70,16 @@ func whoJoins(names, empty []string, all map[string]etcdcluster.Generation) (joi
 			if restored || len(j.in) == 1 { // a master that has just joined does not know the cause yet
 				j.to = g
 			}
-		case restored || j.to.Cause == etcdcluster.Restoring:
+		case restored || j.to.Cause == etcddata.Restoring:
 			return joining{}, fmt.Errorf("%s (%s) and %s (%s) have data of different clusters", j.in[0], j.to, name, g)
 		}
 	}
 	switch j.to.Cause {
-	case etcdcluster.Restoring:
+	case etcddata.Restoring:
 		j.joins = append(old, never...)
-	case etcdcluster.Recovering:
+	case etcddata.Recovering:
 		j.joins = never // the agents of the old ones let them join
-	case etcdcluster.Founding:
+	case etcddata.Founding:
 		if len(j.in) >= majority.Of(len(names)) {
 			j.joins = empty
 		} else {
@@ -97,7 +97,7 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 	}
 	var empty []string
 	for _, name := range f.MasterNames() {
-		if _, err := etcdcluster.ReadIntent(f.Layout(name).State()); errors.Is(err, fs.ErrNotExist) {
+		if _, err := etcddata.ReadIntent(f.Layout(name).State()); errors.Is(err, fs.ErrNotExist) {
 			empty = append(empty, name)
 		}
 	}
@@ -132,10 +132,10 @@ func (f *Folder) checkQuorum(stopped []string) error {
 	if err != nil || len(who.joins) == 0 {
 		return nil //nolint:nilerr // prepare finds the same error, after it has tried to mend the files
 	}
-	var left []etcdcluster.Holding
+	var left []etcddata.Holding
 	for _, name := range who.in {
 		l := f.Layout(name)
-		left = append(left, etcdcluster.ReadHolding(l.State(), l.EtcdData()))
+		left = append(left, etcddata.ReadHolding(l.State(), l.EtcdData()))
 	}
 	if quorate(left) {
 		return nil
@@ -146,16 +146,16 @@ func (f *Folder) checkQuorum(stopped []string) error {
 
 // quorate reports whether members with these data can elect a leader, according to the newest of them. If
 // none can be read, nobody knows, and they may try.
-func quorate(held []etcdcluster.Holding) bool {
-	var newest etcdcluster.Holding
+func quorate(held []etcddata.Holding) bool {
+	var newest etcddata.Holding
 	for _, h := range held {
-		if h.State == etcdcluster.DataWhole && h.Newer(newest) {
+		if h.State == etcddata.DataWhole && h.Newer(newest) {
 			newest = h
 		}
 	}
 	n := 0
 	for _, h := range held {
-		if h.State == etcdcluster.DataWhole && slices.Contains(newest.Voters, h.MemberID) {
+		if h.State == etcddata.DataWhole && slices.Contains(newest.Voters, h.MemberID) {
 			n++
 		}
 	}
@@ -165,15 +165,15 @@ func quorate(held []etcdcluster.Holding) bool {
 // warnOfLostData says at once if so many members have lost their data that etcd cannot work. Up would
 // wait for it until its timeout. A restored or recovered cluster needs only one master's data.
 func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
-	if who.to.Cause == etcdcluster.Restoring || who.to.Cause == etcdcluster.Recovering {
+	if who.to.Cause == etcddata.Restoring || who.to.Cause == etcddata.Recovering {
 		return
 	}
 	all := f.MasterNames()
 	var lost []string
 	for _, name := range all {
 		l := f.Layout(name)
-		state, _ := etcdcluster.InspectData(l.State(), l.EtcdData())
-		if !slices.Contains(who.joins, name) && (state == etcdcluster.DataLost || state == etcdcluster.DataDamaged) {
+		state, _ := etcddata.InspectData(l.State(), l.EtcdData())
+		if !slices.Contains(who.joins, name) && (state == etcddata.DataLost || state == etcddata.DataDamaged) {
 			lost = append(lost, name)
 		}
 	}

@@ -11,18 +11,18 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // Data are only given up if they are certainly of a cluster that a restored one replaced.
 func TestWhoJoins(t *testing.T) {
-	founded := etcdcluster.Generation{Number: 1, ClusterID: "a", Cause: etcdcluster.Founding}
-	restored := etcdcluster.Generation{Number: 2, ClusterID: "b", Cause: etcdcluster.Restoring, Ancestors: []string{"a"}, Began: time.Unix(2, 0)}
-	arrived := etcdcluster.Generation{Number: 1, ClusterID: "b", Cause: etcdcluster.Founding}
-	recovered := etcdcluster.Generation{Number: 3, ClusterID: "c", Cause: etcdcluster.Recovering, Ancestors: []string{"a", "b"}}
-	foreign := etcdcluster.Generation{Number: 1, ClusterID: "x", Cause: etcdcluster.Founding}
-	apart := etcdcluster.Generation{Number: 2, ClusterID: "d", Cause: etcdcluster.Restoring, Ancestors: []string{"a"}, Began: time.Unix(3, 0)}
-	type members = map[string]etcdcluster.Generation
+	founded := etcddata.Generation{Number: 1, ClusterID: "a", Cause: etcddata.Founding}
+	restored := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, Ancestors: []string{"a"}, Began: time.Unix(2, 0)}
+	arrived := etcddata.Generation{Number: 1, ClusterID: "b", Cause: etcddata.Founding}
+	recovered := etcddata.Generation{Number: 3, ClusterID: "c", Cause: etcddata.Recovering, Ancestors: []string{"a", "b"}}
+	foreign := etcddata.Generation{Number: 1, ClusterID: "x", Cause: etcddata.Founding}
+	apart := etcddata.Generation{Number: 2, ClusterID: "d", Cause: etcddata.Restoring, Ancestors: []string{"a"}, Began: time.Unix(3, 0)}
+	type members = map[string]etcddata.Generation
 	for _, tt := range []struct {
 		what  string
 		all   members
@@ -79,13 +79,13 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 			t.Errorf("%v gone: %+v, %v", tt.gone, who, err)
 		}
 		for _, name := range tt.gone {
-			in, err := etcdcluster.ReadIntent(f.Layout(name).State())
+			in, err := etcddata.ReadIntent(f.Layout(name).State())
 			switch {
 			case len(tt.joins) > 0 && !errors.Is(err, fs.ErrNotExist):
 				t.Errorf("%v gone: %s has the intent %+v before it joins", tt.gone, name, in)
-			case len(tt.lost) > 0 && (err != nil || in.State != etcdcluster.Used || in.ClusterID != "a"):
+			case len(tt.lost) > 0 && (err != nil || in.State != etcddata.Used || in.ClusterID != "a"):
 				t.Errorf("%v gone: %s has the intent %+v, %v", tt.gone, name, in, err)
-			case len(tt.gone) == 3 && (err != nil || in.State != etcdcluster.Pending):
+			case len(tt.gone) == 3 && (err != nil || in.State != etcddata.Pending):
 				t.Errorf("a new cluster: %s has the intent %+v, %v", name, in, err)
 			}
 		}
@@ -95,17 +95,17 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 // A running master is not touched, and neither is one whose restore was undone.
 func TestWhoMustNotJoin(t *testing.T) {
 	f, cfg := prepared(t)
-	member := func(name string, g etcdcluster.Generation) {
+	member := func(name string, g etcddata.Generation) {
 		t.Helper()
 		l := f.Layout(name)
-		in := etcdcluster.NewIntent("dev", name, []etcdcluster.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
-		in.State, in.MemberID, in.ClusterID = etcdcluster.Used, "1", g.ClusterID
-		if err := errors.Join(os.RemoveAll(etcdcluster.IntentFile(l.State())), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
+		in := etcddata.NewIntent("dev", name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
+		in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", g.ClusterID
+		if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
 			t.Fatal(err)
 		}
 	}
-	old := etcdcluster.Generation{Number: 1, ClusterID: "a", Cause: etcdcluster.Founding}
-	restored := etcdcluster.Generation{Number: 2, ClusterID: "b", Cause: etcdcluster.Restoring, Ancestors: []string{"a"}}
+	old := etcddata.Generation{Number: 1, ClusterID: "a", Cause: etcddata.Founding}
+	restored := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, Ancestors: []string{"a"}}
 	member("m1", restored)
 	member("m2", old)
 	member("m3", old)
@@ -166,10 +166,10 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 	f.Info.Restored = &Restored{Backup: "backup-1", Cluster: "prod", ServiceCIDR: "10.96.0.0/16", ClusterCIDR: "10.244.0.0/16"}
 	for _, name := range []string{"m2", "m3"} {
 		l := f.Layout(name)
-		in := etcdcluster.NewIntent("prod", name, []etcdcluster.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
-		in.State, in.ClusterID, in.MemberID = etcdcluster.Used, "b", "1"
-		g := etcdcluster.Generation{Number: 2, ClusterID: "b", Cause: etcdcluster.Restoring}
-		if err := errors.Join(os.RemoveAll(etcdcluster.IntentFile(l.State())), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
+		in := etcddata.NewIntent("prod", name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
+		in.State, in.ClusterID, in.MemberID = etcddata.Used, "b", "1"
+		g := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring}
+		if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,12 +185,12 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 func wasMember(t *testing.T, f *Folder, name string) {
 	t.Helper()
 	l := f.Layout(name)
-	in, err := etcdcluster.ReadIntent(l.State())
+	in, err := etcddata.ReadIntent(l.State())
 	if err != nil {
 		t.Fatal(err)
 	}
-	in.State, in.MemberID, in.ClusterID = etcdcluster.Used, "1", "a"
-	if err := errors.Join(os.Remove(etcdcluster.IntentFile(l.State())), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
+	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "a"
+	if err := errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -210,7 +210,7 @@ func TestLostDataAreReportedAtOnce(t *testing.T) {
 		if strings.Contains(said.String(), "purge") {
 			t.Errorf("it suggests to delete the backups, too: %q", said.String())
 		}
-		f.warnOfLostData(joining{to: etcdcluster.Generation{Cause: etcdcluster.Recovering}}, &recovered)
+		f.warnOfLostData(joining{to: etcddata.Generation{Cause: etcddata.Recovering}}, &recovered)
 		if recovered.Len() > 0 {
 			t.Errorf("a recovered cluster: %q", recovered.String())
 		}
@@ -220,18 +220,18 @@ func TestLostDataAreReportedAtOnce(t *testing.T) {
 // A restored cluster begins with one member, which lets the others join. Once they have joined, it needs
 // them.
 func TestQuorate(t *testing.T) {
-	held := func(id string, index uint64, voters ...string) etcdcluster.Holding {
-		return etcdcluster.Holding{State: etcdcluster.DataWhole, MemberID: id, Term: 2, Index: index, Voters: voters}
+	held := func(id string, index uint64, voters ...string) etcddata.Holding {
+		return etcddata.Holding{State: etcddata.DataWhole, MemberID: id, Term: 2, Index: index, Voters: voters}
 	}
 	for what, c := range map[string]struct {
-		held []etcdcluster.Holding
+		held []etcddata.Holding
 		want bool
 	}{
-		"restored a moment ago":        {[]etcdcluster.Holding{held("a", 5, "a")}, true},
-		"one of three":                 {[]etcdcluster.Holding{held("a", 9, "a", "b", "c")}, false},
-		"two of three":                 {[]etcdcluster.Holding{held("a", 9, "a", "b", "c"), held("b", 8, "a", "b", "c")}, true},
-		"one of two, and a former one": {[]etcdcluster.Holding{held("a", 9, "a", "b"), held("c", 8, "a", "b", "c")}, false},
-		"damaged":                      {[]etcdcluster.Holding{held("a", 9, "a", "b", "c"), {State: etcdcluster.DataDamaged, MemberID: "b"}}, false},
+		"restored a moment ago":        {[]etcddata.Holding{held("a", 5, "a")}, true},
+		"one of three":                 {[]etcddata.Holding{held("a", 9, "a", "b", "c")}, false},
+		"two of three":                 {[]etcddata.Holding{held("a", 9, "a", "b", "c"), held("b", 8, "a", "b", "c")}, true},
+		"one of two, and a former one": {[]etcddata.Holding{held("a", 9, "a", "b"), held("c", 8, "a", "b", "c")}, false},
+		"damaged":                      {[]etcddata.Holding{held("a", 9, "a", "b", "c"), {State: etcddata.DataDamaged, MemberID: "b"}}, false},
 		"nothing":                      {nil, true},
 	} {
 		if got := quorate(c.held); got != c.want {

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster/backstop"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 )
 
 // checkFree returns an error with every address on which another process listens, and the name of

@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -62,7 +62,7 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	if err != nil {
 		return joining{}, err
 	}
-	if who.to.Cause == etcdcluster.Founding {
+	if who.to.Cause == etcddata.Founding {
 		for _, name := range who.joins {
 			fmt.Fprintf(cfg.Progress, "%s: has lost its files, and joins the others as a new member\n", name)
 		}
@@ -265,7 +265,7 @@ func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvou
 
 // keepForUndo copies the files of a master that is about to give up its data, for restore --undo.
 func keepForUndo(l layout.Layout, joins bool) error {
-	if old, err := etcdcluster.ReadGeneration(l.State()); joins && err == nil {
+	if old, err := etcddata.ReadGeneration(l.State()); joins && err == nil {
 		return checkpoint.Begin(l, old.ClusterID, "")
 	}
 	if change, _ := checkpoint.Pending(l); !joins && change.Stage == checkpoint.Restoring && change.Backup == "" {
@@ -278,25 +278,25 @@ func keepForUndo(l layout.Layout, joins bool) error {
 // has an intent.
 func (f *Folder) intent(c *config.Cluster, name string) error {
 	l := f.Layout(name)
-	_, err := etcdcluster.ReadIntent(l.State())
+	_, err := etcddata.ReadIntent(l.State())
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return etcdcluster.WriteIntent(l.State(), l.EtcdData(), founder(c, name))
+	return etcddata.WriteIntent(l.State(), l.EtcdData(), founder(c, name))
 }
 
 // founder returns the intent to create the cluster together with the others.
-func founder(c *config.Cluster, name string) etcdcluster.Intent {
-	peers := make([]etcdcluster.Peer, len(c.Masters))
+func founder(c *config.Cluster, name string) etcddata.Intent {
+	peers := make([]etcddata.Peer, len(c.Masters))
 	for i, m := range c.Masters {
-		peers[i] = etcdcluster.Peer{Name: m.Name, URL: m.EtcdPeerURL()}
+		peers[i] = etcddata.Peer{Name: m.Name, URL: m.EtcdPeerURL()}
 	}
-	return etcdcluster.NewIntent(c.Name, name, peers)
+	return etcddata.NewIntent(c.Name, name, peers)
 }
 
 // lost records that a master was a member of g, and has lost its files.
-func (f *Folder) lost(c *config.Cluster, name string, g etcdcluster.Generation) error {
-	return etcdcluster.WriteLost(f.Layout(name).State(), founder(c, name), g.ClusterID)
+func (f *Folder) lost(c *config.Cluster, name string, g etcddata.Generation) error {
+	return etcddata.WriteLost(f.Layout(name).State(), founder(c, name), g.ClusterID)
 }
 
 // prepareFrontDoor prepares a balancer as on a worker: it has the Kubernetes CA, to verify the

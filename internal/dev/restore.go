@@ -17,7 +17,10 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -30,9 +33,9 @@ type Restore struct {
 	// are used; in particular not its places for backups.
 	Cluster *config.Cluster
 	Secrets rendezvous.Secrets
-	Prepare func(context.Context, etcdcluster.Config) (*etcdcluster.Prepared, error)
+	Prepare func(context.Context, etcdconf.Config) (*etcdrestore.Prepared, error)
 	// Test returns an error, and discards the data, if the master would not serve them.
-	Test func(context.Context, *etcdcluster.Prepared, *config.Cluster, layout.Layout) error
+	Test func(context.Context, *etcdrestore.Prepared, *config.Cluster, layout.Layout) error
 }
 
 // Restored is the part of it that dev.json keeps.
@@ -75,7 +78,7 @@ func (f *Folder) takeBack() string {
 func (f *Folder) neverRan() bool {
 	return !slices.ContainsFunc(f.MasterNames(), func(name string) bool {
 		l := f.Layout(name)
-		_, err := etcdcluster.ReadIntent(l.State())
+		_, err := etcddata.ReadIntent(l.State())
 		return !errors.Is(err, fs.ErrNotExist) || exists(l.EtcdData())
 	})
 }
@@ -102,7 +105,7 @@ func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config
 		}
 		return err
 	}
-	if _, err := etcdcluster.ReadIntent(l.State()); !errors.Is(err, fs.ErrNotExist) && !etcdcluster.HalfExchanged(l.State(), l.EtcdData()) {
+	if _, err := etcddata.ReadIntent(l.State()); !errors.Is(err, fs.ErrNotExist) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()) {
 		return alreadyDone(err)
 	}
 	if others, err := f.generations(); err != nil || len(others) > 0 && others[first].ClusterID == "" {
@@ -112,7 +115,7 @@ func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config
 		return exitcode.Errorf(exitcode.Refused, "the restore of %s into %s was interrupted", f.Info.Restored.Backup, f.Dir).
 			WithHint("run the same command with --restore to continue; to discard it: %s", command(f.Dir, "down --purge"))
 	}
-	member, err := etcdcluster.FromConfig(c, l, first)
+	member, err := etcdconf.FromConfig(c, l, first)
 	if err != nil {
 		return err
 	}
@@ -177,16 +180,16 @@ func (f *Folder) join(ctx context.Context, name string) (aside string, err error
 	if err != nil {
 		return "", err
 	}
-	member, err := etcdcluster.FromConfig(c, l, name)
+	member, err := etcdconf.FromConfig(c, l, name)
 	if err != nil {
 		return "", err
 	}
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return "", err
 	}
-	admin := etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig})
+	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig})
 	for {
 		done, err := admin.Replace(ctx, member)
 		if exists(done.Aside) {

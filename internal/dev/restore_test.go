@@ -11,7 +11,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 )
 
@@ -20,15 +22,15 @@ import (
 func TestAnInterruptedRestore(t *testing.T) {
 	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 1, Restored: &Restored{Backup: "b1"}}}
 	l := f.Layout("m1")
-	in := etcdcluster.NewIntent("dev", "m1", []etcdcluster.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
-	if err := errors.Join(l.MkdirAll(), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
+	in := etcddata.NewIntent("dev", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
+	if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.restoreFirst(t.Context(), config.Default(), Config{}); err != nil {
 		t.Errorf("with its intent: %v", err)
 	}
-	in.State, in.MemberID, in.ClusterID = etcdcluster.Used, "1", "2"
-	err := errors.Join(os.Remove(etcdcluster.IntentFile(l.State())), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in),
+	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "2"
+	err := errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in),
 		os.MkdirAll(filepath.Join(l.EtcdData()+".restoring", "member"), 0o700))
 	if err != nil {
 		t.Fatal(err)
@@ -47,10 +49,10 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	}
 	cut := errors.New("cut off")
 	cfg := Config{Masters: 1, Network: "127.0.92.0", FrontDoor: "127.0.92.100:6443", Programs: fakePrograms(t)}
-	up := func(dir, backup string, before func(etcdcluster.Config) error) error {
+	up := func(dir, backup string, before func(etcdconf.Config) error) error {
 		cfg.Dir = dir
 		cfg.Restore = &Restore{Backup: backup, Cluster: config.Default(), Secrets: secrets,
-			Prepare: func(_ context.Context, member etcdcluster.Config) (*etcdcluster.Prepared, error) {
+			Prepare: func(_ context.Context, member etcdconf.Config) (*etcdrestore.Prepared, error) {
 				if member.Cluster != "dev" {
 					t.Errorf("without a name in the backup, the cluster's is %q", member.Cluster)
 				}
@@ -59,7 +61,7 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 		_, _, err := Up(t.Context(), cfg)
 		return err
 	}
-	nothing := func(etcdcluster.Config) error { return nil }
+	nothing := func(etcdconf.Config) error { return nil }
 
 	dir := filepath.Join(t.TempDir(), "new")
 	for _, backup := range []string{"b1", "b2"} {
@@ -77,8 +79,8 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 		t.Errorf("another backup after that: %v, want a hint to purge", err)
 	}
 
-	if err := up(dir, "b1", func(member etcdcluster.Config) error {
-		return etcdcluster.WriteIntent(member.StateDir, member.DataDir, etcdcluster.NewIntent("dev", "m1", []etcdcluster.Peer{{Name: "m1", URL: member.PeerURL}}))
+	if err := up(dir, "b1", func(member etcdconf.Config) error {
+		return etcddata.WriteIntent(member.StateDir, member.DataDir, etcddata.NewIntent("dev", "m1", []etcddata.Peer{{Name: "m1", URL: member.PeerURL}}))
 	}); !errors.Is(err, cut) || !exists(dir) {
 		t.Errorf("with a master that is a member: %v; the folder exists: %v", err, exists(dir))
 	}

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/units"
 )
 
 // DropCache restarts the master's API server if it ran before the exchange e, and reports whether it
 // did. One that has another history in its cache is killed: it must not finish its requests.
-func DropCache(ctx context.Context, m units.Manager, e etcdcluster.Exchange) (bool, error) {
+func DropCache(ctx context.Context, m units.Manager, e etcddata.Exchange) (bool, error) {
 	all, err := m.Units(ctx)
 	if err != nil {
 		return false, fmt.Errorf("restart %s: %w", APIServer, err)

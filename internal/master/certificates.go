@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -24,7 +24,7 @@ func (h *Host) Leaves() (pki.Leaves, error) {
 	if host := h.config.FrontDoor.Host; host != "" {
 		leaves.SANs = append([]string{host}, leaves.SANs...)
 	}
-	if g, err := etcdcluster.ReadGeneration(h.layout.State()); err == nil && g.Labelled {
+	if g, err := etcddata.ReadGeneration(h.layout.State()); err == nil && g.Labelled {
 		leaves.SANs = append(slices.Clone(leaves.SANs), clusterid.Label(g.ClusterID))
 	}
 	for _, m := range h.config.Masters {

@@ -17,7 +17,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -31,7 +32,7 @@ func TestDamageIsRepaired(t *testing.T) {
 	const key, good, evil = "/damage", "the good value", "the evil value"
 	member := func(n int) (*clientv3.Client, layout.Layout) {
 		l := layout.Layout{Root: filepath.Join(c.Dir, fmt.Sprint("m", n))}
-		files := etcdcluster.ClientFiles(l)
+		files := etcdconf.ClientFiles(l)
 		conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 		if err != nil {
 			t.Fatal(err)
@@ -48,7 +49,7 @@ func TestDamageIsRepaired(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		testwait.For(t, "the agent to put the data aside", 3*time.Minute, func() error {
-			if !etcdcluster.RebuiltSince(etcdcluster.Config{DataDir: l.EtcdData()}, time.Time{}) {
+			if !etcdadmin.RebuiltSince(etcdconf.Config{DataDir: l.EtcdData()}, time.Time{}) {
 				return fmt.Errorf("%v", c.run(t.Context(), "dev", "status"))
 			}
 			return nil

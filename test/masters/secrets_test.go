@@ -12,7 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -111,12 +111,12 @@ func TestMemberSeesItsKeys(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
 	l := layout.Layout{}
-	member, err := etcdcluster.FromConfig(c, l, "m1")
+	member, err := etcdconf.FromConfig(c, l, "m1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	sees := keysOf(t)[master.Etcd]
-	for _, files := range []etcdcluster.TLSFiles{member.ServerTLS, member.PeerTLS, member.ClientTLS} {
+	for _, files := range []etcdconf.TLSFiles{member.ServerTLS, member.PeerTLS, member.ClientTLS} {
 		name, err := filepath.Rel(l.Kubernetes(), files.Key)
 		if err != nil {
 			t.Fatal(err)

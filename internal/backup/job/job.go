@@ -27,7 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 // Config says which cluster to back up, and how.
@@ -35,7 +35,7 @@ type Config struct {
 	Cluster *config.Cluster
 	Layout  layout.Layout
 	Master  string // this one's name
-	Admin   *etcdcluster.Admin
+	Admin   *etcdadmin.Admin
 	Ledger  *ledger.Ledger
 	// Files returns what a backup contains besides etcd's data.
 	Files func() (map[string][]byte, error)

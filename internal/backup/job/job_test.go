@@ -19,7 +19,8 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -48,7 +49,7 @@ func newBench(t *testing.T, to ...string) *bench {
 	b := &bench{client: client, dir: filepath.Join(root, "backups of größe")}
 	b.cfg = Config{
 		Cluster: c, Layout: layout.Layout{Root: root}, Master: "m1", Ledger: book,
-		Admin: etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: etcd.Endpoints()}),
+		Admin: etcdadmin.New(etcdadmin.Config{Endpoints: etcd.Endpoints()}),
 		Files: func() (map[string][]byte, error) { return map[string][]byte{"etc/x": []byte("file")}, nil },
 	}
 	if err := b.cfg.Layout.MkdirAll(); err != nil {
@@ -99,7 +100,7 @@ var errRefused = errors.New("refused")
 
 func (r *refusing) See(_, _ []byte) { r.seen++ }
 
-func (*refusing) Try(context.Context, *etcdcluster.TestMember, string) error { return errRefused }
+func (*refusing) Try(context.Context, *etcdrestore.TestMember, string) error { return errRefused }
 
 // A backup of a running cluster is restored to a member, which must have every key. If one place
 // fails, the others still receive the backup.

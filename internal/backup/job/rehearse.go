@@ -12,7 +12,9 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 )
 
 // Rehearsed is the result of a test restore.
@@ -33,7 +35,7 @@ type Judge interface {
 	// See is called with every key.
 	See(key, value []byte)
 	// Try is called afterwards, with a private directory that is removed with the member.
-	Try(ctx context.Context, member *etcdcluster.TestMember, dir string) error
+	Try(ctx context.Context, member *etcdrestore.TestMember, dir string) error
 }
 
 // Rehearse restores a backup into a temporary member, starts that member, reads all its keys, and lets
@@ -65,7 +67,7 @@ func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, j
 	if err != nil {
 		return Rehearsed{}, err
 	}
-	member, err := etcdcluster.StartTestMember(ctx, filepath.Join(scratch, dataDir))
+	member, err := etcdrestore.StartTestMember(ctx, filepath.Join(scratch, dataDir))
 	if err != nil {
 		return Rehearsed{}, err
 	}
@@ -78,7 +80,7 @@ func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, j
 }
 
 // RehearsePrepared is the test restore that precedes a real one: judge tries a copy of p's data.
-func RehearsePrepared(ctx context.Context, p *etcdcluster.Prepared, l layout.Layout, judge Judge) error {
+func RehearsePrepared(ctx context.Context, p *etcdrestore.Prepared, l layout.Layout, judge Judge) error {
 	where, err := DefaultScratch(l)
 	if err == nil {
 		err = clearScratch(where.Folder)
@@ -110,7 +112,7 @@ const (
 
 // restoreInto creates a member's data below dir like a restore, but reads and writes them only
 // once: disk traffic on a running master slows down its etcd.
-func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer) (etcdcluster.Restored, error) {
+func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer) (etcdrestore.Restored, error) {
 	database, w := io.Pipe()
 	done := make(chan struct{})
 	to := io.Writer(&spaceChecked{file: writerFunc(func(p []byte) (int, error) {
@@ -124,9 +126,9 @@ func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer)
 	}
 	go func() { defer close(done); _ = w.CloseWithError(r.Snapshot(to)) }()
 	defer func() { _ = database.Close(); <-done }()
-	return etcdcluster.Restore(etcdcluster.Config{
+	return etcdrestore.Restore(etcdconf.Config{
 		Name: trial, Cluster: trial, StateDir: dir, DataDir: filepath.Join(dir, dataDir), PeerURL: trialURL, Quota: math.MaxInt64,
-	}, etcdcluster.Source{Database: etcdcluster.StripHashUnchecked(database), Size: r.Manifest.Size, Trial: true, Cause: etcdcluster.Restoring, From: r.Manifest.Name()})
+	}, etcdrestore.Source{Database: etcdrestore.StripHashUnchecked(database), Size: r.Manifest.Size, Trial: true, Cause: etcddata.Restoring, From: r.Manifest.Name()})
 }
 
 type writerFunc func([]byte) (int, error)
@@ -142,7 +144,7 @@ const (
 
 // readMember shows all of member's keys to judge, and returns how many of them the backup contained,
 // whose revision was last.
-func readMember(ctx context.Context, member *etcdcluster.TestMember, last int64, pace *pacer, judge Judge) (count int64, err error) {
+func readMember(ctx context.Context, member *etcdrestore.TestMember, last int64, pace *pacer, judge Judge) (count int64, err error) {
 	if pace != nil {
 		pace.begin() // etcd's start cannot be interrupted, and a pause for all of it would take minutes
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 )
 
@@ -85,7 +85,7 @@ func commandLine(l layout.Layout, cluster *config.Cluster, port int) ([]string, 
 var errExited = errors.New("kube-apiserver exited")
 
 // serve runs an API server on member's data, with the files below l, until it has answered all questions.
-func (t *Test) serve(ctx context.Context, member *etcdcluster.TestMember, l layout.Layout, c *config.Cluster) error {
+func (t *Test) serve(ctx context.Context, member *etcdrestore.TestMember, l layout.Layout, c *config.Cluster) error {
 	dir := filepath.Dir(l.Root)
 	stop, err := listen(member, dir)
 	if err != nil {
@@ -125,7 +125,7 @@ func (t *Test) serve(ctx context.Context, member *etcdcluster.TestMember, l layo
 }
 
 // listen serves member at a socket in dir, whose path may be longer than a socket's address.
-func listen(member *etcdcluster.TestMember, dir string) (stop func(), err error) {
+func listen(member *etcdrestore.TestMember, dir string) (stop func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return nil, err

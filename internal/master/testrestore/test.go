@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -104,7 +104,7 @@ func (t *Test) See(key, value []byte) {
 
 // Try returns an error, with a hint, unless the cluster would serve member's data. dir is an
 // existing private directory, in which it leaves keys. It changes member's data.
-func (t *Test) Try(ctx context.Context, member *etcdcluster.TestMember, dir string) error {
+func (t *Test) Try(ctx context.Context, member *etcdrestore.TestMember, dir string) error {
 	if err := t.data.check(t.cfg); err != nil {
 		return err
 	}

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // announceTime is how long the other members may take to learn a member's new address once it
@@ -21,7 +22,7 @@ const announceQuietly = 20 * time.Second
 // whyNotAnnounced says why the cluster has not learned this master's new address.
 func whyNotAnnounced(err error) string {
 	text := "waiting: the other members still expect this one at its old address"
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) {
 		return fmt.Sprintf("%s, and refuse the new one: %s; %s", text, refused.Why, refused.Safe)
 	}
@@ -54,7 +55,7 @@ func (r *run) announceAddress(ctx context.Context) (finish func(memberStarted bo
 // announceUntilKnown tries until the cluster has this member's configured address.
 func (r *run) announceUntilKnown(ctx context.Context) error {
 	own, err := readLocalState(r.cfg.Layout, r.cluster)
-	if err != nil || !own.HasIntent || own.Intent.State != etcdcluster.Used {
+	if err != nil || !own.HasIntent || own.Intent.State != etcddata.Used {
 		return err // the cluster has the right address of a member that was never started
 	}
 	admin, err := r.admin()

@@ -16,7 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -128,17 +129,17 @@ func pause(ctx context.Context) bool {
 }
 
 func (c *command) etcdTLS() (*tls.Config, error) {
-	files := etcdcluster.ClientFiles(c.cfg.Layout)
+	files := etcdconf.ClientFiles(c.cfg.Layout)
 	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 }
 
 // admin returns an etcd client that can change members. It uses this machine's certificate.
-func (c *command) admin() (*etcdcluster.Admin, error) {
+func (c *command) admin() (*etcdadmin.Admin, error) {
 	tlsConfig, err := c.etcdTLS()
 	if err != nil {
 		return nil, err
 	}
-	return etcdcluster.NewAdmin(etcdcluster.AdminConfig{
+	return etcdadmin.New(etcdadmin.Config{
 		Endpoints: c.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: c.cfg.Logger, Late: c.sayLate,
 	}), nil
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 // whereabouts says where the member runs whose data are on this machine.
@@ -20,7 +20,7 @@ const (
 
 // locate determines where the member m runs. address is its master's address in the configuration,
 // or empty if it has none. If the member answers, only the address at which it does counts.
-func locate(m etcdcluster.MemberStatus, address string, local func(netip.Addr) bool) whereabouts {
+func locate(m etcdadmin.MemberStatus, address string, local func(netip.Addr) bool) whereabouts {
 	is := func(host string) bool {
 		a, err := netip.ParseAddr(host)
 		return err == nil && local(a)
@@ -48,7 +48,7 @@ func hostOf(text string) string {
 // checkOriginal checks that the member m, whose data are on this machine, also runs here. A machine
 // with a copy of a master's disk claims to be that master, and every change made in its name would
 // affect the running original. m is the member as the cluster knows it.
-func (c *command) checkOriginal(m etcdcluster.MemberStatus) (whereabouts, error) {
+func (c *command) checkOriginal(m etcdadmin.MemberStatus) (whereabouts, error) {
 	local := c.cfg.local
 	if local == nil {
 		addresses, err := ownAddresses()

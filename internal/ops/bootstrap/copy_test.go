@@ -10,14 +10,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
 func TestLocate(t *testing.T) {
 	mine := netip.MustParseAddr("10.0.0.4")
 	local := func(a netip.Addr) bool { return a == mine }
-	member := func(answersAt, known string) etcdcluster.MemberStatus {
-		m := etcdcluster.MemberStatus{Name: m1, IDText: "a", PeerURLs: []string{"https://" + known + ":2380"}}
+	member := func(answersAt, known string) etcdadmin.MemberStatus {
+		m := etcdadmin.MemberStatus{Name: m1, IDText: "a", PeerURLs: []string{"https://" + known + ":2380"}}
 		if answersAt != "" {
 			m.Reachable, m.Endpoint = true, "https://"+answersAt+":2379"
 		}
@@ -25,7 +25,7 @@ func TestLocate(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what    string
-		m       etcdcluster.MemberStatus
+		m       etcdadmin.MemberStatus
 		address string // in the configuration
 		want    whereabouts
 	}{
@@ -100,7 +100,7 @@ func TestOwnAddressesAreLocal(t *testing.T) {
 		t.Fatalf("%v, %v", own, err)
 	}
 	for address, want := range map[string]whereabouts{"127.9.9.9": here, "192.0.2.1": elsewhere} {
-		m := etcdcluster.MemberStatus{Name: m1, Reachable: true, Endpoint: "https://" + address + ":2379"}
+		m := etcdadmin.MemberStatus{Name: m1, Reachable: true, Endpoint: "https://" + address + ":2379"}
 		if at, err := r.checkOriginal(m); at != want || (err == nil) != (want == here) {
 			t.Errorf("%s: %d, %v", address, at, err)
 		}

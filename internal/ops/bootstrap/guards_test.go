@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -112,7 +112,7 @@ func TestResetKeepsDataThatMayBeNeeded(t *testing.T) {
 	if err := reset(false); err != nil {
 		t.Errorf("a machine with nothing: %v", err)
 	}
-	if err := etcdcluster.WriteIntent(l.State(), l.EtcdData(), etcdcluster.NewIntent("guards", m1, []etcdcluster.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})); err != nil {
+	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent("guards", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})); err != nil {
 		t.Fatal(err)
 	}
 	if err := reset(false); err != nil {

@@ -10,7 +10,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -53,7 +54,7 @@ type leaving struct {
 }
 
 // Leave removes this master from its cluster. Its data and keys stay. If the others would have no
-// safe quorum, it returns an *etcdcluster.RefusedError before anything is stopped; on a copy of a
+// safe quorum, it returns an *etcdadmin.RefusedError before anything is stopped; on a copy of a
 // master's disk it returns an error with exitcode.Refused. If it was interrupted, running it
 // again continues.
 func Leave(ctx context.Context, cfg Config) (*Result, error) {
@@ -137,20 +138,20 @@ func (r *leaving) podmasters() []string {
 
 // removal returns the step that removes this member, and all members. listed is false if the member
 // has been removed already.
-func (r *leaving) removal(ctx context.Context) (step etcdcluster.Step, members []etcdcluster.MemberStatus, listed bool, err error) {
+func (r *leaving) removal(ctx context.Context) (step etcdadmin.Step, members []etcdadmin.MemberStatus, listed bool, err error) {
 	admin, err := r.admin()
 	if err != nil {
-		return etcdcluster.Step{}, nil, false, err
+		return etcdadmin.Step{}, nil, false, err
 	}
 	ms, err := admin.Members(ctx)
 	if err != nil {
-		return etcdcluster.Step{}, nil, false, err
+		return etcdadmin.Step{}, nil, false, err
 	}
-	s := etcdcluster.Step{
-		Kind: etcdcluster.Remove, Peer: etcdcluster.Peer{Name: r.self.Name},
+	s := etcdadmin.Step{
+		Kind: etcdadmin.Remove, Peer: etcddata.Peer{Name: r.self.Name},
 		ID: r.memberID, Why: "its master leaves",
 	}
-	listed = slices.ContainsFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText == r.memberID })
+	listed = slices.ContainsFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
 	return s, ms, listed, nil
 }
 
@@ -163,28 +164,28 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 	if !listed {
 		return "the member has already been removed", nil
 	}
-	i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText == r.memberID })
+	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
 	if _, err := r.checkOriginal(ms[i]); err != nil {
 		return "", err
 	}
 	return tolerance(ms), leaveGuard(ms, s)
 }
 
-// leaveGuard is etcdcluster.Guard with a message for users of leave.
-func leaveGuard(ms []etcdcluster.MemberStatus, s etcdcluster.Step) error {
-	err := etcdcluster.Guard(ms, s)
-	var refused *etcdcluster.RefusedError
+// leaveGuard is etcdadmin.Guard with a message for users of leave.
+func leaveGuard(ms []etcdadmin.MemberStatus, s etcdadmin.Step) error {
+	err := etcdadmin.Guard(ms, s)
+	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) && strings.Contains(refused.Why, "last voter") {
-		return &etcdcluster.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --force"}
+		return &etcdadmin.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --force"}
 	}
 	return err
 }
 
 // tolerance says how many masters can fail afterwards.
-func tolerance(ms []etcdcluster.MemberStatus) string {
+func tolerance(ms []etcdadmin.MemberStatus) string {
 	voters := 0
 	for _, m := range ms {
-		if m.IDText != "" && !m.Unlisted && m.Role != etcdcluster.Learner {
+		if m.IDText != "" && !m.Unlisted && m.Role != etcdadmin.Learner {
 			voters++
 		}
 	}
@@ -213,8 +214,8 @@ func (r *leaving) moveLeadership(ctx context.Context) (string, error) {
 	if err != nil || !listed {
 		return "", err
 	}
-	i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText == r.memberID })
-	if ms[i].Role != etcdcluster.Leader {
+	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
+	if ms[i].Role != etcdadmin.Leader {
 		return "", nil
 	}
 	admin, err := r.admin()
@@ -250,7 +251,7 @@ func (r *leaving) stopEtcd(ctx context.Context) (string, error) {
 	if err := r.stop(ctx, systemd.FileName(master.Etcd)); err != nil {
 		return "", err
 	}
-	return "etcd is stopped, its data are kept", etcdcluster.MarkRemoved(r.cfg.Layout.State())
+	return "etcd is stopped, its data are kept", etcddata.MarkRemoved(r.cfg.Layout.State())
 }
 
 func (r *leaving) plan(ctx context.Context) error {

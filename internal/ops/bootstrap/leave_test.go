@@ -13,7 +13,9 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -65,7 +67,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, Config) {
 			t.Fatal(err)
 		}
 	}
-	have, want := etcd.TLSFiles(), etcdcluster.ClientFiles(l)
+	have, want := etcd.TLSFiles(), etcdconf.ClientFiles(l)
 	for from, to := range map[string]string{have.CA: want.CA, have.Cert: want.Cert, have.Key: want.Key} {
 		text, err := os.ReadFile(from)
 		if err != nil {
@@ -84,12 +86,12 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, Config) {
 	}
 	write(l.ConfigFile(), text)
 
-	ms := etcdcluster.Observe(t.Context(), c.EtcdClientURLs(), etcd.TLS())
+	ms := etcdadmin.Observe(t.Context(), c.EtcdClientURLs(), etcd.TLS())
 	if ms[0].IDText == "" {
 		t.Fatalf("members %+v", ms)
 	}
-	in := etcdcluster.NewIntent(c.Name, m1, []etcdcluster.Peer{{Name: m1, URL: c.Masters[0].EtcdPeerURL()}})
-	in.State, in.MemberID, in.ClusterID = etcdcluster.Used, ms[0].IDText, ms[0].ClusterID
+	in := etcddata.NewIntent(c.Name, m1, []etcddata.Peer{{Name: m1, URL: c.Masters[0].EtcdPeerURL()}})
+	in.State, in.MemberID, in.ClusterID = etcddata.Used, ms[0].IDText, ms[0].ClusterID
 	if text, err = json.Marshal(in); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +110,7 @@ func TestARefusedLeaveStartsEverythingAgain(t *testing.T) {
 		}
 	}
 	_, err := Leave(t.Context(), cfg)
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	if !errors.As(err, &refused) || !strings.Contains(err.Error(), StepRemove) {
 		t.Fatalf("leave: %v, want it refused at %s", err, StepRemove)
 	}

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -72,23 +74,23 @@ func (r *run) joinOrStandBy(ctx context.Context) (string, error) {
 // createCluster writes the permission to start the first member of a new cluster. The cluster's
 // token is unique, so that no member of an earlier cluster with the same name can join.
 func (r *run) createCluster() error {
-	self := etcdcluster.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}
-	in := etcdcluster.NewIntent(r.cluster.Name, r.self.Name, []etcdcluster.Peer{self})
+	self := etcddata.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}
+	in := etcddata.NewIntent(r.cluster.Name, r.self.Name, []etcddata.Peer{self})
 	in.Token = r.cluster.Name + "-" + strings.ToLower(rand.Text()[:10])
-	return etcdcluster.WriteIntent(r.cfg.Layout.State(), r.cfg.Layout.EtcdData(), in)
+	return etcddata.WriteIntent(r.cfg.Layout.State(), r.cfg.Layout.EtcdData(), in)
 }
 
 // resume is for a machine that already has its permission. It checks whether the cluster still
 // lists its member, if anybody answers.
 func (r *run) resume(ctx context.Context, own localState) (string, error) {
-	if own.HasIntent && own.Intent.Action == etcdcluster.Create && own.Intent.State == etcdcluster.Pending {
+	if own.HasIntent && own.Intent.Action == etcddata.Create && own.Intent.State == etcddata.Pending {
 		return "this machine creates the cluster, as decided earlier", nil
 	}
 	known, err := r.isMember(ctx, own)
 	switch {
 	case exitcode.Of(err) == exitcode.Refused: // this disk is a copy
 		return "", err
-	case errors.Is(err, etcdcluster.ErrUnreachable) && !own.Lost():
+	case errors.Is(err, etcdadmin.ErrUnreachable) && !own.Lost():
 		return "this machine is a member", nil // according to its own data, and nobody contradicts
 	case err != nil && !own.Lost():
 		return "", err
@@ -112,7 +114,7 @@ func (r *run) isMember(ctx context.Context, own localState) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID }); i >= 0 {
+	if i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID }); i >= 0 {
 		if at, err := r.checkOriginal(ms[i]); at == elsewhere {
 			return true, err
 		}
@@ -122,7 +124,7 @@ func (r *run) isMember(ctx context.Context, own localState) (bool, error) {
 
 // listsMember reports whether ms has the member of own. It returns true if no member of the same
 // cluster has answered.
-func listsMember(ms []etcdcluster.MemberStatus, own localState) bool {
+func listsMember(ms []etcdadmin.MemberStatus, own localState) bool {
 	if own.Intent.MemberID == "" {
 		return true
 	}
@@ -165,7 +167,7 @@ func (r *run) join(ctx context.Context) (string, error) {
 
 // why returns the reason to wait in words that stay the same from one attempt to the next.
 func why(err error) string {
-	if errors.Is(err, etcdcluster.ErrUnreachable) {
+	if errors.Is(err, etcdadmin.ErrUnreachable) {
 		return "no etcd member of the cluster answers yet"
 	}
 	return err.Error()
@@ -174,7 +176,7 @@ func why(err error) string {
 // waitError is the error of a wait for etcd that ended with ctx: etcd's refusal, if that was the
 // reason, or else timedOut.
 func waitError(ctx context.Context, err error) error {
-	var refused *etcdcluster.RefusedError
+	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
 	}
@@ -182,7 +184,7 @@ func waitError(ctx context.Context, err error) error {
 }
 
 // takePlace tries to join once. An *exitcode.Error is final; the causes of other errors may pass.
-func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, error) {
+func (r *run) takePlace(ctx context.Context, admin *etcdadmin.Admin) (string, error) {
 	ms, err := admin.Members(ctx)
 	if err != nil {
 		return "", err
@@ -190,7 +192,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 	if err := duplicate(ms, r.self.Name, r.self.EtcdPeerURL()); err != nil {
 		return "", err
 	}
-	_, err = etcdcluster.ReadIntent(r.cfg.Layout.State())
+	_, err = etcddata.ReadIntent(r.cfg.Layout.State())
 	wasMember := err == nil
 	switch {
 	case r.cfg.InPlaceOf != "":
@@ -201,7 +203,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 	default:
 		return "", errNoPlace
 	}
-	steps, err := etcdcluster.MakeRoom(ms, etcdcluster.Peers(r.cluster))
+	steps, err := etcdadmin.MakeRoom(ms, etcdconf.Peers(r.cluster))
 	if err != nil {
 		return "", err
 	}
@@ -213,7 +215,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 		}
 		removed = append(removed, s.Peer.Name)
 	}
-	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
+	cfg, err := etcdconf.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
 	if err != nil {
 		return "", err
 	}
@@ -222,7 +224,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 		return "", err
 	}
 	note := "this machine joins the cluster as a learner"
-	if slices.ContainsFunc(done.Steps, func(s etcdcluster.Step) bool { return s.Kind == etcdcluster.Remove }) {
+	if slices.ContainsFunc(done.Steps, func(s etcdadmin.Step) bool { return s.Kind == etcdadmin.Remove }) {
 		note += ", and replaces the member of the same name, whose data are lost"
 	}
 	if len(removed) > 0 {
@@ -233,7 +235,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdcluster.Admin) (string, 
 
 // duplicate refuses a machine whose name or address belongs to a member that answers, which must
 // be another machine.
-func duplicate(ms []etcdcluster.MemberStatus, name, peerURL string) error {
+func duplicate(ms []etcdadmin.MemberStatus, name, peerURL string) error {
 	for _, m := range ms {
 		if m.IDText == "" || !m.Reachable || m.Name == "" {
 			continue
@@ -279,13 +281,13 @@ func (r *run) vote(ctx context.Context) (string, error) {
 	for {
 		m, err := admin.Member(ctx, own.Intent.MemberID)
 		if err == nil {
-			if m.Role == etcdcluster.Voter || m.Role == etcdcluster.Leader {
+			if m.Role == etcdadmin.Voter || m.Role == etcdadmin.Leader {
 				return fmt.Sprintf("member %s is a voter", m.IDText), nil
 			}
 			err = fmt.Errorf("the role of member %s is not known yet", m.IDText)
-			if m.Role == etcdcluster.Learner {
+			if m.Role == etcdadmin.Learner {
 				r.SayWaiting("the member is fetching the data, then it becomes a voter")
-				step := etcdcluster.Step{Kind: etcdcluster.Promote, Peer: etcdcluster.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
+				step := etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: r.self.Name, URL: r.self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
 				if _, err = admin.Do(ctx, step); err == nil {
 					continue
 				}

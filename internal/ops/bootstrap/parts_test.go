@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 )
 
-func voter(name, id string) etcdcluster.MemberStatus {
-	return etcdcluster.MemberStatus{
-		Name: name, IDText: id, ClusterID: "c1", Role: etcdcluster.Voter, Reachable: true, LeaderID: "a",
+func voter(name, id string) etcdadmin.MemberStatus {
+	return etcdadmin.MemberStatus{
+		Name: name, IDText: id, ClusterID: "c1", Role: etcdadmin.Voter, Reachable: true, LeaderID: "a",
 		PeerURLs: []string{"https://" + name + ":2380"},
 	}
 }
@@ -24,7 +25,7 @@ func TestAMachineWhoseNameOrAddressIsTakenIsRefused(t *testing.T) {
 	dead.Reachable = false
 	added := voter("", "c")
 	added.PeerURLs = []string{"https://m3:2380"}
-	ms := []etcdcluster.MemberStatus{voter(m1, "a"), dead, added}
+	ms := []etcdadmin.MemberStatus{voter(m1, "a"), dead, added}
 	for _, c := range []struct {
 		name, url string
 		taken     bool
@@ -42,19 +43,19 @@ func TestAMachineWhoseNameOrAddressIsTakenIsRefused(t *testing.T) {
 }
 
 func TestOnlyTheSameClusterDecides(t *testing.T) {
-	own := localState{HasIntent: true, Intent: etcdcluster.Intent{MemberID: "b", ClusterID: "c1"}}
+	own := localState{HasIntent: true, Intent: etcddata.Intent{MemberID: "b", ClusterID: "c1"}}
 	foreign := voter(m1, "a")
 	foreign.ClusterID = "c2"
-	silent := etcdcluster.MemberStatus{Endpoint: "https://m1:2379"}
+	silent := etcdadmin.MemberStatus{Endpoint: "https://m1:2379"}
 	for _, c := range []struct {
 		what string
-		ms   []etcdcluster.MemberStatus
+		ms   []etcdadmin.MemberStatus
 		want bool
 	}{
-		{"listed", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-		{"not listed", []etcdcluster.MemberStatus{voter(m1, "a")}, false},
-		{"another cluster", []etcdcluster.MemberStatus{foreign}, true},
-		{"nobody says", []etcdcluster.MemberStatus{silent}, true},
+		{"listed", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
+		{"not listed", []etcdadmin.MemberStatus{voter(m1, "a")}, false},
+		{"another cluster", []etcdadmin.MemberStatus{foreign}, true},
+		{"nobody says", []etcdadmin.MemberStatus{silent}, true},
 	} {
 		if got := listsMember(c.ms, own); got != c.want {
 			t.Errorf("%s: knows = %v, want %v", c.what, got, c.want)
@@ -65,29 +66,29 @@ func TestOnlyTheSameClusterDecides(t *testing.T) {
 func TestLeaveKeepsAQuorum(t *testing.T) {
 	down := voter(m3, "c")
 	down.Reachable = false
-	step := func(id string) etcdcluster.Step { return etcdcluster.Step{Kind: etcdcluster.Remove, ID: id} }
+	step := func(id string) etcdadmin.Step { return etcdadmin.Step{Kind: etcdadmin.Remove, ID: id} }
 	for _, c := range []struct {
 		what string
-		ms   []etcdcluster.MemberStatus
+		ms   []etcdadmin.MemberStatus
 		ok   bool
 	}{
-		{"three well", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"two well", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-		{"two of three well", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), down}, false},
-		{"the last", []etcdcluster.MemberStatus{voter(m1, "a")}, false},
+		{"three well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
+		{"two well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
+		{"two of three well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), down}, false},
+		{"the last", []etcdadmin.MemberStatus{voter(m1, "a")}, false},
 	} {
 		err := leaveGuard(c.ms, step("a"))
-		var refused *etcdcluster.RefusedError
+		var refused *etcdadmin.RefusedError
 		if (err == nil) != c.ok || err != nil && (!errors.As(err, &refused) || refused.Safe == "") {
 			t.Errorf("%s: %v, want ok = %v", c.what, err, c.ok)
 		}
 	}
-	if got := tolerance([]etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}); got != "2 of 3 voters will be left, of which 0 can fail" {
+	if got := tolerance([]etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}); got != "2 of 3 voters will be left, of which 0 can fail" {
 		t.Error(got)
 	}
 	gone := voter("m4", "d") // removed, but still answers
 	gone.Unlisted = true
-	if got := tolerance([]etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c"), gone}); got != "2 of 3 voters will be left, of which 0 can fail" {
+	if got := tolerance([]etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c"), gone}); got != "2 of 3 voters will be left, of which 0 can fail" {
 		t.Errorf("beside one that was removed: %s", got)
 	}
 }
@@ -99,8 +100,8 @@ func TestWhyTheOthersDoNotKnowAnAddress(t *testing.T) {
 		err  error
 		want string
 	}{
-		{fmt.Errorf("%w: connection refused", etcdcluster.ErrUnreachable), "give one its old address back"},
-		{&etcdcluster.RefusedError{Why: "only 1 of 3 voters are healthy", Safe: "bring members back"}, "only 1 of 3 voters are healthy; bring members back"},
+		{fmt.Errorf("%w: connection refused", etcdadmin.ErrUnreachable), "give one its old address back"},
+		{&etcdadmin.RefusedError{Why: "only 1 of 3 voters are healthy", Safe: "bring members back"}, "only 1 of 3 voters are healthy; bring members back"},
 	} {
 		if got := whyNotAnnounced(c.err); !strings.Contains(got, c.want) {
 			t.Errorf("%v: it says %q, want %q", c.err, got, c.want)
@@ -114,13 +115,13 @@ func TestWhoMayRestart(t *testing.T) {
 	ill.Reachable, gone.Unlisted = false, true
 	for _, c := range []struct {
 		what string
-		ms   []etcdcluster.MemberStatus
+		ms   []etcdadmin.MemberStatus
 		may  bool
 	}{
-		{"three well", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"one of the others is ill", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill}, false},
-		{"and one that was removed answers", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill, gone}, false},
-		{"a cluster of two", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
+		{"three well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
+		{"one of the others is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill}, false},
+		{"and one that was removed answers", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill, gone}, false},
+		{"a cluster of two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
 	} {
 		if why := whyMemberNeeded(c.ms, "a"); (why == "") != c.may {
 			t.Errorf("%s: %q, want that it may: %v", c.what, why, c.may)

@@ -17,7 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -122,7 +123,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	if err != nil {
 		return unknown(err)
 	}
-	if own.Phase != rendezvous.Member || own.HasIntent && own.Intent.State == etcdcluster.Pending && !own.HasData {
+	if own.Phase != rendezvous.Member || own.HasIntent && own.Intent.State == etcddata.Pending && !own.HasData {
 		return nil // it was never started as a member
 	}
 	admin, err := r.admin()
@@ -136,7 +137,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	if own.Intent.MemberID == "" {
 		return unknown(errors.New("it has etcd's data, but no record of which member they belong to"))
 	}
-	i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID })
+	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && m.IDText == own.Intent.MemberID })
 	if i < 0 {
 		return nil
 	}
@@ -144,13 +145,13 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	case at == elsewhere:
 		r.Say("this machine has a copy of the disk of master %s, which runs at %s and is left alone", ms[i].Name, hostOf(ms[i].Endpoint))
 		return nil
-	case ms[i].Role == etcdcluster.Learner:
+	case ms[i].Role == etcdadmin.Learner:
 		return nil
 	case err != nil:
 		return err
 	}
 	hint := "hactl leave first"
-	if leaveGuard(ms, etcdcluster.Step{Kind: etcdcluster.Remove, ID: own.Intent.MemberID}) != nil {
+	if leaveGuard(ms, etcdadmin.Step{Kind: etcdadmin.Remove, ID: own.Intent.MemberID}) != nil {
 		hint = "bring the other masters up, then hactl leave; to end the cluster: hactl reset --force"
 	}
 	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it", r.cluster.Name, own.Intent.MemberID).

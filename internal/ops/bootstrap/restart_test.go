@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -75,14 +75,14 @@ func TestNoRestartAfterLeave(t *testing.T) {
 	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	in := etcdcluster.NewIntent("test", m1, []etcdcluster.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
-	if err := etcdcluster.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
+	in := etcddata.NewIntent("test", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
+	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
 		t.Fatal(err)
 	}
 	if err := CheckMaster(l, testCluster()); err != nil {
 		t.Errorf("a master: %v", err)
 	}
-	if err := etcdcluster.MarkRemoved(l.State()); err != nil {
+	if err := etcddata.MarkRemoved(l.State()); err != nil {
 		t.Fatal(err)
 	}
 	err = Restart(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Systemd: sd}, "podmaster@a.service")

@@ -21,7 +21,10 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -51,16 +54,16 @@ type Restore struct {
 	// is not in the configuration, would be a second cluster.
 	Members map[string]string
 	// Prepare reads and checks the whole backup, and stores its data for use.
-	Prepare func(context.Context, etcdcluster.Config) (*etcdcluster.Prepared, error)
+	Prepare func(context.Context, etcdconf.Config) (*etcdrestore.Prepared, error)
 	// Install writes the backup's keys, and other files that this machine lacks.
 	Install func() error
 	// Brings are those other files.
 	Brings []string
 	// Generations asks the other masters for their generation.
-	Generations func(context.Context) []etcdcluster.Generation
+	Generations func(context.Context) []etcddata.Generation
 
 	// Etcd is set by Run: what happened to this machine's data.
-	Etcd etcdcluster.Restored
+	Etcd etcdrestore.Restored
 	// Repeated is set by Run: an earlier command has completed this restore, so nothing was restored.
 	Repeated bool
 }
@@ -96,10 +99,10 @@ func (r Record) leftUnfinished(backup string) bool {
 	return r.Command == CommandRestore && r.InterruptedAt() != "" && r.Restore != nil && r.Restore.Backup == backup
 }
 
-type generation struct{ etcdcluster.Generation }
+type generation struct{ etcddata.Generation }
 
 func ownGeneration(l layout.Layout) (generation, error) {
-	g, err := etcdcluster.ReadGeneration(l.State())
+	g, err := etcddata.ReadGeneration(l.State())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return generation{}, err
 	}
@@ -108,18 +111,18 @@ func ownGeneration(l layout.Layout) (generation, error) {
 
 // restoredFrom reports whether the generation began with a restore of the backup.
 func (g generation) restoredFrom(backup string) bool {
-	return g.Cause == etcdcluster.Restoring && g.From == backup
+	return g.Cause == etcddata.Restoring && g.From == backup
 }
 
 // created reports whether the generation g began with the restore r.
-func (r RestoreRecord) created(g etcdcluster.Generation) bool {
+func (r RestoreRecord) created(g etcddata.Generation) bool {
 	return generation{g}.restoredFrom(r.Backup) && g.ClusterID != r.Replaces
 }
 
 // isDone reports whether this machine is in the cluster that the restore r created.
 func (r RestoreRecord) isDone(l layout.Layout) (bool, error) {
 	g, err := ownGeneration(l)
-	return r.created(g.Generation) && !etcdcluster.HalfExchanged(l.State(), l.EtcdData()), err
+	return r.created(g.Generation) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()), err
 }
 
 // Restored reports whether this machine is already in the cluster restored from backup. Then the
@@ -163,7 +166,7 @@ func (r *restoring) steps() []steps.Step {
 // restoring is a run that creates the cluster from a backup.
 type restoring struct {
 	*run
-	prepared *etcdcluster.Prepared // the backup's data, ready for use
+	prepared *etcdrestore.Prepared // the backup's data, ready for use
 	done     bool                  // this machine is already in the restored cluster
 }
 
@@ -290,7 +293,7 @@ func (r *restoring) prepareBackup(ctx context.Context) (string, error) {
 	if r.done {
 		return "", nil
 	}
-	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
+	cfg, err := etcdconf.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
 	if err != nil {
 		return "", err
 	}
@@ -409,9 +412,9 @@ func (r *run) restoredOthers(ctx context.Context) (there []Other) {
 
 // isRestored reports whether another master's generation is the restored cluster that this
 // machine should join.
-func (r *run) isRestored(g etcdcluster.Generation) bool {
+func (r *run) isRestored(g etcddata.Generation) bool {
 	return r.journal.Restore.created(g) ||
-		g.Cause == etcdcluster.Restoring && g.ClusterID == r.cfg.Restore.MadeBy && g.ClusterID != r.journal.Restore.Replaces
+		g.Cause == etcddata.Restoring && g.ClusterID == r.cfg.Restore.MadeBy && g.ClusterID != r.journal.Restore.Replaces
 }
 
 // createOrJoin makes this machine a member of the restored cluster, either the first one or one
@@ -453,11 +456,11 @@ func (r *restoring) joinRestored(ctx context.Context) (string, error) {
 	if err := r.awaitAnswer(ctx); err != nil {
 		return "", err
 	}
-	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
+	cfg, err := etcdconf.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
 	if err != nil {
 		return "", err
 	}
-	aside, err := etcdcluster.MoveDataAside(cfg)
+	aside, err := etcdrestore.MoveDataAside(cfg)
 	if err != nil {
 		return "", err
 	}
@@ -505,7 +508,7 @@ func (r *run) recordGeneration(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	g, err := etcdcluster.GenerationOf(ctx, client)
+	g, err := etcdadmin.GenerationOf(ctx, client)
 	if err != nil {
 		return err
 	}

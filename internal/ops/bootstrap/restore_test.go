@@ -22,6 +22,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -102,7 +105,7 @@ func (m *machine) Start(ctx context.Context, unit string) error {
 	if unit != systemd.FileName(master.Etcd) {
 		return nil
 	}
-	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, m.name)
+	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, m.name)
 	if err != nil {
 		return err
 	}
@@ -191,21 +194,21 @@ func (m *machine) report(context.Context, *config.Cluster) (*status.Report, erro
 }
 
 // others returns what the agents of the other machines would answer, if they run.
-func (m *machine) others(context.Context) (all []etcdcluster.Generation) {
+func (m *machine) others(context.Context) (all []etcddata.Generation) {
 	for _, o := range m.all {
 		o.mu.Lock()
 		runs := o.running[systemd.FileName(master.Agent)] != nil
 		o.mu.Unlock()
-		if g, err := etcdcluster.ReadGeneration(o.layout.State()); o != m && runs && err == nil {
+		if g, err := etcddata.ReadGeneration(o.layout.State()); o != m && runs && err == nil {
 			all = append(all, g)
 		}
 	}
 	return all
 }
 
-func (m *machine) told(ctx context.Context) (all []etcdcluster.ReportedGeneration) {
+func (m *machine) told(ctx context.Context) (all []etcddata.ReportedGeneration) {
 	for _, g := range m.others(ctx) {
-		all = append(all, etcdcluster.ReportedGeneration{Generation: g})
+		all = append(all, etcddata.ReportedGeneration{Generation: g})
 	}
 	return all
 }
@@ -217,9 +220,9 @@ var errCut = errors.New("cut")
 func (m *machine) restore(ctx context.Context, database []byte, secrets rendezvous.Secrets, until string) (done *Restore, err error) {
 	done = &Restore{
 		Backup: "prod-1", Secrets: secrets, Generations: m.others,
-		Prepare: func(_ context.Context, cfg etcdcluster.Config) (*etcdcluster.Prepared, error) {
+		Prepare: func(_ context.Context, cfg etcdconf.Config) (*etcdrestore.Prepared, error) {
 			cfg.NoFsync = true
-			return etcdcluster.Prepare(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-1"})
+			return etcdrestore.Prepare(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"})
 		},
 		Install: func() error { return master.WriteSecrets(m.layout, m.cluster, secrets) },
 	}
@@ -255,12 +258,12 @@ func (m *machine) run(ctx context.Context, cfg Config, until string) (result *Re
 // before the new data are in their place.
 func (m *machine) cutWhileMoving(database []byte) {
 	m.t.Helper()
-	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, m.name)
+	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, m.name)
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	cfg.NoFsync = true
-	if _, err := etcdcluster.Restore(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-1"}); err != nil {
+	if _, err := etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}); err != nil {
 		m.t.Fatal(err)
 	}
 	staging := m.layout.EtcdData() + ".restoring"
@@ -285,7 +288,7 @@ func snapshot(t *testing.T, n int) []byte {
 	}
 	defer from.Close()
 	var b bytes.Buffer
-	if _, err := b.ReadFrom(etcdcluster.StripHash(from)); err != nil {
+	if _, err := b.ReadFrom(etcdrestore.StripHash(from)); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()
@@ -360,7 +363,7 @@ func areRestored(t *testing.T, ms []*machine) {
 		if err != nil || len(members.Members) != len(ms) || slices.ContainsFunc(members.Members, (*etcdserverpb.Member).GetIsLearner) {
 			t.Errorf("%s knows the members %v, %v", m.name, members, err)
 		}
-		g, err := etcdcluster.ReadGeneration(m.layout.State())
+		g, err := etcddata.ReadGeneration(m.layout.State())
 		if err != nil || g.From != "prod-1" {
 			t.Errorf("%s is in %v, %v", m.name, g, err)
 		}
@@ -460,12 +463,12 @@ func TestWhichRestoreContinues(t *testing.T) {
 	}
 	member := func(clusterID, from string) {
 		t.Helper()
-		in := etcdcluster.NewIntent("prod", m1, []etcdcluster.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
-		in.State, in.MemberID, in.ClusterID = etcdcluster.Pending, "1", clusterID
-		if err := errors.Join(os.RemoveAll(l.State()), os.MkdirAll(l.State(), 0o700), etcdcluster.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
+		in := etcddata.NewIntent("prod", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
+		in.State, in.MemberID, in.ClusterID = etcddata.Pending, "1", clusterID
+		if err := errors.Join(os.RemoveAll(l.State()), os.MkdirAll(l.State(), 0o700), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
 			t.Fatal(err)
 		}
-		if err := (etcdcluster.Generation{Number: 2, ClusterID: clusterID, Cause: etcdcluster.Restoring, From: from}).Save(l.State()); err != nil {
+		if err := (etcddata.Generation{Number: 2, ClusterID: clusterID, Cause: etcddata.Restoring, From: from}).Save(l.State()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -522,7 +525,7 @@ func TestAnOldMemberElsewhereStopsTheRestore(t *testing.T) {
 // A late machine may use a backup that the restored cluster has made. But a master that restores
 // an old backup of its own cluster has no cluster to join.
 func TestWhichClusterALateMasterJoins(t *testing.T) {
-	restored := etcdcluster.Generation{ClusterID: "b", Cause: etcdcluster.Restoring, From: "b1"}
+	restored := etcddata.Generation{ClusterID: "b", Cause: etcddata.Restoring, From: "b1"}
 	for _, c := range []struct {
 		what                     string
 		backup, madeBy, replaces string

@@ -9,7 +9,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -83,11 +84,11 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 	}
 	clusters, keys := map[string]bool{}, map[string]bool{}
 	for _, m := range ms {
-		in, err := etcdcluster.ReadIntent(m.layout.State())
+		in, err := etcddata.ReadIntent(m.layout.State())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if founded := in.Action == etcdcluster.Create; founded != (m == ms[0]) {
+		if founded := in.Action == etcddata.Create; founded != (m == ms[0]) {
 			t.Errorf("%s founded: %v", m.name, founded)
 		}
 		secrets, err := master.ReadSecrets(m.layout, m.cluster)
@@ -110,7 +111,7 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 		t.Fatalf("members %+v, %v", members, err)
 	}
 	for _, m := range members {
-		if !m.Healthy() || m.Role == etcdcluster.Learner {
+		if !m.Healthy() || m.Role == etcdadmin.Learner {
 			t.Errorf("no voter: %+v", m)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -37,7 +37,7 @@ func ownAddresses() ([]netip.Addr, error) {
 // localState is what this machine is, according to its disk.
 type localState struct {
 	Phase     rendezvous.Phase
-	Intent    etcdcluster.Intent // zero: there is none
+	Intent    etcddata.Intent // zero: there is none
 	HasIntent bool
 	HasData   bool   // there is an etcd member's log
 	CA        string // fingerprint of the CAs; empty: some or all are missing
@@ -45,14 +45,14 @@ type localState struct {
 
 // Lost reports whether the machine was a member and has lost its data.
 func (o localState) Lost() bool {
-	return o.HasIntent && o.Intent.State == etcdcluster.Used && !o.HasData
+	return o.HasIntent && o.Intent.State == etcddata.Used && !o.HasData
 }
 
 // readLocalState determines what this machine is. Permission to create or join a cluster already
 // makes it a member: a cluster may depend on it.
 func readLocalState(l layout.Layout, c *config.Cluster) (localState, error) {
 	var o localState
-	in, err := etcdcluster.ReadIntent(l.State())
+	in, err := etcddata.ReadIntent(l.State())
 	switch {
 	case err == nil:
 		o.Intent, o.HasIntent = in, true
@@ -71,7 +71,7 @@ func readLocalState(l layout.Layout, c *config.Cluster) (localState, error) {
 	}
 	o.CA = secrets.Fingerprint()
 	switch {
-	case o.HasIntent && o.Intent.State == etcdcluster.Removed:
+	case o.HasIntent && o.Intent.State == etcddata.Removed:
 		o.Phase = rendezvous.Removed
 	case o.HasIntent || o.HasData:
 		o.Phase = rendezvous.Member

@@ -11,7 +11,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/restartlock"
@@ -68,11 +70,11 @@ var errNoPlace = errors.New("all places are taken")
 
 // hasPlace reports whether self may become a member now: it has a place already, or one is free
 // and self is not configured as a spare, or was a member before.
-func hasPlace(ms []etcdcluster.MemberStatus, c *config.Cluster, self config.Master, wasMember bool) bool {
+func hasPlace(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, wasMember bool) bool {
 	if !c.HasSpares() {
 		return true
 	}
-	mine, others := etcdcluster.Seated(ms, c, self.Name)
+	mine, others := etcdadmin.Seated(ms, c, self.Name)
 	return mine || (wasMember || !self.Spare) && others < c.Seats()
 }
 
@@ -100,7 +102,7 @@ func (r *run) standBy(ctx context.Context) (string, error) {
 
 // takeOver replaces a lost master. It holds the restart lock, so that meanwhile nobody restarts a
 // member and no other spare does the same.
-func (r *run) takeOver(ctx context.Context, admin *etcdcluster.Admin) (string, error) {
+func (r *run) takeOver(ctx context.Context, admin *etcdadmin.Admin) (string, error) {
 	client, err := r.etcdClient()
 	if err != nil {
 		return "", err
@@ -122,7 +124,7 @@ func (r *run) takeOver(ctx context.Context, admin *etcdcluster.Admin) (string, e
 	if err != nil {
 		return "", err
 	}
-	cfg, err := etcdcluster.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
+	cfg, err := etcdconf.FromConfig(r.cluster, r.cfg.Layout, r.self.Name)
 	if err != nil {
 		return "", err
 	}
@@ -132,7 +134,7 @@ func (r *run) takeOver(ctx context.Context, admin *etcdcluster.Admin) (string, e
 
 // remove removes the lost master's member. The master may have come back while this machine
 // waited for the lock, so it is checked again.
-func (r *run) remove(ctx context.Context, admin *etcdcluster.Admin, ms []etcdcluster.MemberStatus, s etcdcluster.Step) error {
+func (r *run) remove(ctx context.Context, admin *etcdadmin.Admin, ms []etcdadmin.MemberStatus, s etcdadmin.Step) error {
 	if r.cfg.LostFor > 0 {
 		if err := lostFor(r.cfg.Witnesses(ctx, r.cluster), ms, r.cfg.InPlaceOf, r.cfg.LostFor); err != nil {
 			return err
@@ -149,7 +151,7 @@ func (r *run) remove(ctx context.Context, admin *etcdcluster.Admin, ms []etcdclu
 const removeWithin = 10 * time.Second
 
 // lostFor returns an error unless the other masters have not seen the master lost for at least d.
-func lostFor(w api.Witnesses, ms []etcdcluster.MemberStatus, lost string, d time.Duration) error {
+func lostFor(w api.Witnesses, ms []etcdadmin.MemberStatus, lost string, d time.Duration) error {
 	gone, err := w.LostFor(lost, ms)
 	if err == nil && gone < d {
 		err = fmt.Errorf("%s was last seen %s ago, and --lost-for is %s", lost, gone.Round(time.Second), d)
@@ -162,12 +164,12 @@ func lostFor(w api.Witnesses, ms []etcdcluster.MemberStatus, lost string, d time
 
 // freePlace returns the step that frees the lost master's place for self; nil if the place is free
 // already. It refuses to remove a master that answers, or without which self could not join.
-func freePlace(ms []etcdcluster.MemberStatus, c *config.Cluster, self config.Master, lost string) (remove *etcdcluster.Step, err error) {
-	mine, others := etcdcluster.Seated(ms, c, self.Name)
+func freePlace(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, lost string) (remove *etcdadmin.Step, err error) {
+	mine, others := etcdadmin.Seated(ms, c, self.Name)
 	if mine {
 		return nil, nil // a previous run was interrupted after it had joined
 	}
-	i := slices.IndexFunc(ms, func(m etcdcluster.MemberStatus) bool { return m.IDText != "" && !m.Unlisted && m.Name == lost })
+	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && !m.Unlisted && m.Name == lost })
 	switch {
 	case i < 0 && others >= c.Seats():
 		return nil, exitcode.Errorf(exitcode.Refused, "%s is not an etcd member, and all %d places are taken: no master is missing", lost, c.Seats()).WithHint("hactl status")
@@ -175,14 +177,14 @@ func freePlace(ms []etcdcluster.MemberStatus, c *config.Cluster, self config.Mas
 		return nil, exitcode.Errorf(exitcode.Refused, "the etcd member of %s answers: it is not lost", lost).
 			WithHint("hactl status; to remove it anyway, on %s: hactl leave", lost)
 	case i >= 0:
-		remove = &etcdcluster.Step{
-			Kind: etcdcluster.Remove, Peer: etcdcluster.Peer{Name: lost}, ID: ms[i].IDText,
+		remove = &etcdadmin.Step{
+			Kind: etcdadmin.Remove, Peer: etcddata.Peer{Name: lost}, ID: ms[i].IDText,
 			Why: fmt.Sprintf("it is lost, and %s replaces it", self.Name),
 		}
-		if err := etcdcluster.Guard(ms, *remove); err != nil {
+		if err := etcdadmin.Guard(ms, *remove); err != nil {
 			return nil, err
 		}
 		ms = slices.Delete(slices.Clone(ms), i, i+1)
 	}
-	return remove, etcdcluster.Guard(ms, etcdcluster.Step{Kind: etcdcluster.AddLearner, Peer: etcdcluster.Peer{Name: self.Name, URL: self.EtcdPeerURL()}})
+	return remove, etcdadmin.Guard(ms, etcdadmin.Step{Kind: etcdadmin.AddLearner, Peer: etcddata.Peer{Name: self.Name, URL: self.EtcdPeerURL()}})
 }

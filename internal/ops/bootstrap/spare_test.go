@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
@@ -34,21 +34,21 @@ func withSpare() *config.Cluster {
 	return c
 }
 
-func memberAt(name string) etcdcluster.MemberStatus {
+func memberAt(name string) etcdadmin.MemberStatus {
 	v := voter(name, "id-"+name)
 	v.PeerURLs = []string{"https://10.0.0." + name[1:] + ":2380"}
 	return v
 }
 
-func silent(m etcdcluster.MemberStatus) etcdcluster.MemberStatus {
+func silent(m etcdadmin.MemberStatus) etcdadmin.MemberStatus {
 	m.Reachable, m.LeaderID = false, ""
 	return m
 }
 
 func TestWhichMastersAreMembers(t *testing.T) {
-	type list = []etcdcluster.MemberStatus
+	type list = []etcdadmin.MemberStatus
 	unstarted := memberAt("m4")
-	unstarted.Name, unstarted.Role = "", etcdcluster.Learner
+	unstarted.Name, unstarted.Role = "", etcdadmin.Learner
 	all := list{memberAt(m1), memberAt(m2), memberAt(m3)}
 	for _, c := range []struct {
 		what string
@@ -84,28 +84,28 @@ func TestWhichMastersAreMembers(t *testing.T) {
 // vacancies are member lists, and what m4 does to replace m2.
 var vacancies = []struct {
 	what   string
-	ms     []etcdcluster.MemberStatus
+	ms     []etcdadmin.MemberStatus
 	remove bool
 	err    string
 }{
-	{"a lost one", []etcdcluster.MemberStatus{memberAt(m1), silent(memberAt(m2)), memberAt(m3)}, true, ""},
-	{"one that is out already", []etcdcluster.MemberStatus{memberAt(m1), memberAt(m3)}, false, ""},
-	{"one that answers", []etcdcluster.MemberStatus{memberAt(m1), memberAt(m2), memberAt(m3)}, false, "it is not lost"},
-	{"one that is out, beside a member that nobody wants", []etcdcluster.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m9")}, false, ""},
-	{"another spare was quicker", []etcdcluster.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m5")}, false, "no master is missing"},
-	{"the others are no quorum", []etcdcluster.MemberStatus{memberAt(m1), silent(memberAt(m2)), silent(memberAt(m3))}, false, "a membership change needs"},
-	{"another one joins", []etcdcluster.MemberStatus{memberAt(m1), silent(memberAt(m2)), memberAt(m3), learner(memberAt("m5"))}, true, "still a learner"},
-	{"it is done", []etcdcluster.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m4")}, false, ""},
+	{"a lost one", []etcdadmin.MemberStatus{memberAt(m1), silent(memberAt(m2)), memberAt(m3)}, true, ""},
+	{"one that is out already", []etcdadmin.MemberStatus{memberAt(m1), memberAt(m3)}, false, ""},
+	{"one that answers", []etcdadmin.MemberStatus{memberAt(m1), memberAt(m2), memberAt(m3)}, false, "it is not lost"},
+	{"one that is out, beside a member that nobody wants", []etcdadmin.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m9")}, false, ""},
+	{"another spare was quicker", []etcdadmin.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m5")}, false, "no master is missing"},
+	{"the others are no quorum", []etcdadmin.MemberStatus{memberAt(m1), silent(memberAt(m2)), silent(memberAt(m3))}, false, "a membership change needs"},
+	{"another one joins", []etcdadmin.MemberStatus{memberAt(m1), silent(memberAt(m2)), memberAt(m3), learner(memberAt("m5"))}, true, "still a learner"},
+	{"it is done", []etcdadmin.MemberStatus{memberAt(m1), memberAt(m3), memberAt("m4")}, false, ""},
 }
 
-func learner(m etcdcluster.MemberStatus) etcdcluster.MemberStatus {
-	m.Role = etcdcluster.Learner
+func learner(m etcdadmin.MemberStatus) etcdadmin.MemberStatus {
+	m.Role = etcdadmin.Learner
 	return m
 }
 
 // vacancy contains everything that freePlace uses.
 type vacancy struct {
-	ms      []etcdcluster.MemberStatus
+	ms      []etcdadmin.MemberStatus
 	cluster *config.Cluster
 }
 
@@ -123,7 +123,7 @@ var vacateMutants = map[string]func(*vacancy){
 	},
 	"takes one out for whom nobody could come": func(v *vacancy) {
 		for i := range v.ms {
-			v.ms[i].Role = etcdcluster.Voter
+			v.ms[i].Role = etcdadmin.Voter
 		}
 	},
 }
@@ -283,7 +283,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	}
 	var voters []string
 	for _, m := range members {
-		if m.Healthy() && !m.Unlisted && m.Role != etcdcluster.Learner {
+		if m.Healthy() && !m.Unlisted && m.Role != etcdadmin.Learner {
 			voters = append(voters, m.Name)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/status"
@@ -112,10 +112,10 @@ func (r *run) othersAreAQuorum(ctx context.Context) (string, error) {
 // whyMemberNeeded says why the member with the given id may not be restarted now; empty: it may. If
 // no other voter is down, waiting would not help: a cluster of one or two members always loses its
 // quorum. And a member that is down itself can be restarted at any time.
-func whyMemberNeeded(ms []etcdcluster.MemberStatus, id string) string {
+func whyMemberNeeded(ms []etcdadmin.MemberStatus, id string) string {
 	voters, healthy, unhealthy := 0, 0, ""
 	for _, m := range ms {
-		if m.IDText == "" || m.Unlisted || m.Role == etcdcluster.Learner {
+		if m.IDText == "" || m.Unlisted || m.Role == etcdadmin.Learner {
 			continue
 		}
 		voters++

@@ -10,7 +10,9 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -21,7 +23,7 @@ var ErrUndone = errors.New("the last restore has already been undone on this mac
 // Undo returns a machine to its state before a restore or a recovery: etcd's data together with the
 // keys and the configuration that belong to it.
 type Undo struct {
-	Data *etcdcluster.Aside // nil: the restore has not moved it
+	Data *etcdrestore.Aside // nil: the restore has not moved it
 	// Files is nil if there is no copy: after a recovery, or a restore by an older release.
 	Files *checkpoint.Checkpoint
 
@@ -40,7 +42,7 @@ func PlanUndo(l layout.Layout, dir string) (*Undo, error) {
 	change, pending := checkpoint.Pending(l)
 	switch {
 	case dir != "":
-		old, err := etcdcluster.ReadAside(dir)
+		old, err := etcdrestore.ReadAside(dir)
 		if err != nil {
 			return nil, err
 		}
@@ -72,8 +74,8 @@ var errNothingToUndo = exitcode.Errorf(exitcode.Refused, "this machine has no da
 const undoWithin = 24 * time.Hour
 
 // findFinished finds the data of the cluster that this machine left last.
-func (u *Undo) findFinished(own etcdcluster.Generation) error {
-	for _, old := range etcdcluster.ListAside(u.layout.EtcdData()) {
+func (u *Undo) findFinished(own etcddata.Generation) error {
+	for _, old := range etcdrestore.ListAside(u.layout.EtcdData()) {
 		switch {
 		case old.ClusterID() == own.ClusterID:
 			continue // its member was replaced
@@ -98,10 +100,10 @@ func (u *Undo) findUnfinished(back string) error {
 		return errNothingToUndo
 	}
 	same := u.current == back
-	if state, _ := etcdcluster.InspectData(u.layout.State(), u.layout.EtcdData()); same && state != etcdcluster.DataLost {
+	if state, _ := etcddata.InspectData(u.layout.State(), u.layout.EtcdData()); same && state != etcddata.DataLost {
 		return nil
 	}
-	for _, old := range etcdcluster.ListAside(u.layout.EtcdData()) {
+	for _, old := range etcdrestore.ListAside(u.layout.EtcdData()) {
 		if old.ClusterID() == back && (!same || !old.Replaced()) {
 			u.Data = &old
 			return nil
@@ -127,7 +129,7 @@ type Undone struct {
 // running it again completes it.
 func (u *Undo) Run(ctx context.Context, name string, systemd units.Host) (done Undone, err error) {
 	l := u.layout
-	member := etcdcluster.Config{Name: name, StateDir: l.State(), DataDir: l.EtcdData()}
+	member := etcdconf.Config{Name: name, StateDir: l.State(), DataDir: l.EtcdData()}
 	unlock, err := steps.Lock(l.State())
 	if err != nil {
 		return done, err
@@ -139,7 +141,7 @@ func (u *Undo) Run(ctx context.Context, name string, systemd units.Host) (done U
 			return done, err
 		}
 	}
-	if err := etcdcluster.CheckStopped(member, "put back"); err != nil {
+	if err := etcdrestore.CheckStopped(member, "put back"); err != nil {
 		return done, err
 	}
 	_, pending := checkpoint.Pending(l)
@@ -158,7 +160,7 @@ func (u *Undo) Run(ctx context.Context, name string, systemd units.Host) (done U
 		}
 	}
 	if u.Data != nil {
-		if done.DataMovedTo, err = etcdcluster.PutBack(member, u.Data.Dir); err != nil {
+		if done.DataMovedTo, err = etcdrestore.PutBack(member, u.Data.Dir); err != nil {
 			return done, err
 		}
 	}

@@ -12,7 +12,9 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -32,9 +34,9 @@ func (m *machine) restoreAgain(database []byte, secrets rendezvous.Secrets, unti
 	m.t.Helper()
 	restore := &Restore{
 		Backup: "prod-2", Secrets: secrets, Generations: m.others,
-		Prepare: func(_ context.Context, cfg etcdcluster.Config) (*etcdcluster.Prepared, error) {
+		Prepare: func(_ context.Context, cfg etcdconf.Config) (*etcdrestore.Prepared, error) {
 			cfg.NoFsync = true
-			return etcdcluster.Prepare(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-2"})
+			return etcdrestore.Prepare(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-2"})
 		},
 		Install: func() error {
 			_, err := master.MoveSecretsAside(m.layout)
@@ -112,13 +114,13 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	t.Parallel()
 	database, m := snapshot(t, 1), newMachines(t, 1)[0]
-	cfg, err := etcdcluster.FromConfig(m.cluster, m.layout, m.name)
+	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, m.name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg.NoFsync = true
 	for range 2 {
-		if _, err := etcdcluster.Restore(cfg, etcdcluster.Source{Database: bytes.NewReader(database), Cause: etcdcluster.Restoring, From: "prod-1"}); err != nil {
+		if _, err := etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,7 +138,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	}
 	cut := &journal{path: JournalFile(m.layout), Record: Record{Version: journalVersion, Command: CommandRestore}}
 	refused("another restore ended during its download", cut.Begin(StepBackup))
-	own, err := etcdcluster.ReadGeneration(m.layout.State())
+	own, err := etcddata.ReadGeneration(m.layout.State())
 	own.Began = time.Now().Add(-2 * undoWithin)
 	refused("long after it", errors.Join(err, os.Remove(cut.path), own.Save(m.layout.State())))
 }

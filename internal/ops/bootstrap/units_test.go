@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -142,23 +142,23 @@ func TestAUnitChangesWithItsConfiguration(t *testing.T) {
 
 // A member can be restarted if the others are a quorum, or if waiting would not make them one.
 func TestANeededMemberIsNotRestarted(t *testing.T) {
-	ill := func(m etcdcluster.MemberStatus) etcdcluster.MemberStatus { m.Reachable = false; return m }
+	ill := func(m etcdadmin.MemberStatus) etcdadmin.MemberStatus { m.Reachable = false; return m }
 	learner := voter(m3, "c")
-	learner.Role = etcdcluster.Learner
+	learner.Role = etcdadmin.Learner
 	for _, c := range []struct {
 		what string
-		ms   []etcdcluster.MemberStatus
+		ms   []etcdadmin.MemberStatus
 		may  bool
 	}{
-		{"three are well", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"one of three is ill", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c"))}, false},
-		{"one of five is ill", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), voter("m4", "d"), voter("m5", "e")}, true},
-		{"two of five are ill", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), ill(voter("m4", "d")), voter("m5", "e")}, false},
-		{"ours is ill", []etcdcluster.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), voter(m3, "c")}, true},
-		{"ours is ill, and another, too", []etcdcluster.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), ill(voter(m3, "c"))}, true},
-		{"one alone", []etcdcluster.MemberStatus{voter(m1, "a")}, true},
-		{"two", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-		{"two and a learner", []etcdcluster.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(learner)}, true},
+		{"three are well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
+		{"one of three is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c"))}, false},
+		{"one of five is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), voter("m4", "d"), voter("m5", "e")}, true},
+		{"two of five are ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), ill(voter("m4", "d")), voter("m5", "e")}, false},
+		{"ours is ill", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), voter(m3, "c")}, true},
+		{"ours is ill, and another, too", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), ill(voter(m3, "c"))}, true},
+		{"one alone", []etcdadmin.MemberStatus{voter(m1, "a")}, true},
+		{"two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
+		{"two and a learner", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(learner)}, true},
 	} {
 		if why := whyMemberNeeded(c.ms, "a"); (why == "") != c.may {
 			t.Errorf("%s: %q, want may = %v", c.what, why, c.may)

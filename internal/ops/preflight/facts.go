@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 )
 
@@ -145,7 +145,7 @@ type Old struct {
 	// CAName and CAOrg are the subject of an existing Kubernetes CA; both empty: there is none.
 	CAFile, CAName, CAOrg string
 	CAErr                 error
-	Intent                *etcdcluster.Intent // nil: none
+	Intent                *etcddata.Intent // nil: none
 	IntentFile            string
 	IntentErr             error
 }
@@ -154,7 +154,7 @@ func (p PortUse) check() string { return portPrefix + strconv.Itoa(p.Port.Port) 
 
 // member reports whether this machine is already a member of its cluster.
 func (f *Facts) member() bool {
-	return f.Old.Intent != nil && f.Old.Intent.State == etcdcluster.Used
+	return f.Old.Intent != nil && f.Old.Intent.State == etcddata.Used
 }
 
 // unlessMember is the level for problems that prevent a machine from becoming a master. A member

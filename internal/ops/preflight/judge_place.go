@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -207,7 +207,7 @@ func judgeIntent(f *Facts, v *verdict) {
 			"this machine has a copy of the disk of master %s (%s)", in.Member, o.IntentFile)
 	case f.Master.Name != "" && in.Member != f.Master.Name:
 		v.Add(Error, "--name "+in.Member+"; "+cure, "this machine is master %s (%s), not %s", in.Member, o.IntentFile, f.Master.Name)
-	case in.State == etcdcluster.Removed:
+	case in.State == etcddata.Removed:
 		v.Add(Error, "to add it again as a new member: hactl reset, then hactl join",
 			"the cluster has removed this machine's member (%s)", o.IntentFile)
 	}

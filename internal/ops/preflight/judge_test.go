@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -65,8 +65,8 @@ func (f *Facts) take(port int, network string, by Process) {
 	}
 }
 
-func intent(cluster, member string, s etcdcluster.State) *etcdcluster.Intent {
-	in := etcdcluster.NewIntent(cluster, member, []etcdcluster.Peer{{Name: member, URL: "https://10.245.1.11:2380"}})
+func intent(cluster, member string, s etcddata.State) *etcddata.Intent {
+	in := etcddata.NewIntent(cluster, member, []etcddata.Peer{{Name: member, URL: "https://10.245.1.11:2380"}})
 	in.State = s
 	return &in
 }
@@ -93,7 +93,7 @@ var faults = []fault{
 	}, CheckConfig, Warning, "/d/10-port.yml: not read", "mv /d/10-port.yml /d/10-port.yaml"},
 	{"a front door among the services", func(f *Facts) { f.Cluster.FrontDoor.Host = "10.96.0.1" }, CheckConfig, Error, "10.96.0.1", "hactl config validate"},
 	{"a front door among the pods of a cluster that runs", func(f *Facts) {
-		f.Cluster.FrontDoor.Host, f.Old.Intent = "10.244.3.3", intent("prod", "m1", etcdcluster.Used)
+		f.Cluster.FrontDoor.Host, f.Old.Intent = "10.244.3.3", intent("prod", "m1", etcddata.Used)
 	}, CheckConfig, Warning, "10.244.3.3", "hactl config validate"},
 	{"wrong --name", func(f *Facts) { f.Wanted = "m9" }, CheckName, Error, `no master "m9", only m1 (10.245.1.11), m2`, "--name"},
 	{"nobody's machine", func(f *Facts) {
@@ -107,7 +107,7 @@ var faults = []fault{
 		f.Addresses = []netip.Addr{netip.MustParseAddr("10.0.0.9")}
 	}, CheckAddress, Error, "10.245.1.11, the address of master m1, is on no interface of this machine (it has 10.0.0.9)", "ip address add 10.245.1.11"},
 	{"an address that a copy must not take", func(f *Facts) {
-		f.Addresses, f.Old.Intent = []netip.Addr{netip.MustParseAddr("10.0.0.9")}, intent("prod", "m1", etcdcluster.Used)
+		f.Addresses, f.Old.Intent = []netip.Addr{netip.MustParseAddr("10.0.0.9")}, intent("prod", "m1", etcddata.Used)
 	}, CheckAddress, Error, "10.245.1.11, the address of master m1, is on no interface", "if this disk is a copy of its disk, give this machine its own name and address"},
 	{"two of one address", func(f *Facts) { f.Peers[0].Address = "10.245.1.11" }, CheckAddress, Error, "master m2 says that 10.245.1.11 is its address too", "masters"},
 	{"answered by another", func(f *Facts) { f.Duplicates = []string{"02:00:00:00:00:01"} }, CheckAddress, Error, "another machine in the network has 10.245.1.11 too: 02:00:00:00:00:01", "ip neighbour"},
@@ -118,10 +118,10 @@ var faults = []fault{
 	{"old systemd", func(f *Facts) { f.Systemd.Version = 246 }, CheckSystemd, Warning, "systemd 246 is older than 247", "upgrade"},
 	{"a systemd that cannot kill what hangs", func(f *Facts) { f.Systemd.Version = 239 }, CheckSystemd, Error, "240 is the first version that can", "247 or newer"},
 	{"the same under a master that runs", func(f *Facts) {
-		f.Systemd.Version, f.Old.Intent = 239, intent("prod", "m1", etcdcluster.Used)
+		f.Systemd.Version, f.Old.Intent = 239, intent("prod", "m1", etcddata.Used)
 	}, CheckSystemd, Warning, "240 is the first version that can", "247 or newer"},
 	{"an old kernel under a master that runs", func(f *Facts) {
-		f.Kernel.NoPidfd, f.Old.Intent = true, intent("prod", "m1", etcdcluster.Used)
+		f.Kernel.NoPidfd, f.Old.Intent = true, intent("prod", "m1", etcddata.Used)
 	}, CheckKernel, Warning, "has no pidfd_open", "5.3"},
 	{"an old kernel", func(f *Facts) { f.Kernel.Release, f.Kernel.NoPidfd = "4.18.0", true }, CheckKernel, Error, "Linux 4.18.0 has no pidfd_open", "5.3"},
 	{"no user namespaces", func(f *Facts) { f.Kernel.NoUserNamespaces = true }, CheckKernel, Warning, "user namespaces are disabled", "sysctl -w user.max_user_namespaces=15000"},
@@ -150,11 +150,11 @@ var faults = []fault{
 	{"kubeadm's CA", func(f *Facts) { f.Old.CAFile, f.Old.CAName = "/pki/ca.crt", "kubernetes" }, CheckOld, Warning, "a CA that hactl did not create (kubernetes)", "move"},
 	{"a broken CA", func(f *Facts) { f.Old.CAErr = errors.New("ca.crt: no PEM") }, CheckOld, Error, "ca.crt: no PEM", "move"},
 	{"a member of another cluster", func(f *Facts) {
-		f.Old.Intent = intent("test", "m1", etcdcluster.Used)
+		f.Old.Intent = intent("test", "m1", etcddata.Used)
 	}, CheckOld, Error, "to cluster test (/var/lib/hactl/etcd-intent.json), but the configuration is for prod", "hactl reset"},
-	{"another member", func(f *Facts) { f.Old.Intent = intent("prod", "gone", etcdcluster.Used) }, CheckOld, Error, "this machine is master gone", "--name gone"},
-	{"a copy of another master", func(f *Facts) { f.Old.Intent = intent("prod", "m3", etcdcluster.Used) }, CheckOld, Error, "this machine has a copy of the disk of master m3", "hactl reset, then hactl join"},
-	{"a removed member", func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcdcluster.Removed) }, CheckOld, Error, "the cluster has removed this machine's member", "hactl reset, then hactl join"},
+	{"another member", func(f *Facts) { f.Old.Intent = intent("prod", "gone", etcddata.Used) }, CheckOld, Error, "this machine is master gone", "--name gone"},
+	{"a copy of another master", func(f *Facts) { f.Old.Intent = intent("prod", "m3", etcddata.Used) }, CheckOld, Error, "this machine has a copy of the disk of master m3", "hactl reset, then hactl join"},
+	{"a removed member", func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcddata.Removed) }, CheckOld, Error, "the cluster has removed this machine's member", "hactl reset, then hactl join"},
 	{"a broken intent", func(f *Facts) { f.Old.IntentErr = errors.New("version 9") }, CheckOld, Error, "version 9", "hactl reset"},
 	{"two minor releases at once", func(f *Facts) { f.Serving = "v1.34.2" }, CheckKubernetes, Error, "kube-apiserver v1.34.2 runs here, but kubernetes.version is v1.36.3", "first upgrade all masters to v1.35"},
 	{"two minor releases back", func(f *Facts) { f.Serving = "v1.38.0" }, CheckKubernetes, Error, "one minor release at a time", "v1.37"},
@@ -167,7 +167,7 @@ var faults = []fault{
 		f.TokenErr = exitcode.Errorf(exitcode.Usage, "no token").WithHint("hactl token create > T")
 	}, CheckToken, Error, "no token", "hactl token create > T"},
 	{"no token, and no need", func(f *Facts) {
-		f.TokenErr, f.Old.Intent = errors.New("no token"), intent("prod", "m1", etcdcluster.Used)
+		f.TokenErr, f.Old.Intent = errors.New("no token"), intent("prod", "m1", etcddata.Used)
 	}, CheckToken, Warning, "no token", "hactl token create"},
 	{"an expired token", func(f *Facts) {
 		f.TokenErr = pki.TokenValid(pki.NewToken(time.Unix(1, 0)), time.Unix(2, 0))
@@ -182,7 +182,7 @@ var faults = []fault{
 	{"programs moved from a home folder", func(f *Facts) { f.Programs[2].Label = "user_home_t" }, CheckPrograms, Error, "SELinux prevents systemd from running /opt/hactl/kube/kube-apiserver, whose type is user_home_t", "restorecon -v /opt/hactl/kube/kube-apiserver"},
 	{"an API server below /opt", func(f *Facts) { f.Programs[2].Label = "usr_t" }, CheckPrograms, Error, "run /opt/hactl/kube/kube-apiserver, whose type is usr_t, but it could not connect to etcd", "semanage fcontext -a -t bin_t /opt/hactl/kube/kube-apiserver && restorecon"},
 	{"an API server below /opt that runs", func(f *Facts) {
-		f.Programs[2].Label, f.Old.Intent = "usr_t", intent("prod", "m1", etcdcluster.Used)
+		f.Programs[2].Label, f.Old.Intent = "usr_t", intent("prod", "m1", etcddata.Used)
 	}, CheckPrograms, Warning, "whose type is usr_t", "restorecon"},
 	{"a busy machine", func(f *Facts) {
 		f.Programs[2] = Program{Path: "/k", Kubernetes: true, Err: fmt.Errorf("/k has not answered: %w", context.DeadlineExceeded)}
@@ -193,7 +193,7 @@ var faults = []fault{
 	{"a slow disk", func(f *Facts) { f.Fsync.P99 = 11 * time.Millisecond }, CheckFsync, Warning, "takes 11ms (99th percentile of 200, worst 4ms); etcd recommends less than 10ms", "SSD"},
 	{"a very slow disk", func(f *Facts) { f.Fsync.P99 = 101 * time.Millisecond }, CheckFsync, Error, "takes 101ms", "SSD"},
 	{"a very slow disk of a member", func(f *Facts) {
-		f.Fsync.P99, f.Old.Intent = 101*time.Millisecond, intent("prod", "m1", etcdcluster.Used)
+		f.Fsync.P99, f.Old.Intent = 101*time.Millisecond, intent("prod", "m1", etcddata.Used)
 	}, CheckFsync, Warning, "takes 101ms", "SSD"},
 	{"no disk", func(f *Facts) { f.Fsync.Err = errors.New("input/output error") }, CheckFsync, Error, "input/output error", "dmesg"},
 	{"memory for a disk", func(f *Facts) { f.Fsync.FS = "tmpfs" }, CheckFsync, Warning, "/var/lib is in memory", "mount"},
@@ -249,8 +249,8 @@ func TestEveryCheckIsTried(t *testing.T) {
 func TestWhatIsAllowed(t *testing.T) {
 	cases := map[string]func(*Facts){
 		"a sound machine":                 func(*Facts) {},
-		"a master that serves":            func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcdcluster.Used) },
-		"a founding that is under way":    func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcdcluster.Pending) },
+		"a master that serves":            func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcddata.Used) },
+		"a founding that is under way":    func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcddata.Pending) },
 		"its own balancer":                func(f *Facts) { f.take(6443, "tcp", Process{9, "hactl", "hactl-lb.service"}) },
 		"its own socket, kept by systemd": func(f *Facts) { f.take(6443, "tcp", Process{1, "systemd", "hactl-lb.socket"}) },
 		"its own scheduler":               func(f *Facts) { f.take(10259, "tcp", Process{9, "kube-scheduler", "podmaster@kube-scheduler.service"}) },

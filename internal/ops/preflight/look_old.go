@@ -18,7 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -54,7 +54,7 @@ func lookOld(l layout.Layout) Old {
 	}
 	o.lookCA(filepath.Join(l.PKI(), "ca.crt"))
 	o.IntentFile = filepath.Join(l.State(), layout.EtcdIntentName)
-	switch in, err := etcdcluster.ReadIntent(l.State()); {
+	switch in, err := etcddata.ReadIntent(l.State()); {
 	case err == nil:
 		o.Intent = &in
 	case !errors.Is(err, fs.ErrNotExist):

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/majority"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // Master is what is known about one master.
@@ -22,7 +22,7 @@ type Master struct {
 	// Spare is true if it says that it was never a member, in a cluster with spares: it has no
 	// data, and has lost none. A silent spare may have replaced a master since it was last heard.
 	Spare bool `json:"spare,omitempty"`
-	etcdcluster.Holding
+	etcddata.Holding
 	Leader   string `json:"leader,omitempty"`   // the leader that its member follows
 	Revision int64  `json:"revision,omitempty"` // of its member's store; zero: unknown, since the member does not serve
 }
@@ -143,7 +143,7 @@ func overtaken(m Master, ms []Master) bool {
 	return slices.ContainsFunc(ms, func(o Master) bool { return o.Answers && hasData(o) && slices.Contains(o.Ancestors, m.ClusterID) })
 }
 
-func hasData(m Master) bool { return m.State == etcdcluster.DataWhole }
+func hasData(m Master) bool { return m.State == etcddata.DataWhole }
 
 func names(ms []Master) []string {
 	var out []string

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // voters are the ids of m1 to m5.
@@ -16,19 +16,19 @@ var voters = []string{"a1", "a2", "a3", "a4", "a5"}
 
 // holding returns a master of a cluster with n members whose log ends at the given entry.
 func holding(name string, n int, term, index uint64) Master {
-	return Master{Name: name, Answers: true, Holding: etcdcluster.Holding{
-		State: etcdcluster.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Term: term, Index: index, Voters: voters[:n],
+	return Master{Name: name, Answers: true, Holding: etcddata.Holding{
+		State: etcddata.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Term: term, Index: index, Voters: voters[:n],
 	}}
 }
 
 func silent(name string) Master { return Master{Name: name, Error: "connection refused"} }
 
 func empty(name string) Master {
-	return Master{Name: name, Answers: true, Holding: etcdcluster.Holding{State: etcdcluster.DataLost, MemberID: "a" + name[1:], ClusterID: "c1"}}
+	return Master{Name: name, Answers: true, Holding: etcddata.Holding{State: etcddata.DataLost, MemberID: "a" + name[1:], ClusterID: "c1"}}
 }
 
 func spare(name string) Master {
-	return Master{Name: name, Answers: true, Spare: true, Holding: etcdcluster.Holding{State: etcdcluster.DataNone}}
+	return Master{Name: name, Answers: true, Spare: true, Holding: etcddata.Holding{State: etcddata.DataNone}}
 }
 
 func of(m Master, cluster string, ancestors ...string) Master {
@@ -43,13 +43,13 @@ func follows(m Master, leader string) Master {
 
 // unread returns a master whose member answers, but whose agent does not.
 func unread(name string) Master {
-	return Master{Name: name, Answers: true, Error: "connection refused", Holding: etcdcluster.Holding{
-		State: etcdcluster.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Committed: 40,
+	return Master{Name: name, Answers: true, Error: "connection refused", Holding: etcddata.Holding{
+		State: etcddata.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Committed: 40,
 	}}
 }
 
 func damaged(m Master) Master {
-	m.State = etcdcluster.DataDamaged
+	m.State = etcddata.DataDamaged
 	return m
 }
 
@@ -171,8 +171,8 @@ func errText(err error) string {
 
 // A leader that has just lost the others still leads for a moment, and is asked again.
 func TestALeaderWithoutFollowers(t *testing.T) {
-	whole := etcdcluster.Holding{State: etcdcluster.DataWhole}
-	lost := etcdcluster.Holding{State: etcdcluster.DataLost}
+	whole := etcddata.Holding{State: etcddata.DataWhole}
+	lost := etcddata.Holding{State: etcddata.DataLost}
 	for name, c := range map[string]struct {
 		ms   []Master
 		want bool

@@ -6,14 +6,15 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 )
 
 // backup makes a backup of the old cluster's data, like a scheduled one. It is recorded in the
 // copied data, so that the new cluster knows about it.
-func (r *run) backup(ctx context.Context, replay *etcdcluster.Replay) (string, error) {
+func (r *run) backup(ctx context.Context, replay *etcdrestore.Replay) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.BackupWait)
 	defer cancel()
 	store, err := pki.New(pki.Config{Dir: r.Layout.PKI()})
@@ -30,7 +31,7 @@ func (r *run) backup(ctx context.Context, replay *etcdcluster.Replay) (string, e
 	}
 	done, err := job.New(job.Config{
 		Cluster: r.Cluster, Layout: r.Layout, Master: r.Self, Ledger: l,
-		Admin: etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: []string{replay.Endpoint()}}),
+		Admin: etcdadmin.New(etcdadmin.Config{Endpoints: []string{replay.Endpoint()}}),
 		Files: func() (map[string][]byte, error) { return master.BackupFiles(r.Layout, r.Cluster) },
 	}).Save(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {

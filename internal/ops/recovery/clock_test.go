@@ -13,7 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // A master that boots with a wrong, old clock is recovered. The other masters, which lost power
@@ -30,14 +30,14 @@ func TestTheClockFellBack(t *testing.T) {
 	emptyDatabase(t, datadir.ToBackendFileName(scratchDir(l)))
 
 	written := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
-	r.old = etcdcluster.Holding{ClusterID: "a", Written: written}
+	r.old = etcddata.Holding{ClusterID: "a", Written: written}
 	if _, err := r.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.move(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	g, err := etcdcluster.ReadGeneration(l.State())
+	g, err := etcddata.ReadGeneration(l.State())
 	if err != nil || !g.Began.After(written) {
 		t.Errorf("%s, %v; want that it began after the last write, at %s", g, err, written)
 	}

@@ -7,7 +7,10 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -22,7 +25,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 	if r.UseDamaged {
 		ms = slices.Clone(ms)
 		if i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == r.Self && m.Differs }); i >= 0 {
-			ms[i].State = etcdcluster.DataWhole
+			ms[i].State = etcddata.DataWhole
 		}
 		return Assess(ms, r.Lost)
 	}
@@ -30,7 +33,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 	if err != nil || len(f.Left) < 2 {
 		return f, err
 	}
-	files := etcdcluster.ClientFiles(r.Layout)
+	files := etcdconf.ClientFiles(r.Layout)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return f, err
@@ -41,7 +44,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 			endpoints = append(endpoints, m.EtcdClientURL())
 		}
 	}
-	if etcdcluster.Differ(ctx, endpoints, conf) {
+	if etcdadmin.Differ(ctx, endpoints, conf) {
 		return f, refused("the data of %s differs, and no majority can tell which is damaged", strings.Join(f.Left, " and ")).
 			WithHint("hactl restore, from a backup; or, on the master that you distrust: systemctl stop hactl.target, and add it to --lost")
 	}
@@ -50,17 +53,17 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 
 // checkReplayed refuses data in which an alarm names this member. A member that does not serve could
 // not report that before. It is recorded, so that the next attempt chooses another master.
-func (r *run) checkReplayed(replay *etcdcluster.Replay) error {
+func (r *run) checkReplayed(replay *etcdrestore.Replay) error {
 	if !replay.Accused || r.UseDamaged {
 		return nil
 	}
 	return errors.Join(refused("the data of %s is damaged: %s", r.Self, accused).WithHint(chooseAgain),
-		etcdcluster.RecordDifference(r.etcd.StateDir, accused))
+		etcddata.RecordDifference(r.etcd.StateDir, accused))
 }
 
 // explainReplay adds the next command to the error of a replay that has found damage.
 func (r *run) explainReplay(err error) error {
-	if etcdcluster.Fault(r.etcd.StateDir) == "" {
+	if etcddata.Fault(r.etcd.StateDir) == "" {
 		return err
 	}
 	return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("stop hactl.target here, and recover on another master with --lost %s; or hactl restore, from a backup", r.Self)

@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -74,7 +74,7 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 	if _, err := Run(t.Context(), cfg); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("got %v, want a refusal", err)
 	}
-	if h := etcdcluster.ReadHolding(bad.l.State(), bad.l.EtcdData()); !h.Differs {
+	if h := etcddata.ReadHolding(bad.l.State(), bad.l.EtcdData()); !h.Differs {
 		t.Errorf("it is not remembered: %+v", h)
 	}
 	find(cfg, "", "the data of m1 is damaged")

@@ -13,7 +13,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/history"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // keys uses a member as a key store, and creates keys like Kubernetes.
@@ -92,13 +93,13 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 		}
 		return nil
 	})
-	before := etcdcluster.ReadHolding(m5.l.State(), m5.l.EtcdData())
+	before := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())
 	_, err := Run(t.Context(), on5)
 	var refused *exitcode.Error
 	if !errors.As(err, &refused) || refused.Code != exitcode.Refused || refused.Hint != "on m4: hactl recover --lost m1,m2,m3" {
 		t.Fatalf("on the master with older data: %v", err)
 	}
-	if now := etcdcluster.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
+	if now := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 	if err := past.Recovered(kept, func() (int64, error) {
@@ -109,8 +110,8 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 	}
 	progress("after the recovery")
 	testwait.For(t, "m5 to join", patience, func() error {
-		ms, err := etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: []string{c.Masters[3].EtcdClientURL()}, TLS: clientTLS(t, m4)}).Members(t.Context())
-		if well, all := etcdcluster.Voters(ms); err != nil || well != 2 || all != 2 {
+		ms, err := etcdadmin.New(etcdadmin.Config{Endpoints: []string{c.Masters[3].EtcdClientURL()}, TLS: clientTLS(t, m4)}).Members(t.Context())
+		if well, all := etcdadmin.Voters(ms); err != nil || well != 2 || all != 2 {
 			return fmt.Errorf("%d of %d: %+v, %w", well, all, ms, err)
 		}
 		return nil

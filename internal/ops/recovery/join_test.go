@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/agent"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -83,8 +83,8 @@ func TestTheOthersJoinByThemselves(t *testing.T) {
 		t.Fatal(err)
 	}
 	testwait.For(t, "three voters", patience, func() error {
-		ms := etcdcluster.Observe(t.Context(), c.EtcdClientURLs(), clientTLS(t, hosts[2]))
-		if well, all := etcdcluster.Voters(ms); well != 3 || all != 3 {
+		ms := etcdadmin.Observe(t.Context(), c.EtcdClientURLs(), clientTLS(t, hosts[2]))
+		if well, all := etcdadmin.Voters(ms); well != 3 || all != 3 {
 			return fmt.Errorf("%d of %d: %+v", well, all, ms)
 		}
 		return nil

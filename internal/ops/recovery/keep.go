@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -90,7 +90,7 @@ func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {
 			continue
 		}
 		was[m.Name] = m.MemberID
-		if err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcdcluster.Discard{MemberID: m.MemberID, Keep: c.Keep}); err != nil {
+		if err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: c.Keep}); err != nil {
 			errs = append(errs, fmt.Errorf("tell the agent of %s: %w", m.Name, err))
 		}
 	}
@@ -128,7 +128,7 @@ func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
 // answers it. The agent would do the same, but may not be running.
 func (r *run) dropCache(ctx context.Context) error {
 	m, supervises := r.Manager.(units.Manager)
-	e, exchanged := etcdcluster.LastExchange(r.Layout.State())
+	e, exchanged := etcddata.LastExchange(r.Layout.State())
 	if !supervises || !exchanged {
 		return nil
 	}

@@ -20,7 +20,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
@@ -83,7 +85,7 @@ func Steps() []string {
 
 // Recovered is the result of a recovery.
 type Recovered struct {
-	etcdcluster.Restored
+	etcdrestore.Restored
 	Backup string  `json:"backup,omitempty"` // the name of the backup that was made first
 	Took   float64 `json:"tookSeconds"`      // until etcd served
 }
@@ -91,10 +93,10 @@ type Recovered struct {
 // run is a recovery in progress.
 type run struct {
 	Config
-	etcd     etcdcluster.Config
+	etcd     etcdconf.Config
 	runner   *steps.Runner
-	old      etcdcluster.Holding   // the data that is replaced
-	prepared *etcdcluster.Prepared // the data that replaces it
+	old      etcddata.Holding      // the data that is replaced
+	prepared *etcdrestore.Prepared // the data that replaces it
 	done     Recovered
 }
 
@@ -108,7 +110,7 @@ func newRun(cfg Config) (*run, error) {
 	if cfg.Locals == nil {
 		cfg.Locals = map[string]layout.Layout{cfg.Self: cfg.Layout}
 	}
-	etcd, err := etcdcluster.FromConfig(cfg.Cluster, cfg.Layout, cfg.Self)
+	etcd, err := etcdconf.FromConfig(cfg.Cluster, cfg.Layout, cfg.Self)
 	etcd.Logger = cfg.Logger
 	return &run{Config: cfg, etcd: etcd, runner: steps.NewRunner(nil, cfg.Reached)}, err
 }
@@ -187,11 +189,11 @@ const (
 )
 
 func (j journal) interruption(l layout.Layout) interruption {
-	h := etcdcluster.ReadHolding(l.State(), l.EtcdData())
+	h := etcddata.ReadHolding(l.State(), l.EtcdData())
 	switch {
-	case h.State == etcdcluster.DataWhole && h.ClusterID == j.To && len(h.Voters) == 1:
+	case h.State == etcddata.DataWhole && h.ClusterID == j.To && len(h.Voters) == 1:
 		return beforeStart
-	case etcdcluster.HalfExchanged(l.State(), l.EtcdData()) && (h.ClusterID == j.From || h.ClusterID == j.To):
+	case etcdrestore.HalfExchanged(l.State(), l.EtcdData()) && (h.ClusterID == j.From || h.ClusterID == j.To):
 		return whileMoving
 	}
 	return notInterrupted
@@ -247,8 +249,8 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 		return none, os.Remove(journalFile(r.Layout))
 	case beforeStart:
 		r.Say("continuing the interrupted recovery")
-		h := etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
-		return Recovered{Restored: etcdcluster.Restored{MemberID: h.MemberID, ClusterID: h.ClusterID, Aside: r.aside(j.From)}}, nil
+		h := etcddata.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+		return Recovered{Restored: etcdrestore.Restored{MemberID: h.MemberID, ClusterID: h.ClusterID, Aside: r.aside(j.From)}}, nil
 	}
 	aside := r.aside(j.From)
 	if aside == "" {
@@ -259,7 +261,7 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 		return none, err
 	}
 	r.Say("the recovery was interrupted while the data were being moved: putting %s back first", aside)
-	if _, err := etcdcluster.PutBack(r.etcd, aside); err != nil {
+	if _, err := etcdrestore.PutBack(r.etcd, aside); err != nil {
 		return none, err
 	}
 	return none, os.Remove(journalFile(r.Layout))
@@ -271,7 +273,7 @@ func (r *run) aside(cluster string) (last string) {
 	for _, beside := range []string{dir, filepath.Join(dir, filepath.Base(dir))} { // the second for data on a mounted disk
 		all, _ := filepath.Glob(beside + ".before-restore-*") // their names end with the time
 		for _, data := range all {
-			if in, err := etcdcluster.ReadIntent(filepath.Join(data, "member")); err == nil && in.ClusterID == cluster {
+			if in, err := etcddata.ReadIntent(filepath.Join(data, "member")); err == nil && in.ClusterID == cluster {
 				last = data
 			}
 		}
@@ -342,13 +344,13 @@ func (r *run) checkMayRecover(ctx context.Context) error {
 }
 
 func (r *run) prepare(context.Context) (string, error) {
-	db, err := etcdcluster.ReplayedDatabase(scratchDir(r.Layout))
+	db, err := etcdrestore.ReplayedDatabase(scratchDir(r.Layout))
 	if err != nil {
 		return "", err
 	}
 	defer db.Close()
-	r.prepared, err = etcdcluster.Prepare(r.etcd, etcdcluster.Source{
-		Database: db, Cause: etcdcluster.Recovering, From: r.Self, Written: r.old.Written,
+	r.prepared, err = etcdrestore.Prepare(r.etcd, etcdrestore.Source{
+		Database: db, Cause: etcddata.Recovering, From: r.Self, Written: r.old.Written,
 		Ancestors:  append([]string{r.old.ClusterID}, r.old.Ancestors...),
 		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
 	})
@@ -386,12 +388,12 @@ func (r *run) replay(ctx context.Context) (string, error) {
 		return "", err
 	}
 	r.Say("reading the whole log of %s", r.Self)
-	replay, err := etcdcluster.StartReplay(ctx, r.etcd, dir)
+	replay, err := etcdrestore.StartReplay(ctx, r.etcd, dir)
 	if err != nil {
 		return "", r.explainReplay(err)
 	}
 	defer replay.Close()
-	r.old = etcdcluster.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+	r.old = etcddata.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
 	if err := r.checkReplayed(replay); err != nil {
 		return "", err
 	}
@@ -419,7 +421,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return "", err
 	}
-	files := etcdcluster.ClientFiles(r.Layout)
+	files := etcdconf.ClientFiles(r.Layout)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return "", err

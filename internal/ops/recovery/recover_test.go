@@ -31,6 +31,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -66,8 +69,8 @@ func runMember(l layout.Layout) {
 	defer stop()
 	c, err := config.Load(l)
 	if err == nil {
-		var cfg etcdcluster.Config
-		if cfg, err = etcdcluster.FromConfig(c, l, filepath.Base(l.Root)); err == nil {
+		var cfg etcdconf.Config
+		if cfg, err = etcdconf.FromConfig(c, l, filepath.Base(l.Root)); err == nil {
 			cfg.NoFsync = true
 			var m *etcdcluster.Member
 			if m, err = etcdcluster.New(cfg); err == nil {
@@ -156,7 +159,7 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 			_, err = m.EnsureCertificates(false)
 		}
 		if err == nil {
-			err = etcdcluster.WriteIntent(h.l.State(), h.l.EtcdData(), etcdcluster.NewIntent(c.Name, h.name, etcdcluster.Peers(c)))
+			err = etcddata.WriteIntent(h.l.State(), h.l.EtcdData(), etcddata.NewIntent(c.Name, h.name, etcdconf.Peers(c)))
 		}
 		if err == nil {
 			err = h.Start(t.Context(), "")
@@ -172,7 +175,7 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 // clientTLS is the configuration with which a master's programs use etcd.
 func clientTLS(t testing.TB, h *host) *tls.Config {
 	t.Helper()
-	files := etcdcluster.ClientFiles(h.l)
+	files := etcdconf.ClientFiles(h.l)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		t.Fatal(err)
@@ -353,16 +356,16 @@ func recoverFrom(t *testing.T, n int) {
 // remaining masters still run.
 func joinAnew(t *testing.T, c *config.Cluster, h *host) {
 	t.Helper()
-	cfg, err := etcdcluster.FromConfig(c, h.l, h.name)
+	cfg, err := etcdconf.FromConfig(c, h.l, h.name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: c.EtcdClientURLs(), TLS: clientTLS(t, h)})
+	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: clientTLS(t, h)})
 	ms, err := admin.Members(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if well, all := etcdcluster.Voters(ms); well != 1 || all != 1 {
+	if well, all := etcdadmin.Voters(ms); well != 1 || all != 1 {
 		t.Errorf("%d of %d voters are well, want the one of the new cluster: %+v", well, all, ms)
 	}
 	h.end(syscall.SIGTERM)
@@ -374,7 +377,7 @@ func joinAnew(t *testing.T, c *config.Cluster, h *host) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if m, err := admin.Do(ctx, etcdcluster.Step{Kind: etcdcluster.Promote, Peer: etcdcluster.Peer{Name: h.name, URL: cfg.PeerURL}}); err != nil || m.Role != etcdcluster.Voter {
+	if m, err := admin.Do(ctx, etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: h.name, URL: cfg.PeerURL}}); err != nil || m.Role != etcdadmin.Voter {
 		t.Errorf("%s is %+v, %v; want a voter", h.name, m, err)
 	}
 }
@@ -406,7 +409,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	m5.end(syscall.SIGKILL)
 	put("m4 alone")
 	testwait.For(t, "m4 to have more", patience, func() error {
-		if !etcdcluster.ReadHolding(m4.l.State(), m4.l.EtcdData()).Newer(etcdcluster.ReadHolding(m5.l.State(), m5.l.EtcdData())) {
+		if !etcddata.ReadHolding(m4.l.State(), m4.l.EtcdData()).Newer(etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())) {
 			return errors.New("not yet")
 		}
 		return nil
@@ -418,7 +421,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	if err := os.Rename(m4.l.EtcdData(), away); err != nil {
 		t.Fatal(err)
 	}
-	before := etcdcluster.ReadHolding(m5.l.State(), m5.l.EtcdData())
+	before := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())
 	_, err := Run(t.Context(), Config{
 		Cluster: c, Layout: m5.l, Self: m5.name, Locals: map[string]layout.Layout{m4.name: m4.l, m5.name: m5.l},
 		Lost: []string{"m1", "m2", "m3"}, Manager: m5, Say: t.Logf,
@@ -437,7 +440,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 		t.Error("etcd was not started again")
 	}
 	m5.end(syscall.SIGKILL)
-	if now := etcdcluster.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || Begun(m5.l) {
+	if now := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || Begun(m5.l) {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 }
@@ -584,7 +587,7 @@ func TestKilledAnywhere(t *testing.T) {
 // restore the data from before the recovery, nor skip the question before the next one.
 func outlived(t *testing.T, cfg Config) {
 	t.Helper()
-	now := etcdcluster.ReadHolding(cfg.Layout.State(), cfg.Layout.EtcdData())
+	now := etcddata.ReadHolding(cfg.Layout.State(), cfg.Layout.EtcdData())
 	leave := func(j journal) {
 		if err := (&run{Config: cfg}).record(j); err != nil {
 			t.Fatal(err)
@@ -614,7 +617,7 @@ func outlived(t *testing.T, cfg Config) {
 	if _, err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "no master that answers has any data") {
 		t.Errorf("with the new data lost: %v", err)
 	}
-	if dir := cfg.Layout.EtcdData(); etcdcluster.ReadHolding(cfg.Layout.State(), dir).State != etcdcluster.DataLost {
+	if dir := cfg.Layout.EtcdData(); etcddata.ReadHolding(cfg.Layout.State(), dir).State != etcddata.DataLost {
 		t.Errorf("old data came back to %s", dir)
 	}
 }

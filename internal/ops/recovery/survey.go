@@ -14,7 +14,9 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -31,7 +33,7 @@ var errSilent = errors.New("the host does not answer")
 // Survey asks all masters at the same time what data they have: their agents, and etcd if it
 // serves. locals are the masters whose files are on this machine, which it reads directly.
 func Survey(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[string]layout.Layout) ([]Master, error) {
-	files := etcdcluster.ClientFiles(l)
+	files := etcdconf.ClientFiles(l)
 	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 	if err != nil {
 		return nil, err
@@ -43,7 +45,7 @@ func Survey(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[
 	}
 	wg.Wait()
 	for i := range ms {
-		ms[i].Spare = c.HasSpares() && ms[i].State == etcdcluster.DataNone
+		ms[i].Spare = c.HasSpares() && ms[i].State == etcddata.DataNone
 	}
 	return ms, nil
 }
@@ -60,11 +62,11 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 			}
 		}()
 	}
-	served := make(chan etcdcluster.MemberStatus, 1)
-	go func() { served <- etcdcluster.Observe(ctx, []string{m.EtcdClientURL()}, conf)[0] }()
+	served := make(chan etcdadmin.MemberStatus, 1)
+	go func() { served <- etcdadmin.Observe(ctx, []string{m.EtcdClientURL()}, conf)[0] }()
 	out := Master{Name: m.Name}
 	if at, here := locals[m.Name]; here {
-		out.Answers, out.Holding = true, etcdcluster.ReadHolding(at.State(), at.EtcdData())
+		out.Answers, out.Holding = true, etcddata.ReadHolding(at.State(), at.EtcdData())
 	} else if h, err := api.HoldingOf(ctx, c, l, m); err == nil {
 		out.Answers, out.Holding = true, h
 	} else {
@@ -83,10 +85,10 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 	out.Leader, out.Revision = st.LeaderID, st.Revision
 	if !out.Answers { // its member does not say how its log ends
 		out.Answers = true
-		out.Holding = etcdcluster.Holding{State: etcdcluster.DataWhole, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
+		out.Holding = etcddata.Holding{State: etcddata.DataWhole, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
 	}
-	if hasData(out) && slices.Contains(st.Alarms, etcdcluster.Corrupt) {
-		out.State, out.Differs, out.Why = etcdcluster.DataDamaged, true, accused
+	if hasData(out) && slices.Contains(st.Alarms, etcdadmin.Corrupt) {
+		out.State, out.Differs, out.Why = etcddata.DataDamaged, true, accused
 	}
 	return out
 }

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/status"
 )
 
 // etcdSaid is what etcd reported about itself and the singletons.
 type etcdSaid struct {
-	members []etcdcluster.MemberStatus // from each member itself, with or without a quorum
-	agreed  []etcdlock.Info            // from a linearizable read, which proves that there is a quorum
-	err     error                      // why agreed is missing
-	memory  []etcdlock.Info            // from one member's local data
-	memErr  error                      // why memory is missing
+	members []etcdadmin.MemberStatus // from each member itself, with or without a quorum
+	agreed  []etcdlock.Info          // from a linearizable read, which proves that there is a quorum
+	err     error                    // why agreed is missing
+	memory  []etcdlock.Info          // from one member's local data
+	memErr  error                    // why memory is missing
 }
 
 // etcd asks the members for their state, and reads the singletons twice: linearizably, and from
@@ -36,7 +36,7 @@ func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) 
 
 	var said etcdSaid
 	var wg sync.WaitGroup
-	wg.Go(func() { said.members = etcdcluster.Observe(ctx, urls, conf) })
+	wg.Go(func() { said.members = etcdadmin.Observe(ctx, urls, conf) })
 	read := func(into *[]etcdlock.Info, why *error, serializable bool) {
 		ctx, cancel := context.WithTimeout(ctx, c.call)
 		defer cancel()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -33,7 +33,7 @@ func join(c *config.Cluster, said etcdSaid) status.Etcd {
 			distrust++
 		}
 	}
-	for _, a := range etcdcluster.Alarms(said.members) {
+	for _, a := range etcdadmin.Alarms(said.members) {
 		if a.Member == "" && !slices.Contains(e.Alarms, a.Kind) {
 			e.Alarms = append(e.Alarms, a.Kind)
 		}
@@ -63,7 +63,7 @@ func join(c *config.Cluster, said etcdSaid) status.Etcd {
 
 // clusters returns the masters of each cluster that has a leader, starting with the cluster of
 // the listed members; nil: there is only one.
-func clusters(c *config.Cluster, members []etcdcluster.MemberStatus) [][]string {
+func clusters(c *config.Cluster, members []etcdadmin.MemberStatus) [][]string {
 	var ids []string
 	masters := map[string][]string{}
 	for _, unlisted := range []bool{false, true} {
@@ -89,7 +89,7 @@ func clusters(c *config.Cluster, members []etcdcluster.MemberStatus) [][]string 
 
 // masterAt returns the name of the master whose member m is. For an unlisted member only the
 // address is known.
-func masterAt(c *config.Cluster, m etcdcluster.MemberStatus) string {
+func masterAt(c *config.Cluster, m etcdadmin.MemberStatus) string {
 	if i := slices.IndexFunc(c.Masters, func(o config.Master) bool { return o.EtcdClientURL() == m.Endpoint }); i >= 0 {
 		return c.Masters[i].Name
 	}
@@ -115,7 +115,7 @@ func followed(e status.Etcd) bool {
 
 // member converts a member's status for the report. An endpoint that did not answer, and is in no
 // list of members, gets its master's name.
-func member(c *config.Cluster, m etcdcluster.MemberStatus, byID map[string]string) status.Member {
+func member(c *config.Cluster, m etcdadmin.MemberStatus, byID map[string]string) status.Member {
 	out := status.Member{
 		Name: m.Name, ID: m.IDText, Role: string(m.Role), Endpoint: m.Endpoint, Reachable: m.Reachable, Error: shorten(m.Error),
 		Term: m.Term, Index: m.Index, Applied: m.Applied, DBSize: m.DBSize, DBInUse: m.DBInUse, Version: m.Version,

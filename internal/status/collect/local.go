@@ -14,7 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -34,7 +34,7 @@ type Local struct {
 
 // Sources returns the sources for a Node.
 func (l Local) Sources() Sources {
-	data, why := etcdcluster.InspectData(l.Layout.State(), l.Layout.EtcdData())
+	data, why := etcddata.InspectData(l.Layout.State(), l.Layout.EtcdData())
 	return Sources{Outside: ReadOutside(l.Layout).Why, OwnEtcd: &status.OwnEtcd{Data: string(data), Why: why}, Processes: l.Processes, Balancer: l.Balancer, Certificates: l.Certificates}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -34,7 +34,7 @@ func master(t *testing.T, root string, b config.Backup) (*job.Job, job.Config, *
 	}
 	cfg := job.Config{
 		Cluster: config.Default(), Layout: layout.Layout{Root: root}, Master: "m1", Ledger: book,
-		Admin: etcdcluster.NewAdmin(etcdcluster.AdminConfig{Endpoints: etcd.Endpoints()}),
+		Admin: etcdadmin.New(etcdadmin.Config{Endpoints: etcd.Endpoints()}),
 		Files: func() (map[string][]byte, error) { return nil, nil },
 	}
 	cfg.Cluster.Name, cfg.Cluster.Etcd.Backup = "prod", b

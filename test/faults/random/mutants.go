@@ -29,33 +29,33 @@ var mutants = map[string]mutant{
 		alone("take everybody's power", all),
 	},
 	"lost-write-succeeds": {
-		"internal/etcdcluster/repeat.go", "a, lost := w.fate(ctx)",
+		"internal/etcdcluster/additions/repeat/repeat.go", "a, lost := w.fate(ctx)",
 		"a, lost := w.fate(ctx)\nif lost && w.kind == kindCreate {\nreturn &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 1}, Succeeded: true}, nil\n}",
 		alone("freeze-etcd-leader", leader),
 	},
 	// All answers fit into one order, and a watch misses nothing.
 	"member-reads-alone": {
-		"internal/etcdcluster/repeat.go", "if r := m.repeater.Load(); r != nil && isWrite(info.FullMethod) {",
-		"if r, is := req.(*pb.RangeRequest); is { r.Serializable = true }\nif r := m.repeater.Load(); r != nil && isWrite(info.FullMethod) {",
+		"internal/etcdcluster/additions/repeat/repeat.go", "if r := i.repeater.Load(); r != nil && isWrite(info.FullMethod) {",
+		"if r, is := req.(*pb.RangeRequest); is { r.Serializable = true }\nif r := i.repeater.Load(); r != nil && isWrite(info.FullMethod) {",
 		pair{
 			{fault: fault{name: "cut its member from the others", harm: cutPeers}, on: follower, lasts: 8 * time.Second},
 			{fault: idle},
 		},
 	},
 	"watch-forgets-its-place": {
-		"internal/etcdcluster/relay/relay.go", "r, ok := req.(*etcdserverpb.RangeRequest)",
+		"internal/etcdcluster/additions/relay/relay.go", "r, ok := req.(*etcdserverpb.RangeRequest)",
 		"if w, is := req.(*etcdserverpb.WatchRequest); is && w.GetCreateRequest() != nil { time.Sleep(time.Second); w.GetCreateRequest().StartRevision = 0 }\n" +
 			"r, ok := req.(*etcdserverpb.RangeRequest)",
 		alone("stop-etcd-follower", follower),
 	},
 	// A write is applied at most once.
 	"stand-in-repeats": {
-		"internal/etcdcluster/relay/relay.go", "case err != nil:\n\t\t\treturn AfterSending(err)",
+		"internal/etcdcluster/additions/relay/relay.go", "case err != nil:\n\t\t\treturn AfterSending(err)",
 		"case err != nil:\nreturn status.Error(codes.Canceled, err.Error())",
 		alone("kill the member that stands in", follower),
 	},
 	"detour-repeats": {
-		"internal/etcdcluster/relay/relay.go", "return nil, AfterSending(err)", "return nil, status.Error(codes.Canceled, err.Error())",
+		"internal/etcdcluster/additions/relay/relay.go", "return nil, AfterSending(err)", "return nil, status.Error(codes.Canceled, err.Error())",
 		alone("kill the helper of a detour", follower),
 	},
 }

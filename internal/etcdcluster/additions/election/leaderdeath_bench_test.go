@@ -20,7 +20,7 @@ import (
 // docs/adr/0017 has the figures. HACTL_BUSY=20 runs so many other processes that want a whole
 // processor. HACTL_NICE=-10 gives the members the priority of their unit, which needs root.
 //
-//	go test -run - -bench LostLeader -benchtime 200x ./internal/etcdcluster
+//	go test -run - -bench LostLeader -benchtime 200x ./internal/etcdcluster/additions/election
 func BenchmarkLostLeader(b *testing.B) {
 	all := b // the member must outlive the sub-benchmark in which it was killed
 	ms := membertest.NewMasters(b, 3)
@@ -74,7 +74,7 @@ func BenchmarkLostLeader(b *testing.B) {
 
 // BenchmarkFalseElections counts the elections while no member fails.
 //
-//	HACTL_BUSY=20 go test -run - -bench FalseElections -benchtime 1h -timeout 2h ./internal/etcdcluster
+//	HACTL_BUSY=20 go test -run - -bench FalseElections -benchtime 1h -timeout 2h ./internal/etcdcluster/additions/election
 func BenchmarkFalseElections(b *testing.B) {
 	ms := membertest.NewMasters(b, 3)
 	for _, m := range ms {
