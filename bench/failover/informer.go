@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -19,7 +18,7 @@ func (p *plane) informer(ctx context.Context) (end func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, _, err := programs.Find(ctx, binaries.KWOK)
+	dir, _, err := programs.Find(ctx, programs.KWOK)
 	if err != nil {
 		return nil, err
 	}

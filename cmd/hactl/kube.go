@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
@@ -137,7 +138,7 @@ func kubeGet(c *cli.Context, e *env) error {
 		return nil
 	}
 	store, err := binaries.New(binaries.Config{
-		Name: "hactl", Cache: o.To, Stderr: e.stderr, Terminal: binaries.IsTerminal(os.Stderr, e.getenv), Getenv: e.getenv,
+		Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv),
 	})
 	if err != nil {
 		return err

@@ -12,7 +12,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/programs"
@@ -50,10 +49,10 @@ func (c *cluster) acceptance(t *testing.T) acceptance.Config {
 }
 
 // kwokPrograms returns the folder with KWOK, which it builds if necessary.
-func kwokPrograms(t *testing.T) string { return folder(t, binaries.KWOK) }
+func kwokPrograms(t *testing.T) string { return folder(t, programs.KWOK) }
 
 // folder returns the folder with the programs of a set.
-func folder(t *testing.T, of func(root string) (binaries.Set, error)) string {
+func folder(t *testing.T, of func(root string) (programs.Set, error)) string {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), of)
 	if err != nil {

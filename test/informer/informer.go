@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -30,7 +29,7 @@ type Informer struct {
 // Program returns the path of the program, which it builds if necessary.
 func Program(t testing.TB) string {
 	t.Helper()
-	dir, _, err := programs.Find(t.Context(), binaries.KWOK)
+	dir, _, err := programs.Find(t.Context(), programs.KWOK)
 	if err != nil {
 		t.Fatal(err)
 	}

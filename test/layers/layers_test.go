@@ -27,7 +27,7 @@ func documented(t *testing.T) layers {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := layers{"bench", "test", "tools", "cmd"}
+	all := layers{"bench", "tools", "test", "cmd"}
 	for _, row := range regexp.MustCompile(`(?m)^\| \*\*(\w+)\*\* \|`).FindAllSubmatch(page, -1) {
 		all = append(all, "internal/"+string(row[1]))
 	}

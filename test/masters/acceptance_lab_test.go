@@ -19,7 +19,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -46,7 +45,7 @@ func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
 // kwok builds KWOK unless that was done before.
 func kwok(t *testing.T) (program, stages string) {
 	t.Helper()
-	dir, _, err := programs.Find(t.Context(), binaries.KWOK)
+	dir, _, err := programs.Find(t.Context(), programs.KWOK)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
@@ -27,7 +26,7 @@ import (
 // is recovered from the third. Clients write and read through the API all the time, and the answers
 // they got must fit one order of events.
 func TestRestoreFromABucket(t *testing.T) {
-	server, _, err := programs.Find(t.Context(), binaries.S3)
+	server, _, err := programs.Find(t.Context(), programs.S3)
 	if err != nil {
 		t.Fatal(err)
 	}

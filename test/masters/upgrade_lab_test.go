@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
@@ -76,11 +75,11 @@ printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/before/%s "$@";; --ve
 // node with a pod. It returns that version, and the one in /opt/hactl/between.
 func upgradable(t *testing.T, withNode bool) (m *masters, before, between string) {
 	t.Helper()
-	old, before, err := programs.Find(t.Context(), binaries.Before)
+	old, before, err := programs.Find(t.Context(), programs.Before)
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, between, err := programs.Find(t.Context(), binaries.Between)
+	next, between, err := programs.Find(t.Context(), programs.Between)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"path"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -24,7 +23,7 @@ const StaticPods = "/etc/kubernetes/manifests"
 // Equip adds what nodes need to a lab's configuration: packages, system calls, and the kubelet,
 // which it builds if it is not in the cache.
 func Equip(ctx context.Context, cfg *hosts.Config) error {
-	dir, _, err := programs.Find(ctx, binaries.Node)
+	dir, _, err := programs.Find(ctx, programs.Node)
 	if err == nil {
 		EquipWith(cfg, filepath.Join(dir, "kubelet"))
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -17,7 +16,7 @@ import (
 // One command takes all masters to the .rpm that one of them has, and their package managers know
 // it. The hosts are Debian with rpm, which knows nothing else there.
 func TestUpgradeByRPM(t *testing.T) {
-	kube, _, err := programs.Find(t.Context(), binaries.Kube)
+	kube, _, err := programs.Find(t.Context(), programs.Kube)
 	if err != nil {
 		t.Fatal(err)
 	}

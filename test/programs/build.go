@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"bufio"
@@ -71,14 +71,14 @@ func (s *Store) buildArgs(set Set, p Program, out string) []string {
 
 // build compiles set's programs into dir, one after the other.
 func (s *Store) build(ctx context.Context, set Set, dir string) error {
-	s.say("building %s %s from source, once: %s", set.Name, set.Version, strings.Join(names(set), ", "))
+	s.cfg.Progress.Say("building %s %s from source, once: %s", set.Name, set.Version, strings.Join(names(set), ", "))
 	total, err := s.countPackages(ctx, set)
 	if err != nil {
 		return err
 	}
 	compiled := 0
 	for i, p := range set.Programs {
-		bar := s.progress()
+		bar := s.cfg.Progress.Start()
 		what := fmt.Sprintf("%s (%d of %d)", p.Name, i+1, len(set.Programs))
 		state := "looking for what is compiled already"
 		err := s.goCommand(ctx, set, s.buildArgs(set, p, filepath.Join(dir, p.Name)), io.Discard, func(line string) {
@@ -89,13 +89,13 @@ func (s *Store) build(ctx context.Context, set Set, dir string) error {
 					state = "linking"
 				}
 			}
-			bar.update("%s: %s", what, state)
+			bar.Update("%s: %s", what, state)
 		})
 		if err != nil {
-			bar.abort()
+			bar.Abort()
 			return s.explain(fmt.Errorf("build %s %s: %w", p.Name, set.Version, err), err)
 		}
-		bar.done("%s: built", what)
+		bar.Done("%s: built", what)
 	}
 	return nil
 }
@@ -107,22 +107,23 @@ func (s *Store) countPackages(ctx context.Context, set Set) (int, error) {
 	for _, p := range set.Programs {
 		args = append(args, p.Package)
 	}
-	bar := s.progress()
+	bar := s.cfg.Progress.Start()
 	modules := 0
 	var out strings.Builder
 	err := s.goCommand(ctx, set, args, &out, func(line string) {
 		if strings.HasPrefix(line, "go: downloading ") {
 			modules++
 		}
-		bar.update("%s: %d modules downloaded", set.Name, modules)
+		bar.Update("%s: %d modules downloaded", set.Name, modules)
 	})
 	if err != nil {
-		bar.abort()
+		bar.Abort()
 		return 0, s.explain(fmt.Errorf("find the packages of %s %s: %w", set.Name, set.Version, err), err)
 	}
-	if modules > 0 || bar.open {
-		bar.done("%s: %d modules downloaded", set.Name, modules)
+	if modules > 0 {
+		bar.Done("%s: %d modules downloaded", set.Name, modules)
 	}
+	bar.Abort() // ends a line that Update has begun
 	return strings.Count(out.String(), "\n"), nil
 }
 

@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"context"
@@ -14,11 +14,12 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
 func TestFindBuildsOnce(t *testing.T) {
 	set := tiny(t)
-	s, out := newStore(t, Config{Every: time.Nanosecond})
+	s, out := newStore(t, Config{Progress: progress.Printer{Every: time.Nanosecond}})
 	dir, err := s.Find(t.Context(), set)
 	if err != nil {
 		t.Fatal(err)
@@ -296,7 +297,7 @@ if [ "$1" = list ]; then echo a; exit 0; fi
 sleep 1000 &
 echo $! > `+pidFile+`.new && mv `+pidFile+`.new `+pidFile+`
 echo some/package >&2
-wait`), Every: time.Nanosecond})
+wait`), Progress: progress.Printer{Every: time.Nanosecond}})
 	ctx, cancel := context.WithCancel(t.Context())
 	built := make(chan error, 1)
 	go func() {
@@ -347,24 +348,6 @@ func TestLeftoversAreRemoved(t *testing.T) {
 	}
 	if _, err := os.Stat(left); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is still there: %v", left, err)
-	}
-}
-
-func TestTerminalProgressRewritesOneLine(t *testing.T) {
-	out := &screen{}
-	s, err := New(Config{Cache: t.TempDir(), Stderr: out, Terminal: true, Getenv: env()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	bar := s.progress()
-	bar.update("x: %d", 1)
-	bar.update("x: %d", 2)
-	bar.done("x: built")
-	if got, want := out.String(), "\r\x1b[Kkubebin: x: 1, 0s\r\x1b[Kkubebin: x: 2, 0s\r\x1b[Kkubebin: x: built, 0s\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if IsTerminal(out, env("TERM", "xterm")) {
-		t.Error("a buffer is no terminal")
 	}
 }
 

@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"context"
@@ -21,7 +21,7 @@ func (s *Store) lock(ctx context.Context, what string) (unlock func(), err error
 	if err != nil {
 		return nil, fmt.Errorf("take the build lock: %w", err)
 	}
-	waiting := func() { s.say("waiting for another build to end (%s has the lock %s)", owner(path), path) }
+	waiting := func() { s.cfg.Progress.Say("waiting for another build to end (%s has the lock %s)", owner(path), path) }
 	if err := flock.Poll(ctx, f, 200*time.Millisecond, waiting); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("wait for the build lock %s: %w", path, err)

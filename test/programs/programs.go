@@ -1,18 +1,16 @@
-// Package programs finds the programs that tests run besides hactl: Kubernetes, etcd's tools, KWOK,
-// and an S3 server.
 package programs
 
 import (
 	"context"
 	"os"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
-// Find returns the folder with the programs of a set, such as binaries.KWOK, and their version. It
+// Find returns the folder with the programs of a set, such as KWOK, and their version. It
 // builds them if they are not in the cache.
-func Find(ctx context.Context, of func(root string) (binaries.Set, error)) (dir, version string, err error) {
-	root, err := binaries.FindRoot(".")
+func Find(ctx context.Context, of func(root string) (Set, error)) (dir, version string, err error) {
+	root, err := FindRoot(".")
 	if err != nil {
 		return "", "", err
 	}
@@ -20,7 +18,7 @@ func Find(ctx context.Context, of func(root string) (binaries.Set, error)) (dir,
 	if err != nil {
 		return "", "", err
 	}
-	store, err := binaries.New(binaries.Config{Stderr: os.Stderr})
+	store, err := New(Config{Progress: progress.Printer{W: os.Stderr, Name: "kubebin"}})
 	if err != nil {
 		return "", "", err
 	}

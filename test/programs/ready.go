@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"context"
@@ -6,19 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
-
-// versionTimeout is how long a program may take to print its version. Loading 100 MB from a slow
-// disk takes a few seconds.
-const versionTimeout = 30 * time.Second
 
 // ready checks the programs in the folder named by env, and reports all faults at once.
 func (s *Store) ready(ctx context.Context, set Set, env string) (string, error) {
@@ -38,7 +30,7 @@ func (s *Store) ready(ctx context.Context, set Set, env string) (string, error) 
 		case !fi.Mode().IsRegular() || fi.Mode()&0o111 == 0:
 			faults = append(faults, fmt.Errorf("%s: not an executable file", p.Name))
 		default:
-			if err := checkVersion(ctx, path, p, set.Version); err != nil {
+			if err := p.check(ctx, path, set.Version); err != nil {
 				faults = append(faults, fmt.Errorf("%s: %w", p.Name, err))
 			}
 		}
@@ -54,7 +46,7 @@ func (s *Store) ready(ctx context.Context, set Set, env string) (string, error) 
 // the right architecture.
 func (s *Store) check(ctx context.Context, path string, p Program, version string) error {
 	if s.cfg.Arch == runtime.GOARCH {
-		return checkVersion(ctx, path, p, version)
+		return p.check(ctx, path, version)
 	}
 	bi, err := buildinfo.ReadFile(path)
 	if err != nil {
@@ -66,44 +58,4 @@ func (s *Store) check(ctx context.Context, path string, p Program, version strin
 		}
 	}
 	return nil
-}
-
-// checkVersion returns an error unless the program at path reports the version.
-func checkVersion(ctx context.Context, path string, p Program, version string) error {
-	if p.VersionArgs == nil {
-		return nil
-	}
-	said, err := ask(ctx, path, p)
-	if err != nil {
-		return err
-	}
-	want := strings.TrimPrefix(version, "v")
-	if !slices.ContainsFunc(strings.Fields(said), func(f string) bool { return strings.TrimPrefix(f, "v") == want }) {
-		return fmt.Errorf("says %q, want %s", said, version)
-	}
-	return nil
-}
-
-// ask returns the first line of the version that the program at path prints.
-func ask(ctx context.Context, path string, p Program) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, p.VersionArgs...)
-	cmd.WaitDelay = time.Second
-	// kubectl would look for a kubeconfig.
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.DevNull)
-	out, err := cmd.CombinedOutput()
-	said := firstLine(string(out))
-	if err != nil {
-		if ctx.Err() != nil {
-			err = ctx.Err()
-		}
-		return "", fmt.Errorf("%s: %w (it said %q)", strings.Join(p.VersionArgs, " "), err, said)
-	}
-	return said, nil
-}
-
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
-	return strings.TrimSpace(line)
 }

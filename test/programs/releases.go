@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
 // Release is a commit whose users were promised that what they have continues to work.
@@ -25,13 +25,13 @@ func Releases() []Release {
 // Programs returns the folder with the release's hactl and podmaster. It builds them from this
 // repository's history if they are not in the cache.
 func (r Release) Programs(ctx context.Context) (dir string, err error) {
-	store, err := binaries.New(binaries.Config{Stderr: os.Stderr})
+	store, err := New(Config{Progress: progress.Printer{W: os.Stderr, Name: "kubebin"}})
 	if err != nil {
 		return "", err
 	}
-	set := binaries.Set{Name: r.Name, Version: "v0.1.0"} // what both report
+	set := Set{Name: r.Name, Version: "v0.1.0"} // what both report
 	for _, name := range []string{"hactl", "podmaster"} {
-		set.Programs = append(set.Programs, binaries.Program{Name: name, Package: "./cmd/" + name, VersionArgs: []string{"--version"}})
+		set.Programs = append(set.Programs, Program{Name: name, Package: "./cmd/" + name, VersionArgs: []string{"--version"}})
 	}
 	if os.Getenv(r.variable()) == "" {
 		if set.Module, err = os.MkdirTemp("", "hactl-release-"); err != nil {
@@ -50,7 +50,7 @@ func (r Release) variable() string { return "HACTL_" + strings.ToUpper(r.Name) +
 
 // source writes the release's source to dir.
 func (r Release) source(ctx context.Context, dir string) error {
-	root, err := binaries.FindRoot(".")
+	root, err := FindRoot(".")
 	if err != nil {
 		return err
 	}

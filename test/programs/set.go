@@ -1,12 +1,14 @@
-package binaries
+package programs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+
+	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
 // Set is a group of programs that are built from one nested module, and cached together.
@@ -17,9 +19,8 @@ type Set struct {
 	Programs []Program // in building order
 	Tags     string    // build tags, separated by commas
 	LDFlags  string    // in addition to -s -w
-	// ReleasePath is the path of PROGRAM in an official release, below the base address; "" if
-	// there is none. VERSION, OS and ARCH are replaced as well.
-	ReleasePath string
+	// Released says that KUBE=release may download the programs, which are Kubernetes', instead.
+	Released bool
 }
 
 // Program is one executable of a set.
@@ -30,13 +31,15 @@ type Program struct {
 	VersionArgs []string
 }
 
-// Kube is the set of Kubernetes components that kube/go.mod in the repository at root pins.
-func Kube(root string) (Set, error) {
-	return kubernetes(filepath.Join(root, "kube"), "kube", masterPrograms...)
+// check returns an error unless the binary at path reports the version.
+func (p Program) check(ctx context.Context, path, version string) error {
+	return binaries.Program{Name: p.Name, VersionArgs: p.VersionArgs}.Check(ctx, path, version)
 }
 
-// masterPrograms are Kubernetes' programs on a master.
-var masterPrograms = []string{"kube-apiserver", "kube-scheduler", "kube-controller-manager", "kubectl"}
+// Kube is the set of Kubernetes components that kube/go.mod in the repository at root pins.
+func Kube(root string) (Set, error) {
+	return kubernetes(filepath.Join(root, "kube"), "kube", binaries.Names()...)
+}
 
 // Node is the kubelet of the same release. Only the lab's tests need it.
 func Node(root string) (Set, error) {
@@ -45,12 +48,12 @@ func Node(root string) (Set, error) {
 
 // Before is Kube and Node for the previous release. Only the lab's upgrade tests need it.
 func Before(root string) (Set, error) {
-	return kubernetes(filepath.Join(root, "test", "before"), "before", slices.Concat(masterPrograms, []string{"kubelet"})...)
+	return kubernetes(filepath.Join(root, "test", "before"), "before", append(binaries.Names(), "kubelet")...)
 }
 
 // Between is Kube for an older patch release. Only the lab's upgrade tests need it.
 func Between(root string) (Set, error) {
-	return kubernetes(filepath.Join(root, "test", "between"), "between", masterPrograms...)
+	return kubernetes(filepath.Join(root, "test", "between"), "between", binaries.Names()...)
 }
 
 // kubernetes returns a set of programs of the release that a module pins.
@@ -74,27 +77,15 @@ func kubernetes(module, name string, programs ...string) (Set, error) {
 			ld = append(ld, "-X "+pkg+"."+kv)
 		}
 	}
-	set := components(name, version, programs...)
-	set.Module = module
+	set := Set{Name: name, Module: module, Version: version, Released: true}
+	for _, name := range programs {
+		set.Programs = append(set.Programs, Program{name, "k8s.io/kubernetes/cmd/" + name, binaries.Component(name).VersionArgs})
+	}
 	// The release's build tags for servers: no test hooks, and no gRPC tracing, which would keep
 	// the linker from removing unused code.
 	set.Tags = "notest,grpcnotrace"
 	set.LDFlags = strings.Join(ld, " ")
 	return set, nil
-}
-
-// components returns a set of programs of a Kubernetes release, without what is needed to build
-// them.
-func components(name, version string, programs ...string) Set {
-	set := Set{Name: name, Version: version, ReleasePath: "/VERSION/bin/OS/ARCH/PROGRAM"}
-	for _, program := range programs {
-		p := Program{Name: program, Package: "k8s.io/kubernetes/cmd/" + program, VersionArgs: []string{"--version"}}
-		if program == "kubectl" {
-			p.VersionArgs = []string{"version", "--client"}
-		}
-		set.Programs = append(set.Programs, p)
-	}
-	return set
 }
 
 // KWOK is the set of test programs that are clients of Kubernetes: kwok, which simulates nodes,

@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"path/filepath"

@@ -1,4 +1,4 @@
-package binaries
+package programs
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
 // Config says where programs are cached, and how they are built.
@@ -29,14 +29,8 @@ type Config struct {
 	// Arch is the architecture of the programs, by Go's name; default: this machine's. Programs
 	// for another one cannot be asked for their version.
 	Arch string
-	// Stderr receives progress and messages; default: none.
-	Stderr io.Writer
-	// Name is the program's name before each message; default kubebin.
-	Name string
-	// Terminal shows progress in one line that changes.
-	Terminal bool
-	// Every is the time between two lines of progress without a terminal; default 15s.
-	Every time.Duration
+	// Progress shows progress and messages; default: none.
+	Progress progress.Printer
 	// Getenv looks up HACTL_CACHE, HACTL_<SET>_BIN, KUBE and
 	// HACTL_KUBE_RELEASE_URL; default os.Getenv.
 	Getenv func(string) string
@@ -74,18 +68,6 @@ func New(cfg Config) (*Store, error) {
 	if cfg.Arch == "" {
 		cfg.Arch = runtime.GOARCH
 	}
-	if cfg.Stderr == nil {
-		cfg.Stderr = io.Discard
-	}
-	if cfg.Name == "" {
-		cfg.Name = "kubebin"
-	}
-	if cfg.Every <= 0 {
-		cfg.Every = 15 * time.Second
-	}
-	if cfg.HTTP == nil {
-		cfg.HTTP = http.DefaultClient
-	}
 	return &Store{cfg: cfg}, nil
 }
 
@@ -121,7 +103,7 @@ func (s *Store) Find(ctx context.Context, set Set) (string, error) {
 	case err == nil:
 		return dir, nil
 	case !errors.Is(err, fs.ErrNotExist):
-		s.say("%s is damaged (%v): making it again", dir, err)
+		s.cfg.Progress.Say("%s is damaged (%v): making it again", dir, err)
 	}
 	return dir, s.install(ctx, set, dir, fill)
 }
@@ -136,12 +118,12 @@ func (s *Store) Where(ctx context.Context, set Set) (string, error) {
 // plan returns the folder of set's programs, and the func that fills it.
 func (s *Store) plan(ctx context.Context, set Set) (dir string, fill func(ctx context.Context, set Set, dir string) error, err error) {
 	switch how := s.cfg.Getenv("KUBE"); {
-	case how == "release" && set.ReleasePath != "":
-		base, err := s.releaseURL()
+	case how == "release" && set.Released:
+		o, err := s.release(set)
 		if err != nil {
 			return "", nil, err
 		}
-		sum := sha256.Sum256([]byte(base))
+		sum := sha256.Sum256([]byte(o.From))
 		name := fmt.Sprintf("%s-release-%s-%s-%s", set.Version, runtime.GOOS, s.cfg.Arch, hex.EncodeToString(sum[:4]))
 		return filepath.Join(s.cfg.Cache, set.Name, name), s.download, nil
 	case how == "" || how == "source" || how == "release":
@@ -165,7 +147,7 @@ func (s *Store) install(ctx context.Context, set Set, dir string, fill func(cont
 	}
 	for _, d := range old {
 		if err := os.RemoveAll(d); err != nil {
-			return fmt.Errorf("remove what a killed build left: %w", err)
+			return fmt.Errorf("remove stale temporary files: %w", err)
 		}
 	}
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
@@ -194,7 +176,7 @@ func (s *Store) install(ctx context.Context, set Set, dir string, fill func(cont
 	if err := os.Rename(tmp, dir); err != nil {
 		return fmt.Errorf("put %s into the cache: %w", set.Name, err)
 	}
-	s.say("%s %s is ready in %s (took %s)", set.Name, set.Version, dir, time.Since(start).Round(time.Second))
+	s.cfg.Progress.Say("%s %s is ready in %s (took %s)", set.Name, set.Version, dir, time.Since(start).Round(time.Second))
 	return nil
 }
 

@@ -15,7 +15,8 @@ import (
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
+	"github.com/hactl/hactl/test/programs"
 )
 
 func main() {
@@ -64,7 +65,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 		return exitcode.Errorf(exitcode.Usage, "one set at a time, got %q", fl.Args()).WithHint("kubebin --help")
 	}
 	if *root == "" {
-		dir, err := binaries.FindRoot(".")
+		dir, err := programs.FindRoot(".")
 		if err != nil {
 			return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("run it in a clone, or give --root DIR")
 		}
@@ -74,7 +75,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	if err != nil {
 		return err
 	}
-	store, err := binaries.New(binaries.Config{Arch: *arch, Stderr: stderr, Terminal: binaries.IsTerminal(stderr, getenv), Getenv: getenv})
+	out := progress.Printer{W: stderr, Name: "kubebin", Terminal: progress.IsTerminal(stderr, getenv)}
+	store, err := programs.New(programs.Config{Arch: *arch, Progress: out, Getenv: getenv})
 	if err != nil {
 		return err
 	}
@@ -87,7 +89,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 		return err
 	}
 	if *link != "" && !*where {
-		if err := binaries.Link(*link, dir); err != nil {
+		if err := programs.Link(*link, dir); err != nil {
 			return err
 		}
 	}
@@ -95,23 +97,23 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	return err
 }
 
-func setNamed(name, root string) (binaries.Set, error) {
+func setNamed(name, root string) (programs.Set, error) {
 	switch name {
 	case "", "kube":
-		return binaries.Kube(root)
+		return programs.Kube(root)
 	case "node":
-		return binaries.Node(root)
+		return programs.Node(root)
 	case "before":
-		return binaries.Before(root)
+		return programs.Before(root)
 	case "between":
-		return binaries.Between(root)
+		return programs.Between(root)
 	case "kwok":
-		return binaries.KWOK(root)
+		return programs.KWOK(root)
 	case "peers":
-		return binaries.Peers(root)
+		return programs.Peers(root)
 	case "s3":
-		return binaries.S3(root)
+		return programs.S3(root)
 	default:
-		return binaries.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, before, between, kwok, peers or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, before, between, kwok, peers or s3")
 	}
 }

@@ -1,6 +1,7 @@
 package binaries
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -9,6 +10,7 @@ import (
 	"hash"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,7 +21,35 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
+
+// Config configures a Store. Its zero value is usable.
+type Config struct {
+	Cache  string
+	Getenv func(string) string
+	// Arch is the architecture of the binaries, by Go's name; default: this machine's.
+	Arch string
+	// Stderr receives progress and messages, after Name; default: none.
+	Stderr io.Writer
+	Name   string
+	// Terminal shows progress in one line that changes.
+	Terminal bool
+	// HTTP downloads releases; default http.DefaultClient.
+	HTTP *http.Client
+}
+
+// Store downloads, copies and verifies binaries.
+type Store struct {
+	cfg Config
+	out progress.Printer
+}
+
+// New returns the store that cfg describes.
+func New(cfg Config) (*Store, error) {
+	cfg.Arch, cfg.HTTP = cmp.Or(cfg.Arch, runtime.GOARCH), cmp.Or(cfg.HTTP, http.DefaultClient)
+	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}, nil
+}
 
 // Order says which programs Get installs, from where, and to which folder.
 type Order struct {
@@ -94,22 +124,21 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another folder with --to")
 	}
 	defer os.RemoveAll(tmp)
-	set := components("Kubernetes", o.Version, masterPrograms...)
-	if err := s.gather(ctx, o, set, tmp); err != nil {
+	if err := s.gather(ctx, o, tmp); err != nil {
 		return "", err
 	}
-	if set.Version == "" {
-		first := set.Programs[0]
-		if set.Version, err = versionOf(ctx, filepath.Join(tmp, first.Name), first); err != nil {
+	if o.Version == "" {
+		first := Component(masterPrograms[0])
+		if o.Version, err = first.version(ctx, filepath.Join(tmp, first.Name)); err != nil {
 			return "", fmt.Errorf("%s: %w", first.Name, notHere(err, o.To))
 		}
 	}
-	for _, p := range set.Programs {
-		if err := checkVersion(ctx, filepath.Join(tmp, p.Name), p, set.Version); err != nil {
-			return "", fmt.Errorf("%s: %w", p.Name, notHere(err, o.To))
+	for _, name := range masterPrograms {
+		if err := Component(name).Check(ctx, filepath.Join(tmp, name), o.Version); err != nil {
+			return "", fmt.Errorf("%s: %w", name, notHere(err, o.To))
 		}
 	}
-	return set.Version, o.install(tmp, set.Version)
+	return o.Version, o.install(tmp, o.Version)
 }
 
 // install moves the verified programs of a version from tmp to their place.
@@ -137,21 +166,21 @@ func (o Order) install(tmp, version string) error {
 }
 
 // gather fills dir with the programs.
-func (s *Store) gather(ctx context.Context, o Order, set Set, dir string) error {
+func (s *Store) gather(ctx context.Context, o Order, dir string) error {
 	if !o.Remote() {
 		isArchive, err := isFile(o.From)
 		if err != nil {
 			return err
 		}
 		if isArchive {
-			s.say("unpacking %s", o.From)
+			s.out.Say("unpacking %s", o.From)
 			return unpack(ctx, o.From, dir)
 		}
-		return s.copyFrom(ctx, o.From, set, dir)
+		return s.copyFrom(ctx, o.From, o.Version, dir)
 	}
-	err := s.downloadFrom(ctx, o.From, set, dir)
+	err := s.Download(ctx, Order{Version: o.Version, From: o.From, To: dir}, masterPrograms)
 	switch {
-	case errors.Is(err, errNotFound):
+	case errors.Is(err, ErrNotFound):
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
 			WithHint("check whether %s has %s for %s/%s, or use a folder or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
 	case err != nil:
@@ -218,31 +247,31 @@ func Unpacked(from string) string {
 
 // copyFrom fills dir with programs from a folder: they can be directly in it, in an unpacked
 // archive, or in a mirror of Kubernetes' releases.
-func (s *Store) copyFrom(ctx context.Context, from string, set Set, dir string) error {
+func (s *Store) copyFrom(ctx context.Context, from, version, dir string) error {
 	places := slices.Clone(archivePlaces)
-	if set.Version != "" {
-		places = append(places, filepath.Join(set.Version, "bin", runtime.GOOS, s.cfg.Arch))
+	if version != "" {
+		places = append(places, filepath.Join(version, "bin", runtime.GOOS, s.cfg.Arch))
 	}
 	for _, place := range places {
 		folder := filepath.Join(from, place)
-		if _, err := os.Stat(filepath.Join(folder, set.Programs[0].Name)); err == nil {
-			return s.copyAll(ctx, folder, set, dir)
+		if _, err := os.Stat(filepath.Join(folder, masterPrograms[0])); err == nil {
+			return s.copyAll(ctx, folder, dir)
 		}
 	}
-	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", set.Programs[0].Name, from, strings.Join(places[1:], ", ")).
+	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", masterPrograms[0], from, strings.Join(places[1:], ", ")).
 		WithHint("use --from with the folder that contains Kubernetes' programs")
 }
 
-func (s *Store) copyAll(ctx context.Context, folder string, set Set, dir string) error {
-	for _, p := range set.Programs {
+func (s *Store) copyAll(ctx context.Context, folder, dir string) error {
+	for _, name := range masterPrograms {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		how, err := copyChecked(filepath.Join(folder, p.Name), filepath.Join(dir, p.Name))
+		how, err := copyChecked(filepath.Join(folder, name), filepath.Join(dir, name))
 		if err != nil {
-			return exitcode.Errorf(exitcode.Failed, "copy %s: %w", p.Name, err).WithHint("all of %s must be in %s", strings.Join(names(set), ", "), folder)
+			return exitcode.Errorf(exitcode.Failed, "copy %s: %w", name, err).WithHint("all of %s must be in %s", strings.Join(masterPrograms, ", "), folder)
 		}
-		s.say("%s: copied from %s, %s", p.Name, folder, how)
+		s.out.Say("%s: copied from %s, %s", name, folder, how)
 	}
 	return nil
 }

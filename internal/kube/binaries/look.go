@@ -3,11 +3,9 @@ package binaries
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 )
 
 // Folder describes Kubernetes' programs in a folder.
@@ -41,14 +39,14 @@ func (f Folder) Version() string {
 // Look asks the programs in dir for their versions.
 func Look(ctx context.Context, dir string) Folder {
 	f := Folder{Path: dir, Programs: []FolderProgram{}, Missing: []string{}}
-	for _, p := range components("", "", masterPrograms...).Programs {
-		path := filepath.Join(dir, p.Name)
+	for _, name := range masterPrograms {
+		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			f.Missing = append(f.Missing, p.Name)
+			f.Missing = append(f.Missing, name)
 			continue
 		}
-		found := FolderProgram{Name: p.Name}
-		version, err := versionOf(ctx, path, p)
+		found := FolderProgram{Name: name}
+		version, err := Component(name).version(ctx, path)
 		if err != nil {
 			found.Problem = err.Error()
 		}
@@ -56,18 +54,4 @@ func Look(ctx context.Context, dir string) Folder {
 		f.Programs = append(f.Programs, found)
 	}
 	return f
-}
-
-var versionWord = regexp.MustCompile(`\bv\d+\.\d+\.\d+\S*`)
-
-// versionOf asks a program for its version.
-func versionOf(ctx context.Context, path string, p Program) (string, error) {
-	said, err := ask(ctx, path, p)
-	if err != nil {
-		return "", err
-	}
-	if v := versionWord.FindString(said); v != "" {
-		return v, nil
-	}
-	return "", fmt.Errorf("says %q, which is not a version", said)
 }

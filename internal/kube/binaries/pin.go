@@ -28,7 +28,7 @@ type Bin struct {
 // below it or packaged. A member never exchanges its own for the packaged ones and never goes back,
 // because an unattended package upgrade or an outdated cluster.yaml must not change what it runs.
 func (b Bin) Source(ctx context.Context, version string) string {
-	apiServer := masterSet().Programs[0]
+	apiServer := Component(masterPrograms[0])
 	now := pinnedTo(b.Dir, apiServer.Name)
 	if b.Member && now != "" && semver.Compare(now, version) > 0 {
 		return b.Dir
@@ -36,7 +36,7 @@ func (b Bin) Source(ctx context.Context, version string) string {
 	_, err := os.Stat(filepath.Join(b.Dir, apiServer.Name))
 	has := err == nil
 	if has {
-		if now, err := versionOf(ctx, filepath.Join(b.Dir, apiServer.Name), apiServer); err != nil || now == version {
+		if now, err := apiServer.version(ctx, filepath.Join(b.Dir, apiServer.Name)); err != nil || now == version {
 			return b.Dir
 		}
 	}
@@ -52,7 +52,7 @@ func (b Bin) Source(ctx context.Context, version string) string {
 // Take makes b.Dir link to the binaries of version in source, which Source has returned.
 func (b Bin) Take(ctx context.Context, version, source string) error {
 	if source != Kept(b.Dir, version) {
-		store, err := New(Config{Cache: b.Dir})
+		store, err := New(Config{})
 		if err != nil {
 			return err
 		}
@@ -73,9 +73,9 @@ var ErrNotOurs = errors.New("hactl cannot store versions there")
 // any moment. It returns the names of those that it has changed.
 func (b Bin) Pin(ctx context.Context) (pinned []string, err error) {
 	var loose []Program
-	for _, p := range masterSet().Programs {
-		if _, err := os.Stat(filepath.Join(b.Dir, p.Name)); err == nil && pinnedTo(b.Dir, p.Name) == "" {
-			loose = append(loose, p)
+	for _, name := range masterPrograms {
+		if _, err := os.Stat(filepath.Join(b.Dir, name)); err == nil && pinnedTo(b.Dir, name) == "" {
+			loose = append(loose, Component(name))
 		}
 	}
 	if len(loose) == 0 {
@@ -93,7 +93,7 @@ func (b Bin) Pin(ctx context.Context) (pinned []string, err error) {
 	}
 	defer unlock()
 	for _, p := range loose {
-		version, err := versionOf(ctx, filepath.Join(b.Dir, p.Name), p)
+		version, err := p.version(ctx, filepath.Join(b.Dir, p.Name))
 		if err != nil || !wholeVersion.MatchString(version) {
 			continue // preflight reports it if a unit needs it
 		}
@@ -128,7 +128,7 @@ func keepCopy(ctx context.Context, dir, version string, p Program) error {
 			return err
 		}
 	}
-	if err := checkVersion(ctx, tmp, p, version); err != nil { // it may have been replaced meanwhile
+	if err := p.Check(ctx, tmp, version); err != nil { // it may have been replaced meanwhile
 		return err
 	}
 	return place(tmp, to)
@@ -173,5 +173,3 @@ func (b Bin) Newest(ctx context.Context) (dir string) {
 	}
 	return dir
 }
-
-func masterSet() Set { return components("", "", masterPrograms...) }

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // officialRelease is where Kubernetes publishes its releases.
@@ -27,21 +26,8 @@ const officialRelease = "https://dl.k8s.io/release"
 // maxProgram is the maximum size of a download; kube-apiserver has about 100 MB.
 const maxProgram = 1 << 30
 
-// errNotFound is returned for a 404.
-var errNotFound = errors.New("404 Not Found")
-
-// releaseURL returns the base address of the release, without a trailing slash.
-func (s *Store) releaseURL() (string, error) {
-	base := s.cfg.Getenv("HACTL_KUBE_RELEASE_URL")
-	if base == "" {
-		return officialRelease, nil
-	}
-	if !secure(base) {
-		return "", exitcode.Errorf(exitcode.Usage, "HACTL_KUBE_RELEASE_URL=%s: want an https address", Redacted(base)).
-			WithHint("unset it for %s", officialRelease)
-	}
-	return strings.TrimRight(base, "/"), nil
-}
+// ErrNotFound is returned by Download if the mirror lacks a file.
+var ErrNotFound = errors.New("404 Not Found")
 
 // secure reports whether downloads from address are allowed. The checksums come from the same
 // place, so only TLS protects them.
@@ -54,39 +40,21 @@ func secure(address string) bool {
 	return !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") || u.User == nil && !strings.Contains(u.Host, ":")
 }
 
-// download fills dir with the official release of set.
-func (s *Store) download(ctx context.Context, set Set, dir string) error {
-	base, err := s.releaseURL()
-	if err != nil {
-		return err
-	}
-	switch err := s.downloadFrom(ctx, base, set, dir); {
-	case err == nil:
-		return nil
-	case errors.Is(err, errNotFound):
-		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("check whether %s has %s for %s/%s; KUBE=source builds it", Redacted(base), set.Version, runtime.GOOS, s.cfg.Arch)
-	default:
-		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("run the same command again, or use KUBE=source to build from source; nothing was installed")
-	}
-}
-
-// downloadFrom fills dir with the release of set from base, after verifying each program's
-// checksum.
-func (s *Store) downloadFrom(ctx context.Context, base string, set Set, dir string) error {
-	s.say("downloading %s %s from %s: %s", set.Name, set.Version, Redacted(base), strings.Join(names(set), ", "))
-	for i, p := range set.Programs {
-		path := strings.NewReplacer("VERSION", set.Version, "OS", runtime.GOOS, "ARCH", s.cfg.Arch, "PROGRAM", p.Name).Replace(set.ReleasePath)
-		bar := s.progress()
-		what := fmt.Sprintf("%s (%d of %d)", p.Name, i+1, len(set.Programs))
-		if err := s.fetchVerified(ctx, base+path, filepath.Join(dir, p.Name), func(n int64) {
-			bar.update("%s: %d MB downloaded", what, n>>20)
+// Download puts the named binaries of a release into o.To, and verifies their checksums. o must be
+// remote, and checked. Unlike Get, it neither runs them nor cleans up after an error.
+func (s *Store) Download(ctx context.Context, o Order, names []string) error {
+	s.out.Say("downloading Kubernetes %s from %s: %s", o.Version, Redacted(o.From), strings.Join(names, ", "))
+	for i, name := range names {
+		address := strings.Join([]string{o.From, o.Version, "bin", runtime.GOOS, s.cfg.Arch, name}, "/")
+		task := s.out.Start()
+		what := fmt.Sprintf("%s (%d of %d)", name, i+1, len(names))
+		if err := s.fetchVerified(ctx, address, filepath.Join(o.To, name), func(n int64) {
+			task.Update("%s: %d MB downloaded", what, n>>20)
 		}); err != nil {
-			bar.abort()
-			return fmt.Errorf("download %s %s: %w", p.Name, set.Version, err)
+			task.Abort()
+			return fmt.Errorf("download %s %s: %w", name, o.Version, err)
 		}
-		bar.done("%s: downloaded, checksum right", what)
+		task.Done("%s: downloaded, checksum right", what)
 	}
 	return nil
 }
@@ -96,7 +64,7 @@ func (s *Store) downloadFrom(ctx context.Context, base string, set Set, dir stri
 func (s *Store) fetchVerified(ctx context.Context, address, path string, tick func(int64)) error {
 	newHash, ext := sha512.New, ".sha512"
 	want, err := s.fetchSum(ctx, address+ext, sha512.Size)
-	if errors.Is(err, errNotFound) {
+	if errors.Is(err, ErrNotFound) {
 		newHash, ext = sha256.New, ".sha256"
 		want, err = s.fetchSum(ctx, address+ext, sha256.Size)
 	}
@@ -159,7 +127,7 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("get %s: %w", address, errNotFound)
+		return fmt.Errorf("get %s: %w", address, ErrNotFound)
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Errorf("get %s: %s", address, resp.Status)
 	case resp.Request.URL.Scheme != "https":

@@ -16,7 +16,6 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -40,7 +39,7 @@ type server struct {
 
 func startServer(t *testing.T, folder string) *server {
 	t.Helper()
-	dir, _, err := programs.Find(t.Context(), binaries.S3)
+	dir, _, err := programs.Find(t.Context(), programs.S3)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,6 @@
-package binaries
+// Package progress shows how far a download or a build has come: on a terminal in one line that
+// changes, elsewhere with a new line now and then.
+package progress
 
 import (
 	"fmt"
@@ -8,62 +10,75 @@ import (
 	"time"
 )
 
-// progress shows the progress of a long task: on a terminal in one line that changes, elsewhere
-// with a new line now and then.
-type progress struct {
-	w     io.Writer
-	name  string // the name of this program
-	tty   bool
-	every time.Duration // time between two lines if there is no terminal
+// Printer says where and how progress is shown. Its zero value prints nothing.
+type Printer struct {
+	W        io.Writer
+	Name     string        // the command's name, before each line
+	Terminal bool          // see IsTerminal
+	Every    time.Duration // between two lines without a terminal; default 15s
+}
+
+// Say prints a separate line.
+func (p Printer) Say(format string, args ...any) {
+	if p.W != nil {
+		fmt.Fprintf(p.W, "%s: %s\n", p.Name, fmt.Sprintf(format, args...))
+	}
+}
+
+// Task is the progress of one long task.
+type Task struct {
+	out   Printer
 	start time.Time
 	last  time.Time
 	open  bool // the line on the terminal has not been ended yet
 }
 
-func (s *Store) progress() *progress {
+// Start begins a task.
+func (p Printer) Start() *Task {
+	if p.W == nil {
+		p.W = io.Discard
+	}
+	if p.Every <= 0 {
+		p.Every = 15 * time.Second
+	}
 	now := time.Now()
-	return &progress{w: s.cfg.Stderr, name: s.cfg.Name, tty: s.cfg.Terminal, every: s.cfg.Every, start: now, last: now}
+	return &Task{out: p, start: now, last: now}
 }
 
-// update shows text with the time since the task began, if an update is due.
-func (p *progress) update(format string, args ...any) {
+// Update shows text with the time since the task began, if an update is due.
+func (t *Task) Update(format string, args ...any) {
 	now := time.Now()
-	if !p.tty && now.Sub(p.last) < p.every {
+	if !t.out.Terminal && now.Sub(t.last) < t.out.Every {
 		return
 	}
-	p.last = now
-	p.print(fmt.Sprintf(format, args...), !p.tty)
+	t.last = now
+	t.print(fmt.Sprintf(format, args...), !t.out.Terminal)
 }
 
-// done ends the task's line with text.
-func (p *progress) done(format string, args ...any) {
-	p.print(fmt.Sprintf(format, args...), true)
+// Done ends the task's line with text.
+func (t *Task) Done(format string, args ...any) {
+	t.print(fmt.Sprintf(format, args...), true)
 }
 
-// abort moves the terminal to a new line.
-func (p *progress) abort() {
-	if p.open {
-		fmt.Fprintln(p.w)
-		p.open = false
+// Abort ends the task without a word, and moves the terminal to a new line.
+func (t *Task) Abort() {
+	if t.open {
+		fmt.Fprintln(t.out.W)
+		t.open = false
 	}
 }
 
-func (p *progress) print(text string, end bool) {
+func (t *Task) print(text string, end bool) {
 	var b strings.Builder
-	if p.tty {
+	if t.out.Terminal {
 		b.WriteString("\r\x1b[K") // go to the start of the line, and clear it
 	}
-	fmt.Fprintf(&b, "%s: %s, %s", p.name, text, time.Since(p.start).Round(time.Second))
+	fmt.Fprintf(&b, "%s: %s, %s", t.out.Name, text, time.Since(t.start).Round(time.Second))
 	if end {
 		b.WriteByte('\n')
 	}
-	p.open = !end
-	fmt.Fprint(p.w, b.String())
-}
-
-// say prints a separate line.
-func (s *Store) say(format string, args ...any) {
-	fmt.Fprintf(s.cfg.Stderr, "%s: %s\n", s.cfg.Name, fmt.Sprintf(format, args...))
+	t.open = !end
+	fmt.Fprint(t.out.W, b.String())
 }
 
 // IsTerminal reports whether w is a terminal on which a line can be rewritten.
