@@ -66,7 +66,7 @@ func runAgent(c *cli.Context, e *env) error {
 		return err
 	}
 	defer manager.Close()
-	// The agent mostly waits: a second processor would only cost wake-ups.
+	// The agent mostly waits: a second CPU would only cost wake-ups.
 	runtime.GOMAXPROCS(1)
 	// Gossip takes 64 KiB for each packet, so a small heap would be collected all the time. While the
 	// agent stands in for etcd its heap can be large, and must stay within the unit's 1 GiB.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -97,11 +96,7 @@ func agentsOf(l layout.Layout, all bool) ([]agentAt, error) {
 	var agents []agentAt
 	for _, m := range cluster.Masters {
 		a := agentAt{master: m.Name}
-		conf, err := api.ClientTLS(l, m.Name)
-		if err == nil {
-			a.client, err = api.NewClient(api.ClientConfig{Address: cluster.AgentAddress(m), TLS: conf})
-		}
-		a.err = err
+		a.client, a.err = api.ClientOf(l, cluster, m)
 		agents = append(agents, a)
 	}
 	return agents, nil
@@ -213,9 +208,7 @@ func unreachableAgents(silent []silentAgent, answered int, order bool) error {
 
 func printWatchdogs(w io.Writer, r watchdogReport, asJSON bool, now time.Time) error {
 	if asJSON {
-		enc := json.NewEncoder(w)
-		enc.SetIndent("", "  ")
-		return enc.Encode(r)
+		return writeJSON(w, r)
 	}
 	if len(r.Watchdogs) == 0 {
 		return nil

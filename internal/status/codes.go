@@ -60,6 +60,7 @@ const (
 	CodeProcessFlapping     = "process-flapping"       // a process was restarted again and again
 	CodeWatchdogPaused      = "watchdog-paused"        // hung processes are not restarted
 	CodeMasterMarked        = "master-marked"          // a master that cannot be repaired: others take over its work
+	CodeAgentPartFailing    = "agent-part-failing"     // a part of an agent has failed within the last minutes, and was restarted
 	CodeDiskLow             = "disk-low"               // a master's disk is nearly full
 	CodeWatchdogHeld        = "watchdog-held"          // the watchdog wants to restart a process but may not
 	CodeCertificateExpired  = "certificate-expired"    // expired, or not valid yet

@@ -216,6 +216,8 @@ func (j *judge) watchdog(m *Master) {
 			}
 		case CodeClockSkew:
 			hint = j.hint.on(m.Name, "timedatectl timesync-status")
+		case CodeAgentPartFailing:
+			hint = j.hint.process(m.Name, "hactl-agent")
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
 		case CodeAdmissionBlocked, CodeServingCertificates:

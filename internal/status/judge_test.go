@@ -240,6 +240,9 @@ var rules = []struct {
 	{"certificates that cannot be issued again", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "certificates", Code: CodeCertificateOverdue, Text: "apiserver.crt is due"}}}
 	}, Healthy, []string{"certificate-overdue m2/certificates"}},
+	{"a part of an agent that fails", 3, func(r *Report) {
+		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "backups", Code: CodeAgentPartFailing, Text: "panic: a bug"}}}
+	}, Healthy, []string{"agent-part-failing m2/backups"}},
 	{"a change of a key that nobody finishes", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "service-accounts", Code: CodeKeyChange, Text: "both are good since yesterday"}}}
 	}, Healthy, []string{"key-change service-accounts"}},

@@ -5,7 +5,7 @@
 //	probe ──┐
 //	/proc ──┼─▶ Observation ─▶ History ─▶ Decide(policy, history, now) ─▶ Action{None|Hold|Restart, Reason}
 //	deps  ──┘                                                               │
-//	                             permit (never two masters at once) ◀───────┘
+//	                             permit (one master at a time) ◀───────┘
 //	                                │
 //	                                └─▶ forced restart, its result awaited
 //

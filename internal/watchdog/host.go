@@ -19,7 +19,7 @@ type Mark struct {
 	FailedAt time.Time `json:"-"`
 }
 
-// MarkPolicy says when a host is marked, and when the mark is removed. Zero fields get the
+// MarkPolicy says when a host is quarantined, and when that ends. Zero fields get the
 // defaults.
 type MarkPolicy struct {
 	After time.Duration // for how long restarts must not have helped; default 2m
@@ -33,7 +33,7 @@ const (
 )
 
 // Next returns the mark after another check of the host's units. Only vital units count, which
-// are those that make the host a master. A pause or a sick dependency does not mark the host,
+// are those that make the host a master. A pause or a sick dependency does not quarantine the host,
 // because a person wanted the pause, and the dependency is not the host's fault. Next is pure.
 func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, now time.Time) Mark {
 	if p.After <= 0 {

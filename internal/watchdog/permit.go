@@ -34,12 +34,12 @@ type Turns struct {
 // Permit implements the type Permit.
 func (t Turns) Permit(context.Context, Ask) (release func(), err error) {
 	if wait := t.wait(time.Now()); wait > 0 {
-		return nil, fmt.Errorf("another master's turn, ours is in %v", wait.Round(time.Second))
+		return nil, fmt.Errorf("it is another master's time slot; ours begins in %v", wait.Round(time.Second))
 	}
 	return func() {}, nil
 }
 
-// wait returns how long it is until this master's turn; 0: it is now.
+// wait returns how long it is until this master's time slot; 0: it is now.
 func (t Turns) wait(now time.Time) time.Duration {
 	if t.Masters <= 1 {
 		return 0

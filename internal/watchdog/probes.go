@@ -67,11 +67,11 @@ func Goroutines(client *http.Client, url string) func(ctx context.Context) (int,
 	return func(ctx context.Context) (int, error) {
 		got, err := Gauges(ctx, client, url, name)
 		if err != nil {
-			return 0, fmt.Errorf("ask for goroutines: %w", err)
+			return 0, fmt.Errorf("count goroutines: %w", err)
 		}
 		n, ok := got[name]
 		if !ok || n < 0 || n > 1<<40 {
-			return 0, fmt.Errorf("ask for goroutines: %s does not tell", url)
+			return 0, fmt.Errorf("count goroutines: %s has no goroutine count", url)
 		}
 		return int(n), nil
 	}
@@ -85,7 +85,7 @@ func Work(client *http.Client, url string, signs map[string]string) func(ctx con
 	return func(ctx context.Context) (string, error) {
 		got, err := Gauges(ctx, client, url, names...)
 		if err != nil {
-			return "", fmt.Errorf("ask what it is at: %w", err)
+			return "", fmt.Errorf("ask whether it is busy: %w", err)
 		}
 		for _, name := range names {
 			if got[name] > 0 {

@@ -42,7 +42,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 	took := time.Since(now)
 	w.metrics.restarts.WithLabelValues(t.Unit, result(err)).Inc()
 	if err != nil {
-		w.log.Error("restart by the watchdog", "unit", t.Unit, "took", took, "err", err)
+		w.log.Error("a restart by the watchdog has failed", "unit", t.Unit, "took", took, "err", err)
 	} else {
 		w.log.Info("restarted by the watchdog", "unit", t.Unit, "took", took)
 	}

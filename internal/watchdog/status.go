@@ -129,7 +129,7 @@ func (w *Watchdog) setSick(sick map[string]string) {
 	}
 	for name := range w.sick {
 		if sick[name] == "" {
-			w.log.Info("dependency is well again", "dependency", name)
+			w.log.Info("dependency is healthy again", "dependency", name)
 			w.changed.Notify()
 		}
 	}
@@ -145,7 +145,7 @@ type kept struct {
 // keep is save for the loop. If it fails, it logs that, and the watchdog continues.
 func (w *Watchdog) keep() {
 	if err := w.save(); err != nil {
-		w.log.Error("keep the watchdog's state", "err", err)
+		w.log.Error("save the watchdog's state", "err", err)
 	}
 }
 
@@ -169,7 +169,7 @@ func (w *Watchdog) save() error {
 		err = atomicfile.MkdirWrite(w.cfg.StateFile, b, 0o600, 0o700)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the watchdog's state: %w", err)
+		return fmt.Errorf("save the watchdog's state: %w", err)
 	}
 	return nil
 }

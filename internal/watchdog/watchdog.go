@@ -75,7 +75,7 @@ type Config struct {
 	// Notices are checked once in each round. Policy's Fall and Rise apply to them, too.
 	Notices []Notice
 	// Decided is called with each decision, and with the result of each restart, while the
-	// watchdog's lock is held. It must return at once. It may be nil.
+	// watchdog's lock is held. It must return immediately. It may be nil.
 	Decided func(Decision)
 	// RestartTimeout is how long a restart may take; default 2m.
 	RestartTimeout time.Duration
@@ -105,6 +105,7 @@ type Watchdog struct {
 	decideNotice func(Reason, NoticeHistory) Action
 	observe      func(History, Policy, time.Duration, Observation) History
 
+	loaded sync.Once
 	saving sync.Mutex // held while the state file is written; locked before mu
 
 	mu        sync.Mutex
@@ -187,7 +188,7 @@ func New(cfg Config) (*Watchdog, error) {
 // Run watches until ctx ends, then returns nil. It does not wait for a restart that is under
 // way then.
 func (w *Watchdog) Run(ctx context.Context) error {
-	w.load()
+	w.loaded.Do(w.load) // Run is called again after a panic
 	var restarts sync.WaitGroup
 	defer restarts.Wait()
 	p := w.cfg.Policy

@@ -11,7 +11,7 @@ import (
 // so.
 type Working struct{ At string } // "defragmenting its database"
 
-func (w *Working) Error() string { return "no answer while it is at work: " + w.At }
+func (w *Working) Error() string { return "no response while it is busy: " + w.At }
 
 // OrWorking returns a probe for a process whose own work may block its answers. If there is no
 // answer after a quarter of the time, it calls work, which returns what the process is doing.

@@ -109,7 +109,8 @@ func toneOf(r *status.Report) status.Tone {
 // notes are the cells for problems that no other cell shows, by the code of the reason: the part, and
 // its state.
 var notes = map[string][2]string{
-	status.CodeDiskLow: {"disk", "nearly full"}, status.CodeClockSkew: {"clock", "is off"}, status.CodePortBlocked: {"network", "blocked"},
+	status.CodeAgentPartFailing: {"agent", "a part fails"},
+	status.CodeDiskLow:          {"disk", "nearly full"}, status.CodeClockSkew: {"clock", "is off"}, status.CodePortBlocked: {"network", "blocked"},
 	status.CodeGossipLost: {"network", "disturbed"}, status.CodeCertificateOverdue: {"renewal", "fails"},
 	status.CodeWatchdogHeld: {"repair", "given up for now"}, status.CodeMasterMarked: {"repair", "given up"}, status.CodeWatchdogPaused: {"repair", "paused"},
 }
