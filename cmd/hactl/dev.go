@@ -466,9 +466,9 @@ func devRecover(e *env) *cli.Command {
 func devSupervise(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "supervise", Hidden: true, Usage: "run one host's processes (started by dev up)",
-		Flags: []cli.Flag{rootFlag()},
+		Flags: []cli.Flag{rootFlag(), &cli.BoolFlag{Name: "idle", Usage: "start no unit until bootstrap asks for it"}},
 		Action: func(c *cli.Context) error {
-			return dev.Supervise(c.Context, layoutOf(c), e.stderr)
+			return dev.Supervise(c.Context, layoutOf(c), c.Bool("idle"), e.stderr)
 		},
 	}
 }

@@ -63,6 +63,8 @@ func command(dir, words string) string {
 type Folder struct {
 	Dir  string
 	Info Info
+	// DryRun makes Stop, Start and Signal check what they can, and change nothing.
+	DryRun bool
 
 	created   bool          // by this command
 	lastDrain time.Duration // see endAPIServers; default lastDrain

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 // generations returns the generation of the cluster to which each master's member belongs.
@@ -30,6 +31,37 @@ func (f *Folder) generations() (map[string]etcddata.Generation, error) {
 		all[name] = g
 	}
 	return all, nil
+}
+
+// hasIntent reports whether a master is, or may become, an etcd member.
+func (f *Folder) hasIntent(name string) bool {
+	_, err := etcddata.ReadIntent(f.Layout(name).State())
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// founded reports whether the directory has a cluster.
+func (f *Folder) founded() bool { return slices.ContainsFunc(f.MasterNames(), f.hasIntent) }
+
+// interrupted reports whether bootstrap or restore has begun on a master, and not finished.
+func (f *Folder) interrupted(name string) bool {
+	last, err := bootstrap.ReadJournal(f.Layout(name))
+	return err == nil && last.InterruptedAt() != ""
+}
+
+// setUps returns the command for each master that cannot simply boot.
+func (f *Folder) setUps(who joining) map[string]setUp {
+	all, founded := map[string]setUp{}, f.founded()
+	for _, name := range f.MasterNames() {
+		switch {
+		case !founded:
+			all[name] = found
+		case slices.Contains(who.joins, name), !f.hasIntent(name):
+			all[name] = rejoin
+		case f.interrupted(name) && who.to.Cause != etcddata.Recovering: // after a recovery its agent takes over
+			all[name] = found
+		}
+	}
+	return all
 }
 
 // joining says which masters have to join which others, because these were restored from a
@@ -97,7 +129,7 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 	}
 	var empty []string
 	for _, name := range f.MasterNames() {
-		if _, err := etcddata.ReadIntent(f.Layout(name).State()); errors.Is(err, fs.ErrNotExist) {
+		if !f.hasIntent(name) && !f.interrupted(name) {
 			empty = append(empty, name)
 		}
 	}

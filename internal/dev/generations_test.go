@@ -3,6 +3,7 @@ package dev
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 // Data are only given up if they are certainly of a cluster that a restored one replaced.
@@ -85,9 +87,49 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 				t.Errorf("%v gone: %s has the intent %+v before it joins", tt.gone, name, in)
 			case len(tt.lost) > 0 && (err != nil || in.State != etcddata.Used || in.ClusterID != "a"):
 				t.Errorf("%v gone: %s has the intent %+v, %v", tt.gone, name, in, err)
-			case len(tt.gone) == 3 && (err != nil || in.State != etcddata.Pending):
+			case len(tt.gone) == 3 && !errors.Is(err, fs.ErrNotExist):
 				t.Errorf("a new cluster: %s has the intent %+v, %v", name, in, err)
 			}
+		}
+	}
+}
+
+// A master that was about to join when dev up was interrupted has lost nothing, even if the first
+// one is the only member.
+func TestWhichMastersRunBootstrap(t *testing.T) {
+	cutOff := func(t *testing.T, f *Folder, name string) {
+		const journal = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
+		if err := os.WriteFile(bootstrap.JournalFile(f.Layout(name)), []byte(journal), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	noIntent := func(t *testing.T, f *Folder, name string) {
+		if err := os.Remove(etcddata.IntentFile(f.Layout(name).State())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	type change = func(*testing.T, *Folder, string)
+	for _, c := range []struct {
+		what       string
+		m1, others []change
+		founded    bool
+		want       []string
+	}{
+		{what: "a release's, never started", founded: true},
+		{what: "a release's, stopped", m1: []change{wasMember}, others: []change{wasMember}, founded: true},
+		{what: "a release's, half prepared", others: []change{noIntent}, want: []string{"m1", "m2", "m3"}},
+		{what: "interrupted before the others joined", m1: []change{wasMember}, others: []change{noIntent, cutOff}, founded: true, want: []string{"m2", "m3"}},
+		{what: "interrupted on a member", m1: []change{wasMember, cutOff}, others: []change{wasMember}, founded: true, want: []string{"m1"}},
+	} {
+		f, cfg := prepared(t)
+		for name, changes := range map[string][]change{"m1": c.m1, "m2": c.others, "m3": c.others} {
+			for _, change := range changes {
+				change(t, f, name)
+			}
+		}
+		who, err := f.prepare(t.Context(), f.Hosts(), cfg)
+		if got := slices.Sorted(maps.Keys(f.setUps(who))); err != nil || len(who.lost) > 0 || f.founded() != c.founded || !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v; founded: %v; %+v, %v", c.what, got, c.want, f.founded(), who, err)
 		}
 	}
 }
@@ -147,7 +189,7 @@ func TestKeysOfBeforeTheRestore(t *testing.T) {
 	}
 	var said strings.Builder
 	cfg.Progress = &said
-	if err := f.prepareMaster(f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg); err != nil {
+	if err := f.prepareMaster(t.Context(), f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := os.ReadFile(file); err != nil || string(now) != string(text) {

@@ -3,7 +3,6 @@ package dev
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
 )
 
@@ -62,19 +60,9 @@ func (f *Folder) Runs(ctx context.Context) bool {
 	return len(running) > 0
 }
 
-// startHosts starts the supervisors of hosts, each in its own session, so that it survives this
-// command and its terminal.
-func (f *Folder) startHosts(ctx context.Context, hosts []string, cfg Config) error {
-	for _, h := range hosts {
-		if err := f.startHost(ctx, h, cfg.Programs.Hactl); err != nil {
-			return fmt.Errorf("start %s: %w", h, err)
-		}
-		fmt.Fprintf(cfg.Progress, "%s: started\n", h)
-	}
-	return nil
-}
-
-func (f *Folder) startHost(ctx context.Context, host, hactl string) error {
+// startHost starts a host's supervisor in its own session, so that it survives this command and
+// its terminal. flags are for hactl dev supervise.
+func (f *Folder) startHost(ctx context.Context, host, hactl string, flags ...string) error {
 	l := f.Layout(host)
 	logPath := l.LogFile("supervisor")
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
@@ -82,7 +70,7 @@ func (f *Folder) startHost(ctx context.Context, host, hactl string) error {
 		return err
 	}
 	defer logFile.Close()
-	cmd := exec.Command(hactl, "dev", "supervise", "--root", l.Root)
+	cmd := exec.Command(hactl, append([]string{"dev", "supervise", "--root", l.Root}, flags...)...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -175,15 +163,14 @@ func (f *Folder) endAPIServers(ctx context.Context, hosts []string, progress io.
 }
 
 // Supervise runs one host's units until ctx ends. It is the main function of the child
-// supervisor, which Up starts in the background.
-func Supervise(ctx context.Context, l layout.Layout, logTo io.Writer) error {
-	data, err := os.ReadFile(l.UnitsFile())
+// supervisor, which Up starts in the background. If idle, it starts none until it is told to.
+func Supervise(ctx context.Context, l layout.Layout, idle bool, logTo io.Writer) error {
+	all, err := child.ReadUnits(l.UnitsFile())
 	if err != nil {
-		return fmt.Errorf("read units: %w", err)
+		return err
 	}
-	var units []units.Unit
-	if err := json.Unmarshal(data, &units); err != nil {
-		return fmt.Errorf("read units: %s: %w", l.UnitsFile(), err)
+	if idle {
+		all = nil
 	}
 	logger, err := logging.New(logTo, logging.Config{})
 	if err != nil {
@@ -191,7 +178,7 @@ func Supervise(ctx context.Context, l layout.Layout, logTo io.Writer) error {
 	}
 	renewCertificates(l, logger)
 	s, err := child.New(child.Config{
-		Units: units, Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(),
+		Units: all, Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(),
 		Logger: logger.With("master", filepath.Base(l.Root)),
 	})
 	if err != nil {
@@ -286,6 +273,9 @@ func (f *Folder) Stop(ctx context.Context, host string, progress io.Writer) erro
 	if !up {
 		return exitcode.Errorf(exitcode.Failed, "%s is not running", host).WithHint("%s", command(f.Dir, "start "+host))
 	}
+	if f.DryRun {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout+lastDrain)
 	defer cancel()
 	return f.stopHosts(ctx, []string{host}, progress)
@@ -312,7 +302,7 @@ func (f *Folder) Start(ctx context.Context, host, hactl string) error {
 	if l := f.Layout(host); !exists(l.UnitsFile()) {
 		return exitcode.Errorf(exitcode.Failed, "%s has lost its files in %s", host, l.Root).WithHint("%s", command(f.Dir, "up"))
 	}
-	if err := f.checkPorts([]string{host}); err != nil {
+	if err := f.checkPorts([]string{host}); err != nil || f.DryRun {
 		return err
 	}
 	return f.startHost(ctx, host, hactl)

@@ -2,7 +2,6 @@ package dev
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,19 +16,23 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/child"
 )
 
 // dropInFile is the name of the user's drop-in on each host.
 const dropInFile = "50-dev.yaml"
 
-// prepare writes all files that are missing or outdated on every host, and returns the masters
-// that have to join the others. stopped are the hosts that do not run. If it is interrupted, it can
-// be run again.
+// prepare does what an administrator would do before starting the hosts: it copies the
+// configuration and the token to each and, in an existing cluster, updates their files. It returns
+// the masters that have to join the others. stopped are the hosts that do not run. If it is
+// interrupted, it can be run again.
 func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joining, error) {
 	names := f.MasterNames()
 	first := f.Layout(names[0])
@@ -54,6 +57,12 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	if err := f.restoreFirst(ctx, loaded, cfg); err != nil {
 		return joining{}, fmt.Errorf("prepare %s: %w", names[0], err)
 	}
+	if err := f.prepareFrontDoor(ctx, cfg.Programs); err != nil {
+		return joining{}, fmt.Errorf("prepare %s: %w", FrontDoorHost, err)
+	}
+	if err := f.forgetHalfFounding(); err != nil || !f.founded() {
+		return joining{}, err
+	}
 	who, err := f.joining(stopped)
 	if err != nil {
 		return joining{}, err
@@ -74,14 +83,11 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 		}
 	}
 	for _, name := range names {
-		if err := f.prepareMaster(loaded, name, secrets, slices.Contains(who.joins, name), cfg); err != nil {
+		if err := f.prepareMaster(ctx, loaded, name, secrets, slices.Contains(who.joins, name), cfg); err != nil {
 			return joining{}, fmt.Errorf("prepare %s: %w", name, err)
 		}
 	}
-	if err := f.prepareFrontDoor(cfg.Programs); err != nil {
-		return joining{}, fmt.Errorf("prepare %s: %w", FrontDoorHost, err)
-	}
-	return who, f.writeKubeconfig(loaded)
+	return who, nil
 }
 
 // writeCommon creates each host's folders, configuration and token.
@@ -225,8 +231,9 @@ func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, er
 	return master.EnsureSecrets(f.Layout(names[0]), c)
 }
 
-// prepareMaster writes the files of one master. joins: it will join a restored cluster.
-func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
+// prepareMaster updates the files of a master in an existing cluster. joins: it will become a new
+// member.
+func (f *Folder) prepareMaster(ctx context.Context, c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
 	l := f.Layout(name)
 	if err := keepForUndo(l, joins); err != nil {
 		return err
@@ -244,11 +251,6 @@ func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvou
 			return err
 		}
 	}
-	if !joins {
-		if err := f.intent(c, name); err != nil {
-			return err
-		}
-	}
 	host, err := master.New(c, name, l, cfg.Programs)
 	if err != nil {
 		return err
@@ -256,11 +258,11 @@ func (f *Folder) prepareMaster(c *config.Cluster, name string, secrets rendezvou
 	if err := host.WriteFiles(); err != nil {
 		return err
 	}
-	units, err := host.Units()
+	plan, err := bootstrap.Plan(c, name, l, cfg.Programs)
 	if err != nil {
 		return err
 	}
-	return writeUnits(l.UnitsFile(), units)
+	return install(ctx, plan)
 }
 
 // keepForUndo copies the files of a master that is about to give up its data, for restore --undo.
@@ -274,34 +276,39 @@ func keepForUndo(l layout.Layout, joins bool) error {
 	return nil
 }
 
-// intent gives a master the permission to create the cluster together with the others, unless it
-// has an intent.
-func (f *Folder) intent(c *config.Cluster, name string) error {
-	l := f.Layout(name)
-	_, err := etcddata.ReadIntent(l.State())
-	if err == nil || !errors.Is(err, fs.ErrNotExist) {
-		return err
+// forgetHalfFounding removes the intents of an older release's dev up that was interrupted while it
+// wrote them. Those name all masters as peers, so nobody could join.
+func (f *Folder) forgetHalfFounding() error {
+	var files []string
+	for _, name := range f.MasterNames() {
+		l := f.Layout(name)
+		in, err := etcddata.ReadIntent(l.State())
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil || in.Action != etcddata.Create || in.State != etcddata.Pending || len(in.Peers) == 1 || exists(l.EtcdData()) {
+			return err
+		}
+		files = append(files, etcddata.IntentFile(l.State()))
 	}
-	return etcddata.WriteIntent(l.State(), l.EtcdData(), founder(c, name))
-}
-
-// founder returns the intent to create the cluster together with the others.
-func founder(c *config.Cluster, name string) etcddata.Intent {
-	peers := make([]etcddata.Peer, len(c.Masters))
-	for i, m := range c.Masters {
-		peers[i] = etcddata.Peer{Name: m.Name, URL: m.EtcdPeerURL()}
+	if len(files) == f.Info.Masters {
+		return nil
 	}
-	return etcddata.NewIntent(c.Name, name, peers)
+	var errs []error
+	for _, file := range files {
+		errs = append(errs, os.Remove(file))
+	}
+	return errors.Join(errs...)
 }
 
 // lost records that a master was a member of g, and has lost its files.
 func (f *Folder) lost(c *config.Cluster, name string, g etcddata.Generation) error {
-	return etcddata.WriteLost(f.Layout(name).State(), founder(c, name), g.ClusterID)
+	return etcddata.WriteLost(f.Layout(name).State(), etcddata.NewIntent(c.Name, name, etcdconf.Peers(c)), g.ClusterID)
 }
 
 // prepareFrontDoor prepares a balancer as on a worker: it has the Kubernetes CA, to verify the
 // API servers, but no secrets. While that CA is being replaced, it copies the first master's.
-func (f *Folder) prepareFrontDoor(p master.Programs) error {
+func (f *Folder) prepareFrontDoor(ctx context.Context, p master.Programs) error {
 	l := f.Layout(FrontDoorHost)
 	link := filepath.Join(l.PKI(), "ca.crt")
 	ca, err := filepath.Rel(l.PKI(), filepath.Join(f.Layout(f.MasterNames()[0]).PKI(), "ca.crt"))
@@ -316,7 +323,7 @@ func (f *Folder) prepareFrontDoor(p master.Programs) error {
 			return err
 		}
 	}
-	return writeUnits(l.UnitsFile(), []units.Unit{master.FrontDoor(l, p, f.Info.FrontDoor, f.frontDoorMetrics())})
+	return install(ctx, units.Plan{Layout: l, Services: []units.Service{{Unit: master.FrontDoor(l, p, f.Info.FrontDoor, f.frontDoorMetrics())}}})
 }
 
 func (f *Folder) writeKubeconfig(c *config.Cluster) error {
@@ -335,12 +342,14 @@ func (f *Folder) writeKubeconfig(c *config.Cluster) error {
 	return keep(f.Kubeconfig(), text, 0o600)
 }
 
-func writeUnits(path string, units []units.Unit) error {
-	text, err := json.MarshalIndent(units, "", "  ")
+// install writes the units that a host runs from its next start on.
+func install(ctx context.Context, plan units.Plan) error {
+	host := child.NewHost(plan.Layout, nil)
+	files, err := host.Render(ctx, plan)
 	if err != nil {
 		return err
 	}
-	return keep(path, append(text, '\n'), 0o600)
+	return host.Install(ctx, units.ByName(files))
 }
 
 // keep writes a file unless it already has that content.

@@ -9,13 +9,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
+// prepared returns a directory as the releases left it before the first start: each master may
+// create the cluster together with the others.
 func prepared(t *testing.T) (*Folder, Config) {
 	t.Helper()
 	f := &Folder{Dir: t.TempDir(), Info: Info{Format: format, Kube: "v1.36.3", Masters: 3, Network: "127.0.91.0", FrontDoor: "127.0.91.100:6443"}}
 	cfg := Config{Dir: f.Dir, Programs: fakePrograms(t), Progress: io.Discard}
+	c := f.clusterConfig("")
+	for _, name := range f.MasterNames() {
+		l := f.Layout(name)
+		if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(c.Name, name, etcdconf.Peers(c)))); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if _, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +96,7 @@ func TestChangedDropInsAreKept(t *testing.T) {
 	file := func(host string) string { return filepath.Join(f.Layout(host).ConfigDropIns(), dropInFile) }
 	up := func() {
 		t.Helper()
-		if _, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil {
+		if err := f.writeCommon(cfg); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -36,7 +36,7 @@ func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Sign
 	if err := f.host(host); err != nil {
 		return nil, err
 	}
-	pids, err := f.client(host).SignalProcess(ctx, master.FullName(proc), sig)
+	pids, err := f.signal(ctx, host, master.FullName(proc), sig)
 	other := ""
 	if errors.Is(err, child.ErrNoProcess) {
 		other = f.runs(ctx, master.FullName(proc))
@@ -51,6 +51,22 @@ func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Sign
 		return nil, exitcode.Errorf(exitcode.Failed, "%s: %w", host, err).WithHint("%s", command(f.Dir, "status"))
 	}
 	return pids, nil
+}
+
+// signal sends sig to the processes with that name or, in a dry run, only finds them.
+func (f *Folder) signal(ctx context.Context, host, name string, sig syscall.Signal) (pids []int, err error) {
+	if !f.DryRun {
+		return f.client(host).SignalProcess(ctx, name, sig)
+	}
+	all, err := f.client(host).Processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := child.Find(all, name)
+	for _, p := range found {
+		pids = append(pids, p.PID)
+	}
+	return pids, err
 }
 
 // signals has the commands that send them.

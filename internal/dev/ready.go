@@ -14,8 +14,8 @@ import (
 )
 
 // waitReady waits until the cluster is healthy, and prints a line for each unit that becomes
-// active.
-func (f *Folder) waitReady(ctx context.Context, cfg Config) (*status.Report, error) {
+// active, except on the masters in setUp, which have done that.
+func (f *Folder) waitReady(ctx context.Context, setUp map[string]setUp, cfg Config) (*status.Report, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
 	defer cancel()
 	began := time.Now()
@@ -24,8 +24,10 @@ func (f *Folder) waitReady(ctx context.Context, cfg Config) (*status.Report, err
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		all, err := f.progress(ctx, active, func(unit string) {
-			fmt.Fprintf(cfg.Progress, "%6.1fs  %s is active\n", time.Since(began).Seconds(), unit)
+		all, err := f.progress(ctx, active, func(host, unit string) {
+			if setUp[host] == nil {
+				fmt.Fprintf(cfg.Progress, "%6.1fs  %s %s is active\n", time.Since(began).Seconds(), host, unit)
+			}
 		})
 		// A full report costs more than asking the supervisors, so it comes last.
 		if err == nil && all {
@@ -84,7 +86,7 @@ func (f *Folder) notReady(ctx context.Context, cfg Config, active map[string]boo
 
 // progress asks every supervisor for its units, and records the active ones as "HOST UNIT". It
 // reports those that have become active, and whether all are.
-func (f *Folder) progress(ctx context.Context, active map[string]bool, became func(string)) (all bool, err error) {
+func (f *Folder) progress(ctx context.Context, active map[string]bool, became func(host, unit string)) (all bool, err error) {
 	all = true
 	for _, h := range f.Hosts() {
 		list, err := f.client(h).Units(ctx)
@@ -95,7 +97,7 @@ func (f *Folder) progress(ctx context.Context, active map[string]bool, became fu
 			key := h + " " + u.Name
 			up := u.Active == units.Active
 			if up && !active[key] {
-				became(key)
+				became(h, u.Name)
 			}
 			active[key] = up
 			all = all && up

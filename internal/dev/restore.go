@@ -9,20 +9,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
-	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // Restore is the backup from which a new folder's cluster is created. The first master restores
@@ -77,9 +72,7 @@ func (f *Folder) takeBack() string {
 // neverRan reports whether no master has ever been an etcd member: there are no data to lose.
 func (f *Folder) neverRan() bool {
 	return !slices.ContainsFunc(f.MasterNames(), func(name string) bool {
-		l := f.Layout(name)
-		_, err := etcddata.ReadIntent(l.State())
-		return !errors.Is(err, fs.ErrNotExist) || exists(l.EtcdData())
+		return f.hasIntent(name) || exists(f.Layout(name).EtcdData())
 	})
 }
 
@@ -132,74 +125,4 @@ func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config
 	}
 	fmt.Fprintf(cfg.Progress, "%s: has the data of %s, revision %d\n", first, cfg.Restore.Backup, done.Revision)
 	return nil
-}
-
-// joinRestored starts the masters that are in a restored cluster, and lets the others join them.
-// It returns the hosts that still have to be started.
-func (f *Folder) joinRestored(ctx context.Context, hosts []string, who joining, cfg Config) ([]string, error) {
-	if len(who.joins) == 0 {
-		return hosts, nil
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
-	defer cancel()
-	start := func(host string) error {
-		if !slices.Contains(hosts, host) {
-			return nil
-		}
-		hosts = slices.DeleteFunc(hosts, func(h string) bool { return h == host })
-		return f.startHosts(ctx, []string{host}, cfg)
-	}
-	for _, name := range who.in {
-		if err := start(name); err != nil {
-			return hosts, err
-		}
-	}
-	for _, name := range who.joins {
-		aside, err := f.join(ctx, name)
-		if aside != "" {
-			fmt.Fprintf(cfg.Progress, "%s: joins the restored cluster; its old data are kept in %s\n", name, aside)
-		}
-		if err == nil {
-			err = errors.Join(who.to.Save(f.Layout(name).State()), checkpoint.Finish(f.Layout(name)))
-		}
-		if err != nil {
-			return hosts, fmt.Errorf("%s: join: %w", name, err)
-		}
-		if err := start(name); err != nil {
-			return hosts, err
-		}
-	}
-	return hosts, nil
-}
-
-// join adds a master to the cluster as a learner, and returns where its old data are; empty if
-// there were none. There can only be one learner, so the previous one must have become a voter.
-func (f *Folder) join(ctx context.Context, name string) (aside string, err error) {
-	l := f.Layout(name)
-	c, err := config.Load(l)
-	if err != nil {
-		return "", err
-	}
-	member, err := etcdconf.FromConfig(c, l, name)
-	if err != nil {
-		return "", err
-	}
-	files := etcdconf.ClientFiles(l)
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		return "", err
-	}
-	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig})
-	for {
-		done, err := admin.Replace(ctx, member)
-		if exists(done.Aside) {
-			aside = done.Aside // even if the attempt failed afterwards
-		}
-		if err == nil {
-			return aside, nil
-		}
-		if !sleep.For(ctx, 200*time.Millisecond) {
-			return aside, errors.Join(context.Cause(ctx), err)
-		}
-	}
 }

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,13 +46,14 @@ func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error
 	if cfg.Progress == nil {
 		cfg.Progress = io.Discard
 	}
+	cfg.Progress = &lockedWriter{w: cfg.Progress}
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = 3 * time.Minute
 	}
 	if err := cfg.Programs.Find(ctx); err != nil {
 		return nil, nil, err
 	}
-	f, unlock, err := openOrCreate(ctx, cfg)
+	f, unlock, err := openOrCreate(cfg)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -86,17 +86,14 @@ func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error
 			err = errors.Join(err, f.undo(stopCtx, undo, cfg.Progress))
 		}
 	}()
-	rest, err := f.joinRestored(ctx, slices.Clone(missing), who, cfg)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := f.startHosts(ctx, rest, cfg); err != nil {
+	setUp := f.setUps(who)
+	if err := f.start(ctx, missing, setUp, cfg); err != nil {
 		return nil, nil, err
 	}
 	if err := f.startStopped(ctx, undo, cfg.Progress); err != nil {
 		return nil, nil, err
 	}
-	report, err := f.waitReady(ctx, cfg)
+	report, err := f.waitReady(ctx, setUp, cfg)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -147,24 +144,64 @@ func (f *Folder) undo(ctx context.Context, u *started, progress io.Writer) error
 	return errors.Join(errs...)
 }
 
-// openOrCreate returns the folder, locked. It only creates a new one if its ports are free, so
-// that after a refusal the user can choose others.
-func openOrCreate(ctx context.Context, cfg Config) (_ *Folder, _ func(), err error) {
+// DryUp checks cfg like Up, and reports what Up would start. It changes nothing.
+func DryUp(ctx context.Context, cfg Config) error {
+	if err := cfg.Programs.Find(ctx); err != nil {
+		return err
+	}
+	want, isNew, err := cfg.wanted()
+	if err != nil {
+		return err
+	}
+	f := &Folder{Dir: cfg.Dir, Info: want}
+	if isNew {
+		fmt.Fprintf(cfg.Progress, "would create a cluster in %s\n", cfg.Dir)
+	} else if f, err = openSame(cfg, want); err != nil {
+		return err
+	}
+	stopped, err := f.which(ctx, f.Hosts(), false)
+	if err = errors.Join(err, f.checkPorts(stopped)); err == nil && len(stopped) > 0 {
+		fmt.Fprintf(cfg.Progress, "would start %s\n", strings.Join(stopped, ", "))
+	}
+	return err
+}
+
+// wanted returns the Info that cfg asks for. For a new directory it adds the defaults, and checks
+// that the ports are free, so that after a refusal the user can choose others.
+func (cfg Config) wanted() (want Info, isNew bool, err error) {
 	if cfg.DropIn != "" {
 		if _, err := os.Stat(cfg.DropIn); err != nil {
-			return nil, nil, exitcode.Errorf(exitcode.Usage, "--drop-in: %w", err)
+			return want, false, exitcode.Errorf(exitcode.Usage, "--drop-in: %w", err)
 		}
 	}
-	want := Info{Format: format, Kube: cfg.Programs.KubeVersion, Masters: cfg.Masters, Network: cfg.Network, FrontDoor: cfg.FrontDoor, Restored: cfg.Restore.info()}
-	isNew, created := !exists(infoFile(cfg.Dir)), !exists(cfg.Dir)
+	want = Info{Format: format, Kube: cfg.Programs.KubeVersion, Masters: cfg.Masters, Network: cfg.Network, FrontDoor: cfg.FrontDoor, Restored: cfg.Restore.info()}
+	if exists(infoFile(cfg.Dir)) {
+		return want, false, nil
+	}
+	f := &Folder{Dir: cfg.Dir, Info: want.withDefaults()}
+	if err := errors.Join(f.Info.validate(), usable(cfg.Dir)); err != nil {
+		return want, true, err
+	}
+	return f.Info, true, f.checkPorts(f.Hosts())
+}
+
+// openSame opens the existing directory, and refuses if its cluster is not the wanted one.
+func openSame(cfg Config, want Info) (*Folder, error) {
+	f, err := Open(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	return f, errors.Join(f.sameRestore(cfg.Restore), f.sameAs(want))
+}
+
+// openOrCreate returns the directory, locked.
+func openOrCreate(cfg Config) (_ *Folder, _ func(), err error) {
+	created := !exists(cfg.Dir)
+	want, isNew, err := cfg.wanted()
+	if err != nil {
+		return nil, nil, err
+	}
 	if isNew {
-		want = want.withDefaults()
-		if err := errors.Join(want.validate(), usable(cfg.Dir)); err != nil {
-			return nil, nil, err
-		}
-		if err := (&Folder{Dir: cfg.Dir, Info: want}).checkAllPorts(); err != nil {
-			return nil, nil, err
-		}
 		if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 			return nil, nil, fmt.Errorf("make dev folder: %w", err)
 		}
@@ -185,11 +222,8 @@ func openOrCreate(ctx context.Context, cfg Config) (_ *Folder, _ func(), err err
 		f := &Folder{Dir: cfg.Dir, Info: want, created: created}
 		return f, unlock, f.save()
 	}
-	f, err := Open(cfg.Dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	return f, unlock, errors.Join(f.sameRestore(cfg.Restore), f.sameAs(want))
+	f, err := openSame(cfg, want)
+	return f, unlock, err
 }
 
 // withDefaults sets the defaults for a new folder.
@@ -284,8 +318,6 @@ func (f *Folder) checkPorts(hosts []string) error {
 	}
 	return checkFree(addrs, shared)
 }
-
-func (f *Folder) checkAllPorts() error { return f.checkPorts(f.Hosts()) }
 
 // frontDoorMetrics is the address of the front door's metrics.
 func (f *Folder) frontDoorMetrics() string {

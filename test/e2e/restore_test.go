@@ -114,7 +114,7 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.spec.replicas}")
 	for _, m := range []string{"m2", "m3"} {
 		kept, _ := filepath.Glob(filepath.Join(c.Dir, m, "var/lib/hactl/etcd.replaced-*"))
-		if len(kept) != 1 || !strings.Contains(up.stderr, m+": joins the restored cluster; its old data are kept in "+kept[0]) {
+		if len(kept) != 1 || !strings.Contains(up.stderr, "the old data is kept in "+kept[0]) {
 			t.Errorf("the old data of %s: %v; %v", m, kept, up)
 		}
 	}

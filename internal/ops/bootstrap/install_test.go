@@ -11,8 +11,7 @@ import (
 
 func TestAReplacedConfigurationIsKept(t *testing.T) {
 	var said strings.Builder
-	r, dir := &run{}, t.TempDir()
-	r.cfg.Progress = &said
+	r, dir := newRun(Config{Progress: &said}), t.TempDir()
 	from, to := filepath.Join(dir, "given.yaml"), filepath.Join(dir, "cluster.yaml")
 	for _, text := range []string{"first", "first", "second"} {
 		if err := os.WriteFile(from, []byte(text), 0o600); err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -220,6 +221,9 @@ func (r *run) takePlace(ctx context.Context, admin *etcdadmin.Admin) (string, er
 		return "", err
 	}
 	done, err := admin.Replace(ctx, cfg)
+	if _, missing := os.Stat(done.Aside); missing == nil { // even if the attempt failed afterwards
+		r.Say("the old data is kept in %s", done.Aside)
+	}
 	if err != nil {
 		return "", err
 	}

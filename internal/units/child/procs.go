@@ -99,17 +99,9 @@ func (s *Supervisor) SignalProcess(ctx context.Context, name string, sig syscall
 	if err != nil {
 		return nil, err
 	}
-	targets := pick(all, func(p Process) bool { return p.Name == name })
-	if targets == nil {
-		targets = pick(all, func(p Process) bool { return p.Main && p.Unit == name })
-	}
-	if targets == nil {
-		var names []string
-		for _, p := range all {
-			names = append(names, p.Name, p.Unit)
-		}
-		slices.Sort(names)
-		return nil, fmt.Errorf("%q: %w (there are: %s)", name, ErrNoProcess, strings.Join(slices.Compact(names), ", "))
+	targets, err := Find(all, name)
+	if err != nil {
+		return nil, err
 	}
 	var pids []int
 	var errs []error
@@ -125,6 +117,24 @@ func (s *Supervisor) SignalProcess(ctx context.Context, name string, sig syscall
 	}
 	slices.Sort(pids)
 	return pids, errors.Join(errs...)
+}
+
+// Find returns the processes with that name or, if there are none, the main process of that unit.
+// It returns ErrNoProcess if there is neither.
+func Find(all []Process, name string) ([]Process, error) {
+	targets := pick(all, func(p Process) bool { return p.Name == name })
+	if targets == nil {
+		targets = pick(all, func(p Process) bool { return p.Main && p.Unit == name })
+	}
+	if targets == nil {
+		var names []string
+		for _, p := range all {
+			names = append(names, p.Name, p.Unit)
+		}
+		slices.Sort(names)
+		return nil, fmt.Errorf("%q: %w (there are: %s)", name, ErrNoProcess, strings.Join(slices.Compact(names), ", "))
+	}
+	return targets, nil
 }
 
 func pick(all []Process, want func(Process) bool) []Process {

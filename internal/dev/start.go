@@ -1,0 +1,112 @@
+package dev
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units/child"
+)
+
+// start starts the hosts in stopped, all simultaneously. The masters in setUp run bootstrap, or
+// restore, like real machines; all other hosts only boot.
+func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]setUp, cfg Config) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
+	defer cancel()
+	g, all := errgroup.WithContext(ctx)
+	for _, host := range f.Hosts() {
+		switch run := setUp[host]; {
+		case run != nil:
+			g.Go(func() error { return run(all, f.bootstrapConfig(host, cfg)) })
+		case slices.Contains(stopped, host):
+			g.Go(func() error { return f.boot(all, host, cfg) })
+		}
+	}
+	err := g.Wait()
+	if err != nil && ctx.Err() != nil {
+		return f.notReady(ctx, cfg, nil, nil, err)
+	}
+	return err
+}
+
+// setUp is a command that makes a machine a master.
+type setUp func(context.Context, bootstrap.Config) error
+
+// found is hactl bootstrap. The first master creates the cluster, and the others join as learners.
+func found(ctx context.Context, cfg bootstrap.Config) error {
+	_, err := bootstrap.Run(ctx, cfg)
+	return err
+}
+
+// rejoin is hactl join for a master that has been given the cluster's keys.
+func rejoin(ctx context.Context, cfg bootstrap.Config) error {
+	cfg.Rejoin = true
+	return found(ctx, cfg)
+}
+
+// bootstrapConfig is bootstrap's configuration for one master. There are no preflight checks: they
+// are about a machine of its own, with root and systemd.
+func (f *Folder) bootstrapConfig(name string, cfg Config) bootstrap.Config {
+	return bootstrap.Config{
+		Layout: f.Layout(name), Name: name, Hactl: cfg.Programs.Hactl, Podmaster: cfg.Programs.Podmaster,
+		Systemd: child.NewHost(f.Layout(name), func(ctx context.Context) error {
+			return f.startHost(ctx, name, cfg.Programs.Hactl, "--idle")
+		}),
+		Report:   func(ctx context.Context, _ *config.Cluster) (*status.Report, error) { return cfg.Report(ctx, f) },
+		Progress: prefixed{name + ": ", cfg.Progress},
+	}
+}
+
+// boot starts a host's supervisor with all of its units. The endpoint's balancer first waits for
+// the CA, which a new cluster has yet to create.
+func (f *Folder) boot(ctx context.Context, host string, cfg Config) error {
+	for host == FrontDoorHost && !exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	if err := f.startHost(ctx, host, cfg.Programs.Hactl); err != nil {
+		return fmt.Errorf("start %s: %w", host, err)
+	}
+	fmt.Fprintf(cfg.Progress, "%s: started\n", host)
+	return nil
+}
+
+// prefixed writes a prefix before every line. Each Write must consist of whole lines.
+type prefixed struct {
+	prefix string
+	w      io.Writer
+}
+
+func (p prefixed) Write(text []byte) (int, error) {
+	var out []byte
+	for line := range bytes.Lines(text) {
+		out = append(append(out, p.prefix...), line...)
+	}
+	_, err := p.w.Write(out)
+	return len(text), err
+}
+
+// lockedWriter lets several goroutines share a writer.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (l *lockedWriter) Write(text []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(text)
+}
