@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"strings"
 	"time"
 
@@ -12,15 +10,12 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/cert"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/status/collect"
 )
 
-// kubeconfigNames are the kubeconfigs that every master has, by file name without extension.
-var kubeconfigNames = []string{"admin", "super-admin", "scheduler", "controller-manager"}
+// kubeconfigNames are the users of hactl kubeconfig.
+var kubeconfigNames = cert.Kubeconfigs()
 
 func certCommand(e *env) *cli.Command {
 	return &cli.Command{
@@ -37,15 +32,15 @@ func certCommand(e *env) *cli.Command {
 				Name:      "renew",
 				Usage:     "reissue certificates and kubeconfigs, with the names in the configuration",
 				ArgsUsage: "[NAME…]",
-				Description: "NAME is a file in the folder of keys without its extension (etcd/peer), or a kubeconfig (admin). Without NAME:\n" +
+				Description: "NAME is a file in the PKI directory without its extension (etcd/peer), or a kubeconfig (admin). Without NAME:\n" +
 					"all of them. CAs are never touched. It needs the CAs' keys on this master but no running cluster, and renews\n" +
-					"expired certificates too. Running programs pick up the new ones without a restart.",
+					"expired certificates too. Running components pick up the new ones without a restart.",
 				Flags: []cli.Flag{
 					rootFlag(),
 					&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; default: the name in its certificates"},
 					&cli.BoolFlag{Name: "due", EnvVars: []string{"HACTL_DUE"}, Usage: "only what is missing, expires soon or differs from the configuration; the agent does this regularly"},
 					&cli.BoolFlag{Name: "new-keys", EnvVars: []string{"HACTL_NEW_KEYS"}, Usage: "make new keys too, in case one has leaked"},
-					&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "only say what would be issued"},
+					dryRunFlag(),
 				},
 				Action: func(c *cli.Context) error { return certRenew(c, e) },
 			},
@@ -54,14 +49,6 @@ func certCommand(e *env) *cli.Command {
 			certRevokeNodeCommand(e),
 		},
 	}
-}
-
-func kubeconfigPaths(l layout.Layout) []string {
-	paths := make([]string, len(kubeconfigNames))
-	for i, n := range kubeconfigNames {
-		paths[i] = l.Kubeconfig(n)
-	}
-	return paths
 }
 
 // certReport is `cert ls -o json`: a contract, see docs/pki.md.
@@ -82,26 +69,9 @@ func certList(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	l := layoutOf(c)
-	host, hostErr := certHost(c)
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Bound: host != nil && host.Bound()})
+	certs, err := cert.List(cert.Options{Layout: layoutOf(c), Progress: e.stderr})
 	if err != nil {
 		return err
-	}
-	certs, err := store.Certs(kubeconfigPaths(l)...)
-	if err != nil {
-		return pki.WithHint(err)
-	}
-	if hostErr != nil {
-		fmt.Fprintf(e.stderr, "not compared with the configuration: %v\n", hostErr)
-	} else if host != nil {
-		leaves, err := host.Leaves()
-		if err != nil {
-			return err
-		}
-		if err := store.MarkOutdated(certs, leaves); err != nil {
-			return pki.WithHint(err)
-		}
 	}
 	now := time.Now()
 	if asJSON {
@@ -154,78 +124,21 @@ func inWords(d time.Duration) string {
 	}
 }
 
-// certHost is the configured master to which these certificates belong; nil without a
-// configuration.
-func certHost(c *cli.Context) (*master.Host, error) {
-	l := layoutOf(c)
-	cluster, err := config.Load(l)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	name := c.String("name")
-	if name == "" {
-		for name = range collect.Locals(cluster, l) {
-		}
-	}
-	if name == "" {
-		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").WithHint("hactl cert renew --name m1")
-	}
-	return master.New(cluster, name, l, master.Programs{})
-}
-
 func certRenew(c *cli.Context, e *env) error {
-	host, err := certHost(c)
-	switch {
-	case c.Bool("due") && (c.Args().Present() || c.Bool("new-keys")):
+	o := cert.Options{
+		Layout: layoutOf(c), Master: c.String("name"), Names: c.Args().Slice(),
+		Due: c.Bool("due"), NewKeys: c.Bool("new-keys"), DryRun: c.Bool("dry-run"), Progress: e.stderr,
+	}
+	if o.Due && (len(o.Names) > 0 || o.NewKeys) {
 		return exitcode.Errorf(exitcode.Usage, "--due picks the certificates itself").WithHint("hactl cert renew --due, or hactl cert renew [--new-keys] [NAME…]")
-	case c.Bool("due") && err != nil:
-		return err
-	case c.Bool("due") && host == nil:
-		return exitcode.Errorf(exitcode.Failed, "without a configuration nothing says which certificates are due").WithHint("hactl cert renew reissues all of them as they are")
-	case err != nil:
-		fmt.Fprintf(e.stderr, "the names stay as they are: %v\n", err)
 	}
-	var changes []pki.Change
-	if c.Bool("due") {
-		changes, err = host.EnsureCertificates(c.Bool("dry-run"))
-	} else {
-		changes, err = renewPicked(c, host)
-	}
+	changes, err := cert.Renew(o)
 	would := ""
-	if c.Bool("dry-run") {
+	if o.DryRun {
 		would = " (dry run: nothing was changed)"
 	}
 	for _, ch := range changes {
 		fmt.Fprintf(e.stderr, "%s: %s%s\n", ch.File, ch.Why, would)
 	}
-	return pki.WithHint(err)
-}
-
-// renewPicked reissues what the arguments name, or everything; host may be nil.
-func renewPicked(c *cli.Context, host *master.Host) ([]pki.Change, error) {
-	l := layoutOf(c)
-	store, err := pki.New(pki.Config{Dir: l.PKI(), DryRun: c.Bool("dry-run"), Bound: host != nil && host.Bound()})
-	if err != nil {
-		return nil, err
-	}
-	r := pki.Renewal{Kubeconfigs: kubeconfigPaths(l), NewKeys: c.Bool("new-keys")}
-	if host != nil {
-		leaves, err := host.Leaves()
-		if err != nil {
-			return nil, err
-		}
-		r.Leaves = &leaves
-	}
-	for _, name := range c.Args().Slice() {
-		for _, k := range kubeconfigNames {
-			if name == k || name == k+".conf" {
-				name = l.Kubeconfig(k)
-			}
-		}
-		r.Names = append(r.Names, strings.TrimSuffix(name, ".crt"))
-	}
-	return store.Renew(r)
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/compat"
@@ -79,7 +80,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 			Singletons []etcdlock.Info `json:"singletons"`
 		}{},
 		"hactl status":          status.Report{},
-		"hactl token ls":        tokenReport{},
+		"hactl token ls":        jointoken.Report{},
 		"hactl watchdog status": watchdogReport{},
 	}
 	for command, fields := range compat.RecordedFields() {

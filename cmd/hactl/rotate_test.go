@@ -1,30 +1,12 @@
 package main
 
 import (
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/hactl/hactl/internal/config"
 )
-
-// A master that is not yet in this machine's configuration also has the old key.
-func TestEveryMemberConfirmsANewKey(t *testing.T) {
-	m := newTokenMaster(t) // its etcd has the member m1
-	c := config.Default()
-	c.Name, c.Masters = "prod", []config.Master{{Name: "m7", Address: "10.0.0.7"}}
-	text, err := config.Marshal(c)
-	m.ok(err)
-	m.ok(os.WriteFile(m.layout.ConfigFile(), text, 0o644))
-	r := &rotating{layout: m.layout, etcd: m.etcd.Client()}
-	if names, err := r.participants(); err != nil || !slices.Equal(names, []string{"m7", "m1"}) {
-		t.Errorf("%v, %v: want m7 and the member m1", names, err)
-	}
-}
 
 // The command that a dry run suggests does what the dry run has described.
 func TestSuggestedRotationKeepsItsFlags(t *testing.T) {
@@ -36,10 +18,19 @@ func TestSuggestedRotationKeepsItsFlags(t *testing.T) {
 	}
 	app := &cli.App{Commands: []*cli.Command{command}}
 	for line, want := range map[string]string{
-		"--pause-between=24h --timeout=1m": " --pause-between 24h0m0s", "--at-once --yes": " --at-once", "--kms=a;b": " --kms 'a;b'", "-y": "",
+		"--pause-between=24h --timeout=1m": " --pause-between 24h0m0s", "--at-once --yes": " --at-once", "--kms=a;b": " --kms 'a;b'", "-y --dry-run": "",
 	} {
 		if err := app.Run(append([]string{"hactl", "rotate"}, strings.Fields(line)...)); err != nil || got != want {
 			t.Errorf("%s: %q, %v; want %q", line, got, err, want)
+		}
+	}
+}
+
+// Users have set HACTL_PAUSE_BETWEEN for rotate-sa and upgrades, often to a day.
+func TestRotateCAIgnoresThePauseOfOtherCommands(t *testing.T) {
+	for _, f := range certRotateCACommand(&env{}).Flags {
+		if strings.Contains(f.String(), "$HACTL_PAUSE_BETWEEN") {
+			t.Errorf("%s", f)
 		}
 	}
 }

@@ -1,24 +1,19 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/pki/token"
 )
 
 // defaultTokenTTL is long enough to set up a cluster, and short enough that a forgotten token is
@@ -41,7 +36,12 @@ func tokenCommand(e *env) *cli.Command {
 					"Keep it readable by root only, and copy it to every machine:\n" +
 					"    (umask 077 && hactl token create > /etc/hactl/token)\n\n" +
 					"With --worker, on a master of a running cluster: a token for hactl join --worker. Several machines may use it.",
-				Flags:  append([]cli.Flag{ttl}, workerTokenFlags()...),
+				Flags: []cli.Flag{
+					ttl,
+					&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "on a running master: make a token that only lets machines join as workers"},
+					&cli.BoolFlag{Name: "discovery-file", EnvVars: []string{"HACTL_DISCOVERY_FILE"}, Usage: "with --worker: print a file for kubeadm join --discovery-file instead"},
+					rootFlag(), dryRunFlag(),
+				},
 				Action: func(c *cli.Context) error { return tokenCreate(c, e) },
 			},
 			{
@@ -75,205 +75,74 @@ func tokenCommand(e *env) *cli.Command {
 }
 
 func tokenTimeoutFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long etcd may take to answer"}
+	return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long etcd may take to respond"}
 }
 
-// tokenUntil is when a token made now expires; the zero time: never.
-func tokenUntil(c *cli.Context) (time.Time, error) {
-	ttl := c.Duration("ttl")
-	switch {
-	case ttl == 0:
-		return time.Time{}, nil
-	case ttl < time.Minute:
-		return time.Time{}, exitcode.Errorf(exitcode.Usage, "--ttl %s: want a minute or more, or 0 for a token that never expires", ttl).
-			WithHint("%s --ttl 24h", c.Command.HelpName)
-	default:
-		return time.Now().Add(ttl), nil
+// tokenOptions reads the flags of any token command.
+func tokenOptions(c *cli.Context, e *env) (jointoken.Options, error) {
+	o := jointoken.Options{
+		Layout: layoutOf(c), Timeout: c.Duration("timeout"),
+		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, proceedUnattended), Progress: e.stderr,
 	}
+	if c.Command.ArgsUsage == "" {
+		if err := noArguments(c); err != nil {
+			return o, err
+		}
+	}
+	if ttl := c.Duration("ttl"); ttl >= time.Minute {
+		o.Until = time.Now().Add(ttl)
+	} else if ttl != 0 {
+		return o, exitcode.Errorf(exitcode.Usage, "--ttl %s: want a minute or more, or 0 for a token that never expires", ttl).
+			WithHint("%s --ttl 24h", c.Command.HelpName)
+	}
+	if c.String("etcd-servers") == "" {
+		return o, nil
+	}
+	endpoints, conf, err := etcdPlace(c)
+	o.Etcd = &etcdclient.Config{Endpoints: endpoints, TLS: conf}
+	return o, err
 }
 
 func tokenCreate(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
+	o, err := tokenOptions(c, e)
+	switch {
+	case err != nil:
 		return err
-	}
-	if c.Bool("worker") {
-		return tokenCreateWorker(c, e)
-	}
-	if c.Bool("discovery-file") {
+	case !c.Bool("worker") && c.Bool("discovery-file"):
 		return exitcode.Errorf(exitcode.Usage, "--discovery-file only goes with --worker").WithHint("hactl token create --worker --discovery-file")
-	}
-	until, err := tokenUntil(c)
-	if err != nil {
+	case !c.Bool("worker"): // nothing is stored, so a dry run is the same
+		_, err = fmt.Fprintln(e.stdout, pki.NewToken(o.Until))
 		return err
 	}
-	_, err = fmt.Fprintln(e.stdout, pki.NewToken(until))
+	t, err := jointoken.CreateWorker(c.Context, o)
+	switch {
+	case err != nil || t == nil:
+	case c.Bool("discovery-file"):
+		_, err = e.stdout.Write(t.Kubeconfig(t.Servers[0], ""))
+	default:
+		_, err = fmt.Fprintln(e.stdout, *t)
+	}
 	return err
 }
 
-// tokenTool is what the token commands on a master share.
-type tokenTool struct {
-	layout  layout.Layout
-	cluster *config.Cluster
-	orders  *token.Store // nil on a machine that is not a master yet
-}
-
-func (t tokenTool) file() string { return t.layout.Under(t.cluster.Token.File) }
-
-// withToken calls f with this master's configuration and the token orders in etcd.
-func withToken(c *cli.Context, f func(context.Context, tokenTool) error) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	t := tokenTool{layout: layoutOf(c)}
-	var err error
-	if t.cluster, err = config.Load(t.layout); err != nil {
-		return err
-	}
-	store, err := pki.New(pki.Config{Dir: t.layout.PKI(), Cluster: t.cluster.Name})
-	if err != nil {
-		return err
-	}
-	key, err := store.ReadGossipKey()
-	if err != nil {
-		return err
-	}
-	endpoints, tlsConfig, err := etcdPlace(c)
-	if err != nil {
-		return err
-	}
-	client, err := newEtcdClient(endpoints, tlsConfig)
-	if err != nil {
-		return exitcode.Errorf(exitcode.Usage, "%w", err)
-	}
-	defer client.Close()
-	if t.orders, err = token.New(client, key, t.cluster.Name); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-	defer cancel()
-	return f(ctx, t)
-}
-
-// noEtcd adds an exit code and a hint to an error of etcd.
-func noEtcd(err error) error {
-	if errors.Is(err, token.ErrSealed) {
-		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("compare pki/hactl/gossip.key with another master's; hactl token rotate writes a new token")
-	}
-	return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status; then the same command again")
-}
-
-// order writes an order to etcd. It returns an error if somebody else's order has already replaced
-// it.
-func (t tokenTool) order(ctx context.Context, text string) (*token.Order, error) {
-	by, err := os.Hostname()
-	if err != nil {
-		return nil, err
-	}
-	if err := t.orders.Put(ctx, token.Order{Token: text, At: time.Now().UTC(), By: by}); err != nil {
-		return nil, noEtcd(err)
-	}
-	o, err := t.orders.Get(ctx)
-	if err != nil {
-		return nil, noEtcd(err)
-	}
-	if o == nil || o.Token != text {
-		return nil, exitcode.Errorf(exitcode.Failed, "somebody else changed the token at the same time").WithHint("hactl token ls")
-	}
-	return o, nil
-}
-
 func tokenRotate(c *cli.Context, e *env) error {
-	until, err := tokenUntil(c)
+	o, err := tokenOptions(c, e)
 	if err != nil {
 		return err
 	}
-	return withToken(c, func(ctx context.Context, t tokenTool) error {
-		if c.Bool("dry-run") {
-			if _, err := t.orders.Get(ctx); err != nil && !errors.Is(err, token.ErrSealed) {
-				return noEtcd(err)
-			}
-			fmt.Fprintf(e.stderr, "would give all %d masters a new token, good %s, and write it to %s\n", len(t.cluster.Masters), untilWords(until), t.file())
-			return nil
-		}
-		text := pki.NewToken(until)
-		if _, err := t.order(ctx, text); err != nil {
-			return err
-		}
-		// The agent does the same; but now whoever copies the file next need not wait for it.
-		if err := pki.WriteToken(t.file(), text); err != nil {
-			return fmt.Errorf("the token was rotated, but not written here: %w", err)
-		}
-		print, err := pki.TokenFingerprint(text)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(e.stderr, "the token is now %s, good %s; the other masters' agents write it to their %s\n", print, untilWords(until), t.cluster.Token.File)
-		fmt.Fprintf(e.stderr, "to let a machine join, copy %s to it\n", t.file())
-		return nil
-	})
-}
-
-func untilWords(until time.Time) string {
-	if until.IsZero() {
-		return "for ever"
-	}
-	return "until " + until.UTC().Format(time.RFC3339)
+	return jointoken.Rotate(c.Context, o)
 }
 
 func tokenRevoke(c *cli.Context, e *env) error {
-	if c.Args().Present() {
-		return tokenRevokeWorkers(c, e)
+	o, err := tokenOptions(c, e)
+	if err != nil {
+		return err
 	}
-	return withToken(c, func(ctx context.Context, t tokenTool) error {
-		if c.Bool("dry-run") {
-			if _, err := t.orders.Get(ctx); err != nil && !errors.Is(err, token.ErrSealed) {
-				return noEtcd(err)
-			}
-			fmt.Fprintf(e.stderr, "would remove the token from all %d masters: %s\n", len(t.cluster.Masters), t.cluster.Token.File)
-			return nil
-		}
-		if !c.Bool("yes") {
-			if ok, err := confirm(e, "Remove the token, so that no machine can join until it is rotated?"); err != nil || !ok {
-				return err
-			}
-			// The user may have taken a while to answer.
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(c.Context, c.Duration("timeout"))
-			defer cancel()
-		}
-		if _, err := t.order(ctx, ""); err != nil {
-			return err
-		}
-		if err := pki.WriteToken(t.file(), ""); err != nil {
-			return fmt.Errorf("the token was revoked, but is still here: %w", err)
-		}
-		fmt.Fprintln(e.stderr, "the token is revoked; the other masters' agents empty their files")
-		return nil
-	})
-}
-
-// Values of tokenRow.Status: a contract.
-const (
-	tokenValid    = "valid"
-	tokenExpired  = "expired"
-	tokenMissing  = "missing"  // there is no file
-	tokenUnusable = "unusable" // Problem says why
-	tokenReplaced = "replaced" // etcd has another token, or none
-)
-
-// tokenRow is one row of `token ls -o json`: a contract, see docs/pki.md.
-type tokenRow struct {
-	File        string     `json:"file"`
-	Fingerprint string     `json:"fingerprint"`     // empty without a usable file
-	Until       *time.Time `json:"until,omitempty"` // missing: it never expires
-	Status      string     `json:"status"`
-	Confirmed   bool       `json:"confirmed"` // etcd was asked whether the token was replaced
-	Problem     string     `json:"problem"`
-}
-
-type tokenReport struct {
-	Tokens  []tokenRow      `json:"tokens"`
-	Workers []joining.Token `json:"workers,omitempty"`
+	if c.Args().Present() {
+		return jointoken.RevokeWorkers(c.Context, o, c.Args().Slice())
+	}
+	o.Confirm = confirmer(c, e, refuseUnattended)
+	return jointoken.Revoke(c.Context, o)
 }
 
 func tokenLs(c *cli.Context, e *env) error {
@@ -281,84 +150,21 @@ func tokenLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	show := func(ctx context.Context, t tokenTool) error {
-		row, workers := t.look(ctx, time.Now()), workerTokens(ctx, e, t.layout)
-		if asJSON {
-			return writeJSON(e.stdout, tokenReport{[]tokenRow{row}, workers})
-		}
-		return errors.Join(printToken(e.stdout, row, time.Now()), printWorkerTokens(e.stdout, workers, time.Now()))
-	}
-	if l := layoutOf(c); !isMaster(l) {
-		if err := noArguments(c); err != nil {
-			return err
-		}
-		cluster, err := config.Load(l)
-		if err != nil {
-			return err
-		}
-		return show(c.Context, tokenTool{layout: l, cluster: cluster})
-	}
-	return withToken(c, show)
-}
-
-// isMaster reports whether this machine has the masters' secrets, and so an etcd to ask.
-func isMaster(l layout.Layout) bool {
-	_, err := os.Stat(filepath.Join(l.PKI(), pki.GossipKeyFile))
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// look examines the token in this master's file.
-func (t tokenTool) look(ctx context.Context, now time.Time) tokenRow {
-	row := tokenRow{File: t.file()}
-	text, err := pki.ReadToken(row.File)
-	if errors.Is(err, fs.ErrNotExist) {
-		row.Status = tokenMissing
-		if t.orders == nil {
-			return row
-		}
-		o, err := t.orders.Get(ctx)
-		row.Confirmed = err == nil
-		switch {
-		case err != nil:
-			row.Problem = err.Error()
-		case o != nil && o.Revoked():
-			row.Problem = fmt.Sprintf("revoked on %s at %s", o.By, o.At.UTC().Format(time.RFC3339))
-		case o != nil:
-			row.Problem = "etcd has a newer one, which this master's agent has not written yet"
-		}
-		return row
-	}
-	if err == nil {
-		row.Fingerprint, err = pki.TokenFingerprint(text)
-	}
+	o, err := tokenOptions(c, e)
 	if err != nil {
-		row.Status, row.Problem = tokenUnusable, err.Error()
-		return row
+		return err
 	}
-	if until, err := pki.TokenUntil(text); err == nil && !until.IsZero() {
-		until = until.UTC()
-		row.Until = &until
-	}
-	row.Status = tokenValid
-	if pki.TokenValid(text, now) != nil {
-		row.Status = tokenExpired
-	}
-	if t.orders == nil {
-		row.Problem = "this machine is not a master yet, so no cluster was asked"
-		return row
-	}
-	err = t.orders.Good(ctx, text)
-	row.Confirmed = err == nil || errors.Is(err, token.ErrNotGood)
+	r, err := jointoken.List(c.Context, o)
 	if err != nil {
-		row.Problem = err.Error()
-		if row.Confirmed {
-			row.Status = tokenReplaced
-		}
+		return err
 	}
-	return row
+	if asJSON {
+		return writeJSON(e.stdout, r)
+	}
+	return errors.Join(printToken(e.stdout, r.Tokens[0], time.Now()), printWorkerTokens(e.stdout, r.Workers, time.Now()))
 }
 
-func printToken(out io.Writer, r tokenRow, now time.Time) error {
+func printToken(out io.Writer, r jointoken.Info, now time.Time) error {
 	until, left, print := "-", "-", "-"
 	if r.Fingerprint != "" {
 		print, until = r.Fingerprint, "no end"
@@ -373,5 +179,22 @@ func printToken(out io.Writer, r tokenRow, now time.Time) error {
 	var rows plain.Rows
 	rows.Add("FILE", "TOKEN", "UNTIL", "LEFT", "STATUS", "NOTE")
 	rows.Add(r.File, print, until, left, r.Status, note)
+	return plain.Table(out, rows)
+}
+
+func printWorkerTokens(out io.Writer, tokens []joining.Token, now time.Time) error {
+	if len(tokens) == 0 {
+		return nil
+	}
+	var rows plain.Rows
+	rows.Add("WORKERS' TOKEN", "UNTIL", "LEFT", "NOTE")
+	for _, t := range tokens {
+		until, left := "no end", "-"
+		if !t.Until.IsZero() {
+			until, left = t.Until.Format(time.RFC3339), max(0, t.Until.Sub(now)).Round(time.Minute).String()
+		}
+		rows.Add(t.ID, until, left, t.Note)
+	}
+	fmt.Fprintln(out)
 	return plain.Table(out, rows)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 )
@@ -81,11 +82,11 @@ func (m *tokenMaster) refuse(code int, want string, args ...string) {
 }
 
 // ls returns the only row of `token ls -o json`.
-func (m *tokenMaster) ls() tokenRow {
+func (m *tokenMaster) ls() jointoken.Info {
 	m.Helper()
 	out, _, err := m.run("ls", "-o", "json", "--timeout", "3s")
 	m.ok(err)
-	var r tokenReport
+	var r jointoken.Report
 	if err := json.Unmarshal([]byte(out), &r); err != nil || len(r.Tokens) != 1 || strings.Contains(out, "hactl1.") {
 		m.Fatalf("%v:\n%s", err, out)
 	}
@@ -101,11 +102,11 @@ func (m *tokenMaster) file() string {
 
 func TestTokenCommands(t *testing.T) {
 	m := newTokenMaster(t)
-	if r := m.ls(); r.Status != tokenMissing || !r.Confirmed || r.Problem != "" {
+	if r := m.ls(); r.Status != jointoken.Missing || !r.Confirmed || r.Problem != "" {
 		t.Errorf("before there is one: %+v", r)
 	}
 	m.must("would give all 3 masters a new token, good until", "rotate", "--dry-run")
-	if r := m.ls(); r.Status != tokenMissing {
+	if r := m.ls(); r.Status != jointoken.Missing {
 		t.Errorf("after a dry run: %+v", r)
 	}
 
@@ -117,7 +118,7 @@ func TestTokenCommands(t *testing.T) {
 	print, err := pki.TokenFingerprint(first)
 	m.ok(err)
 	r := m.ls()
-	if r.Status != tokenValid || !r.Confirmed || r.Fingerprint != print || r.Until == nil {
+	if r.Status != jointoken.Valid || !r.Confirmed || r.Fingerprint != print || r.Until == nil {
 		t.Errorf("rotated: %+v", r)
 	} else if left := time.Until(*r.Until); left > 2*time.Hour || left < time.Hour {
 		t.Errorf("it is good for %v, want 2h", left)
@@ -126,12 +127,12 @@ func TestTokenCommands(t *testing.T) {
 
 	m.must("for ever", "rotate", "--ttl", "0")
 	m.ok(m.orders.Good(t.Context(), m.file()))
-	if r := m.ls(); r.Until != nil || r.Status != tokenValid {
+	if r := m.ls(); r.Until != nil || r.Status != jointoken.Valid {
 		t.Errorf("without an end: %+v", r)
 	}
 	// A master that missed the rotation has an invalid token.
 	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(first+"\n"), 0o600))
-	if r := m.ls(); r.Status != tokenReplaced || !r.Confirmed || !strings.Contains(r.Problem, "replaced on") {
+	if r := m.ls(); r.Status != jointoken.Replaced || !r.Confirmed || !strings.Contains(r.Problem, "replaced on") {
 		t.Errorf("an old one: %+v", r)
 	}
 
@@ -142,7 +143,7 @@ func TestTokenCommands(t *testing.T) {
 	if text, err := os.ReadFile(m.layout.TokenFile()); err != nil || len(text) > 0 {
 		t.Errorf("the revoked token is still there, or its file is not: %v", err)
 	}
-	if r := m.ls(); r.Status != tokenMissing || !strings.Contains(r.Problem, "revoked on") {
+	if r := m.ls(); r.Status != jointoken.Missing || !strings.Contains(r.Problem, "revoked on") {
 		t.Errorf("revoked: %+v", r)
 	}
 	m.must("revoked", "revoke", "--yes") // again
@@ -150,7 +151,7 @@ func TestTokenCommands(t *testing.T) {
 
 	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
 	m.ok(os.Chmod(m.layout.TokenFile(), 0o644))
-	if r := m.ls(); r.Status != tokenUnusable || !strings.Contains(r.Problem, "others can read") {
+	if r := m.ls(); r.Status != jointoken.Unusable || !strings.Contains(r.Problem, "others can read") {
 		t.Errorf("for all to read: %+v", r)
 	}
 	m.refuse(exitcode.Usage, "want a minute or more", "rotate", "--ttl", "5s")
@@ -160,7 +161,7 @@ func TestTokenCommands(t *testing.T) {
 func TestTokenExpired(t *testing.T) {
 	m := newTokenMaster(t)
 	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
-	if r := m.ls(); r.Status != tokenExpired || !r.Confirmed {
+	if r := m.ls(); r.Status != jointoken.Expired || !r.Confirmed {
 		t.Errorf("%+v", r)
 	}
 	m.must("expired", "ls")
@@ -183,7 +184,7 @@ func TestTokenWithoutEtcd(t *testing.T) {
 	if m.file() != before {
 		t.Error("the file was changed though etcd was not told")
 	}
-	if r := m.ls(); r.Status != tokenValid || r.Confirmed || r.Problem == "" {
+	if r := m.ls(); r.Status != jointoken.Valid || r.Confirmed || r.Problem == "" {
 		t.Errorf("%+v, want valid as far as is known", r)
 	}
 }
@@ -192,9 +193,9 @@ func TestTokenWithoutEtcd(t *testing.T) {
 func TestTokenJSON(t *testing.T) {
 	until := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	var out bytes.Buffer
-	err := writeJSON(&out, tokenReport{Tokens: []tokenRow{
-		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: tokenValid, Confirmed: true},
-		{File: "/etc/hactl/token", Status: tokenMissing, Problem: "revoked on m1 at 2026-11-22T12:00:00Z"},
+	err := writeJSON(&out, jointoken.Report{Tokens: []jointoken.Info{
+		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: jointoken.Valid, Confirmed: true},
+		{File: "/etc/hactl/token", Status: jointoken.Missing, Problem: "revoked on m1 at 2026-11-22T12:00:00Z"},
 	}})
 	m := &tokenMaster{T: t}
 	m.ok(err)
@@ -208,10 +209,10 @@ func TestTokenJSON(t *testing.T) {
 func TestTokenTable(t *testing.T) {
 	until := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	var out bytes.Buffer
-	for _, r := range []tokenRow{
-		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: tokenValid},
-		{File: "/etc/hactl/token", Status: tokenMissing, Problem: "revoked on m1"},
-		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Status: tokenValid},
+	for _, r := range []jointoken.Info{
+		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: jointoken.Valid},
+		{File: "/etc/hactl/token", Status: jointoken.Missing, Problem: "revoked on m1"},
+		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Status: jointoken.Valid},
 	} {
 		if err := printToken(&out, r, until.Add(-90*time.Minute)); err != nil {
 			t.Fatal(err)
@@ -242,11 +243,11 @@ func TestTokenBeforeTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &tokenMaster{T: t, layout: l}
-	if r := m.ls(); r.Status != tokenMissing || r.Confirmed {
+	if r := m.ls(); r.Status != jointoken.Missing || r.Confirmed {
 		t.Errorf("without a token: %+v", r)
 	}
 	m.ok(pki.WriteToken(l.TokenFile(), pki.NewToken(time.Now().Add(time.Hour))))
-	if r := m.ls(); r.Status != tokenValid || r.Confirmed || !strings.Contains(r.Problem, "not a master yet") {
+	if r := m.ls(); r.Status != jointoken.Valid || r.Confirmed || !strings.Contains(r.Problem, "not a master yet") {
 		t.Errorf("with one: %+v", r)
 	}
 }

@@ -16,13 +16,12 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -83,7 +82,7 @@ func joinWorker(c *cli.Context, e *env) error {
 	if cluster != nil {
 		cfg.Door = cluster.BalancerAddress(self)
 		if cfg.Ticket == nil && !cfg.DryRun {
-			t, err := newTicket(ctx, cfg.Layout, cluster, time.Now().Add(time.Hour), "master "+self.Name+" became a node")
+			t, err := jointoken.NewTicket(ctx, cfg.Layout, cluster, time.Now().Add(time.Hour), "master "+self.Name+" became a node")
 			if err != nil {
 				return err
 			}
@@ -300,36 +299,4 @@ func configFetchCommand(e *env) *cli.Command {
 			return err
 		},
 	}
-}
-
-// newTicket creates a worker token on a master, and publishes what a worker needs to join.
-func newTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, until time.Time, note string) (t joining.Ticket, err error) {
-	ca, err := joining.ReadCA(l.PKI())
-	if err != nil {
-		return t, pki.WithHint(err)
-	}
-	api, err := kube.API(l.Kubeconfig("super-admin"))
-	if err != nil {
-		return t, pki.WithHint(err)
-	}
-	defer api.Close()
-	// An agent publishes this too, but the machine may join before it has done so.
-	err = joining.Publish(ctx, api, cluster, ca)
-	if err == nil {
-		t.Token, err = joining.CreateToken(ctx, api, until, note)
-	}
-	if err != nil {
-		return t, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status; then the same command again")
-	}
-	t.Cluster, t.CA = cluster.Name, ca.Trusted
-	if !until.IsZero() {
-		t.Until = until.UTC().Truncate(time.Second)
-	}
-	if cluster.FrontDoor.Host != "" {
-		t.Servers = append(t.Servers, cluster.FrontDoorAddress(config.Master{}))
-	}
-	for _, m := range cluster.Masters {
-		t.Servers = append(t.Servers, cluster.BalancerAddress(m))
-	}
-	return t, nil
 }

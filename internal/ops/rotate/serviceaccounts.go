@@ -1,4 +1,4 @@
-package main
+package rotate
 
 import (
 	"context"
@@ -6,39 +6,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
-func certRotateTokensCommand(e *env) *cli.Command {
-	return &cli.Command{
-		Name:  "rotate-sa",
-		Usage: "sign service account tokens with a new key",
-		Description: "Runs on any master; without --yes it only says what it would do. Run the same command again a day later to drop the\n" +
-			"old key. If it is interrupted, run it again on any master. Refused (exit code 3) while a master is unavailable.",
-		Flags: append(rotateFlags(time.Hour),
-			&cli.DurationFlag{
-				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"},
-				Usage: "how long the new public key is published before the new key signs, for programs that keep a copy of /openid/v1/jwks",
-			},
-			&cli.BoolFlag{
-				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-				Usage: "if the key has leaked: reject tokens of the old one at once; pods fail until their kubelet renews them",
-			}),
-		Action: func(c *cli.Context) error { return certRotateTokens(c, e) },
-	}
-}
-
 const tokensPlan = `A new key for the tokens of service accounts, in stages that every master confirms:
   trust   tokens signed with either key are accepted, and /openid/v1/jwks has both
   issue   new tokens are signed with the new key, from then on for a day
   alone   by the same command, a day later: tokens of the old key are refused
-In each stage the API servers start again, one at a time. With a single master nobody can reach the API meanwhile.
+In each stage the API servers restart, one at a time. With a single master nobody can reach the API meanwhile.
 What users have to do within that day:
   pods               nothing: their kubelet renews the token
   tokens in Secrets  never expire: kubectl get secrets -A --field-selector type=kubernetes.io/service-account-token
@@ -51,18 +29,13 @@ Programs that verify tokens by a copy of /openid/v1/jwks, as cloud providers do,
 // they renew each token after 80 % of its lifetime or after a day, whichever comes first.
 const tokenLife = 25 * time.Hour
 
-func certRotateTokens(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	pause, err := givenPause(c)
-	if err != nil {
-		return err
-	}
-	return rotate{
-		pause: pause,
+// ServiceAccounts signs service account tokens with a new key. Unless Options.AtOnce is set, it takes a
+// second call, a day later, to drop the old one.
+func ServiceAccounts(ctx context.Context, opts Options) (Report, error) {
+	return key{
+		pause: opts.Pause,
 		what:  master.TokenRotation, plan: tokensPlan, done: "only tokens of the new key are accepted",
-		begin: func(r *rotating) (rotation.Order, error) {
+		begin: func(r *session) (rotation.Order, error) {
 			store, err := r.pki()
 			if err != nil {
 				return rotation.Order{}, err
@@ -73,32 +46,17 @@ func certRotateTokens(c *cli.Context, e *env) error {
 			}
 			return master.BeginPKI(stages), nil
 		},
-		renew: func(ctx context.Context, r *rotating, o rotation.Order) (string, error) {
-			if c.Bool("at-once") {
+		renew: func(ctx context.Context, r *session, o rotation.Order) (string, error) {
+			if opts.AtOnce {
 				return "", nil
 			}
 			return "", oldTokens(ctx, r, o.Used.Add(tokenLife), time.Now())
 		},
-	}.run(c, e)
-}
-
-// givenPause returns how long others may take to learn the new key, or nil if the user did not
-// say.
-func givenPause(c *cli.Context) (*time.Duration, error) {
-	pause := c.Duration("pause-between")
-	switch {
-	case pause < 0:
-		return nil, exitcode.Errorf(exitcode.Usage, "--pause-between cannot be less than 0").WithHint("%s --help", c.Command.HelpName)
-	case pause > 0 && c.Bool("at-once"):
-		return nil, exitcode.Errorf(exitcode.Usage, "--at-once waits for nobody, and --pause-between does").WithHint("use one of them")
-	case !c.IsSet("pause-between") && !c.Bool("at-once"):
-		return nil, nil
-	}
-	return &pause, nil
+	}.run(ctx, opts)
 }
 
 // oldTokens returns a rotation.PostponedError while tokens of the old key may be in use.
-func oldTokens(ctx context.Context, r *rotating, until, now time.Time) error {
+func oldTokens(ctx context.Context, r *session, until, now time.Time) error {
 	store, err := r.pki()
 	if err != nil {
 		return err
@@ -127,8 +85,4 @@ func oldTokens(ctx context.Context, r *rotating, until, now time.Time) error {
 		return nil
 	}
 	return &rotation.PostponedError{Why: fmt.Sprintf("new tokens are signed with the new key, and both keys are accepted for now: %s. Then run the same command again", why)}
-}
-
-func (r *rotating) pki() (*pki.Store, error) {
-	return pki.New(pki.Config{Dir: r.layout.PKI(), Cluster: r.cluster.Name})
 }

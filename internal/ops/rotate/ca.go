@@ -1,12 +1,10 @@
-package main
+package rotate
 
 import (
 	"context"
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
@@ -16,30 +14,10 @@ import (
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
-func certRotateCACommand(e *env) *cli.Command {
-	return &cli.Command{
-		Name:      "rotate-ca",
-		Usage:     "replace the CA of Kubernetes, etcd or the front proxy",
-		ArgsUsage: "kubernetes|etcd|front-proxy",
-		Description: "Runs on any master; without --yes it only says what it would do, and what users have to do. If it is interrupted,\n" +
-			"run it again on any master. Refused (exit code 3) while a master is unavailable.",
-		Flags: append(rotateFlags(time.Hour),
-			&cli.DurationFlag{
-				Name: "pause-between", EnvVars: []string{"HACTL_CA_PAUSE_BETWEEN"}, DefaultText: learnTime.String(),
-				Usage: "how long each pause lasts in which others learn the new CA, or replace their certificates",
-			},
-			&cli.BoolFlag{
-				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-				Usage: "if the key has leaked, or only hactl knows the CA: do not pause for others",
-			}),
-		Action: func(c *cli.Context) error { return certRotateCA(c, e) },
-	}
-}
-
 const caPlan = `A new CA for %s, in stages that every master confirms:
   trust   certificates of either CA are accepted; %s
   issue   every master issues its certificates again, by the new CA
-  alone   certificates of the old CA are refused; all start again as before
+  alone   certificates of the old CA are refused; all restart as before
 After trust and after issue the command pauses, by default for ten minutes, or a sixth of --timeout if that is
 less (--pause-between; none: --at-once).
 Kubeconfigs, workers and pods need nothing. What users have to do:
@@ -49,14 +27,14 @@ Kubeconfigs, workers and pods need nothing. What users have to do:
 // readersAgain is how Prometheus and remote dashboards get new files. They verify the agents by
 // etcd's CA, and have certificates of Kubernetes' CA.
 const readersAgain = `give Prometheus new files: hactl config render-monitoring --dir DIR; and dashboards on other
-                machines, which must then start again: hactl kubeconfig --user dashboard`
+                machines, which must then restart: hactl kubeconfig --user dashboard`
 
 const kubernetesPlan = `A new CA for Kubernetes, in stages that every master confirms:
   trust   certificates of either CA are accepted, and pods and nodes learn the new one
-  issue   clients get certificates of the new CA: masters' programs, and nodes within minutes
+  issue   clients get certificates of the new CA: masters' components, and nodes within minutes
   serve   by the same command, ten minutes later: the API servers show certificates of the new CA
   alone   certificates of the old CA are refused
-In the stages trust and alone the API servers start again, one at a time. With a single master nobody can reach the
+In the stages trust and alone the API servers restart, one at a time. With a single master nobody can reach the
 API meanwhile. What users have to do between the two calls:
   kubeconfigs   take a new copy of admin.conf: hactl kubeconfig. In others, change certificate-authority-data to that
                 copy's, and client certificates that this CA has signed
@@ -70,32 +48,30 @@ API meanwhile. What users have to do between the two calls:
 var changeable = map[string]struct{ file, plan string }{
 	master.KubernetesRotation: {"ca", kubernetesPlan},
 	master.EtcdCARotation: {"etcd/ca", fmt.Sprintf(caPlan, "etcd and hactl's own connections",
-		"etcd, the API servers, podmasters and agents start again, one master at a time",
+		"etcd, the API servers, podmasters and agents restart, one master at a time",
 		"  after trust   "+readersAgain+"\n"+
 			"                Give other clients of etcd, such as podmaster on other machines, the new pki/etcd/ca.crt")},
 	master.FrontProxyRotation: {"front-proxy-ca", fmt.Sprintf(caPlan, "the aggregation layer",
-		"the API servers start again, one at a time",
+		"the API servers restart, one at a time",
 		"  after trust   restart extension API servers that read the CA from the cluster only when they start")},
 }
 
-func certRotateCA(c *cli.Context, e *env) error {
-	name := c.Args().First()
+// CA replaces the CA that Options.CA names. Kubernetes' takes a second call, after users have done their
+// part.
+func CA(ctx context.Context, opts Options) (Report, error) {
+	name, pause := opts.CA, opts.Pause
 	ca, known := changeable[name]
-	if !known || c.NArg() != 1 {
-		return exitcode.Errorf(exitcode.Usage, "want the name of one CA").WithHint("hactl cert rotate-ca kubernetes, etcd, or front-proxy")
+	if !known {
+		return Report{}, exitcode.Errorf(exitcode.Usage, "want the name of one CA").WithHint("hactl cert rotate-ca kubernetes, etcd, or front-proxy")
 	}
-	pause, err := givenPause(c)
-	if err != nil {
-		return err
-	}
-	learn := learnTime
+	learn := LearnTime
 	if name == master.KubernetesRotation && pause != nil { // its only pause is between the two calls
 		learn, pause = *pause, nil
 	}
-	return rotate{
+	return key{
 		what: name, pause: pause, plan: ca.plan, done: "only certificates of the new CA are accepted",
 		oneCall: name != master.KubernetesRotation,
-		begin: func(r *rotating) (rotation.Order, error) {
+		begin: func(r *session) (rotation.Order, error) {
 			store, err := r.pki()
 			if err != nil {
 				return rotation.Order{}, err
@@ -108,10 +84,10 @@ func certRotateCA(c *cli.Context, e *env) error {
 			if name == master.KubernetesRotation {
 				return o.WithServe(), nil
 			}
-			o.Pause, o.Overlap = defaultPause(c.Duration("timeout")), true
+			o.Pause, o.Overlap = defaultPause(opts.Timeout), true
 			return o, nil
 		},
-		renew: func(ctx context.Context, r *rotating, o rotation.Order) (string, error) {
+		renew: func(ctx context.Context, r *session, o rotation.Order) (string, error) {
 			if name != master.KubernetesRotation {
 				return "", nil // each master has confirmed that the new CA issued its certificates
 			}
@@ -121,19 +97,19 @@ func certRotateCA(c *cli.Context, e *env) error {
 			}
 			return oldKubelets(ctx, r, until, time.Now())
 		},
-	}.run(c, e)
+	}.run(ctx, opts)
 }
 
-// learnTime is how long pods may take to trust an added CA: their kubelet delivers the file
+// LearnTime is how long pods may take to trust an added CA: their kubelet delivers the file
 // within two minutes, and client-go reads it every five.
-const learnTime = 10 * time.Minute
+const LearnTime = 10 * time.Minute
 
 // defaultPause is the length of each of two pauses that leave most of timeout for the work.
-func defaultPause(timeout time.Duration) time.Duration { return min(learnTime, timeout/6) }
+func defaultPause(timeout time.Duration) time.Duration { return min(LearnTime, timeout/6) }
 
 // oldKubelets names the nodes whose certificates were issued by the old CA. While pods may not
 // trust the new one yet, it returns a rotation.PostponedError.
-func oldKubelets(ctx context.Context, r *rotating, until, now time.Time) (left string, err error) {
+func oldKubelets(ctx context.Context, r *session, until, now time.Time) (left string, err error) {
 	store, err := r.pki()
 	if err != nil {
 		return "", err
@@ -142,12 +118,12 @@ func oldKubelets(ctx context.Context, r *rotating, until, now time.Time) (left s
 	if err != nil {
 		return "", err
 	}
-	api, err := kube.API(r.layout.Kubeconfig("super-admin"))
+	client, err := kube.API(r.Layout.Kubeconfig("super-admin"))
 	if err != nil {
 		return "", err
 	}
-	defer api.Close()
-	behind, err := nodecert.Behind(ctx, api, ca)
+	defer client.Close()
+	behind, err := nodecert.Behind(ctx, client, ca)
 	if err != nil {
 		return "", err
 	}

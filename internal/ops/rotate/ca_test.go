@@ -1,4 +1,4 @@
-package main
+package rotate
 
 import (
 	"strings"
@@ -23,25 +23,16 @@ func TestCAPlansNameTheReaders(t *testing.T) {
 
 // Scripts take exit code 0 for a finished rotation, unless it always needs two calls.
 func TestPausesAndTheTimeout(t *testing.T) {
-	for timeout, want := range map[time.Duration]time.Duration{12 * time.Minute: 2 * time.Minute, time.Hour: learnTime, 24 * time.Hour: learnTime} {
+	for timeout, want := range map[time.Duration]time.Duration{12 * time.Minute: 2 * time.Minute, time.Hour: LearnTime, 24 * time.Hour: LearnTime} {
 		if got := defaultPause(timeout); got != want {
 			t.Errorf("--timeout %v: pauses of %v, want %v", timeout, got, want)
 		}
 	}
 	later, say := &rotation.PostponedError{Why: "it pauses"}, func(string) {}
-	if err := (rotate{oneCall: true}).outcome(later, say); exitcode.Of(err) != exitcode.TimedOut {
+	if err := (key{oneCall: true}).outcome(later, say); exitcode.Of(err) != exitcode.TimedOut {
 		t.Errorf("unfinished: %v", err)
 	}
-	if err := (rotate{}).outcome(later, say); err != nil {
+	if err := (key{}).outcome(later, say); err != nil {
 		t.Errorf("the first of two calls: %v", err)
-	}
-}
-
-// Users have set HACTL_PAUSE_BETWEEN for rotate-sa and upgrades, often to a day.
-func TestRotateCAIgnoresThePauseOfOtherCommands(t *testing.T) {
-	for _, f := range certRotateCACommand(&env{}).Flags {
-		if strings.Contains(f.String(), "$HACTL_PAUSE_BETWEEN") {
-			t.Errorf("%s", f)
-		}
 	}
 }

@@ -1,0 +1,126 @@
+package jointoken
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// NewTicket creates a worker join token on a master, and publishes what a worker needs to join.
+func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, until time.Time, note string) (t joining.Ticket, err error) {
+	ca, err := joining.ReadCA(l.PKI())
+	if err != nil {
+		return t, pki.WithHint(err)
+	}
+	api, err := kube.API(l.Kubeconfig("super-admin"))
+	if err != nil {
+		return t, pki.WithHint(err)
+	}
+	defer api.Close()
+	// An agent publishes this too, but the machine may join before it has done so.
+	err = joining.Publish(ctx, api, cluster, ca)
+	if err == nil {
+		t.Token, err = joining.CreateToken(ctx, api, until, note)
+	}
+	if err != nil {
+		return t, unreachable(l, err)
+	}
+	t.Cluster, t.CA = cluster.Name, ca.Trusted
+	if !until.IsZero() {
+		t.Until = until.UTC().Truncate(time.Second)
+	}
+	if cluster.FrontDoor.Host != "" {
+		t.Servers = append(t.Servers, cluster.FrontDoorAddress(config.Master{}))
+	}
+	for _, m := range cluster.Masters {
+		t.Servers = append(t.Servers, cluster.BalancerAddress(m))
+	}
+	return t, nil
+}
+
+// CreateWorker is NewTicket for a user. After a dry run it returns nil.
+func CreateWorker(ctx context.Context, o Options) (*joining.Ticket, error) {
+	cluster, err := config.Load(o.Layout)
+	if err != nil {
+		return nil, err
+	}
+	if o.DryRun {
+		fmt.Fprintf(o.Progress, "would create a worker token for %s, good %s\n", cluster.Name, untilWords(o.Until))
+		return nil, nil
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		return nil, err
+	}
+	t, err := NewTicket(ctx, o.Layout, cluster, o.Until, "hactl token create --worker, on "+host)
+	return &t, err
+}
+
+// listWorkers lists the workers' tokens. There are none on a machine that is not a master; if no
+// API server responds, it says so.
+func listWorkers(ctx context.Context, o Options) []joining.Token {
+	api, err := kube.API(o.Layout.Kubeconfig("super-admin"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var tokens []joining.Token
+	if err == nil {
+		defer api.Close()
+		tokens, err = joining.Tokens(ctx, api)
+	}
+	if err != nil {
+		fmt.Fprintln(o.Progress, plain.Text("cannot list the workers' tokens: "+err.Error()))
+	}
+	return tokens
+}
+
+// RevokeWorkers revokes the worker join tokens with the given IDs. Nodes that joined with them stay.
+func RevokeWorkers(ctx context.Context, o Options, ids []string) error {
+	api, err := kube.API(o.Layout.Kubeconfig("super-admin"))
+	if err != nil {
+		return pki.WithHint(err)
+	}
+	defer api.Close()
+	if o.DryRun {
+		for _, id := range ids {
+			fmt.Fprintf(o.Progress, "would revoke the worker token %s\n", id)
+		}
+		return nil
+	}
+	if yes, err := o.Confirm("Revoke " + strings.Join(ids, ", ") + ", so that no worker can join that way?"); err != nil || !yes {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	for _, id := range ids {
+		if err := joining.RevokeToken(ctx, api, id); err != nil {
+			return revokeFailed(o.Layout, err)
+		}
+		fmt.Fprintf(o.Progress, "the worker token %s is revoked; nodes that joined with it stay\n", id)
+	}
+	return nil
+}
+
+func revokeFailed(l layout.Layout, err error) error {
+	var answer *apiclient.Error
+	switch {
+	case errors.Is(err, joining.ErrNoToken):
+		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl token ls%s", l.RootFlag())
+	case errors.As(err, &answer) || apiclient.ObstacleOf(err) != nil:
+		return err
+	}
+	return unreachable(l, err)
+}

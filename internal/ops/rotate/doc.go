@@ -1,0 +1,11 @@
+// Package rotate replaces a key or CA that all masters share: the key of the Secrets in etcd, the key
+// of service account tokens, or a CA.
+//
+//	every master available? ──▶ show the plan, ask ──▶ trust ──▶ issue ──▶ renew ──▶ alone
+//
+// Package pki/rotation moves the masters through the stages, and knows nothing of the keys. This
+// package has what differs between them, a file for each: how the new key is made, what has to be
+// renewed before the old one goes, and what users have to do. rotate.go has what they share.
+//
+// Every function can be interrupted, and called again on any master to continue.
+package rotate
