@@ -1,0 +1,2 @@
+// Package restart owns the question "may this component go down now?".
+package restart
