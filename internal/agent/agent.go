@@ -28,6 +28,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/gossip"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
@@ -71,7 +72,7 @@ type Agent struct {
 	events     *event.Recorder
 	clocks     clocks
 	ports      ports
-	permits    *permits
+	permits    *restart.Permits
 	marker     *marker
 	binder     binder
 	upgrader   *upgrader

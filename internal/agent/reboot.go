@@ -65,14 +65,8 @@ func (a *Agent) reboot(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := a.etcd.withoutOurs(ctx, a.index()); err != nil {
-		return errNeededBy("etcd would have no quorum without this host", err)
-	}
-	if err := a.probes.others(ctx, a.probes.ready); err != nil {
-		return errNeededBy("no other API server is ready", err)
-	}
 	// The lock is kept, so that no other master starts a restart while this host goes down.
-	release, err := a.permits.lock(ctx, watchdog.Ask{Unit: "host", Reason: watchdog.BudgetUsed})
+	release, err := a.permits.Reboot(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,15 +10,12 @@ import (
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // restartTime is how long it may take to restart a unit: an API server first finishes its
@@ -26,9 +23,9 @@ import (
 const restartTime = 5 * time.Minute
 
 // restartOutdated restarts, one after the other, those units that started before one of the
-// files in the folder of keys changed: their programs only read these files when they start. No
+// files in the PKI directory changed: their programs only read these files when they start. No
 // other master restarts anything at the same time, and the cluster keeps its quorum and a ready
-// API server.
+// API server unless it is too small for that.
 func (a *Agent) restartOutdated(ctx context.Context, files []string, all ...string) error {
 	changed, err := a.lastChange(files)
 	if err != nil {
@@ -109,24 +106,18 @@ func (a *Agent) lastChange(files []string) (last time.Time, err error) {
 // lockWait is how long to wait for another master's restart before the user is told.
 const lockWait = 5 * time.Second
 
-// lockRestarts takes the lock. While another master has it, lockRestarts waits, and then returns
-// restartlock.ErrTaken.
-func lockRestarts(ctx context.Context, client *clientv3.Client, wait time.Duration) (*restartlock.Lock, error) {
-	lock, err := restartlock.Try(ctx, client)
-	if !errors.Is(err, restartlock.ErrTaken) {
-		return lock, err
+// restartProbes returns how this agent finds out whether the cluster can do without one of its units.
+func (a *Agent) restartProbes() *restart.Probes {
+	return &restart.Probes{
+		Endpoints: a.cfg.Cluster.EtcdClientURLs(), Own: a.index(), TLS: a.etcd.tls, Quorum: a.etcd.quorum,
+		OtherAPIServer: func(ctx context.Context) error { return a.probes.others(ctx, a.probes.ready) },
+		Lone:           func() bool { return a.etcd.present(len(a.cfg.Cluster.Masters)) == 1 },
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	if lock, waitErr := restartlock.Wait(ctx, client); waitErr == nil {
-		return lock, nil
-	}
-	return nil, err
 }
 
 // restartInTurn restarts a unit. since is when the restart became due.
 func (a *Agent) restartInTurn(ctx context.Context, unit string, since time.Time) error {
-	lock, err := lockRestarts(ctx, a.etcd.cluster, lockWait)
+	lock, err := restart.TryFor(ctx, a.etcd.cluster, lockWait)
 	if err != nil {
 		return fmt.Errorf("%s has to be restarted: %w", unit, err)
 	}
@@ -134,11 +125,8 @@ func (a *Agent) restartInTurn(ctx context.Context, unit string, since time.Time)
 	if pressure.Postpone(ctx, since) != nil {
 		return fmt.Errorf("%s has to be restarted, once this machine is less busy or a minute has passed", unit)
 	}
-	// Two masters have no quorum without each other, and a single one always loses it.
-	if all := a.cfg.Cluster.Seats(); all > 2 || all == 2 && unit == master.APIServer {
-		if err := a.checkNotNeeded(ctx, watchdog.Ask{Unit: unit, Gentle: true}); err != nil {
-			return err
-		}
+	if err := a.restartProbes().May(ctx, restart.PartOf(unit), restart.Planned); err != nil {
+		return fmt.Errorf("%s has to be restarted: %w", unit, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, restartTime)
 	defer cancel()

@@ -11,8 +11,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
 )
@@ -77,23 +75,4 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)
 		}
 	}
-}
-
-// A restart begins as soon as another master's ends. If that takes long, the user is told.
-func TestTheNextRestart(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
-	other, err := restartlock.Try(t.Context(), etcd.Client())
-	if err != nil {
-		t.Fatal(err)
-	}
-	own := etcd.Client()
-	if _, err := lockRestarts(t.Context(), own, time.Millisecond); !errors.Is(err, restartlock.ErrTaken) {
-		t.Errorf("while another master restarts: %v", err)
-	}
-	time.AfterFunc(100*time.Millisecond, other.Release)
-	lock, err := lockRestarts(t.Context(), own, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
-	lock.Release()
 }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -25,7 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -83,10 +82,7 @@ func replacing(l layout.Layout) string {
 func (a *Agent) newStandby() *standby {
 	s := &standby{
 		cluster: a.cfg.Cluster, layout: a.cfg.Layout, self: a.self,
-		busy: func(ctx context.Context) (bool, error) {
-			locks, err := a.etcd.cluster.Get(ctx, restartlock.Key+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-			return err == nil && locks.Count > 0, err
-		},
+		busy:    func(ctx context.Context) (bool, error) { return restart.Taken(ctx, a.etcd.cluster) },
 		backups: a.backups.ledger.State, members: a.rejoiner.admin.Members,
 		missing: func(ctx context.Context) api.Witnesses {
 			return api.AskWitnesses(ctx, a.cfg.Cluster, a.cfg.Layout, a.cfg.Logger)

@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/watchdog"
@@ -133,8 +133,8 @@ func (k *keeper) check(ctx context.Context) error {
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	lock, err := restartlock.Try(short, k.client)
-	if errors.Is(err, restartlock.ErrTaken) {
+	lock, err := restart.Try(short, k.client)
+	if errors.Is(err, restart.ErrTaken) {
 		return nil // another restart, or another member's turn
 	}
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
@@ -105,15 +106,10 @@ func (a *Agent) newWatchdog() (*watchdog.Watchdog, error) {
 			Limits: limitsOf(limits, limits.Podmaster), Goroutines: watchdog.Goroutines(podmaster, "http://"+c.PodmasterMetricsAddress(a.self, i)+"/metrics"),
 		})
 	}
-	p := &permits{
-		client: a.etcd.cluster, self: a.self.Name,
-		turns:  watchdog.Turns{Index: a.index(), Masters: len(c.Masters)},
-		lone:   func() bool { return a.etcd.present(len(c.Masters)) == 1 },
-		shared: sharedUnits(),
-		window: c.Watchdog.Window, budget: c.Watchdog.ClusterBudget,
-		alone:          aloneBudget{file: filepath.Join(a.cfg.Layout.State(), "restarts-alone.json")},
-		checkNotNeeded: a.checkNotNeeded,
-	}
+	p := restart.NewPermits(restart.PermitsConfig{
+		Client: a.etcd.cluster, Self: a.self.Name, Probes: a.restartProbes(), Turns: watchdog.Turns{Index: a.index(), Masters: len(c.Masters)},
+		Window: c.Watchdog.Window, Budget: c.Watchdog.ClusterBudget, File: filepath.Join(a.cfg.Layout.State(), layout.RestartsAloneName),
+	})
 	a.permits = p
 	notices := append(disks(a.cfg.Layout, limits.DiskFree), watchdog.Notice{Name: "clock", Reason: watchdog.ClockSkew, Check: a.clocks.check},
 		watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: a.certificates.check})

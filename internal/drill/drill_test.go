@@ -46,10 +46,12 @@ func (u *recorded) told() string {
 	return strings.Join(u.done, ", ")
 }
 
-func (u *recorded) Units(context.Context) ([]units.State, error)  { return nil, nil }
-func (u *recorded) Start(_ context.Context, unit string) error  { return u.did("start " + unit) }
-func (u *recorded) Stop(_ context.Context, unit string) error   { return u.did("stop " + unit) }
-func (u *recorded) Restart(context.Context, string, bool) error { return errors.New("no drill restarts") }
+func (u *recorded) Units(context.Context) ([]units.State, error) { return nil, nil }
+func (u *recorded) Start(_ context.Context, unit string) error   { return u.did("start " + unit) }
+func (u *recorded) Stop(_ context.Context, unit string) error    { return u.did("stop " + unit) }
+func (u *recorded) Restart(context.Context, string, bool) error {
+	return errors.New("no drill restarts")
+}
 func (u *recorded) Signal(_ context.Context, unit string, sig syscall.Signal) error {
 	return u.did(sig.String() + " " + unit)
 }
@@ -273,7 +275,7 @@ func healthy() *status.Report {
 		if i == 0 {
 			role = status.RoleLeader
 		}
-		r.Etcd.Members = append(r.Etcd.Members, status.Member{Name: name, Role: role})
+		r.Etcd.Members = append(r.Etcd.Members, status.Member{Name: name, Role: role, Reachable: true, Leader: r.Etcd.Leader})
 	}
 	r.Singletons = []status.Singleton{{Name: "kube-scheduler", Holder: "m2"}, {Name: "kube-controller-manager", Holder: "m1"}}
 	return r
@@ -318,7 +320,7 @@ var misjudgements = map[string]func(r *status.Report, on string){
 	},
 	"any master may suffer": func(r *status.Report, on string) { r.Etcd.Leader = cmp.Or(on, r.Etcd.Leader) },
 	"etcd needs no majority": func(r *status.Report, _ string) {
-		r.Etcd.Members = append(r.Etcd.Members, status.Member{Name: "m3", Role: status.RoleVoter})
+		r.Etcd.Members = append(r.Etcd.Members, status.Member{Name: "m3", Role: status.RoleVoter, Reachable: true, Leader: r.Etcd.Leader})
 	},
 }
 

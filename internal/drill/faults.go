@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -166,8 +166,8 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 	if n := len(serving(r)); n < 3 {
 		return nil, fmt.Errorf("%d master(s) serve, but a drill needs at least 3, so that the others can continue", n)
 	}
-	if n := len(followers(r)) + 1; majority.Tolerates(n) == 0 {
-		return nil, fmt.Errorf("etcd has %d voter(s), and cannot do without any of them", n)
+	if err := restart.May(restart.Reported(r, r.Etcd.Leader), restart.Etcd, restart.Optional); err != nil {
+		return nil, err // all members are healthy, so the answer is the same for each
 	}
 	can := f.part.on(r)
 	if f.part.unit == machine.unit {

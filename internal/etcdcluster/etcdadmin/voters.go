@@ -34,17 +34,5 @@ func Quorum(members []MemberStatus) bool {
 	return all > 0 && healthy >= majority.Of(all)
 }
 
-// QuorumWithout reports whether the cluster keeps its quorum without the member at endpoint (a client
-// URL), and how many of all voters would then be healthy.
-func QuorumWithout(members []MemberStatus, endpoint string) (ok bool, healthy, all int) {
-	healthy, all = Voters(members)
-	for _, m := range members {
-		if m.Endpoint == endpoint && m.Role != Learner && !m.Unlisted && m.Healthy() {
-			healthy--
-		}
-	}
-	return healthy >= majority.Of(all), healthy, all
-}
-
 // Healthy reports whether a member answers and follows a leader.
 func (m MemberStatus) Healthy() bool { return m.Reachable && m.LeaderID != "" }

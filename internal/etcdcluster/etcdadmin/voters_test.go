@@ -34,25 +34,6 @@ func TestVoters(t *testing.T) {
 	}
 }
 
-func TestSpares(t *testing.T) {
-	for _, tt := range []struct {
-		members string
-		want    bool
-	}{
-		{"m1* m2 m3", true}, {"m1* m2 m3!", false}, {"m1! m2* m3", true}, {"m1*", false}, {"m1* m2", false},
-		{"m1* m2 m3 m4! m5!", false}, // whatever the configuration says about m4 and m5
-		{"m1* m2 m3 m4!", false}, {"m1* m2 m3?", false},
-	} {
-		ms := members(tt.members)
-		for i := range ms {
-			ms[i].Endpoint = ms[i].Name
-		}
-		if ok, healthy, all := QuorumWithout(ms, "m1"); ok != tt.want {
-			t.Errorf("%s without m1: %v (%d of %d well), want %v", tt.members, ok, healthy, all, tt.want)
-		}
-	}
-}
-
 // With one of three voters down, etcd accepts what Guard allows, and refuses what Guard
 // refuses.
 func TestGuardSaysWhatEtcdSays(t *testing.T) {

@@ -109,26 +109,6 @@ func TestWhyTheOthersDoNotKnowAnAddress(t *testing.T) {
 	}
 }
 
-// A member that was removed but still answers does not count for the quorum.
-func TestWhoMayRestart(t *testing.T) {
-	ill, gone := voter(m3, "c"), voter("m4", "d")
-	ill.Reachable, gone.Unlisted = false, true
-	for _, c := range []struct {
-		what string
-		ms   []etcdadmin.MemberStatus
-		may  bool
-	}{
-		{"three well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"one of the others is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill}, false},
-		{"and one that was removed answers", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill, gone}, false},
-		{"a cluster of two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-	} {
-		if why := whyMemberNeeded(c.ms, "a"); (why == "") != c.may {
-			t.Errorf("%s: %q, want that it may: %v", c.what, why, c.may)
-		}
-	}
-}
-
 func TestServing(t *testing.T) {
 	good := status.Report{
 		APIServers: []status.APIServer{{Master: m1, Ready: status.Yes}, {Master: m2, Ready: status.No}},

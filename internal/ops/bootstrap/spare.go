@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/ops/restartlock"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -108,7 +108,7 @@ func (r *run) takeOver(ctx context.Context, admin *etcdadmin.Admin) (string, err
 		return "", err
 	}
 	defer client.Close()
-	lock, err := restartlock.Wait(ctx, client)
+	lock, err := restart.Wait(ctx, client)
 	if err != nil {
 		return "", err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -136,75 +135,6 @@ func TestAUnitChangesWithItsConfiguration(t *testing.T) {
 		}
 		if got := strings.Join(changed, " "); got != c.want {
 			t.Errorf("%s: changed %q, want %q", what, got, c.want)
-		}
-	}
-}
-
-// A member can be restarted if the others are a quorum, or if waiting would not make them one.
-func TestANeededMemberIsNotRestarted(t *testing.T) {
-	ill := func(m etcdadmin.MemberStatus) etcdadmin.MemberStatus { m.Reachable = false; return m }
-	learner := voter(m3, "c")
-	learner.Role = etcdadmin.Learner
-	for _, c := range []struct {
-		what string
-		ms   []etcdadmin.MemberStatus
-		may  bool
-	}{
-		{"three are well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"one of three is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c"))}, false},
-		{"one of five is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), voter("m4", "d"), voter("m5", "e")}, true},
-		{"two of five are ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), ill(voter("m4", "d")), voter("m5", "e")}, false},
-		{"ours is ill", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), voter(m3, "c")}, true},
-		{"ours is ill, and another, too", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), ill(voter(m3, "c"))}, true},
-		{"one alone", []etcdadmin.MemberStatus{voter(m1, "a")}, true},
-		{"two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-		{"two and a learner", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(learner)}, true},
-	} {
-		if why := whyMemberNeeded(c.ms, "a"); (why == "") != c.may {
-			t.Errorf("%s: %q, want may = %v", c.what, why, c.may)
-		}
-	}
-}
-
-func TestTheLastAPIServerIsNotRestarted(t *testing.T) {
-	server := func(name string, ready status.Answer) status.APIServer {
-		return status.APIServer{Master: name, Ready: ready}
-	}
-	for _, c := range []struct {
-		what    string
-		servers []status.APIServer
-		may     bool
-	}{
-		{"another serves", []status.APIServer{server(m1, status.Yes), server(m2, status.No), server(m3, status.Yes)}, true},
-		{"no other serves", []status.APIServer{server(m1, status.Yes), server(m2, status.No), server(m3, "")}, false},
-		{"ours does not serve either", []status.APIServer{server(m2, status.No), server(m1, status.No)}, true},
-		{"the only one", []status.APIServer{server(m1, status.Yes)}, true},
-	} {
-		if why := whyAPIServerNeeded(&status.Report{APIServers: c.servers}, m1); (why == "") != c.may {
-			t.Errorf("%s: %q, want may = %v", c.what, why, c.may)
-		}
-	}
-}
-
-func TestNobodyWaitsForAMachineWithoutAMember(t *testing.T) {
-	for _, c := range []struct {
-		what string
-		etcd status.Etcd
-		may  bool
-	}{
-		{"m2 is a spare", status.Etcd{Membership: status.Yes, Members: []status.Member{{Name: m1}}}, true},
-		{"m2 is down", status.Etcd{Membership: status.Yes, Members: []status.Member{{Name: m1}, {Name: m2}}}, false},
-		{"it is not known", status.Etcd{Membership: status.No, Members: []status.Member{{Name: m1}}}, false},
-	} {
-		report := &status.Report{
-			Etcd:       c.etcd,
-			APIServers: []status.APIServer{{Master: m1, Ready: status.Yes}, {Master: m2, Ready: status.No}},
-			Balancers:  []status.Balancer{{Name: m1, Serving: status.Yes}, {Name: m2, Serving: status.No}},
-		}
-		for _, why := range []string{whyAPIServerNeeded(report, m1), whyFrontDoorNeeded(report, m1)} {
-			if (why == "") != c.may {
-				t.Errorf("%s: %q, want may = %v", c.what, why, c.may)
-			}
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package restart
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -10,101 +12,146 @@ type answer struct {
 	// masters has a character for each configured master: + up, - down, ~ reachable without a leader,
 	// L a healthy learner, l a learner that is down, and . no member at all.
 	masters string
-	seats   int    // how many voters the configuration wants
 	reads   bool   // a linearizable read works
 	may     string // the callers that may
 }
 
-var callers = []string{"hung", "leak", "rotation", "bootstrap", "upgrade"}
+var callers = []struct {
+	name      string
+	urgency   Urgency
+	needsLock bool // it waits while etcd has no quorum
+}{{"hung", Hung, false}, {"leak", Optional, true}, {"rotation", Planned, true}, {"bootstrap", Planned, false}, {"upgrade", Upgrade, false}}
 
 var etcdAnswers = []answer{
-	{"+++", 3, true, "hung leak rotation bootstrap upgrade"},
-	{"-++", 3, true, "hung leak rotation bootstrap"},
-	{"++-", 3, true, ""},
-	{"++++-", 5, true, "hung leak rotation bootstrap"},
-	{"+++--", 5, true, ""},
-	{"+++-", 4, true, ""},
-	{"+", 1, true, "rotation bootstrap upgrade"},
-	{"++", 2, true, "rotation bootstrap upgrade"},
-	{"-", 1, false, "hung bootstrap"},
-	{"~-", 2, false, "hung bootstrap"},
-	{"~--", 3, false, "hung bootstrap"},
-	{"+++", 3, false, "hung bootstrap"},
-	{"+..", 3, true, "bootstrap upgrade"},
-	{"++.", 3, true, "bootstrap upgrade"},
-	{"++l", 3, true, "bootstrap"},
-	{"+L.", 3, true, "bootstrap"},
-	{"++L", 3, true, "bootstrap"},
-	{"++-", 2, true, "rotation"},
-	{"-+-", 3, true, "bootstrap"},
-	{"++-", 3, false, "hung bootstrap"},
-	{"++~", 3, true, "upgrade"},
+	{"+++", true, "hung leak rotation bootstrap upgrade"},
+	{"-++", true, "hung leak rotation bootstrap"},
+	{"++-", true, ""},
+	{"++++-", true, "hung leak rotation bootstrap"},
+	{"+++--", true, ""},
+	{"+++-", true, ""},
+	{"+", true, "rotation bootstrap upgrade"},
+	{"++", true, "rotation bootstrap upgrade"},
+	{"-", false, "hung bootstrap"},
+	{"~-", false, "hung bootstrap"},
+	{"~--", false, "hung bootstrap"},
+	{"+++", false, "hung bootstrap"},
+	{"+..", true, "rotation bootstrap upgrade"},
+	{"++.", true, "rotation bootstrap upgrade"},
+	{"++l", true, "rotation bootstrap"},
+	{"+L.", true, "rotation bootstrap"},
+	{"++L", true, ""},
+	{"-+-", true, ""},
+	{"++-", false, "hung"},
+	{"++~", true, ""},
 }
 
 // Here all members are healthy, and the characters are API servers.
 var apiServerAnswers = []answer{
-	{"+++", 3, true, "hung leak rotation bootstrap upgrade"},
-	{"++-", 3, true, "hung leak rotation bootstrap"},
-	{"-+-", 3, true, "hung leak rotation bootstrap"},
-	{"+--", 3, true, "hung"},
-	{"---", 3, true, "hung bootstrap"},
-	{"+", 1, true, "hung rotation bootstrap upgrade"},
-	{"++", 2, true, "hung leak rotation bootstrap upgrade"},
-	{"+-", 2, true, "hung"},
-	{"+..", 3, true, "hung bootstrap"},
+	{"+++", true, "hung leak rotation bootstrap upgrade"},
+	{"++-", true, "hung leak rotation bootstrap"},
+	{"-+-", true, "hung leak rotation bootstrap"},
+	{"+--", true, "hung"},
+	{"---", true, "hung bootstrap"},
+	{"+", true, "hung rotation bootstrap upgrade"},
+	{"++", true, "hung leak rotation bootstrap upgrade"},
+	{"+-", true, "hung"},
+	{"+..", true, "hung rotation bootstrap"},
 }
 
-func TestAnswers(t *testing.T) {
-	for i, table := range [][]answer{etcdAnswers, apiServerAnswers} {
+func (a answer) view(part Part) View {
+	v := View{Quorum: a.reads}
+	for i, c := range a.masters {
+		it := Instance{Name: fmt.Sprint("m", i+1), Own: i == 0, Up: c == '+' || c == 'L', Learner: c == 'L' || c == 'l', NoMember: c == '.'}
+		if part == APIServer {
+			v.APIServers = append(v.APIServers, it)
+			it.Up = true
+		}
+		if c != '.' {
+			v.Members = append(v.Members, it)
+		}
+	}
+	return v
+}
+
+type rule func(View, Part, Urgency) error
+
+// wrongAnswers lists the rows of the tables with which a rule disagrees.
+func wrongAnswers(may rule) (wrong []string) {
+	for part, table := range map[Part][]answer{Etcd: etcdAnswers, APIServer: apiServerAnswers} {
 		for _, a := range table {
-			var may []string
-			for _, caller := range callers {
-				if []func(answer, string) bool{etcdToday, apiServerToday}[i](a, caller) {
-					may = append(may, caller)
+			var allowed []string
+			for _, c := range callers {
+				v := a.view(part)
+				if c.name == "rotation" && part == APIServer {
+					v.APIServers[0].Up = true // as Probes assume
+				}
+				if (a.reads || !c.needsLock) && may(v, part, c.urgency) == nil {
+					allowed = append(allowed, c.name)
 				}
 			}
-			if got := strings.Join(may, " "); got != a.may {
-				t.Errorf("%+v: got %q", a, got)
+			if got := strings.Join(allowed, " "); got != a.may {
+				wrong = append(wrong, fmt.Sprintf("part %d, %+v: got %q", part, a, got))
 			}
 		}
 	}
+	return wrong
 }
 
-func count(s, of string) (n int) {
-	for _, c := range of {
-		n += strings.Count(s, string(c))
+func TestAnswers(t *testing.T) {
+	for _, wrong := range wrongAnswers(May) {
+		t.Error(wrong)
 	}
-	return n
 }
 
-// etcdToday transcribes agent/needed.go, agent/restart.go, bootstrap/turn.go and rollout/obstacles.go.
-func etcdToday(a answer, caller string) bool {
-	others := a.masters[1:]
-	spared := count(others, "+") > count(a.masters, "+-~")/2
-	switch caller {
-	case "hung":
-		return spared || !a.reads
-	case "leak":
-		return a.reads && spared
-	case "rotation":
-		return a.reads && (a.seats <= 2 || spared)
-	case "bootstrap":
-		return !a.reads || a.masters[0] != '+' || count(others, "-~") == 0 || spared
+// seeing is a mutant that misjudges each member and API server.
+func seeing(change func(*Instance)) rule {
+	return func(v View, part Part, urgency Urgency) error {
+		for _, all := range [][]Instance{v.Members, v.APIServers} {
+			for i := range all {
+				change(&all[i])
+			}
+		}
+		return May(v, part, urgency)
 	}
-	return a.reads && count(a.masters, "-Ll") == 0
 }
 
-func apiServerToday(a answer, caller string) bool {
-	other := count(a.masters[1:], "+") > 0
-	switch caller {
-	case "hung":
-		return true
-	case "leak":
-		return other
-	case "rotation":
-		return a.seats == 1 || other
-	case "bootstrap":
-		return other || a.masters[0] != '+' || count(a.masters, "+-") == 1
+// taking is a mutant that takes one urgency for another.
+func taking(one, another Urgency) rule {
+	return func(v View, part Part, urgency Urgency) error {
+		if urgency == one {
+			urgency = another
+		}
+		return May(v, part, urgency)
 	}
-	return count(a.masters, "-.") == 0
+}
+
+func TestMutantsAreCaught(t *testing.T) {
+	for name, mutant := range map[string]rule{
+		"what is down is up":                seeing(func(i *Instance) { i.Up = true }),
+		"our own counts among the others":   seeing(func(i *Instance) { i.Own = false }),
+		"our own is always down":            seeing(func(i *Instance) { i.Up = i.Up && !i.Own }),
+		"a learner votes":                   seeing(func(i *Instance) { i.Learner = false }),
+		"a learner is not worth a wait":     seeing(func(i *Instance) { i.Up = i.Up && !i.Learner }),
+		"no API server is worth a wait":     seeing(func(i *Instance) { i.NoMember = true }),
+		"a lost master is waited for":       seeing(func(i *Instance) { i.NoMember = false }),
+		"a leak is worth an outage":         taking(Optional, Planned),
+		"a hang is worth an outage":         taking(Hung, Planned),
+		"a planned restart cannot wait":     taking(Planned, Hung),
+		"a small cluster is never serviced": taking(Planned, Optional),
+		"an upgrade needs only a quorum":    taking(Upgrade, Planned),
+		"there is never a quorum to lose": func(v View, part Part, urgency Urgency) error {
+			v.Quorum = urgency == Upgrade && v.Quorum
+			return May(v, part, urgency)
+		},
+		"only voters that are up count": func(v View, part Part, urgency Urgency) error {
+			if urgency != Upgrade {
+				v.Members = slices.DeleteFunc(v.Members, func(m Instance) bool { return !m.Up })
+			}
+			return May(v, part, urgency)
+		},
+	} {
+		if len(wrongAnswers(mutant)) == 0 {
+			t.Errorf("the mutant %q is not caught", name)
+		}
+	}
 }

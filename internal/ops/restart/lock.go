@@ -1,7 +1,4 @@
-// Package restartlock has a lock in etcd that keeps two masters from restarting an API server or an
-// etcd member at the same time. The watchdog takes it, and so does hactl bootstrap when it applies
-// a changed configuration.
-package restartlock
+package restart
 
 import (
 	"context"
@@ -18,17 +15,14 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Key is the prefix of the mutex's keys in etcd.
-const Key = layout.KeyRestartLock
-
-// TTL is how long the lock stays taken after its holder died during a restart: about as long as
+// lockTTL is how long the lock stays taken after its holder died during a restart: about as long as
 // a restart may take.
-const TTL = 90 * time.Second
+const lockTTL = 90 * time.Second
 
-// ErrTaken is returned by Try when another master's restart is under way.
-var ErrTaken = errors.New("another master's restart is under way")
+// ErrTaken is returned by Try when another master's restart is in progress.
+var ErrTaken = errors.New("another master's restart is in progress")
 
-// Lock is the lock, held until Release or until its holder stops renewing it.
+// Lock is the cluster's restart lock, held until Release or until its holder stops renewing it.
 type Lock struct {
 	client  *clientv3.Client
 	session *concurrency.Session
@@ -69,6 +63,27 @@ func Wait(ctx context.Context, client *clientv3.Client) (*Lock, error) {
 	return l, nil
 }
 
+// TryFor is Try, but waits up to d for another master's restart to end.
+func TryFor(ctx context.Context, client *clientv3.Client, d time.Duration) (*Lock, error) {
+	lock, err := Try(ctx, client)
+	if !errors.Is(err, ErrTaken) {
+		return lock, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	if lock, err := Wait(ctx, client); err == nil {
+		return lock, nil
+	}
+	return nil, ErrTaken
+}
+
+// Taken reports whether a master holds the lock, or waits for it. It does not see a lock that was taken
+// while etcd was out of space.
+func Taken(ctx context.Context, client *clientv3.Client) (bool, error) {
+	keys, err := client.Get(ctx, layout.KeyRestartLock+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	return err == nil && keys.Count > 0, err
+}
+
 // untilFree calls try until it returns anything but ErrTaken.
 func untilFree(ctx context.Context, try func() (*Lock, error)) (*Lock, error) {
 	// The jitter keeps two masters that blocked each other from trying at the same time again.
@@ -93,7 +108,7 @@ func takeRole(ctx context.Context, client *clientv3.Client) (*Lock, error) {
 }
 
 func take(ctx context.Context, client *clientv3.Client, lock func(*concurrency.Mutex, context.Context) error) (*Lock, error) {
-	lease, err := client.Grant(ctx, int64(TTL.Seconds()))
+	lease, err := client.Grant(ctx, int64(lockTTL.Seconds()))
 	if err != nil {
 		return nil, fmt.Errorf("restart lock: %w", err)
 	}
@@ -101,7 +116,7 @@ func take(ctx context.Context, client *clientv3.Client, lock func(*concurrency.M
 	if err != nil {
 		return nil, fmt.Errorf("restart lock: %w", err)
 	}
-	l := &Lock{client: client, session: session, mutex: concurrency.NewMutex(session, Key)}
+	l := &Lock{client: client, session: session, mutex: concurrency.NewMutex(session, layout.KeyRestartLock)}
 	if err := lock(l.mutex, ctx); err != nil {
 		l.Release()
 		if errors.Is(err, concurrency.ErrLocked) {
@@ -113,18 +128,18 @@ func take(ctx context.Context, client *clientv3.Client, lock func(*concurrency.M
 }
 
 // holderKey has the name of the lock's holder, for those who wait.
-const holderKey = Key + "-holder"
+const holderKey = layout.KeyRestartLock + "-holder"
 
-// SetHolder records the holder's name for as long as the lock is held. Nothing depends on it, so
+// setHolder records the holder's name for as long as the lock is held. Nothing depends on it, so
 // errors are ignored.
-func (l *Lock) SetHolder(ctx context.Context, name string) {
+func (l *Lock) setHolder(ctx context.Context, name string) {
 	if l.session != nil {
 		_, _ = l.client.Put(ctx, holderKey, name, clientv3.WithLease(l.session.Lease()))
 	}
 }
 
-// Holder returns the name with which the lock's holder called SetHolder, or "".
-func Holder(ctx context.Context, client *clientv3.Client) string {
+// holder returns the name with which the lock's holder called setHolder, or "".
+func holder(ctx context.Context, client *clientv3.Client) string {
 	got, err := client.Get(ctx, holderKey)
 	if err != nil || len(got.Kvs) == 0 {
 		return ""
@@ -136,14 +151,17 @@ func Holder(ctx context.Context, client *clientv3.Client) string {
 // for a lock that was taken while etcd was out of space, since there is no key to compare.
 func (l *Lock) Held() clientv3.Cmp {
 	if l.role != nil {
-		return clientv3.Compare(clientv3.CreateRevision(Key), "<", 0)
+		return clientv3.Compare(clientv3.CreateRevision(layout.KeyRestartLock), "<", 0)
 	}
 	return l.mutex.IsOwner()
 }
 
-// Release gives the lock back. If etcd does not answer, it leaves the lock to expire;
-// session.Close would wait for that.
+// Release gives the lock back. If etcd does not respond, it leaves the lock to expire;
+// session.Close would wait for that. A nil Lock may be released.
 func (l *Lock) Release() {
+	if l == nil {
+		return
+	}
 	if l.role != nil {
 		l.role.release()
 		return

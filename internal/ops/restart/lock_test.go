@@ -1,4 +1,4 @@
-package restartlock
+package restart
 
 import (
 	"context"
@@ -26,8 +26,8 @@ func TestOneHolder(t *testing.T) {
 	if owner := holds(t, m1, held); !owner {
 		t.Error("Held is false for the holder")
 	}
-	held.SetHolder(t.Context(), "m1")
-	if name := Holder(t.Context(), m2); name != "m1" {
+	held.setHolder(t.Context(), "m1")
+	if name := holder(t.Context(), m2); name != "m1" {
 		t.Errorf("the holder is %q, want m1", name)
 	}
 	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -54,7 +54,7 @@ func TestOneHolder(t *testing.T) {
 	if holds(t, m1, held) || !holds(t, m2, next) {
 		t.Error("Held is not true for exactly the new holder")
 	}
-	if name := Holder(t.Context(), m1); name != "" {
+	if name := holder(t.Context(), m1); name != "" {
 		t.Errorf("%q has released the lock, but is still recorded as its holder", name)
 	}
 	next.Release()
@@ -84,4 +84,23 @@ func holds(t *testing.T, c *clientv3.Client, l *Lock) bool {
 		t.Fatal(err)
 	}
 	return resp.Succeeded
+}
+
+// A restart begins as soon as another master's ends. If that takes long, the user is told.
+func TestTheNextRestart(t *testing.T) {
+	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	other, err := Try(t.Context(), etcd.Client())
+	if err != nil {
+		t.Fatal(err)
+	}
+	own := etcd.Client()
+	if _, err := TryFor(t.Context(), own, time.Millisecond); !errors.Is(err, ErrTaken) {
+		t.Errorf("while another master restarts: %v", err)
+	}
+	time.AfterFunc(100*time.Millisecond, other.Release)
+	lock, err := TryFor(t.Context(), own, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lock.Release()
 }

@@ -1,58 +1,57 @@
-package agent
+package restart
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// restartLog has a key for each restart under the lock. etcd deletes it after the budget's
-// window, so that no master's clock matters.
-const restartLog = layout.KeyRestartLog
+// errBudget is returned when there have been too many restarts.
+var errBudget = errors.New("the cluster's budget of restarts is used up")
 
-// Reasons for which a rule refuses a permit, as opposed to missing answers.
-var (
-	errBudget = errors.New("the cluster's budget of restarts is used up")
-	errNeeded = errors.New("the cluster cannot do without it now")
-)
+// PermitsConfig configures Permits.
+type PermitsConfig struct {
+	Client *clientv3.Client
+	Self   string // this master's name
+	Probes *Probes
+	Turns  watchdog.Turns // the time slots, for when etcd is unreachable
 
-// permits ensures that two masters never restart an API server or an etcd member at the same
-// time, and that there are not too many restarts in total.
-type permits struct {
-	client *clientv3.Client
-	self   string
-	turns  watchdog.Turns // for when etcd does not answer
-	lone   func() bool    // reports whether our member is the only voter; nil: it never is
-	shared map[string]bool
+	Window time.Duration // the time to which the budget applies
+	Budget int           // the number of restarts under the lock, by all masters
+	File   string        // counts restarts while etcd cannot; empty: in memory only
+}
 
-	window time.Duration // the time to which the budget applies
-	budget int           // the number of restarts of shared units, by all masters
-	alone  aloneBudget   // for when etcd does not answer
+// Permits decide about the restarts that nobody has ordered: those of the watchdog. Besides the rule and
+// the lock, they enforce a budget of restarts for the whole cluster.
+type Permits struct {
+	cfg   PermitsConfig
+	alone aloneBudget
+}
 
-	// checkNotNeeded returns an error if the others cannot do without our unit.
-	checkNotNeeded func(ctx context.Context, ask watchdog.Ask) error
+// NewPermits returns the permits of one master.
+func NewPermits(cfg PermitsConfig) *Permits {
+	return &Permits{cfg: cfg, alone: aloneBudget{file: cfg.File}}
 }
 
 // Permit implements watchdog.Permit.
-func (p *permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) {
-	if !p.shared[ask.Unit] && !ask.Gentle {
+func (p *Permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) {
+	part, urgency := PartOf(ask.Unit), Hung
+	if ask.Gentle {
+		urgency = Optional
+	} else if part != Etcd && part != APIServer {
 		return func() {}, nil
 	}
-	if p.checkNotNeeded != nil {
-		if err := p.checkNotNeeded(ctx, ask); err != nil {
-			return nil, err
-		}
+	// The watchdog asks every two seconds, so a refusal should cost etcd no writes: the lock comes second.
+	if err := p.cfg.Probes.May(ctx, part, urgency); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -60,21 +59,27 @@ func (p *permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) 
 	switch {
 	case err == nil:
 		return release, nil
-	case errors.Is(err, errBudget):
-		return nil, err
-	case errors.Is(err, restartlock.ErrTaken):
+	case errors.Is(err, errBudget), errors.Is(err, ErrTaken):
 		return nil, err
 	case ask.Gentle:
-		return nil, fmt.Errorf("it can wait until etcd answers: %w", err)
+		return nil, fmt.Errorf("it can wait until etcd is reachable: %w", err)
 	default:
 		// Without etcd nobody can be asked, but all masters have clocks.
 		return p.withoutEtcd(ctx, ask)
 	}
 }
 
-// withoutEtcd is the rule while etcd does not answer: the clock says whose turn it is, and each
-// master has a share of the budget.
-func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), error) {
+// Reboot permits a reboot of this host. The caller calls release only if the host does not go down.
+func (p *Permits) Reboot(ctx context.Context) (release func(), err error) {
+	if err := p.cfg.Probes.may(ctx, Host, Optional); err != nil {
+		return nil, err
+	}
+	return p.lock(ctx, watchdog.Ask{Unit: "host", Reason: watchdog.BudgetUsed})
+}
+
+// withoutEtcd is the rule while etcd is unreachable: each master has a time slot, and a
+// share of the budget.
+func (p *Permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), error) {
 	release, err := p.currentTurns().Permit(ctx, ask)
 	if err != nil {
 		return nil, err
@@ -86,22 +91,22 @@ func (p *permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), er
 	return release, nil
 }
 
-// currentTurns returns the turns. The only voter does not wait for masters that have not joined, or are lost.
-func (p *permits) currentTurns() watchdog.Turns {
-	if p.lone != nil && p.lone() {
+// currentTurns returns the time slots. The only voter does not wait for masters that have not joined, or are lost.
+func (p *Permits) currentTurns() watchdog.Turns {
+	if p.cfg.Probes.Lone() {
 		return watchdog.Turns{Masters: 1}
 	}
-	return p.turns
+	return p.cfg.Turns
 }
 
 // spendAlone counts a restart that cannot be recorded in etcd now.
-func (p *permits) spendAlone() error {
-	return p.alone.spend(time.Now(), p.window, max(1, p.budget/max(1, p.currentTurns().Masters)))
+func (p *Permits) spendAlone() error {
+	return p.alone.spend(time.Now(), p.cfg.Window, max(1, p.cfg.Budget/max(1, p.currentTurns().Masters)))
 }
 
 // lock takes the lock and counts the restart.
-func (p *permits) lock(ctx context.Context, ask watchdog.Ask) (func(), error) {
-	lock, err := restartlock.Try(ctx, p.client)
+func (p *Permits) lock(ctx context.Context, ask watchdog.Ask) (func(), error) {
+	lock, err := Try(ctx, p.cfg.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +121,8 @@ func (p *permits) lock(ctx context.Context, ask watchdog.Ask) (func(), error) {
 	return lock.Release, nil
 }
 
-// restartRecord is the value of a key in restartLog.
+// restartRecord is the value of a key in layout.KeyRestartLog. etcd deletes it after the budget's window, so
+// that no master's clock matters.
 type restartRecord struct {
 	Master string          `json:"master"`
 	Unit   string          `json:"unit"`
@@ -126,107 +132,43 @@ type restartRecord struct {
 
 // count adds the restart to the log if the budget allows it. The caller holds the lock, so that
 // nobody else counts at the same time.
-func (p *permits) count(ctx context.Context, lock *restartlock.Lock, ask watchdog.Ask) error {
-	if p.budget <= 0 {
+func (p *Permits) count(ctx context.Context, lock *Lock, ask watchdog.Ask) error {
+	if p.cfg.Budget <= 0 {
 		return nil
 	}
 	now := time.Now()
-	for _, t := range p.alone.pending(now, p.window) { // restarts that etcd does not know yet
-		if err := p.write(ctx, lock, restartRecord{p.self, "unknown", watchdog.NoAnswer, t}, p.window-now.Sub(t)); err != nil {
+	for _, t := range p.alone.pending(now, p.cfg.Window) { // restarts that etcd does not know yet
+		if err := p.write(ctx, lock, restartRecord{p.cfg.Self, "unknown", watchdog.NoAnswer, t}, p.cfg.Window-now.Sub(t)); err != nil {
 			return err
 		}
 		p.alone.markRecorded(t)
 	}
-	spent, err := p.client.Get(ctx, restartLog, clientv3.WithPrefix(), clientv3.WithCountOnly())
+	spent, err := p.cfg.Client.Get(ctx, layout.KeyRestartLog, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		return fmt.Errorf("count restarts: %w", err)
 	}
-	if spent.Count >= int64(p.budget) {
-		return fmt.Errorf("%w: %d restarts by all masters within %v", errBudget, spent.Count, p.window)
+	if spent.Count >= int64(p.cfg.Budget) {
+		return fmt.Errorf("%w: %d restarts by all masters within %v", errBudget, spent.Count, p.cfg.Window)
 	}
-	return p.write(ctx, lock, restartRecord{p.self, ask.Unit, ask.Reason, now}, p.window)
+	return p.write(ctx, lock, restartRecord{p.cfg.Self, ask.Unit, ask.Reason, now}, p.cfg.Window)
 }
 
-func (p *permits) write(ctx context.Context, lock *restartlock.Lock, r restartRecord, ttl time.Duration) error {
+func (p *Permits) write(ctx context.Context, lock *Lock, r restartRecord, ttl time.Duration) error {
 	value, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("count a restart: %w", err)
 	}
-	lease, err := p.client.Grant(ctx, max(1, int64(ttl.Seconds())))
+	lease, err := p.cfg.Client.Grant(ctx, max(1, int64(ttl.Seconds())))
 	if err != nil {
 		return fmt.Errorf("count a restart: %w", err)
 	}
-	key := fmt.Sprintf("%s%s/%d", restartLog, r.Master, r.Time.UnixNano())
-	resp, err := p.client.Txn(ctx).If(lock.Held()).Then(clientv3.OpPut(key, string(value), clientv3.WithLease(lease.ID))).Commit()
+	key := fmt.Sprintf("%s%s/%d", layout.KeyRestartLog, r.Master, r.Time.UnixNano())
+	resp, err := p.cfg.Client.Txn(ctx).If(lock.Held()).Then(clientv3.OpPut(key, string(value), clientv3.WithLease(lease.ID))).Commit()
 	if err != nil {
 		return fmt.Errorf("count a restart: %w", err)
 	}
 	if !resp.Succeeded {
-		return fmt.Errorf("count a restart: the lock is lost: %w", restartlock.ErrTaken)
+		return fmt.Errorf("count a restart: the lock is lost: %w", ErrTaken)
 	}
 	return nil
 }
-
-// aloneBudget counts restarts of this master while etcd did not answer, in a file that survives
-// the agent.
-type aloneBudget struct {
-	file string // empty: keep the count in memory only
-
-	mu     sync.Mutex
-	loaded bool
-	times  []aloneRestart
-}
-
-type aloneRestart struct {
-	Time     time.Time `json:"time"`
-	Recorded bool      `json:"told"` // it has been recorded in etcd
-}
-
-// spend adds a restart, unless there were already share within window.
-func (b *aloneBudget) spend(now time.Time, window time.Duration, share int) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.recent(now, window)
-	if len(b.times) >= share {
-		return fmt.Errorf("%w: %d restarts by this master within %v, and etcd cannot be asked", errBudget, len(b.times), window)
-	}
-	b.times = append(b.times, aloneRestart{Time: now.Round(0)})
-	if err := b.save(); err != nil { // an unrecorded restart would not count after the agent's next start, so do not restart
-		b.times = b.times[:len(b.times)-1]
-		return fmt.Errorf("count a restart: %w", err)
-	}
-	return nil
-}
-
-// pending returns the restarts within window that etcd does not know.
-func (b *aloneBudget) pending(now time.Time, window time.Duration) []time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.recent(now, window)
-	var out []time.Time
-	for _, r := range b.times {
-		if !r.Recorded {
-			out = append(out, r.Time)
-		}
-	}
-	return out
-}
-
-// markRecorded records that etcd knows the restart at t. If that cannot be written, the restart is
-// counted twice.
-func (b *aloneBudget) markRecorded(t time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i := range b.times {
-		if b.times[i].Time.Equal(t) {
-			b.times[i].Recorded = true
-		}
-	}
-	_ = b.save()
-}
-
-// errNeededBy wraps errNeeded with what would be lost.
-func errNeededBy(what string, err error) error { return fmt.Errorf("%w: %s: %w", errNeeded, what, err) }
-
-// sharedUnits are the units of which never two are restarted at once.
-func sharedUnits() map[string]bool { return map[string]bool{master.Etcd: true, master.APIServer: true} }

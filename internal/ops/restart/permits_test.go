@@ -1,4 +1,4 @@
-package agent
+package restart
 
 import (
 	"context"
@@ -12,20 +12,21 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/ops/restartlock"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
 var hungAPIServer = watchdog.Ask{Unit: "kube-apiserver", Reason: watchdog.NoAnswer}
 
 // permitsOf returns the permits of one of the masters.
-func permitsOf(client *clientv3.Client, masters, index, budget int, file string) *permits {
-	return &permits{
-		client: client, self: fmt.Sprintf("m%d", index+1), shared: sharedUnits(),
-		turns:  watchdog.Turns{Masters: masters, Index: index},
-		window: 10 * time.Minute, budget: budget, alone: aloneBudget{file: file},
-	}
+func permitsOf(client *clientv3.Client, masters, index, budget int, file string) *Permits {
+	noQuorum := func(context.Context) error { return errors.New("no quorum to lose") }
+	return NewPermits(PermitsConfig{
+		Client: client, Self: fmt.Sprintf("m%d", index+1), Turns: watchdog.Turns{Masters: masters, Index: index},
+		Probes: &Probes{Quorum: noQuorum, Lone: func() bool { return false }},
+		Window: 10 * time.Minute, Budget: budget, File: file,
+	})
 }
 
 // Two masters never restart an API server or a member at the same time.
@@ -36,7 +37,7 @@ func TestOnePermitInTheCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); err == nil {
+	if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 		t.Error("a second master was permitted, too")
 	}
 	if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
@@ -76,7 +77,7 @@ func TestBudgetIsShared(t *testing.T) {
 	if permitted != budget {
 		t.Errorf("%d restarts were permitted, want %d", permitted, budget)
 	}
-	log, err := client.Get(t.Context(), restartLog, clientv3.WithPrefix())
+	log, err := client.Get(t.Context(), layout.KeyRestartLog, clientv3.WithPrefix())
 	if err != nil || len(log.Kvs) != budget {
 		t.Fatalf("%d restarts are written down, %v", len(log.Kvs), err)
 	}
@@ -105,7 +106,7 @@ func TestTurnsWithoutEtcd(t *testing.T) {
 	permitted := 0
 	for i := range 2 {
 		p := permitsOf(client, 2, i, 10, "")
-		p.turns.Slot = time.Hour
+		p.cfg.Turns.Slot = time.Hour
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if release, err := p.Permit(ctx, hungAPIServer); err == nil {
 			permitted++
@@ -125,7 +126,7 @@ func TestTurnsWithoutEtcd(t *testing.T) {
 func TestTheOnlyVoterWaitsForNoTurn(t *testing.T) {
 	for i := range 3 {
 		p := permitsOf(nil, 3, i, 3, filepath.Join(t.TempDir(), "alone.json"))
-		p.lone = func() bool { return true }
+		p.cfg.Probes.Lone = func() bool { return true }
 		for n := range 3 { // the whole budget
 			if _, err := p.withoutEtcd(t.Context(), hungAPIServer); err != nil {
 				t.Errorf("restart %d of m%d: %v", n+1, i+1, err)
@@ -144,7 +145,7 @@ func TestBudgetWithoutEtcd(t *testing.T) {
 	permitted := 0
 	for range 5 {
 		p := permitsOf(client, 1, 0, 2, file)
-		p.turns.Masters = 1 // it is always its turn
+		p.cfg.Turns.Masters = 1 // it is always its turn
 		release, err := p.Permit(t.Context(), hungAPIServer)
 		switch {
 		case err == nil:
@@ -171,7 +172,7 @@ func TestBudgetWithoutEtcd(t *testing.T) {
 	if _, err := permitsOf(client, 1, 0, 2, "").Permit(t.Context(), hungAPIServer); !errors.Is(err, errBudget) {
 		t.Errorf("another master: %v, want the budget spent", err)
 	}
-	log, err := client.Get(t.Context(), restartLog, clientv3.WithPrefix(), clientv3.WithCountOnly())
+	log, err := client.Get(t.Context(), layout.KeyRestartLog, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil || log.Count != 2 {
 		t.Errorf("%d restarts are written down, %v; want each once", log.Count, err)
 	}
@@ -183,8 +184,8 @@ func TestPermitWithoutSpace(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{Quota: 2 << 20})
 	etcd.Fill(t)
 	m1, m2 := permitsOf(etcd.Client(), 2, 0, 4, ""), permitsOf(etcd.Client(), 2, 1, 4, "")
-	for _, p := range []*permits{m1, m2} {
-		p.turns.Masters = 1 // according to the clock it would always be its turn
+	for _, p := range []*Permits{m1, m2} {
+		p.cfg.Turns.Masters = 1 // according to the clock it would always be its turn
 	}
 	if _, err := m1.Permit(t.Context(), watchdog.Ask{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
 		t.Error("a leak was permitted: it can wait")
@@ -194,7 +195,7 @@ func TestPermitWithoutSpace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); !errors.Is(err, restartlock.ErrTaken) {
+		if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 			t.Errorf("a second master meanwhile: %v", err)
 		}
 		release()
@@ -227,28 +228,52 @@ func TestShareWithoutEtcd(t *testing.T) {
 // even with it, there is nothing to lose.
 func TestRestartsKeepTheQuorum(t *testing.T) {
 	etcd := etcdtest.Start(t, 3, etcdtest.Options{})
-	a := &Agent{etcd: &etcdAccess{cluster: etcd.Client()}}
-	for _, m := range etcd.Members {
-		a.etcd.members = append(a.etcd.members, etcd.Client(m))
-	}
-	a.cfg.Cluster = testCluster()
-	a.self = a.cfg.Cluster.Masters[0]
-	ask := watchdog.Ask{Unit: "hactl-etcd", Reason: watchdog.NoAnswer}
-	if err := a.checkNotNeeded(t.Context(), ask); err != nil {
+	own := etcd.Client(etcd.Members[0])
+	p := &Probes{Endpoints: etcd.Endpoints(), Quorum: func(ctx context.Context) error {
+		_, err := own.Get(ctx, layout.KeyProbe)
+		return err
+	}}
+	testwait.For(t, "two others at work", time.Minute, func() error { return p.May(t.Context(), Etcd, Optional) })
+	if err := p.May(t.Context(), Etcd, Hung); err != nil {
 		t.Errorf("with two others at work: %v", err)
 	}
 	etcd.Members[2].Stop()
 	testwait.For(t, "a refusal while m3 is away", time.Minute, func() error {
-		err := a.checkNotNeeded(t.Context(), ask)
-		if !errors.Is(err, errNeeded) {
-			return fmt.Errorf("spared = %w", err)
+		if p.May(t.Context(), Etcd, Hung) == nil {
+			return errors.New("it is permitted")
 		}
 		return nil
 	})
 	etcd.Members[1].Stop()
-	testwait.For(t, "nothing left to lose", time.Minute, func() error { return a.checkNotNeeded(t.Context(), ask) })
-	gentle := watchdog.Ask{Unit: "hactl-etcd", Reason: watchdog.Leak, Gentle: true}
-	if err := a.checkNotNeeded(t.Context(), gentle); !errors.Is(err, errNeeded) {
-		t.Errorf("a leak without quorum: %v, want that it is needed", err)
+	testwait.For(t, "nothing left to lose", time.Minute, func() error { return p.May(t.Context(), Etcd, Hung) })
+	for _, urgency := range []Urgency{Optional, Planned} {
+		if p.May(t.Context(), Etcd, urgency) == nil {
+			t.Errorf("urgency %d is permitted without a quorum", urgency)
+		}
+	}
+}
+
+// A reboot needs both a quorum and a ready API server elsewhere, and holds the lock.
+func TestReboot(t *testing.T) {
+	etcd := etcdtest.Start(t, 3, etcdtest.Options{})
+	p := permitsOf(etcd.Client(), 3, 0, 10, "")
+	unready := errors.New("connection refused")
+	p.cfg.Probes.Endpoints, p.cfg.Probes.OtherAPIServer = etcd.Endpoints(), func(context.Context) error { return unready }
+	if _, err := p.Reboot(t.Context()); !errors.Is(err, unready) {
+		t.Errorf("without another API server: %v", err)
+	}
+	unready = nil
+	var release func()
+	testwait.For(t, "a permit", time.Minute, func() (err error) {
+		release, err = p.Reboot(t.Context())
+		return err
+	})
+	if taken, err := Taken(t.Context(), etcd.Client()); !taken {
+		t.Errorf("the lock is free during a reboot; %v", err)
+	}
+	release()
+	etcd.Members[2].Stop()
+	if _, err := p.Reboot(t.Context()); err == nil || !strings.Contains(err.Error(), "would lose its quorum") {
+		t.Errorf("while m3 is away: %v", err)
 	}
 }

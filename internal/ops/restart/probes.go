@@ -1,59 +1,70 @@
-package agent
+package restart
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// othersTimeout is how long the other masters may take to show that they work. Working ones need
-// less than othersSoon, and our own unit may not answer at all.
 const (
+	// othersTimeout is how long the other masters may take to show that they work.
 	othersTimeout = time.Second
-	othersSoon    = 200 * time.Millisecond
+	// othersSoon is enough for healthy ones. The first look ends then, because our own member may hang.
+	othersSoon = 200 * time.Millisecond
 )
 
-// checkNotNeeded returns an error if this restart would cost the cluster its quorum or its last
-// API server. A hung unit serves nobody, but we must not restart a unit that we wrongly consider
-// hung if no other can do its work.
-func (a *Agent) checkNotNeeded(ctx context.Context, ask watchdog.Ask) error {
-	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
-	defer cancel()
-	switch {
-	case ask.Unit == master.Etcd:
-		quorum := make(chan error, 1)
-		go func() { quorum <- a.etcd.quorum(ctx) }() // at the same time, since one of them may take all the time
-		without := a.etcd.withoutOurs(ctx, a.index())
-		if with := <-quorum; without != nil && (ask.Gentle || with == nil) {
-			return errNeededBy("etcd would have no quorum without it", without)
-		}
-		return nil // the others have one, or there is none even with it
-	case ask.Unit == master.APIServer && ask.Gentle:
-		if err := a.probes.others(ctx, a.probes.ready); err != nil {
-			return errNeededBy("no other API server is ready", err)
-		}
-	}
-	return nil
+// Probes are how an agent sees the cluster, without a status report.
+type Probes struct {
+	Endpoints []string // etcd's client URL of each master
+	Own       int      // the index of this master's
+	TLS       *tls.Config
+
+	Quorum         health.Check // succeeds if a linearizable read works
+	OtherAPIServer health.Check // succeeds if another master's API server is ready
+	Lone           func() bool  // reports whether our member is the only voter
 }
 
-// withoutOurs returns nil if the other members have a quorum without ours. It counts etcd's
-// actual members, not the configured ones.
-func (a *etcdAccess) withoutOurs(ctx context.Context, ours int) error {
-	var urls []string
-	for _, m := range a.members {
-		urls = append(urls, m.Endpoints()[0])
-	}
-	soon, cancel := context.WithTimeout(ctx, othersSoon)
+// May looks at the cluster for up to a second, and applies the function May.
+func (p *Probes) May(ctx context.Context, part Part, urgency Urgency) error {
+	limited, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	if ok, _, _ := etcdadmin.QuorumWithout(etcdadmin.Observe(soon, urls, a.tls), urls[ours]); ok {
-		return nil
+	return p.may(limited, part, urgency)
+}
+
+// may assumes what makes a refusal more likely where it does not look: that there is a quorum, and
+// that our API server is ready.
+func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
+	v := View{Quorum: true}
+	var unready error
+	if (part == APIServer || part == Host) && urgency != Hung {
+		unready = p.OtherAPIServer(ctx)
+		v.APIServers = []Instance{{Own: true, Up: true}, {Up: unready == nil, NoMember: p.Lone()}}
 	}
-	if ok, well, all := etcdadmin.QuorumWithout(etcdadmin.Observe(ctx, urls, a.tls), urls[ours]); !ok {
-		return fmt.Errorf("only %d of the other members work, of %d voters in total", well, all)
+	if part == Etcd || part == Host {
+		read := make(chan error, 1)
+		if urgency == Hung {
+			go func() { read <- p.Quorum(ctx) }() // concurrently, since either may take all the time
+		} else {
+			read <- nil
+		}
+		soon, cancel := context.WithTimeout(ctx, othersSoon)
+		defer cancel()
+		if v.Members = p.members(soon); May(v, Etcd, urgency) != nil {
+			v.Members = p.members(ctx)
+			v.Quorum = <-read == nil
+		}
 	}
-	return nil
+	err := May(v, part, urgency)
+	if err != nil && unready != nil {
+		return fmt.Errorf("%w: %w", err, unready)
+	}
+	return err
+}
+
+func (p *Probes) members(ctx context.Context) []Instance {
+	return Members(etcdadmin.Observe(ctx, p.Endpoints, p.TLS), func(m etcdadmin.MemberStatus) bool { return m.Endpoint == p.Endpoints[p.Own] })
 }

@@ -1,4 +1,4 @@
-package restartlock
+package restart
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+// Prevents: all masters restart a full etcd simultaneously for a larger quota (TestAwaitWithoutSpace).
+//
 // An etcd that is out of space accepts neither leases nor keys. It needs a larger quota, and
 // setting that needs a restart under the lock. It does still accept new roles, so then the lock
 // is a role with a unique name. The role is granted to nobody and permits nothing.
@@ -87,11 +89,11 @@ func (r *roleLock) checkOthers(ctx context.Context) error {
 	if err := checkRoles(ctx, r.client, r.name, time.Now()); err != nil {
 		return err
 	}
-	keys, err := r.client.Get(ctx, Key+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	taken, err := Taken(ctx, r.client)
 	if err != nil {
 		return fmt.Errorf("restart lock without space: %w", err)
 	}
-	if keys.Count > 0 {
+	if taken {
 		return ErrTaken
 	}
 	return nil

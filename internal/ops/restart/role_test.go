@@ -1,4 +1,4 @@
-package restartlock
+package restart
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -48,7 +49,7 @@ func TestOneHolderWithoutSpace(t *testing.T) {
 			if n := holders.Add(1); n != 1 {
 				t.Errorf("%d holders", n)
 			}
-			if _, err := client.Get(t.Context(), Key); err != nil {
+			if _, err := client.Get(t.Context(), layout.KeyRestartLock); err != nil {
 				t.Error(err)
 			}
 			holders.Add(-1)

@@ -3,6 +3,7 @@ package rollout
 import (
 	"slices"
 
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -11,34 +12,19 @@ import (
 // cannot do without a master now. On the way back, problems caused by the abandoned version do not
 // count.
 func Obstacles(r *status.Report, u upgrade.Record, self string, part upgrade.Part) []string {
-	var obstacles []string
-	if r.Etcd.Quorum != status.Yes {
-		obstacles = append(obstacles, "etcd has no quorum")
-	}
-	for _, m := range r.Etcd.Members {
-		if !m.Reachable || m.Role == status.RoleLearner {
-			obstacles = append(obstacles, "etcd's member "+m.Name+" is not a voter that answers")
+	v := restart.Reported(r, self)
+	broken := u.Broken(Down(r))
+	// No working API server is lost if only podmasters are restarted, or if this master's is broken.
+	if part == upgrade.Controllers || slices.Contains(broken, self) {
+		v.APIServers = slices.DeleteFunc(v.APIServers, func(s restart.Instance) bool { return slices.Contains(broken, s.Name) })
+		if len(broken) > 0 && Unserved(r) {
+			v.Unheld = nil // no singleton can run
 		}
 	}
-	down := Down(r)
-	broken := u.Broken(down)
-	// No working API server is lost if only podmasters are restarted, or if this master's is
-	// broken.
-	spared := part == upgrade.Controllers || slices.Contains(broken, self)
-	for _, master := range down {
-		if !spared || !slices.Contains(broken, master) {
-			obstacles = append(obstacles, "the API server of "+master+" is not ready")
-		}
+	if err := restart.May(v, restart.Host, restart.Upgrade); err != nil {
+		return []string{err.Error()}
 	}
-	if spared && len(broken) > 0 && Unserved(r) {
-		return obstacles // so no singleton can run
-	}
-	for _, s := range r.Singletons {
-		if s.Holder == "" && !s.Paused && !s.Extra {
-			obstacles = append(obstacles, "nobody runs "+s.Name)
-		}
-	}
-	return obstacles
+	return nil
 }
 
 // Down lists the masters whose API server is not ready, except spares, which have none.

@@ -1,0 +1,88 @@
+package restart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+const (
+	quorumTimeout = 5 * time.Second // for etcd to show that it has a quorum
+	lookEvery     = 300 * time.Millisecond
+)
+
+// Request is a command's request for a planned restart.
+type Request struct {
+	Client  *clientv3.Client
+	Self    string // this master's name, which others print while they wait
+	Part    Part
+	Look    func(context.Context) (View, error) // need not fill in Quorum
+	Waiting func(why string)                    // is called repeatedly
+}
+
+// Await waits until this master has the lock and May agrees. The same command often runs on all masters
+// simultaneously. Without a quorum there is no lock, and a restart may be what brings the quorum back:
+// then the returned Lock is nil. If ctx ends, the error says what Await was waiting for.
+func Await(ctx context.Context, r Request) (*Lock, error) {
+	var lock *Lock
+	why := errors.New("etcd does not respond")
+	for {
+		quorum := hasQuorum(ctx, r.Client)
+		if quorum && lock == nil {
+			var err error
+			if lock, err = r.lock(ctx); err != nil {
+				return nil, err
+			}
+		}
+		var v View
+		var err error
+		if lock != nil || r.Part == Etcd { // without a quorum no API server is ready
+			v, err = r.Look(ctx)
+		}
+		if v.Quorum = quorum; err == nil {
+			err = May(v, r.Part, Planned)
+		}
+		if ctx.Err() == nil { // otherwise everything seems to be down
+			if why = err; why == nil {
+				return lock, nil
+			}
+			r.Waiting(why.Error())
+		}
+		if !sleep.For(ctx, lookEvery) {
+			lock.Release()
+			return nil, why
+		}
+	}
+}
+
+func hasQuorum(ctx context.Context, client *clientv3.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	_, err := client.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
+	return err == nil
+}
+
+// lock waits for the lock, and says who has it.
+func (r Request) lock(ctx context.Context) (*Lock, error) {
+	why := "it needs the cluster's restart lock"
+	asked, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	if name := holder(asked, r.Client); name != "" {
+		why += fmt.Sprintf(", which %s holds", name)
+	}
+	r.Waiting(why)
+	lock, err := Wait(ctx, r.Client)
+	switch {
+	case err == nil:
+		lock.setHolder(ctx, r.Self)
+	case ctx.Err() != nil:
+		err = ErrTaken
+	}
+	return lock, err
+}
