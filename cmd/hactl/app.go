@@ -31,7 +31,7 @@ func commandGroups(e *env) []group {
 		}},
 		{"Observe", []*cli.Command{
 			statusCommand(e), dashboardCommand(e),
-			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptions{layout: layoutOf(c)}, nil }),
+			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return eventSource(c, e) }),
 			logsCommand(e), supportCommand(e), versionCommand(e),
 		}},
 		{"Maintain", []*cli.Command{
@@ -39,7 +39,7 @@ func commandGroups(e *env) []group {
 			leaveCommand(e), resetCommand(e),
 		}},
 		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},
-		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), statusOptionsAt)}},
+		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptionsAt(c, e) })}},
 		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e)}},
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
@@ -73,7 +74,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		"hactl etcd alarm list":    []etcdadmin.Alarm{},
 		"hactl etcd member list":   etcdMembersJSON{},
 		"hactl etcd snapshot save": etcdadmin.Snapshot{},
-		"hactl events":             eventReport{},
+		"hactl events":             observe.EventReport{},
 		"hactl lb status":          lb.Status{},
 		"hactl preflight":          preflight.Report{},
 		"hactl singleton ls": struct {

@@ -1,20 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
 	"os"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/lenient"
-	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/frontdoor"
-	"github.com/hactl/hactl/internal/config/kubeadm"
+	"github.com/hactl/hactl/internal/config/importer"
 )
 
 func configImportCommand(e *env) *cli.Command {
@@ -31,7 +24,7 @@ func configImportCommand(e *env) *cli.Command {
 			if !c.Args().Present() {
 				return cli.ShowSubcommandHelp(c)
 			}
-			return importFiles(e, c.Args().Slice(), (*importer).any)
+			return importFiles(e, c.Args().Slice(), (*importer.Importer).Add)
 		},
 		Subcommands: []*cli.Command{{
 			Name:      "kubeadm",
@@ -46,97 +39,22 @@ func configImportCommand(e *env) *cli.Command {
 				if c.NArg() != 1 {
 					return exitcode.Errorf(exitcode.Usage, "want one kubeadm configuration file").WithHint("hactl config import kubeadm FILE > cluster.yaml")
 				}
-				return importFiles(e, c.Args().Slice(), (*importer).kubeadm)
+				return importFiles(e, c.Args().Slice(), (*importer.Importer).AddKubeadm)
 			},
 		}},
 	}
 }
 
-// importer combines files of other tools that describe one cluster.
-type importer struct {
-	cluster *config.Cluster // from kubeadm's file; nil: none
-	doors   []*frontdoor.Door
-	left    []string // settings that cannot be converted
-	notes   []string
-}
-
-func importFiles(e *env, files []string, take func(i *importer, file string, data []byte) error) error {
-	i := &importer{}
+func importFiles(e *env, files []string, read func(i *importer.Importer, file string, data []byte) error) error {
+	var i importer.Importer
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		if err != nil {
 			return exitcode.Errorf(exitcode.Usage, "%w", err)
 		}
-		if err := take(i, file, []byte(lenient.Text(data))); err != nil {
+		if err := read(&i, file, []byte(lenient.Text(data))); err != nil {
 			return err
 		}
 	}
-	return i.print(e)
-}
-
-func (i *importer) kubeadm(file string, data []byte) error {
-	if i.cluster != nil {
-		return exitcode.Errorf(exitcode.Usage, "%s is a second kubeadm configuration", file).WithHint("put them into one file, with a line --- between them")
-	}
-	r, err := kubeadm.Import(data)
-	if err != nil {
-		return exitcode.Errorf(exitcode.Usage, "%s: %w", file, err)
-	}
-	i.cluster, i.left, i.notes = r.Cluster, append(i.left, r.Left...), r.Notes
-	return nil
-}
-
-// any reads a file of any of these tools.
-func (i *importer) any(file string, data []byte) error {
-	if bytes.Contains(data, []byte("kubeadm.k8s.io/")) {
-		return i.kubeadm(file, data)
-	}
-	d, err := frontdoor.Read(data)
-	switch {
-	case errors.Is(err, frontdoor.ErrUnknown):
-		return exitcode.Errorf(exitcode.Usage, "%s: not a configuration of kubeadm, HAProxy or keepalived: %w", file, err)
-	case err != nil:
-		return exitcode.Errorf(exitcode.Usage, "%s: %w", file, err)
-	}
-	i.doors = append(i.doors, d)
-	for _, line := range d.Ignored {
-		i.left = append(i.left, file+": "+line)
-	}
-	return nil
-}
-
-// print writes the cluster to stdout, and notes for the user to stderr.
-func (i *importer) print(e *env) error {
-	if i.cluster == nil {
-		i.cluster = config.Default()
-		i.cluster.Name = "kubernetes" // kubeadm's default
-	}
-	for _, d := range i.doors {
-		d.ApplyTo(i.cluster)
-	}
-	text, err := config.Brief(i.cluster)
-	if err != nil {
-		return err
-	}
-	if _, err := e.stdout.Write(text); err != nil {
-		return err
-	}
-	for _, what := range i.left {
-		fmt.Fprintf(e.stderr, "left out: %s\n", plain.Text(what))
-	}
-	for _, note := range i.notes {
-		fmt.Fprintf(e.stderr, "note: %s\n", plain.Text(note))
-	}
-	for _, fault := range config.FieldErrors(i.cluster.Validate()) {
-		if !strings.HasPrefix(fault.Path, "masters[") || fault.Value != "" { // a missing address comes next
-			fmt.Fprintf(e.stderr, "not valid yet: %s\n", plain.Text(fault.Error()))
-		}
-	}
-	if names := i.cluster.Unaddressed(); len(names) > 0 {
-		fmt.Fprintf(e.stderr, "missing: the addresses of %s; add them, or remove these masters\n", strings.Join(names, ", "))
-	}
-	if i.cluster.FrontDoor.Virtual {
-		fmt.Fprintf(e.stderr, "keepalived still moves %s between the masters: let it ask hactl's balancer which of them are ready (docs/lb.md)\n", i.cluster.FrontDoor.Host)
-	}
-	return nil
+	return i.Print(e.stdout, e.stderr)
 }

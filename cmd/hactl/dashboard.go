@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,20 +8,13 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/master/access"
 	"github.com/hactl/hactl/internal/status/dashboard"
-	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/status/trend"
 )
 
 func dashboardListenFlag() cli.Flag {
@@ -49,13 +41,13 @@ func dashboardCommand(e *env) *cli.Command {
 				return err
 			}
 			if file := c.String("kubeconfig"); file != "" {
-				agents, err := agentsIn(file)
+				agents, err := dashboard.AgentsIn(file, access.DashboardUser)
 				if err != nil {
 					return err
 				}
 				return servePage(c, e, dashboard.Remote(agents))
 			}
-			o, err := statusOptionsAt(c)
+			o, err := statusOptionsAt(c, e)
 			if errors.Is(err, fs.ErrNotExist) && c.String("root") == "" {
 				return exitcode.Errorf(exitcode.Failed, "this machine is not a master: %w", err).
 					WithHint("hactl dashboard --kubeconfig FILE, with a file that `hactl kubeconfig --user dashboard` prints on a master")
@@ -68,69 +60,13 @@ func dashboardCommand(e *env) *cli.Command {
 	}
 }
 
-// agentsIn returns the masters' agents in a file of `hactl kubeconfig --user dashboard`.
-func agentsIn(file string) ([]dashboard.Agent, error) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	all, err := pki.ParseKubeconfigs(data)
-	if err == nil && (len(all) == 0 || all[0].User != dashboardUser) {
-		err = errors.New("it is for another program")
-	}
-	var agents []dashboard.Agent
-	for _, k := range all {
-		conf, terr := k.TLS()
-		err = cmp.Or(err, terr)
-		agents = append(agents, dashboard.Agent{Master: k.Cluster, Address: strings.TrimPrefix(k.Server, "https://"), TLS: conf})
-	}
-	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "%s does not lead to the dashboard: %w", file, err).WithHint("on a master: hactl kubeconfig --user dashboard > FILE")
-	}
-	return agents, nil
-}
-
-// statusOptionsAt selects whom to ask: this master's cluster, or that of --root.
-func statusOptionsAt(c *cli.Context) (statusOptions, error) {
-	o := statusOptions{layout: layoutOf(c)}
-	err := mastersOnly(o.layout, "run it on a master; a dashboard also runs here: hactl dashboard --help")
-	if err == nil {
-		o.cluster, err = config.Load(o.layout)
-	}
-	return o, err
-}
-
 // runDashboard serves the page of a cluster whose masters this machine can ask.
 func runDashboard(c *cli.Context, e *env, o statusOptions) error {
-	col, err := o.collector()
+	page, err := o.view().Dashboard()
 	if err != nil {
 		return err
 	}
-	// Without the files of hactl dev's other masters: a stopped one is shown as silent, like a lost machine.
-	g := newEventGatherer(statusOptions{layout: o.layout}, time.Now().Add(-dashboard.Memory), "")
-	d, err := dashboard.New(dashboard.Config{
-		Report: col.Report,
-		Events: func(ctx context.Context) (events []event.Event, silent []string, err error) {
-			r, err := g.gather(ctx)
-			for _, s := range r.Unreachable {
-				silent = append(silent, s.Master)
-			}
-			return r.Events, silent, err
-		},
-		Trends: func(ctx context.Context) map[string][]trend.Sample {
-			told := api.AskTrends(ctx, o.cluster, o.layout)
-			for name, local := range collect.Locals(o.cluster, o.layout) {
-				if _, answers := told[name]; !answers {
-					told[name], _ = trend.Read(local.TrendsFile()) // without the file there are no trends
-				}
-			}
-			return told
-		},
-	})
-	if err != nil {
-		return err
-	}
-	return servePage(c, e, d.Handler())
+	return servePage(c, e, page)
 }
 
 // servePage serves the page until the command is interrupted, usually with Ctrl-C.

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/ops/singleton"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -29,10 +30,10 @@ func TestOthersTextStaysText(t *testing.T) {
 	now := time.Now()
 	for name, print := range map[string]func(*strings.Builder) error{
 		"singletons": func(b *strings.Builder) error {
-			return printSingletons(b, []etcdlock.Info{{Name: "x", Holder: evil, MoveTo: evil, Waiting: []etcdlock.Candidate{{Name: evil}}}}, now)
+			return singleton.Table(b, []etcdlock.Info{{Name: "x", Holder: evil, MoveTo: evil, Waiting: []etcdlock.Candidate{{Name: evil}}}}, now)
 		},
 		"events": func(b *strings.Builder) error {
-			return printEvents(b, []event.Event{{Master: evil, Reason: evil, Detail: evil}}, true)
+			return event.Table(b, []event.Event{{Master: evil, Reason: evil, Detail: evil}}, true)
 		},
 		"certificates": func(b *strings.Builder) error {
 			return printCerts(b, []pki.Cert{{File: "x.crt", Subject: evil, Status: pki.StatusOK, Problem: evil}}, now)
@@ -60,7 +61,7 @@ func TestOthersTextStaysText(t *testing.T) {
 func TestALongErrorIsInTheLastColumn(t *testing.T) {
 	long := strings.Repeat("it failed ", 20)
 	var b strings.Builder
-	if err := printEvents(&b, []event.Event{{Unit: "a", Result: "ok", Detail: "as asked"}, {Unit: "b", Result: long, Took: 2, Detail: "m1"}}, true); err != nil {
+	if err := event.Table(&b, []event.Event{{Unit: "a", Result: "ok", Detail: "as asked"}, {Unit: "b", Result: long, Took: 2, Detail: "m1"}}, true); err != nil {
 		t.Fatal(err)
 	}
 	header, rows, _ := strings.Cut(b.String(), "\n")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -96,18 +95,5 @@ func TestRecordedCommandsContainNoToken(t *testing.T) {
 		if err := app.Run(append([]string{"hactl", "x"}, k.args...)); err != nil || got != k.want {
 			t.Errorf("%s: %q, %v; want %q", k.name, got, err, k.want)
 		}
-	}
-}
-
-func TestThePersonBehindACommand(t *testing.T) {
-	env := func(vars map[string]string) func(string) string {
-		return func(name string) string { return vars[name] }
-	}
-	if got := person(env(map[string]string{"SUDO_USER": "ada", "SSH_CONNECTION": "10.0.0.9 1 10.0.0.1 22"})); got != "ada" {
-		t.Errorf("behind sudo: %q", got)
-	}
-	got := person(env(map[string]string{"SSH_CONNECTION": "10.0.0.9 50000 10.0.0.1 22"}))
-	if os.Getuid() == 0 && got != "root from 10.0.0.9" {
-		t.Errorf("root, by ssh: %q", got)
 	}
 }

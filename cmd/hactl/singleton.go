@@ -2,12 +2,9 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,10 +15,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/ops/singleton"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 func singletonCommand(e *env) *cli.Command {
@@ -41,19 +38,31 @@ func singletonCommand(e *env) *cli.Command {
 				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag(), &cli.StringFlag{
 					Name: "to", EnvVars: []string{"HACTL_TO"}, Usage: "candidate that should hold it; default: the first one in line",
 				}),
-				Action: func(c *cli.Context) error { return singletonMove(c, e) },
+				Action: func(c *cli.Context) error {
+					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Move(c.Context, name, c.String("to")) })
+				},
 			},
 			{
 				Name: "pause", Usage: "stop a singleton everywhere until it is resumed", ArgsUsage: "NAME",
-				Flags:  append(singletonFlags(), dryRunFlag(), timeoutFlag(), yesFlag()),
-				Action: func(c *cli.Context) error { return singletonPause(c, e) },
+				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag()),
+				Action: func(c *cli.Context) error {
+					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Pause(c.Context, name) })
+				},
 			},
 			{
 				Name: "resume", Usage: "end a pause, or cancel a move", ArgsUsage: "NAME",
-				Flags:  append(singletonFlags(), dryRunFlag(), timeoutFlag()),
-				Action: func(c *cli.Context) error { return singletonResume(c, e) },
+				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag()),
+				Action: func(c *cli.Context) error {
+					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Resume(c.Context, name) })
+				},
 			},
-			singletonRmCommand(e),
+			{
+				Name: "rm", Usage: "delete the record of a singleton that is no longer used", ArgsUsage: "NAME",
+				Description: "Deletes the name's record from etcd. Refused while the singleton has a holder or a candidate, and while it is paused.\n" +
+					"If its holder died, the command waits until its lease expires, as another candidate would.",
+				Flags:  append(singletonFlags(), dryRunFlag(), timeoutFlag(), jsonFlag("text")),
+				Action: func(c *cli.Context) error { return singletonRm(c, e) },
+			},
 		},
 	}
 }
@@ -107,17 +116,30 @@ func etcdPlace(c *cli.Context) (endpoints []string, tlsConfig *tls.Config, err e
 	return endpoints, tlsConfig, nil
 }
 
-// singletonClient returns a client for etcd. It does not wait until etcd answers.
-func singletonClient(c *cli.Context) (*etcdlock.Client, error) {
+// withSingletons calls f with an administrator of the etcd that the flags name. It does not wait until
+// etcd answers.
+func withSingletons(c *cli.Context, e *env, f func(singleton.Admin) error) error {
 	endpoints, tlsConfig, err := etcdPlace(c)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: endpoints, TLS: tlsConfig})
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "%w", err)
+		return exitcode.Errorf(exitcode.Usage, "%w", err)
 	}
-	return client, nil
+	defer client.Close()
+	return f(singleton.Admin{
+		Client: client, Timeout: c.Duration("timeout"), By: by(), DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended),
+		Command: func(words ...string) string { return again(c, words...) }, Out: e.stdout, Notes: e.stderr,
+	})
+}
+
+// withSingleton is withSingletons for a command whose only argument is a name.
+func withSingleton(c *cli.Context, e *env, f func(a singleton.Admin, name string) error) error {
+	if c.NArg() != 1 {
+		return exitcode.Errorf(exitcode.Usage, "%s takes one name, but got %d arguments", c.Command.Name, c.NArg()).WithHint("%s", again(c, "ls"))
+	}
+	return withSingletons(c, e, func(a singleton.Admin) error { return f(a, c.Args().First()) })
 }
 
 // again returns a command about singletons, with the flags that say where etcd is.
@@ -134,334 +156,52 @@ func again(c *cli.Context, words ...string) string {
 	return strings.Join(words, " ")
 }
 
-// unreachable adds an exit code and a hint to an error of etcd.
-func unreachable(c *cli.Context, err error) error {
-	return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("%s", again(c, "ls", "--stale"))
-}
-
 func singletonLs(c *cli.Context, e *env) error {
 	asJSON, err := wantsJSON(c, "table")
 	if err != nil {
 		return err
 	}
-	client, err := singletonClient(c)
+	return withSingletons(c, e, func(a singleton.Admin) error {
+		infos, err := a.List(c.Context, c.Args().Slice(), c.Bool("stale"))
+		switch {
+		case err != nil && len(infos) == 0:
+			return err
+		case asJSON:
+			return cmp.Or(writeJSON(e.stdout, map[string]any{"singletons": infos}), err)
+		}
+		return cmp.Or(singleton.Table(e.stdout, infos, time.Now()), err)
+	})
+}
+
+func singletonRm(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "text")
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(c.Context, 5*time.Second)
-	defer cancel()
-	infos := []etcdlock.Info{}
-	var missing error // the others are printed anyway
-	if c.Args().Present() {
-		for _, name := range c.Args().Slice() {
-			info, err := getSingleton(ctx, c, client, name, c.Bool("stale"))
-			switch {
-			case errors.Is(err, errNoSingleton):
-				missing = cmp.Or(missing, err)
-			case err != nil:
-				return err
-			default:
-				infos = append(infos, info)
-			}
+	return withSingleton(c, e, func(a singleton.Admin, name string) error {
+		switch removed, err := a.Remove(c.Context, name); {
+		case err != nil || !removed && !a.DryRun:
+			return err
+		case asJSON:
+			return writeJSON(e.stdout, map[string]any{"name": name, "removed": removed})
+		case removed:
+			fmt.Fprintln(e.stdout, "removed", name)
+		default:
+			fmt.Fprintln(e.stdout, "would remove", name)
 		}
-		if len(infos) == 0 {
-			return missing
-		}
-	} else if infos, err = etcdlock.List(ctx, client, c.Bool("stale")); err != nil {
-		return unreachable(c, err)
-	}
-	if asJSON {
-		enc := json.NewEncoder(e.stdout)
-		enc.SetIndent("", "  ")
-		err = enc.Encode(map[string]any{"singletons": infos})
-	} else {
-		err = printSingletons(e.stdout, infos, time.Now())
-	}
-	return cmp.Or(err, missing)
-}
-
-func printSingletons(w io.Writer, infos []etcdlock.Info, now time.Time) error {
-	var rows plain.Rows
-	rows.Add("NAME", "HOLDER", "TOKEN", "SINCE", "WAITING", "NOTE")
-	for _, i := range infos {
-		var waiting []string
-		for _, c := range i.Waiting {
-			waiting = append(waiting, c.Name)
-		}
-		since := "-"
-		if !i.Since.IsZero() {
-			since = now.Sub(i.Since).Truncate(time.Second).String()
-		}
-		rows.Add(i.Name, dash(i.Holder), i.Token, since, dash(strings.Join(waiting, ",")), dash(singletonNote(i, now)))
-	}
-	return plain.Table(w, rows)
+		return nil
+	})
 }
 
 // dash returns others' text as one line, or "-" if there is none.
 func dash(s string) string { return cmp.Or(plain.Text(s), "-") }
 
-func singletonNote(i etcdlock.Info, now time.Time) string {
-	var notes []string
-	if i.Unreadable != "" {
-		notes = append(notes, "its record cannot be read: "+i.Unreadable)
-	}
-	if i.Paused {
-		notes = append(notes, "paused")
-	}
-	if i.MoveTo != "" {
-		notes = append(notes, "moving to "+i.MoveTo)
-	}
-	if age := now.Sub(i.Renewed); i.Holder != "" && age > i.TTL {
-		notes = append(notes, fmt.Sprintf("not renewed for %v", age.Truncate(time.Second)))
-	}
-	if i.Holder == "" && i.Last != "" {
-		note := "last held by " + i.Last
-		if i.Ended != "" && (i.Ended != "paused" || !i.Paused) {
-			note += ", " + i.Ended
-		}
-		notes = append(notes, note)
-	}
-	return strings.Join(notes, "; ")
-}
-
-var errNoSingleton = errors.New("no singleton of this name")
-
-// getSingleton returns an error if there is no singleton with this name.
-func getSingleton(ctx context.Context, c *cli.Context, client *etcdlock.Client, name string, stale bool) (etcdlock.Info, error) {
-	if _, err := etcdlock.Prefix(name); err != nil {
-		return etcdlock.Info{}, exitcode.Errorf(exitcode.Usage, "%w", err)
-	}
-	info, err := etcdlock.Get(ctx, client, name, stale)
-	if err != nil {
-		return info, unreachable(c, err)
-	}
-	if info.Name == "" {
-		return info, exitcode.Errorf(exitcode.Failed, "%q: %w", name, errNoSingleton).WithHint("%s", again(c, "ls"))
-	}
-	return info, nil
-}
-
-// withSingleton does what move, pause and resume have in common.
-func withSingleton(c *cli.Context, f func(ctx context.Context, client *etcdlock.Client, lock *etcdlock.Lock, info etcdlock.Info) error) error {
-	if c.NArg() != 1 {
-		return exitcode.Errorf(exitcode.Usage, "%s takes one name, but got %d arguments", c.Command.Name, c.NArg()).WithHint("%s", again(c, "ls"))
-	}
-	client, err := singletonClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-	defer cancel()
-	info, err := getSingleton(ctx, c, client, c.Args().First(), false)
-	if err != nil {
-		return err
-	}
-	if err := etcdlock.Usable(info.Name); err != nil {
-		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", again(c, "rm", info.Name))
-	}
-	lock, err := client.Lock(info.Name)
-	if err != nil {
-		return err
-	}
-	if info.Unreadable != "" {
-		prefix, _ := etcdlock.Prefix(info.Name) // cannot fail: Lock accepted the name
-		return exitcode.Errorf(exitcode.Failed, "%s: no podmaster can read its record: %s", info.Name, info.Unreadable).
-			WithHint("stop its podmasters, then: etcdctl del --prefix %s", plain.Word(prefix))
-	}
-	return f(ctx, client, lock, info)
-}
-
 // by is who gave an order, for those who read it later.
 func by() string {
-	who := person(os.Getenv)
+	who := event.Person(os.Getenv)
 	host, err := os.Hostname()
 	if err != nil {
 		return who
 	}
 	return who + " on " + host
-}
-
-func singletonMove(c *cli.Context, e *env) error {
-	return withSingleton(c, func(ctx context.Context, client *etcdlock.Client, lock *etcdlock.Lock, info etcdlock.Info) error {
-		if info.Paused {
-			return refusePaused(c, info.Name)
-		}
-		to, err := moveTarget(c, info, c.String("to"))
-		if err != nil || to == info.Holder {
-			if err == nil {
-				fmt.Fprintf(e.stderr, "%s already holds %s\n", to, info.Name)
-			}
-			return err
-		}
-		if c.Bool("dry-run") {
-			fmt.Fprintf(e.stdout, "would move %s from %s to %s\n", info.Name, dash(info.Holder), plain.Text(to))
-			return nil
-		}
-		start := time.Now()
-		switch err := lock.Move(ctx, to, by()); {
-		case errors.Is(err, etcdlock.ErrPaused):
-			return refusePaused(c, info.Name)
-		case err != nil:
-			return unreachable(c, err)
-		}
-		now, ok := awaitSingleton(ctx, client, info.Name, func(i etcdlock.Info) bool { return i.Holder == to && i.Token > info.Token })
-		if !ok {
-			return exitcode.Errorf(exitcode.TimedOut, "%s did not move to %s within %v: the holder is %s, token %d. The move stays pending until it completes or you cancel it",
-				info.Name, to, c.Duration("timeout"), cmp.Or(plain.Text(now.Holder), "nobody"), now.Token).WithHint("%s", again(c, "resume", info.Name))
-		}
-		fmt.Fprintf(e.stdout, "%s is held by %s, token %d, after %v\n", info.Name, plain.Text(to), now.Token, time.Since(start).Round(time.Millisecond))
-		return nil
-	})
-}
-
-// refusePaused refuses a move that would end a pause, for which there may be a reason.
-func refusePaused(c *cli.Context, name string) error {
-	return exitcode.Errorf(exitcode.Refused, "%s is paused: a move would start it again", name).WithHint("%s", again(c, "resume", name))
-}
-
-// moveTarget checks the candidate that the user named, or picks the first in line.
-func moveTarget(c *cli.Context, info etcdlock.Info, to string) (string, error) {
-	var names []string
-	for _, cand := range info.Waiting {
-		names = append(names, cand.Name)
-		if cand.Name == to {
-			return to, nil
-		}
-	}
-	switch {
-	case to == info.Holder && to != "":
-		return to, nil
-	case len(names) == 0:
-		return "", exitcode.Errorf(exitcode.Refused, "%s has no other candidate, so a move would only stop it; first start a podmaster with --key %s elsewhere", info.Name, info.Name).
-			WithHint("%s", again(c, "ls", info.Name))
-	case to != "":
-		return "", exitcode.Errorf(exitcode.Refused, "%q is not a candidate for %s, only %s: the move would only stop it", to, info.Name, plain.Text(strings.Join(names, ", "))).
-			WithHint("%s", again(c, "move", info.Name, "--to", names[0]))
-	default:
-		return names[0], nil
-	}
-}
-
-func singletonPause(c *cli.Context, e *env) error {
-	return withSingleton(c, func(ctx context.Context, client *etcdlock.Client, lock *etcdlock.Lock, info etcdlock.Info) error {
-		if c.Bool("dry-run") {
-			fmt.Fprintf(e.stdout, "would stop %s on %s and keep it off\n", info.Name, dash(info.Holder))
-			return nil
-		}
-		if !c.Bool("yes") {
-			ok, err := confirm(e, fmt.Sprintf("Stop %s everywhere until `hactl singleton resume %s`?", info.Name, info.Name))
-			if err != nil || !ok {
-				return err
-			}
-		}
-		if err := lock.Pause(ctx, by()); err != nil {
-			return unreachable(c, err)
-		}
-		var watch holderWatch
-		now, ok := awaitSingleton(ctx, client, info.Name, func(i etcdlock.Info) bool {
-			return i.Paused && (i.Holder == "" || watch.see(i, lease.Boottime{}.Now()) == dead)
-		})
-		switch {
-		case !ok:
-			return exitcode.Errorf(exitcode.TimedOut, "the pause of %s is set, but %s still held it after %v, token %d",
-				info.Name, dash(now.Holder), c.Duration("timeout"), now.Token).WithHint("%s", again(c, "ls", info.Name))
-		case now.Holder != "":
-			fmt.Fprintf(e.stdout, "%s is paused; its last holder %s has shown no sign of life for %v\n", info.Name, plain.Text(now.Holder), watch.silence.Round(time.Second))
-		default:
-			fmt.Fprintf(e.stdout, "%s is paused\n", info.Name)
-		}
-		return nil
-	})
-}
-
-func singletonResume(c *cli.Context, e *env) error {
-	return withSingleton(c, func(ctx context.Context, client *etcdlock.Client, lock *etcdlock.Lock, info etcdlock.Info) error {
-		if !info.Paused && info.MoveTo == "" {
-			fmt.Fprintf(e.stderr, "%s is not paused\n", info.Name)
-			return nil
-		}
-		if c.Bool("dry-run") {
-			fmt.Fprintf(e.stdout, "would let %s run again\n", info.Name)
-			return nil
-		}
-		if err := lock.Unpause(ctx); err != nil {
-			return unreachable(c, err)
-		}
-		if len(info.Waiting) == 0 && info.Holder == "" {
-			fmt.Fprintf(e.stdout, "%s is no longer paused, but has no candidate to run it\n", info.Name)
-			return nil
-		}
-		var watch holderWatch
-		watch.see(info, lease.Boottime{}.Now())
-		state := unknown
-		now, ok := awaitSingleton(ctx, client, info.Name, func(i etcdlock.Info) bool {
-			state = watch.see(i, lease.Boottime{}.Now())
-			return state == alive || state == dead && len(i.Waiting) == 0
-		})
-		switch {
-		case !ok:
-			return exitcode.Errorf(exitcode.TimedOut, "%s is no longer paused, but no candidate took it within %v",
-				info.Name, c.Duration("timeout")).WithHint("%s", again(c, "ls", info.Name))
-		case state == dead:
-			fmt.Fprintf(e.stdout, "%s is no longer paused, but has no candidate to run it; its last holder %s has shown no sign of life for %v\n",
-				info.Name, plain.Text(now.Holder), watch.silence.Round(time.Second))
-		default:
-			fmt.Fprintf(e.stdout, "%s is held by %s, token %d\n", info.Name, plain.Text(now.Holder), now.Token)
-		}
-		return nil
-	})
-}
-
-// holderState is what is known about a singleton's holder.
-type holderState int
-
-const (
-	unknown holderState = iota // there is no holder, or it was not watched long enough
-	alive                      // it renewed or took the lock while we watched
-	dead                       // it did neither for longer than a term lasts
-)
-
-// holderWatch watches a holder for signs of life. The record of a dead holder does not change until a
-// candidate takes over, and its times are from another machine's clock.
-type holderWatch struct {
-	token, beat int64
-	at          time.Duration // when these were first seen, by our own clock
-	silence     time.Duration // how long they have not changed
-	seen        bool
-}
-
-// see records what was read at the time now.
-func (v *holderWatch) see(i etcdlock.Info, now time.Duration) holderState {
-	moved := v.seen && (i.Token != v.token || i.Beat != v.beat)
-	if !v.seen || moved {
-		v.token, v.beat, v.at, v.seen = i.Token, i.Beat, now, true
-	}
-	v.silence = now - v.at
-	switch {
-	case i.Holder == "":
-		return unknown
-	case moved:
-		return alive
-	case v.silence > i.TTL+i.TTL/10+i.Delay+500*time.Millisecond: // clocks differ in speed, by at most 1 % unless --max-skew says otherwise
-		return dead
-	}
-	return unknown
-}
-
-// awaitSingleton asks until good returns true, or until ctx ends (false).
-func awaitSingleton(ctx context.Context, client *etcdlock.Client, name string, good func(etcdlock.Info) bool) (etcdlock.Info, bool) {
-	var last etcdlock.Info
-	for {
-		info, err := etcdlock.Get(ctx, client, name, false)
-		if err == nil {
-			if last = info; good(info) {
-				return info, true
-			}
-		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
-			return last, false
-		}
-	}
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -12,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -75,9 +73,11 @@ func statusCommand(e *env) *cli.Command {
 			if opts.layout = layoutOf(c); onlyWorker(opts.layout) {
 				return workerStatus(c.Context, e, opts)
 			}
-			if opts.cluster, err = config.Load(opts.layout); err != nil {
+			at, err := statusOptionsAt(c, e)
+			if err != nil {
 				return err
 			}
+			opts.cluster, opts.layout, opts.frontDoor = at.cluster, at.layout, at.frontDoor
 			if door := c.String("front-door"); door != "" {
 				if _, _, err := net.SplitHostPort(door); err != nil {
 					return exitcode.Errorf(exitcode.Usage, "--front-door %q: want host:port", door)
@@ -101,26 +101,39 @@ func statusOptionsOf(c *cli.Context) (statusOptions, error) {
 	return o, nil
 }
 
-// collector returns a collector that asks every part of the cluster.
-func (o statusOptions) collector() (*collect.Collector, error) {
-	if o.locals == nil {
-		o.locals = collect.Locals(o.cluster, o.layout)
+// view returns the cluster that o selects.
+func (o statusOptions) view() observe.Cluster {
+	v := observe.Cluster{
+		Config: o.cluster, Layout: o.layout, Locals: o.locals, Endpoint: o.frontDoor, Dev: o.dev, DevDir: o.devDir,
+		Processes: func(ctx context.Context, l layout.Layout) ([]status.Process, error) {
+			m, err := localManager(l, o.cluster)
+			if err != nil {
+				return nil, err
+			}
+			defer m.Close()
+			return collect.Processes(m)(ctx)
+		},
 	}
-	var paused func(context.Context, layout.Layout) []string
 	if o.dev {
-		paused = dev.Paused
+		v.Paused = dev.Paused
 	}
-	col, err := collect.New(collect.Config{
-		Cluster: o.cluster, Layout: o.layout, Locals: o.locals, FrontDoor: o.frontDoor, Dev: o.dev, DevDir: o.devDir,
-		Node:   api.AskAgent(o.layout, o.cluster),
-		Socket: api.AskSocket,
-		Local:  localSources(o.cluster),
-		Paused: paused,
-	})
-	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "%w", err)
+	return v
+}
+
+func (o statusOptions) collector() (*collect.Collector, error) { return o.view().Collector() }
+
+// statusOptionsAt selects whom to ask: this master's cluster, that of --root, or the dev cluster
+// that was found.
+func statusOptionsAt(c *cli.Context, e *env) (statusOptions, error) {
+	o := statusOptions{layout: layoutOf(c)}
+	if f, _ := devFolder(o.layout); e.foundDev && f != nil {
+		return devStatusOptions(e, f)
 	}
-	return col, nil
+	err := mastersOnly(o.layout, "run it on a master; a dashboard also runs here: hactl dashboard --help")
+	if err == nil {
+		o.cluster, err = config.Load(o.layout)
+	}
+	return o, err
 }
 
 // runStatus prints the cluster's report, once or repeatedly. The error carries the exit code:
@@ -131,7 +144,7 @@ func runStatus(ctx context.Context, e *env, o statusOptions) error {
 		return err
 	}
 	if o.watch {
-		return watchStatus(ctx, e, o, col.Report)
+		return status.Watch{Format: o.output, Every: o.every, Terminal: isTerminal(e)}.Run(ctx, e.stdout, col.Report)
 	}
 	r := col.Report(ctx)
 	if err := ctx.Err(); err != nil {
@@ -165,75 +178,7 @@ type errQuiet struct{}
 
 func (errQuiet) Error() string { return "" }
 
-// watchStatus shows one report after another until ctx ends. It redraws a terminal; elsewhere it
-// prints a report for every change.
-func watchStatus(ctx context.Context, e *env, o statusOptions, report func(context.Context) *status.Report) error {
-	every := o.every
-	if every <= 0 {
-		every = time.Second
-	}
-	redraw := isTerminal(e) && (o.output == status.FormatTable || o.output == status.FormatWide)
-	var last *status.Report
-	for {
-		r := report(ctx)
-		if ctx.Err() != nil {
-			return nil // users stop watching with Ctrl-C
-		}
-		var err error
-		switch {
-		case redraw:
-			// Move to the upper left and clear the screen; the scroll-back stays.
-			_, _ = fmt.Fprint(e.stdout, "\x1b[H\x1b[2J")
-			err = status.Render(e.stdout, r, o.output)
-		case last == nil || !status.Same(last, r):
-			err = printChange(e, o, r, last == nil)
-			last = r
-		}
-		if err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(every):
-		}
-	}
-}
-
-// printChange writes one report of a stream: JSON on one line, YAML as one document, a table
-// below its time.
-func printChange(e *env, o statusOptions, r *status.Report, first bool) error {
-	switch o.output {
-	case status.FormatJSON:
-		return json.NewEncoder(e.stdout).Encode(r)
-	case status.FormatYAML:
-		_, _ = fmt.Fprintln(e.stdout, "---")
-	default:
-		if !first {
-			_, _ = fmt.Fprintln(e.stdout)
-		}
-		_, _ = fmt.Fprintln(e.stdout, r.Time.Format(time.RFC3339))
-	}
-	return status.Render(e.stdout, r, o.output)
-}
-
 func isTerminal(e *env) bool {
 	f, ok := e.stdout.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
-}
-
-// localSources reads the state of a master on this machine without its agent.
-func localSources(cl *config.Cluster) func(layout.Layout) collect.Sources {
-	return func(l layout.Layout) collect.Sources {
-		sources := collect.Local{Layout: l}.Sources()
-		sources.Processes = func(ctx context.Context) ([]status.Process, error) {
-			m, err := localManager(l, cl)
-			if err != nil {
-				return nil, err
-			}
-			defer m.Close()
-			return collect.Processes(m)(ctx)
-		}
-		return sources
-	}
 }

@@ -8,12 +8,9 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -178,77 +175,6 @@ func TestStatusInterrupted(t *testing.T) {
 	}
 	if out, err := run(ctx, "status", "--root", l.Root, "--watch"); err != nil || out != "" {
 		t.Errorf("--watch: %v, printed %q", err, out)
-	}
-}
-
-// watch runs watchStatus with the given reports, and stops it after the last one.
-func watch(t *testing.T, output string, reports ...*status.Report) string {
-	t.Helper()
-	var out bytes.Buffer
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	n := 0
-	next := func(context.Context) *status.Report {
-		if n == len(reports) {
-			cancel()
-			return &status.Report{}
-		}
-		n++
-		status.Judge(reports[n-1])
-		return reports[n-1]
-	}
-	if err := watchStatus(ctx, &env{stdout: &out}, statusOptions{output: output}, next); err != nil {
-		t.Fatal(err)
-	}
-	return out.String()
-}
-
-func TestWatchPrintsChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		at := func(s int, leader string) *status.Report {
-			return &status.Report{Cluster: "prod", Time: time.Date(2026, 11, 22, 15, 0, s, 0, time.UTC), Etcd: status.Etcd{Leader: leader}}
-		}
-		stream := []*status.Report{at(0, "m1"), at(1, "m1"), at(2, "m1"), at(3, "m2"), at(4, "m2"), at(5, "m1")}
-
-		began := time.Now()
-		table := watch(t, status.FormatTable, stream...)
-		if took := time.Since(began); took != 6*time.Second {
-			t.Errorf("six reports and their pauses took %v", took) // the clock of the synctest bubble
-		}
-		for _, when := range []string{"15:00:00", "15:00:03", "15:00:05"} {
-			if strings.Count(table, when) != 1 {
-				t.Errorf("the report of %s is not there once:\n%s", when, table)
-			}
-		}
-		if n := strings.Count(table, "prod is"); n != 3 {
-			t.Errorf("%d reports, want 3:\n%s", n, table)
-		}
-
-		lines := strings.Split(strings.TrimSpace(watch(t, status.FormatJSON, stream...)), "\n")
-		if len(lines) != 3 {
-			t.Fatalf("%d lines of JSON, want 3", len(lines))
-		}
-		for _, line := range lines {
-			var r status.Report
-			if err := json.Unmarshal([]byte(line), &r); err != nil {
-				t.Errorf("%v in %s", err, line)
-			}
-		}
-		if docs := strings.Count("\n"+watch(t, status.FormatYAML, stream...), "\n---\n"); docs != 3 {
-			t.Errorf("%d documents of YAML, want 3", docs)
-		}
-	})
-}
-
-func TestWatchEndsWhenItCannotWrite(t *testing.T) {
-	closed, err := os.Create(filepath.Join(t.TempDir(), "x"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = closed.Close()
-	err = watchStatus(t.Context(), &env{stdout: closed}, statusOptions{output: "yaml"}, func(context.Context) *status.Report { return &status.Report{} })
-	if !errors.Is(err, os.ErrClosed) {
-		t.Errorf("%v", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -118,7 +119,7 @@ func TestWatchdogCommands(t *testing.T) {
 	}
 
 	// Every command is recorded as an event.
-	var events eventReport
+	var events observe.EventReport
 	if err := json.Unmarshal([]byte(hactl("events", root, "-o", "json")), &events); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,91 @@
+package access
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// DashboardUser may only read the page that the masters' agents serve.
+const DashboardUser = "dashboard"
+
+// Kubeconfig returns the master's kubeconfig of user. server is the API's URL; empty: the control-plane
+// endpoint, or else the master's own load balancer.
+func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byte, error) {
+	if server == "" {
+		switch cluster, err := config.Load(l); {
+		case err == nil && cluster.FrontDoor.Host != "":
+			server = "https://" + cluster.FrontDoorAddress(config.Master{})
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return nil, err
+		}
+	}
+	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
+	if err != nil {
+		return nil, pki.WithHint(fmt.Errorf("read the kubeconfig: %w", err))
+	}
+	k.Server = cmp.Or(server, k.Server)
+	warnIfUnnamed(l, warnings, k)
+	return k.Marshal()
+}
+
+// warnIfUnnamed warns if the API servers' certificates do not name the host of k's server: clients
+// would refuse to connect. This master has one of these certificates.
+func warnIfUnnamed(l layout.Layout, warnings io.Writer, k pki.Kubeconfig) {
+	u, err := url.Parse(k.Server)
+	if err != nil {
+		return
+	}
+	file := filepath.Join(l.PKI(), "apiserver.crt")
+	err = pki.CheckName(file, u.Hostname())
+	var other x509.HostnameError
+	switch {
+	case err == nil:
+	case errors.As(err, &other):
+		fmt.Fprintf(warnings, "clients will refuse %s: the API servers' certificates do not name %s\n"+
+			"try: add it to frontDoor.sans in cluster.yaml on every master; the agents issue the certificates again\n", k.Server, u.Hostname())
+	default:
+		fmt.Fprintf(warnings, "whether clients will accept %s is not known: %v\n", k.Server, err)
+	}
+}
+
+// DashboardKubeconfig returns a file that names each master's agent, with a new certificate.
+func DashboardKubeconfig(l layout.Layout) ([]byte, error) {
+	cluster, err := config.Load(l)
+	if err != nil {
+		return nil, err
+	}
+	cert, key, ca, err := Reader(l, cluster, DashboardUser)
+	if err != nil {
+		return nil, pki.WithHint(err)
+	}
+	var all []pki.Kubeconfig
+	for _, m := range cluster.Masters {
+		all = append(all, pki.Kubeconfig{Cluster: m.Name, User: DashboardUser, Server: "https://" + cluster.AgentAddress(m), CA: ca, Cert: cert, Key: key})
+	}
+	return pki.MarshalKubeconfigs(all...)
+}
+
+// Reader issues a client certificate that may only read the agents' metrics and dashboard. ca is
+// the one that issued the agents' own certificates.
+func Reader(l layout.Layout, cluster *config.Cluster, name string) (cert, key, ca []byte, err error) {
+	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: cluster.Name})
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if cert, key, err = store.IssueReader(name); err != nil {
+		return nil, nil, nil, err
+	}
+	ca, err = os.ReadFile(filepath.Join(l.PKI(), "etcd", "ca.crt"))
+	return cert, key, ca, err
+}
