@@ -106,7 +106,7 @@ func (m *Member) Run(ctx context.Context) error {
 
 	err = m.run(ctx, plan)
 	for (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner)) && !errors.Is(err, ErrCloseTimeout) {
-		m.cfg.Logger.Info("etcd member starts again", "member", m.cfg.Name, "why", err)
+		m.cfg.Logger.Info("etcd member restarts", "member", m.cfg.Name, "why", err)
 		if plan, err = m.prepare(); err != nil {
 			return inUse(err, m.cfg.Name)
 		}
@@ -293,11 +293,11 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 		})
 	})
 	background.Go(func() { replaced <- m.guardHistory(ctx, func() bool { return e.Server.Leader() != 0 }) })
-	inVain := make(chan struct{})
+	stuck := make(chan struct{})
 	if !plan.restart && plan.intent.Action == etcddata.Join {
 		background.Go(func() {
-			if waitsInVain(ctx, e.Server.ReadyNotify(), func() bool { return hasName(e.Server) }) {
-				close(inVain)
+			if publishIsStuck(ctx, e.Server.ReadyNotify(), func() bool { return hasName(e.Server) }) {
+				close(stuck)
 			}
 		})
 	}
@@ -305,7 +305,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 		select {
 		case err := <-replaced:
 			return err
-		case <-inVain:
+		case <-stuck:
 			return errNameInSnapshot
 		case <-m.refusedLearner:
 			return errRefusedLearner

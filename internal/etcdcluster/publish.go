@@ -8,14 +8,14 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 )
 
-// A new member tells the cluster its name, and serves clients once it has applied that entry
-// (publishV3 in etcd's server.go). But if the leader has applied the entry first, and then sends
-// the new member a snapshot, the entry is only in there. etcd waits for it in vain, and tries again
-// after seven seconds. This always happens if the leader has nothing else to do. A restart tries
-// again at once.
+// The fault that this restart prevents: a member that joins a restored cluster hangs until etcd's publish timeout (TestANewMemberOfARestoredClusterDoesNotHang).
+//
+// A new member publishes its name, and serves once it has applied that entry (publishV3 in etcd's
+// server.go). If the leader applies the entry first and then sends a snapshot, the entry never
+// arrives on its own, and etcd waits seven seconds for it. A restart publishes again immediately.
 
-// errNameInSnapshot means that etcd would wait in vain.
-var errNameInSnapshot = errors.New("the member's name came with a snapshot")
+// errNameInSnapshot ends a server that waits for an entry which it already has.
+var errNameInSnapshot = errors.New("the publish entry arrived in a snapshot")
 
 const (
 	nameCheckEvery = 20 * time.Millisecond
@@ -26,9 +26,9 @@ const (
 	maxReopened = 1 << 30
 )
 
-// waitsInVain returns true as soon as the server waits in vain, and false when it is ready or ctx
+// publishIsStuck returns true as soon as the server has its name but is not ready, and false when it is ready or ctx
 // ends.
-func waitsInVain(ctx context.Context, ready <-chan struct{}, named func() bool) bool {
+func publishIsStuck(ctx context.Context, ready <-chan struct{}, named func() bool) bool {
 	tick := time.NewTicker(nameCheckEvery)
 	defer tick.Stop()
 	var since time.Time

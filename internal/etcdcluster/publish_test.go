@@ -1,12 +1,22 @@
 package etcdcluster
 
 import (
+	"log/slog"
+	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.etcd.io/etcd/server/v3/storage/datadir"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
-// etcd is ready right after it has applied its own name. If it is not, it waits in vain.
+// etcd is ready right after it has applied its own name. If it is not, it is stuck.
 func TestWaitsInVain(t *testing.T) {
 	const never = time.Hour
 	for _, c := range []struct {
@@ -22,7 +32,7 @@ func TestWaitsInVain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, ready := time.Now(), make(chan struct{})
 			time.AfterFunc(c.ready, func() { close(ready) })
-			got := waitsInVain(t.Context(), ready, func() bool { return time.Since(began) >= c.named })
+			got := publishIsStuck(t.Context(), ready, func() bool { return time.Since(began) >= c.named })
 			if got != c.want {
 				t.Errorf("%s: %v", c.what, got)
 			}
@@ -30,5 +40,35 @@ func TestWaitsInVain(t *testing.T) {
 				t.Errorf("%s: it was noticed only after %v", c.what, after)
 			}
 		})
+	}
+}
+
+// A restored cluster's log begins with a snapshot, so that is how a new member gets its data.
+func TestANewMemberOfARestoredClusterDoesNotHang(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 2)
+	first, next := ms[0], ms[1]
+	membertest.StartAll(ms[:1])
+	membertest.StopEach(first)
+	db, err := os.Open(datadir.ToBackendFileName(first.Cfg.DataDir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := etcdrestore.Restore(first.Cfg, etcdrestore.Source{Database: db, Cause: etcddata.Restoring}); err != nil {
+		t.Fatal(err)
+	}
+	membertest.StartEach(first)
+	if _, err := adminOf(ms[:1]).Replace(membertest.Within(t), next.Cfg); err != nil {
+		t.Fatal(err)
+	}
+	var log membertest.LockedBuffer
+	next.Cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	next.Cfg.Election = 50 * time.Second // etcd's timeout is twice this, which a slow machine does not reach
+	membertest.StartEach(next)
+	for line := range strings.Lines(log.String()) {
+		if strings.Contains(line, etcdlog.UnannouncedLine) && strings.Contains(line, "request timed out") {
+			t.Error(line)
+		}
 	}
 }

@@ -206,8 +206,8 @@ func TestAReturningMemberIsPatient(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if pause := at.Sub(last); pause < etcdlog.AnnouncePause {
-			t.Fatalf("it was refused, and tried again after %v", pause)
+		if pause := at.Sub(last); pause < etcdlog.UnannouncedEvery/2 {
+			t.Fatalf("it logged the same refusal again after %v", pause)
 		}
 		last = at
 	}

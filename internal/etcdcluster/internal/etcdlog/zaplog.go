@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,8 +19,25 @@ import (
 
 // zapCore passes etcd's log lines to a slog.Handler.
 type zapCore struct {
-	handler slog.Handler
-	on      Hooks
+	handler     slog.Handler
+	on          Hooks
+	unannounced *throttle // shared with the cores that With returns
+}
+
+// throttle lets one line through per UnannouncedEvery.
+type throttle struct {
+	mu   sync.Mutex
+	last time.Time
+}
+
+func (t *throttle) allows(at time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at.Sub(t.last) < UnannouncedEvery {
+		return false
+	}
+	t.last = at
+	return true
 }
 
 // Hooks are called for things that etcd tells only its log. Each may be nil.
@@ -45,12 +63,15 @@ func (c *zapCore) logs(l zapcore.Level) bool {
 
 // With returns a core that adds fields to every line.
 func (c *zapCore) With(fields []zapcore.Field) zapcore.Core {
-	return &zapCore{handler: c.handler.WithAttrs(attrs(fields)), on: c.on}
+	return &zapCore{handler: c.handler.WithAttrs(attrs(fields)), on: c.on, unannounced: c.unannounced}
 }
 
 // Check adds the core to the line's writers if the line is needed.
 func (c *zapCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.logs(e.Level) || e.Level == zapcore.PanicLevel || e.Message == ServerErrorLine || e.Message == RefusedChangeLine || e.Message == ReplayedAdditionLine || e.Message == UnannouncedLine {
+	if e.Message == UnannouncedLine && !c.unannounced.allows(e.Time) {
+		return ce
+	}
+	if c.logs(e.Level) || e.Level == zapcore.PanicLevel || e.Message == ServerErrorLine || e.Message == RefusedChangeLine || e.Message == ReplayedAdditionLine {
 		return ce.AddCore(e, c)
 	}
 	return ce
@@ -65,11 +86,11 @@ const (
 	RefusedChangeLine = "Validation on configuration change failed"
 	// ReplayedAdditionLine is its message for Hooks.ReplayedAddition.
 	ReplayedAdditionLine = "ignore already added member"
-	// UnannouncedLine is its message when it could not tell the others that it is there. While a member
-	// that has just started applies its log, etcd refuses that at once, and tries again without a pause:
-	// thousands of times in a moment, in which the processor has better things to do. So this line waits.
+	// UnannouncedLine is its message when it could not publish the member's name. While a restarted
+	// member applies its log, etcd refuses that and retries without a pause, thousands of times.
 	UnannouncedLine = "failed to publish local member to cluster through raft"
-	AnnouncePause   = 20 * time.Millisecond
+	// UnannouncedEvery is how often UnannouncedLine is logged at most.
+	UnannouncedEvery = time.Second
 )
 
 // Write passes one line on.
@@ -94,9 +115,6 @@ func (c *zapCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	}
 	if strings.HasPrefix(e.Message, ForgottenLine) && c.on.Forgotten != nil {
 		c.on.Forgotten()
-	}
-	if e.Message == UnannouncedLine {
-		time.Sleep(AnnouncePause)
 	}
 	if !c.logs(e.Level) {
 		return nil
@@ -143,7 +161,7 @@ func attrs(fields []zapcore.Field) []slog.Attr {
 
 // New returns a logger for etcd that writes to c.Logger.
 func New(c etcdconf.Config, on Hooks) *zap.Logger {
-	core := &zapCore{handler: c.Logger.Handler(), on: on}
+	core := &zapCore{handler: c.Logger.Handler(), on: on, unannounced: &throttle{}}
 	return zap.New(core, zap.WithFatalHook(fatalHook{c.Notify}))
 }
 

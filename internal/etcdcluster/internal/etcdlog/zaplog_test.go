@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
@@ -50,4 +51,25 @@ func TestOneLog(t *testing.T) {
 	if !strings.Contains(out.String(), "level=ERROR msg=bad") {
 		t.Errorf("got %q", &out)
 	}
+}
+
+// etcd's retries neither flood the log nor wait for it.
+func TestFailuresToPublishAreThrottled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		lg := New(etcdconf.Config{Logger: slog.New(slog.NewTextHandler(&out, nil))}, Hooks{})
+		for want := 1; want <= 2; want++ {
+			began := time.Now()
+			for range 1000 {
+				lg.With(zap.String("member", "m1")).Warn(UnannouncedLine)
+			}
+			if waited := time.Since(began); waited != 0 {
+				t.Errorf("logging has waited for %v", waited)
+			}
+			if got := strings.Count(out.String(), UnannouncedLine); got != want {
+				t.Fatalf("%d lines, want %d", got, want)
+			}
+			time.Sleep(UnannouncedEvery)
+		}
+	})
 }
