@@ -2,17 +2,13 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"time"
+	"strings"
 
-	"github.com/coreos/go-systemd/v22/daemon"
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -68,47 +64,21 @@ func etcdRun(c *cli.Context, e *env) error {
 	if err := takeEtcdTLS(c, &cfg); err != nil {
 		return err
 	}
-	if e.getenv("INVOCATION_ID") != "" { // under systemd
+	underSystemd := e.getenv("INVOCATION_ID") != ""
+	if underSystemd {
 		if err := startAgainWith(untoldTLS(c, &cfg)); err != nil {
 			log.Warn("the process list will not show the TLS files", "err", err)
 		}
 	}
+	l := layoutOf(c)
 	cfg.Logger = log
 	cfg.Generations = func(ctx context.Context) []etcddata.ReportedGeneration {
-		return api.Generations(ctx, cluster, layoutOf(c), cfg.Name)
+		return api.Generations(ctx, cluster, l, cfg.Name)
 	}
 	cfg.Histories = func(ctx context.Context, own etcddata.History) []etcddata.History {
-		return api.Histories(ctx, cluster, layoutOf(c), cfg.Name, own)
+		return api.Histories(ctx, cluster, l, cfg.Name, own)
 	}
-	cfg.Registerer = prometheus.DefaultRegisterer // served together with etcd's own metrics
-	cfg.Notify = func(state string) {
-		if _, err := daemon.SdNotify(false, state); err != nil {
-			log.Warn("the supervisor could not be notified", "state", state, "err", err)
-		}
-	}
-	if every, err := daemon.SdWatchdogEnabled(false); err != nil {
-		return fmt.Errorf("read the watchdog's settings: %w", err)
-	} else if every > 0 {
-		cfg.WatchdogEvery = every / 3 // so that one late notification does not kill the member
-	}
-	m, err := etcdcluster.New(cfg)
-	if err != nil {
-		return exitcode.Errorf(exitcode.Usage, "%w", err)
-	}
-	err = m.Run(c.Context)
-	if err != nil && e.getenv("INVOCATION_ID") != "" {
-		rest(c.Context)
-	}
-	return err
-}
-
-// restTime is how long a failed member waits before its process ends.
-const restTime = 2 * time.Second
-
-// rest slows down repeated failures: systemd's RestartSec is short, so that a killed member is
-// back at once. A member that is being stopped does not wait.
-func rest(ctx context.Context) {
-	sleep.For(ctx, restTime)
+	return etcdcluster.RunUnit(c.Context, cfg, underSystemd)
 }
 
 // etcdMaster reads the configuration and finds the master that --name means.
@@ -132,12 +102,9 @@ func etcdMaster(c *cli.Context) (*config.Cluster, etcdconf.Config, error) {
 }
 
 func etcdMasterNames(c *config.Cluster) string {
-	names := ""
-	for i, m := range c.Masters {
-		if i > 0 {
-			names += ", "
-		}
-		names += m.Name
+	var names []string
+	for _, m := range c.Masters {
+		names = append(names, m.Name)
 	}
-	return names
+	return strings.Join(names, ", ")
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // etcdAdminFlags are common to the commands that ask or change the members.
@@ -37,13 +37,16 @@ type etcdTool struct {
 	*etcdadmin.Admin
 	env     *env
 	cluster *config.Cluster
+	layout  layout.Layout
+	arg     string // the argument, if there is one
+	confirm func(question string) (bool, error)
 	json    bool // -o json
 	dryRun  bool
 }
 
 // etcdAction turns f into a command's action: it checks the number of arguments and --output,
 // applies --timeout, and adds exit codes and hints to errors.
-func etcdAction(e *env, args int, f func(context.Context, *cli.Context, etcdTool) error) cli.ActionFunc {
+func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() != args {
 			return exitcode.Errorf(exitcode.Usage, "got %d arguments, want %d", c.NArg(), args).WithHint("%s --help", c.Command.HelpName)
@@ -57,18 +60,18 @@ func etcdAction(e *env, args int, f func(context.Context, *cli.Context, etcdTool
 		if err != nil {
 			return err
 		}
-		files := etcdconf.ClientFiles(l)
-		tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+		tlsConfig, err := masterTLS(l)
 		if err != nil {
-			return exitcode.Errorf(exitcode.Failed, "read the certificate for etcd: %w", err).WithHint("is this a master? hactl cert ls")
+			return err
 		}
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
-		return hintsBelow(l.Root, etcdError(f(ctx, c, etcdTool{
+		return hintsBelow(l.Root, etcdError(f(ctx, etcdTool{
 			Admin: etcdadmin.New(etcdadmin.Config{
 				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
 			}),
-			env: e, cluster: cluster, json: asJSON, dryRun: c.Bool("dry-run"),
+			env: e, cluster: cluster, layout: l, arg: c.Args().First(), json: asJSON, dryRun: c.Bool("dry-run"),
+			confirm: confirmer(c, e, refuseUnattended),
 		})))
 	}
 }
@@ -99,19 +102,24 @@ func (t etcdTool) say(format string, args ...any) {
 	fmt.Fprintln(t.env.stderr, plain.Text(fmt.Sprintf(format, args...)))
 }
 
-// steps prints what will be done, and reports whether to continue.
-func (t etcdTool) steps(c *cli.Context, question string, steps []etcdadmin.Step) (bool, error) {
+// proceed prints the steps, and reports whether to take them: not in a dry run, and only after a yes
+// if there is a question.
+func (t etcdTool) proceed(question string, steps ...etcdadmin.Step) (bool, error) {
 	for _, s := range steps {
 		t.say("%s", s)
 	}
-	if t.dryRun {
-		t.say("dry run: nothing was changed")
-		return false, nil
-	}
-	if question == "" || c.Bool("yes") {
+	switch {
+	case t.dryRun:
+		return false, t.endDryRun()
+	case question == "":
 		return true, nil
 	}
-	return confirm(t.env, question)
+	return t.confirm(question)
+}
+
+func (t etcdTool) endDryRun() error {
+	_, err := fmt.Fprintln(t.env.stderr, "dry run: nothing was changed")
+	return err
 }
 
 func (t etcdTool) printJSON(v any) error {

@@ -64,7 +64,7 @@ type etcdMembersJSON struct {
 	Members []etcdadmin.MemberStatus `json:"members"`
 }
 
-func etcdMemberList(ctx context.Context, _ *cli.Context, t etcdTool) error {
+func etcdMemberList(ctx context.Context, t etcdTool) error {
 	ms, unreachable := t.Members(ctx)
 	slices.SortStableFunc(ms, func(a, b etcdadmin.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
 	out := etcdMembersJSON{Members: ms}
@@ -141,17 +141,17 @@ func etcdSize(n int64) string {
 	return etcdBytes(n)
 }
 
-func etcdMemberAdd(ctx context.Context, c *cli.Context, t etcdTool) error {
-	name := c.Args().First()
+func etcdMemberAdd(ctx context.Context, t etcdTool) error {
+	name := t.arg
 	m, err := etcdMasterNamed(t.cluster, name)
 	if err != nil {
 		return err
 	}
-	s := etcdadmin.Step{Kind: etcdadmin.AddLearner, Peer: etcddata.Peer{Name: m.Name, URL: m.EtcdPeerURL()}, Why: "it becomes a new member"}
-	if err := t.guard(ctx, s); err != nil {
+	s, err := t.PlanAdd(ctx, etcddata.Peer{Name: m.Name, URL: m.EtcdPeerURL()})
+	if err != nil {
 		return err
 	}
-	if on, err := t.steps(c, "", []etcdadmin.Step{s}); !on || err != nil {
+	if on, err := t.proceed("", s); !on || err != nil {
 		return err
 	}
 	added, err := t.Do(ctx, s)
@@ -171,41 +171,15 @@ func etcdMasterNamed(cluster *config.Cluster, name string) (config.Master, error
 	return m, nil
 }
 
-// guard asks whether the step is safe, before anything is printed or done.
-func (t etcdTool) guard(ctx context.Context, s etcdadmin.Step) error {
-	ms, err := t.Members(ctx)
+func etcdMemberPromote(ctx context.Context, t etcdTool) error {
+	s, err := t.PlanPromote(ctx, t.arg)
 	if err != nil {
 		return err
 	}
-	return etcdadmin.Guard(ms, s)
-}
-
-// stepFor makes a step for the member that ref names.
-func (t etcdTool) stepFor(ctx context.Context, kind etcdadmin.StepKind, ref, why string) (etcdadmin.Step, []etcdadmin.MemberStatus, error) {
-	ms, err := t.Members(ctx)
-	if err != nil {
-		return etcdadmin.Step{}, ms, err
-	}
-	m, err := etcdadmin.Find(ms, ref)
-	if err != nil {
-		return etcdadmin.Step{}, ms, err
-	}
-	s := etcdadmin.Step{Kind: kind, Peer: etcddata.Peer{Name: m.Name}, ID: m.IDText, Why: why}
-	if len(m.PeerURLs) > 0 {
-		s.Peer.URL = m.PeerURLs[0]
-	}
-	return s, ms, nil
-}
-
-func etcdMemberPromote(ctx context.Context, c *cli.Context, t etcdTool) error {
-	s, _, err := t.stepFor(ctx, etcdadmin.Promote, c.Args().First(), "it votes from now on")
-	if err != nil {
+	if on, err := t.proceed("", s); !on || err != nil {
 		return err
 	}
-	if on, err := t.steps(c, "", []etcdadmin.Step{s}); !on || err != nil {
-		return err
-	}
-	t.say("waiting until %s has caught up …", c.Args().First())
+	t.say("waiting until %s has caught up …", t.arg)
 	m, err := t.Do(ctx, s)
 	if err != nil {
 		return err
@@ -214,15 +188,12 @@ func etcdMemberPromote(ctx context.Context, c *cli.Context, t etcdTool) error {
 	return nil
 }
 
-func etcdMemberRemove(ctx context.Context, c *cli.Context, t etcdTool) error {
-	s, ms, err := t.stepFor(ctx, etcdadmin.Remove, c.Args().First(), "it leaves the cluster for good: its data cannot rejoin")
+func etcdMemberRemove(ctx context.Context, t etcdTool) error {
+	s, err := t.PlanRemove(ctx, t.arg)
 	if err != nil {
 		return err
 	}
-	if err := etcdadmin.Guard(ms, s); err != nil {
-		return err
-	}
-	if on, err := t.steps(c, fmt.Sprintf("Remove member %s (%s) at %s?", s.Peer.Name, s.ID, s.Peer.URL), []etcdadmin.Step{s}); !on || err != nil {
+	if on, err := t.proceed(fmt.Sprintf("Remove member %s (%s) at %s?", s.Peer.Name, s.ID, s.Peer.URL), s); !on || err != nil {
 		return err
 	}
 	if _, err := t.Do(ctx, s); err != nil {
@@ -232,12 +203,12 @@ func etcdMemberRemove(ctx context.Context, c *cli.Context, t etcdTool) error {
 	return nil
 }
 
-func etcdMemberReplace(ctx context.Context, c *cli.Context, t etcdTool) error {
-	name := c.Args().First()
+func etcdMemberReplace(ctx context.Context, t etcdTool) error {
+	name := t.arg
 	if _, err := etcdMasterNamed(t.cluster, name); err != nil {
 		return err
 	}
-	cfg, err := etcdconf.FromConfig(t.cluster, layoutOf(c), name)
+	cfg, err := etcdconf.FromConfig(t.cluster, t.layout, name)
 	if err != nil {
 		return err
 	}
@@ -248,13 +219,13 @@ func etcdMemberReplace(ctx context.Context, c *cli.Context, t etcdTool) error {
 	if plan.Aside != "" {
 		t.say("move %s to %s", cfg.DataDir, plan.Aside)
 	}
-	if on, err := t.steps(c, fmt.Sprintf("Make this machine a new member %s?", name), plan.Steps); !on || err != nil {
+	if on, err := t.proceed(fmt.Sprintf("Make this machine a new member %s?", name), plan.Steps...); !on || err != nil {
 		return err
 	}
 	if _, err := t.Replace(ctx, cfg); err != nil {
 		return err
 	}
-	start, l := "systemctl start hactl-etcd", layoutOf(c)
+	start, l := "systemctl start hactl-etcd", t.layout
 	if dev, dir := devMaster(l, t.env); dev != "" {
 		start = "hactl dev start " + name + dir
 	}

@@ -107,6 +107,8 @@ func TestEtcdCommands(t *testing.T) {
 	}
 
 	etcdtest.Raise(t, c.Client(), etcdserverpb.AlarmType_CORRUPT, 0)
+	_, errOut = run(0, "etcd", "alarm", "disarm", "--dry-run")
+	contains("disarm --dry-run", errOut, "would compare the members", "dry run")
 	out, _ = run(0, "etcd", "alarm", "list")
 	contains("an alarm that names no member", out, "CORRUPT", "hactl etcd alarm disarm")
 	run(0, "etcd", "alarm", "disarm")
@@ -141,6 +143,11 @@ func TestEtcdCommands(t *testing.T) {
 
 	_, errOut = run(0, "etcd", "move-leader", leader.Name)
 	contains("move-leader", errOut, leader.Name+" is the leader")
+	_, errOut = run(0, "etcd", "move-leader", "--dry-run")
+	contains("move-leader --dry-run", errOut, "would be the leader", "dry run")
+	if c.Leader() != leader {
+		t.Error("a dry run moved the leader")
+	}
 	run(0, "etcd", "move-leader")
 	if c.Leader() == leader {
 		t.Error("move-leader without a name moved nothing")
@@ -154,9 +161,13 @@ func TestEtcdCommands(t *testing.T) {
 	}
 	run(0, "etcd", "alarm", "disarm")
 	run(exitcode.Refused, "etcd", "alarm", "repair")
+	_, errOut = run(0, "etcd", "alarm", "repair", "--dry-run")
+	contains("repair --dry-run", errOut, "would compact", "m1 (", "dry run")
 	run(0, "etcd", "alarm", "repair", "--yes")
 
 	file := filepath.Join(t.TempDir(), "snapshot")
+	_, errOut = run(0, "etcd", "snapshot", "save", file, "--dry-run") // the real run would refuse if this made the file
+	contains("snapshot save --dry-run", errOut, "would save a snapshot", "dry run")
 	out, _ = run(0, "etcd", "snapshot", "save", file, "-o", "json")
 	var s etcdadmin.Snapshot
 	if err := json.Unmarshal([]byte(out), &s); err != nil || s.File != file || s.Revision == 0 {

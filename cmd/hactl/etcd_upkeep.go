@@ -17,15 +17,23 @@ func etcdSnapshotCommand(e *env) *cli.Command {
 		Usage: "save a snapshot of etcd's data",
 		Subcommands: []*cli.Command{{
 			Name: "save", Usage: "write a snapshot to a new file, and check it", ArgsUsage: "FILE",
-			Flags:  etcdAdminFlags(jsonFlag("table")),
+			Flags:  etcdAdminFlags(jsonFlag("table"), dryRunFlag()),
 			Action: etcdAction(e, 1, etcdSnapshotSave),
 		}},
 	}
 }
 
-func etcdSnapshotSave(ctx context.Context, c *cli.Context, t etcdTool) error {
+func etcdSnapshotSave(ctx context.Context, t etcdTool) error {
+	if t.dryRun {
+		m, err := t.PlanSave(ctx, t.arg)
+		if err != nil {
+			return err
+		}
+		t.say("would save a snapshot of %s (%s) to %s", m.Name, etcdBytes(m.DBSize), t.arg)
+		return t.endDryRun()
+	}
 	last := time.Now()
-	s, err := t.Save(ctx, c.Args().First(), func(done, total int64) {
+	s, err := t.Save(ctx, t.arg, func(done, total int64) {
 		if time.Since(last) > 2*time.Second {
 			last = time.Now()
 			t.say("%s of %s", etcdBytes(done), etcdBytes(total))
@@ -54,23 +62,22 @@ func etcdDefragCommand(e *env) *cli.Command {
 	}
 }
 
-func etcdDefrag(ctx context.Context, _ *cli.Context, t etcdTool) error {
-	ms, err := t.Members(ctx)
+func etcdDefrag(ctx context.Context, t etcdTool) error {
+	order, err := t.PlanDefrag(ctx)
 	if err != nil {
 		return err
 	}
-	order, err := etcdadmin.DefragOrder(ms)
-	if err != nil {
-		return err
-	}
-	for _, m := range order {
-		t.say("%s (%s): %s, of which %s are in use", m.Name, m.Role, etcdBytes(m.DBSize), etcdBytes(m.DBInUse))
-	}
+	t.saySizes(order)
 	if t.dryRun {
-		t.say("dry run: nothing was changed")
-		return nil
+		return t.endDryRun()
 	}
 	return t.Defrag(ctx, t.sayDefragmented)
+}
+
+func (t etcdTool) saySizes(ms []etcdadmin.MemberStatus) {
+	for _, m := range ms {
+		t.say("%s (%s): %s, of which %s are in use", m.Name, m.Role, etcdBytes(m.DBSize), etcdBytes(m.DBInUse))
+	}
 }
 
 func (t etcdTool) sayDefragmented(d etcdadmin.Defragmented) {
@@ -92,18 +99,26 @@ func etcdMoveLeaderCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "move-leader", Usage: "move leadership to another member", ArgsUsage: "[NAME|ID]",
 		Description: "Without an argument: to the follower that lags least.",
-		Flags:       etcdAdminFlags(),
-		Action: func(c *cli.Context) error {
-			return etcdAction(e, min(c.NArg(), 1), func(ctx context.Context, c *cli.Context, t etcdTool) error {
-				m, err := t.MoveLeader(ctx, c.Args().First())
-				if err != nil {
-					return err
-				}
-				t.say("%s is the leader", m.Name)
-				return nil
-			})(c)
-		},
+		Flags:       etcdAdminFlags(dryRunFlag()),
+		Action:      func(c *cli.Context) error { return etcdAction(e, min(c.NArg(), 1), etcdMoveLeader)(c) },
 	}
+}
+
+func etcdMoveLeader(ctx context.Context, t etcdTool) error {
+	if t.dryRun {
+		from, to, err := t.PlanMoveLeader(ctx, t.arg)
+		if err != nil {
+			return err
+		}
+		t.say("%s would be the leader; now it is %s", to.Name, from.Name)
+		return t.endDryRun()
+	}
+	m, err := t.MoveLeader(ctx, t.arg)
+	if err != nil {
+		return err
+	}
+	t.say("%s is the leader", m.Name)
+	return nil
 }
 
 func etcdAlarmCommand(e *env) *cli.Command {
@@ -116,36 +131,20 @@ func etcdAlarmCommand(e *env) *cli.Command {
 				Action: etcdAction(e, 0, etcdAlarmList),
 			},
 			{
-				Name: "disarm", Usage: "clear the alarms whose cause is gone", Flags: etcdAdminFlags(),
+				Name: "disarm", Usage: "clear the alarms whose cause is gone", Flags: etcdAdminFlags(dryRunFlag()),
 				Description: "With CORRUPT it first compares the members' data, and makes the alarm name those that differ from a majority.\n" +
 					"Refused (exit code 3) while a database is nearly full or damaged.",
-				Action: etcdAction(e, 0, func(ctx context.Context, _ *cli.Context, t etcdTool) error {
-					if err := t.Disarm(ctx); err != nil {
-						return err
-					}
-					t.say("no alarms are left")
-					return nil
-				}),
+				Action: etcdAction(e, 0, etcdAlarmDisarm),
 			},
 			{
-				Name: "repair", Usage: "clear NOSPACE: compact all history, defragment every member, disarm", Flags: etcdDefragFlags(yesFlag()),
-				Action: etcdAction(e, 0, func(ctx context.Context, c *cli.Context, t etcdTool) error {
-					question := "Compact all history and defragment every member, one by one? Clients that watch old revisions have to list again."
-					if on, err := t.steps(c, question, nil); !on || err != nil {
-						return err
-					}
-					if err := t.RepairSpace(ctx, t.sayDefragmented); err != nil {
-						return err
-					}
-					t.say("no alarms are left")
-					return t.sayDown(ctx)
-				}),
+				Name: "repair", Usage: "clear NOSPACE: compact all history, defragment every member, disarm", Flags: etcdDefragFlags(dryRunFlag(), yesFlag()),
+				Action: etcdAction(e, 0, etcdAlarmRepair),
 			},
 		},
 	}
 }
 
-func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
+func etcdAlarmList(ctx context.Context, t etcdTool) error {
 	ms, err := t.Members(ctx)
 	if err != nil {
 		return err
@@ -172,4 +171,46 @@ func etcdAlarmList(ctx context.Context, _ *cli.Context, t etcdTool) error {
 		rows.Add(etcdOrDash(a.Member), a.ID, a.Kind, next)
 	}
 	return plain.Table(t.env.stdout, rows)
+}
+
+func etcdAlarmDisarm(ctx context.Context, t etcdTool) error {
+	if t.dryRun {
+		alarms, err := t.PlanDisarm(ctx)
+		if err != nil {
+			return err
+		}
+		for _, a := range alarms {
+			if a.Kind == etcdadmin.Corrupt {
+				t.say("would compare the members, and clear %s of %s unless one differs", a.Kind, a.Cause())
+			} else {
+				t.say("would clear %s of %s", a.Kind, a.Cause())
+			}
+		}
+		return t.endDryRun()
+	}
+	if err := t.Disarm(ctx); err != nil {
+		return err
+	}
+	t.say("no alarms are left")
+	return nil
+}
+
+func etcdAlarmRepair(ctx context.Context, t etcdTool) error {
+	if t.dryRun {
+		order, err := t.PlanRepairSpace(ctx)
+		if err != nil {
+			return err
+		}
+		t.say("would compact all history, defragment these members, and clear the alarms:")
+		t.saySizes(order)
+		return t.endDryRun()
+	}
+	if yes, err := t.confirm("Compact all history and defragment every member, one by one? Clients that watch old revisions have to list again."); !yes || err != nil {
+		return err
+	}
+	if err := t.RepairSpace(ctx, t.sayDefragmented); err != nil {
+		return err
+	}
+	t.say("no alarms are left")
+	return t.sayDown(ctx)
 }

@@ -29,7 +29,7 @@ type etcdUsageJSON struct {
 	Kinds  []etcdadmin.Usage `json:"kinds"` // largest first
 }
 
-func etcdUsage(ctx context.Context, _ *cli.Context, t etcdTool) error {
+func etcdUsage(ctx context.Context, t etcdTool) error {
 	m, _, err := t.SnapshotSource(ctx)
 	if err != nil {
 		return err

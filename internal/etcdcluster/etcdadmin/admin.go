@@ -254,15 +254,7 @@ func (a *Admin) take(ctx context.Context, ms []MemberStatus, s Step) error {
 // voter if to is empty. It returns the new leader, or a *RefusedError if that member cannot
 // lead.
 func (a *Admin) MoveLeader(ctx context.Context, to string) (MemberStatus, error) {
-	ms, err := a.Members(ctx)
-	if err != nil {
-		return MemberStatus{}, err
-	}
-	lead, err := leader(ms)
-	if err != nil {
-		return MemberStatus{}, fmt.Errorf("move the leader: %w", err)
-	}
-	target, err := successor(ms, to)
+	lead, target, err := a.PlanMoveLeader(ctx, to)
 	if err != nil {
 		return MemberStatus{}, err
 	}

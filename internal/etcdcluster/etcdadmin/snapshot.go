@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,14 +46,7 @@ const SnapshotTimeout = 30 * time.Minute
 // progress, if not nil, is called with the number of bytes so far, and in total if that is
 // known. Save returns fs.ErrExist if file exists.
 func (a *Admin) Save(ctx context.Context, file string, progress func(done, total int64)) (Snapshot, error) {
-	if _, err := os.Lstat(file); err == nil {
-		return Snapshot{}, fmt.Errorf("save a snapshot: %s: %w", file, fs.ErrExist)
-	}
-	ms, err := a.Members(ctx)
-	if err != nil {
-		return Snapshot{}, err
-	}
-	m, err := snapshotSource(ms, a.ownID())
+	m, err := a.PlanSave(ctx, file)
 	if err != nil {
 		return Snapshot{}, err
 	}

@@ -94,11 +94,8 @@ func nameOf(m MemberStatus) string {
 // one, each only while all members are healthy, then moves the leadership and defragments the
 // old leader. It calls done after each member. It returns a *RefusedError as DefragOrder does.
 func (a *Admin) Defrag(ctx context.Context, done func(Defragmented)) error {
-	ms, err := a.Members(ctx)
+	ms, err := a.PlanDefrag(ctx)
 	if err != nil {
-		return err
-	}
-	if ms, err = DefragOrder(ms); err != nil {
 		return err
 	}
 	return a.defragAll(ctx, ms, done)
@@ -252,20 +249,27 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if ms = WithoutUnlisted(ms); HasAlarm(ms, Corrupt) {
 		return mayDisarm(ms)
 	}
-	if healthy, all := Voters(ms); !Quorum(ms) {
-		return &RefusedError{
-			Step: Step{Kind: "repair", Peer: etcddata.Peer{Name: "the cluster"}}, Safe: "bring members back until a quorum is there",
-			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all)),
-		}
+	if ms, err = repairable(ms); err != nil {
+		return err
 	}
 	if _, err := a.Compact(ctx); err != nil {
 		return err
 	}
-	ms = slices.DeleteFunc(ms, func(m MemberStatus) bool { return !m.Healthy() })
 	if err := a.defragAll(ctx, ms, done); err != nil {
 		return err
 	}
 	return a.Disarm(ctx)
+}
+
+// repairable returns the healthy members, or a *RefusedError if they are no quorum.
+func repairable(ms []MemberStatus) ([]MemberStatus, error) {
+	if healthy, all := Voters(ms); !Quorum(ms) {
+		return nil, &RefusedError{
+			Step: Step{Kind: "repair", Peer: etcddata.Peer{Name: "the cluster"}}, Safe: "bring members back until a quorum is there",
+			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all)),
+		}
+	}
+	return slices.DeleteFunc(ms, func(m MemberStatus) bool { return !m.Healthy() }), nil
 }
 
 // Compact drops all history, and returns the revision before which there is none. Watches from

@@ -64,12 +64,14 @@ type LockedBuffer struct {
 	b  bytes.Buffer
 }
 
+// Write appends p.
 func (b *LockedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.b.Write(p)
 }
 
+// String returns all that was written.
 func (b *LockedBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,6 +151,7 @@ func (p *Process) Wait() int {
 // Log returns what the process has printed.
 func (p *Process) Log() string { return p.out.String() }
 
+// LimitFileSize limits the size of the files that a process writes, like a full disk.
 func LimitFileSize(pid int, limit syscall.Rlimit) error {
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_PRLIMIT64, uintptr(pid), uintptr(syscall.RLIMIT_FSIZE), uintptr(unsafe.Pointer(&limit)), 0, 0, 0)
 	if errno != 0 {
