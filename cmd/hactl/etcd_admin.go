@@ -128,7 +128,7 @@ func (t etcdTool) printJSON(v any) error {
 	return enc.Encode(v)
 }
 
-// etcdBytes formats a size for people: 8.0 GiB.
+// etcdBytes formats a size for display: 8.0 GiB.
 func etcdBytes(n int64) string {
 	const unit = 1024
 	if n < unit {

@@ -51,7 +51,7 @@ func etcdEnv(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if l.Root != "" { // the printed paths must work in every folder
+	if l.Root != "" { // the printed paths must work in every directory
 		if l.Root, err = filepath.Abs(l.Root); err != nil {
 			return err
 		}

@@ -40,13 +40,13 @@ func etcdMemberCommand(e *env) *cli.Command {
 				Action: etcdAction(e, 1, etcdMemberPromote),
 			},
 			{
-				Name: "remove", Aliases: []string{"rm"}, Usage: "remove a member from the cluster for good", ArgsUsage: "NAME|ID",
+				Name: "remove", Aliases: []string{"rm"}, Usage: "remove a member from the cluster permanently", ArgsUsage: "NAME|ID",
 				Description: "Refused (exit code 3) if the members that are left would have no quorum.",
 				Flags:       etcdAdminFlags(dryRunFlag(), yesFlag()),
 				Action:      etcdAction(e, 1, etcdMemberRemove),
 			},
 			{
-				Name: "replace", Usage: "make this machine a new member, if its data are lost or damaged", ArgsUsage: "MASTER",
+				Name: "replace", Usage: "make this machine a new member, if its data is lost or damaged", ArgsUsage: "MASTER",
 				Description: "Run it on the machine itself, with its member stopped. It moves the old data aside, removes the old member\n" +
 					"and adds a new one; the machine joins as that when its member is started. If the command is interrupted,\n" +
 					"run it again to continue. Refused (exit code 3) unless the other members have the same data.",
@@ -85,7 +85,7 @@ func etcdMemberList(ctx context.Context, t etcdTool) error {
 	}
 	if !out.Quorum && unreachable == nil {
 		well, voters := etcdadmin.Voters(ms)
-		t.say("no quorum: %d of %d voters answer and see a leader", well, voters)
+		t.say("no quorum: %d of %d voters respond and see a leader", well, voters)
 	}
 	return unreachable
 }

@@ -129,7 +129,7 @@ func TestEtcdCommands(t *testing.T) {
 	_, errOut = run(exitcode.Usage, "etcd", "member", "list", "-o", "yaml")
 	contains("a wrong output", errOut, "want table or json")
 	_, errOut = run(exitcode.Refused, "etcd", "member", "replace", "m2", "--yes")
-	contains("replace of one that runs", errOut, "it runs and answers")
+	contains("replace of one that runs", errOut, "it is running and reachable")
 
 	_, errOut = run(0, "etcd", "member", "remove", "m2", "--dry-run")
 	contains("remove --dry-run", errOut, "remove m2", "dry run: nothing was changed")
@@ -185,7 +185,7 @@ func TestEtcdCommands(t *testing.T) {
 	_, errOut = run(exitcode.Refused, "etcd", "member", "remove", other.Name, "--yes")
 	contains("remove of a well one", errOut, "would be healthy; a quorum is 2", "remove the members that are down first")
 	_, errOut = run(exitcode.Refused, "etcd", "defrag")
-	contains("defrag with one down", errOut, "does not answer")
+	contains("defrag with one down", errOut, "does not respond")
 	_, errOut = run(0, "etcd", "member", "remove", down.Name, "--yes")
 	contains("remove of the dead", errOut, "is no longer a member")
 
@@ -200,7 +200,7 @@ func TestEtcdCommands(t *testing.T) {
 	})
 	left.Kill()
 	_, errOut = run(exitcode.Unreachable, "etcd", "member", "list")
-	contains("with all down", errOut, "no etcd member answers", "hactl status")
+	contains("with all down", errOut, "no etcd member responds", "hactl status")
 }
 
 func TestEtcdRunRefuses(t *testing.T) {

@@ -55,8 +55,8 @@ func etcdDefragCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "defrag",
 		Usage: "return free space to the disks, one member at a time: followers first, the leader after it handed over",
-		Description: "Refused (exit code 3) while there is an alarm, a learner or a member that does not answer: while a member\n" +
-			"is defragmented, another one answers its clients.",
+		Description: "Refused (exit code 3) while there is an alarm, a learner or a member that does not respond: while a member\n" +
+			"is defragmented, another one serves its clients.",
 		Flags:  etcdDefragFlags(dryRunFlag()),
 		Action: etcdAction(e, 0, etcdDefrag),
 	}

@@ -68,7 +68,7 @@ func (m *Member) startAudit(ctx context.Context, s *etcdserver.EtcdServer, resta
 			err = m.compare(ctx, s)
 		}
 		if report(err) {
-			ticker := time.NewTicker(auditEvery + rand.N(auditEvery/20)) // not all members at once
+			ticker := time.NewTicker(auditEvery + rand.N(auditEvery/20)) // not all members simultaneously
 			defer ticker.Stop()
 			report(m.audit(ctx, s, ticker.C))
 		}

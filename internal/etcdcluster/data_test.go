@@ -19,7 +19,7 @@ import (
 func TestReadData(t *testing.T) {
 	t.Parallel()
 	if d, err := etcddata.ReadIdentity(filepath.Join(t.TempDir(), "none")); err != nil || d.WAL || d.DB {
-		t.Errorf("of no folder: %+v, %v", d, err)
+		t.Errorf("of no directory: %+v, %v", d, err)
 	}
 	m := membertest.NewMaster(t, "m1")
 	membertest.StartAll([]*membertest.Master{m})

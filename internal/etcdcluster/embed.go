@@ -77,10 +77,10 @@ func embedConfig(streams context.Context, c etcdconf.Config, plan startPlan, lg 
 	// HTTP has its own listener, so that the client port speaks only gRPC. On a shared port
 	// gRPC would run inside Go's HTTP/2 server, in which watches starve under load
 	// (etcd-io/etcd#15402). The HTTP listener has no authentication, and nobody needs it, so it
-	// is a socket in a folder that only this user can enter.
+	// is a socket in a directory that only this user can enter.
 	private := filepath.Join(c.StateDir, etcddata.PrivateDir)
 	if err := os.Mkdir(private, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("make a folder for the HTTP socket: %w", err)
+		return nil, fmt.Errorf("create a directory for the HTTP socket: %w", err)
 	}
 	e.ListenClientHttpUrls = []url.URL{{Scheme: "unix", Path: filepath.Join(private, "s")}}
 	e.EnableGRPCGateway = false

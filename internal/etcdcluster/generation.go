@@ -24,7 +24,7 @@ func (m *Member) keepGeneration(ctx context.Context, s *etcdserver.EtcdServer) {
 	defer ticker.Stop()
 	for {
 		if err := m.recordGeneration(ctx, s); err != nil && ctx.Err() == nil {
-			m.cfg.Logger.Warn("which generation of the cluster this is was not recorded", "member", m.cfg.Name, "err", err)
+			m.cfg.Logger.Warn("cannot record the cluster's generation", "member", m.cfg.Name, "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -78,11 +78,11 @@ func (m *Member) checkOvertaken(ctx context.Context, clusterID uint64) error {
 		}
 		return nil
 	}
-	refusal := refuse(ErrOvertaken, "the data of %s are of cluster %s, the others are in %s", m.cfg.Name, wire.ID(clusterID), g)
+	refusal := refuse(ErrOvertaken, "the data of %s is of cluster %s, the others are in %s", m.cfg.Name, wire.ID(clusterID), g)
 	if g.Cause == etcddata.Restoring {
-		return refusal.WithHint("hactl restore, with the same backup, lets this machine join them; its old data are kept aside")
+		return refusal.WithHint("hactl restore, with the same backup, lets this machine join them; its old data is kept aside")
 	}
-	return refusal.WithHint("its agent makes it a member again by itself, and keeps its old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name)
+	return refusal.WithHint("its agent makes it a member again automatically, and keeps its old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name)
 }
 
 // guardGeneration returns why the member must stop, or nil when ctx ends. It asks the other

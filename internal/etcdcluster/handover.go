@@ -23,7 +23,7 @@ func (m *Member) handOver(s *etcdserver.EtcdServer) {
 	to, err := election.HandOver(ctx, m.cfg, s)
 	switch {
 	case errors.Is(err, election.ErrNobody):
-		m.cfg.Logger.Info("nobody takes the leadership over", "member", m.cfg.Name)
+		m.cfg.Logger.Info("no other voter can take over the leadership", "member", m.cfg.Name)
 	case err != nil:
 		m.metrics.moves.WithLabelValues("failed").Inc()
 		m.cfg.Logger.Warn("leadership was not handed over", "member", m.cfg.Name, "err", err)

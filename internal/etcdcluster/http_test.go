@@ -9,7 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 )
 
-// etcd's HTTP listener answers everybody who can connect. So its socket is in a folder that
+// etcd's HTTP listener answers everybody who can connect. So its socket is in a directory that
 // only its user can enter, and no socket of the member is an abstract one, which has no
 // permissions.
 func TestHTTPIsOutOfReach(t *testing.T) {
@@ -28,6 +28,6 @@ func TestHTTPIsOutOfReach(t *testing.T) {
 		t.Error("etcd's HTTP listens on an abstract socket")
 	}
 	if info, err := os.Stat(filepath.Dir(socket)); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("the folder of its socket: %v, %v; want 0700", info, err)
+		t.Errorf("the directory of its socket: %v, %v; want 0700", info, err)
 	}
 }

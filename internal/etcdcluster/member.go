@@ -74,8 +74,8 @@ func (m *Member) Server() *etcdserver.EtcdServer { return m.server.Load() }
 //
 // It returns a refusal (exit code 3) if the member must not continue. This wraps ErrNoIntent,
 // ErrDataLost, ErrOtherCluster, ErrOtherMember, ErrRemoved, ErrOvertaken, ErrOutdated or ErrDiverged,
-// or ErrCorrupt if its data differ from those of a majority. It returns ErrInUse if another process runs the
-// member, and ErrStopped if etcd ended by itself.
+// or ErrCorrupt if its data differs from that of a majority. It returns ErrInUse if another process runs the
+// member, and ErrStopped if etcd ended unexpectedly.
 func (m *Member) Run(ctx context.Context) error {
 	if err := os.MkdirAll(m.cfg.StateDir, 0o700); err != nil {
 		return fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
@@ -101,7 +101,7 @@ func (m *Member) Run(ctx context.Context) error {
 		return nil
 	}
 	if err := etcddata.RecordReturn(m.cfg.StateDir, m.cfg.DataDir, time.Now().UTC()); err != nil {
-		m.cfg.Logger.Warn("since when the member was off is not recorded", "member", m.cfg.Name, "err", err)
+		m.cfg.Logger.Warn("cannot record the member's downtime", "member", m.cfg.Name, "err", err)
 	}
 
 	err = m.run(ctx, plan)
@@ -228,7 +228,7 @@ func startError(err error, cfg etcdconf.Config) error {
 	case strings.Contains(text, "address already in use"):
 		return e.WithHint("find who has the port: ss -ltnp")
 	case strings.Contains(text, "cannot fetch cluster info"):
-		return e.WithHint("no other member answers; check that they run and that their peer ports can be reached from here")
+		return e.WithHint("no other member responds; check that they run and that their peer ports can be reached from here")
 	}
 	return e
 }
@@ -372,7 +372,7 @@ func (m *Member) noteStopReason(why string) {
 	}
 }
 
-// stopped returns why the server stopped by itself. If the member was removed, it records that,
+// stopped returns why the server stopped unexpectedly. If the member was removed, it records that,
 // so that a restart does not try again.
 func (m *Member) stopped(e *embed.Etcd) error {
 	if !m.removed.Load() && e.Server.Cluster().Member(e.Server.MemberID()) != nil {

@@ -46,7 +46,7 @@ func TestThreeMembers(t *testing.T) {
 		}
 	}
 
-	// A stopping leader hands its leadership over, ends watches at once, and notifies the
+	// A stopping leader hands its leadership over, ends watches immediately, and notifies the
 	// service manager in the right order.
 	leader := membertest.LeaderOf(t, ms)
 	watch := leader.Client().Watch(t.Context(), "k")
@@ -203,7 +203,7 @@ func TestARestartNeverFoundsASecondCluster(t *testing.T) {
 		t.Errorf("exit code %d, want %d", code, exitcode.Refused)
 	}
 	if _, err := os.Stat(lost.Cfg.DataDir); err == nil {
-		t.Error("the refused start made a data folder")
+		t.Error("the refused start made a data directory")
 	}
 
 	// The same if the intent was also lost and written again, because the others still know the
@@ -240,7 +240,7 @@ func TestAllAtOnce(t *testing.T) {
 	t.Logf("three members served again after %v", time.Since(began).Round(time.Millisecond))
 }
 
-// A member whose data were changed while it was off does not serve them.
+// A member whose data was changed while it was off does not serve them.
 func TestDamagedMemberServesNobody(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 3)

@@ -17,7 +17,7 @@ import (
 // serveDatabase sends snapshots through the socket until ctx ends.
 func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServer) {
 	path := etcddata.OwnSocket(m.cfg.StateDir)
-	_ = os.Remove(path) // left by a member that was killed; this one has the folder's lock
+	_ = os.Remove(path) // left by a member that was killed; this one has the directory's lock
 	ln, err := net.Listen("unix", path)
 	if err != nil {
 		m.cfg.Logger.Warn("snapshots for this machine go through the network", "err", err)
@@ -41,7 +41,7 @@ func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServe
 			// During a defragmentation nothing is sent. The client then asks through the network, where
 			// another member answers.
 			if err := m.detour.Snapshot(func() error { return sendDatabase(conn, server) }); err != nil {
-				m.cfg.Logger.Warn("a snapshot for this machine was not taken to its end", "err", err)
+				m.cfg.Logger.Warn("a snapshot for this machine was interrupted", "err", err)
 			}
 		})
 	}

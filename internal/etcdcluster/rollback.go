@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// bootWait is how long a member waits for silent masters if no other member serves: they may be
+	// bootWait is how long a member waits for unreachable masters if no other member serves: they may be
 	// booting, too, and have newer data.
 	bootWait = 5 * time.Second
 	// holdPause is the mean pause before it asks again. It varies, so that of two members that hold back
@@ -43,7 +43,7 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		next, why := s.decide()
 		settled := slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Serves || p.Led })
 		if next == goOn && silent > 0 && !settled && s.mayBeOutdated() && time.Since(began) < bootWait {
-			next, why = holdBack, "not all masters have said how recent their data are"
+			next, why = holdBack, "not all masters have said how recent their data is"
 		}
 		if next == goOn {
 			return leave, m.noteDiverged("")
@@ -67,9 +67,9 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 	}
 }
 
-// mayBeOutdated reports whether silent masters may have newer data. That includes a sole voter, whose
+// mayBeOutdated reports whether unreachable masters may have newer data. That includes a sole voter, whose
 // disk may be from before the others joined, but not its first start after a restore or a recovery.
-func (s historySight) mayBeOutdated() bool {
+func (s historyView) mayBeOutdated() bool {
 	return len(s.voters) > 1 || s.own.Last.Index > etcddata.FirstIndex
 }
 
@@ -127,18 +127,18 @@ func (m *Member) noteDiverged(why string) error {
 // compareHistories asks the other masters, and also returns how many did not answer. Reading who the
 // voters are takes the whole log. So that is left out if there is a leader, unless the caller insists.
 // A log that cannot be read is etcd's to report.
-func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s historySight, silent int) {
+func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s historyView, silent int) {
 	if m.cfg.Histories == nil {
 		return s, 0
 	}
 	if etcddata.Differs(m.cfg.StateDir) {
-		return m.damagedSight(ctx), 0
+		return m.damagedView(ctx), 0
 	}
 	own, err := etcddata.ReadHistory(m.cfg.StateDir, m.cfg.DataDir, 0)
 	if err != nil || own.ClusterID == "" {
 		return s, 0
 	}
-	s = historySight{own: own, forgot: etcddata.Outdated(m.cfg.StateDir) != "", diverged: etcddata.Diverged(m.cfg.StateDir)}
+	s = historyView{own: own, forgot: etcddata.Outdated(m.cfg.StateDir) != "", diverged: etcddata.Diverged(m.cfg.StateDir)}
 	told, led := m.cfg.Histories(ctx, own), false
 	for _, h := range told {
 		if h.ClusterID == own.ClusterID && h.MemberID != own.MemberID {
@@ -152,9 +152,9 @@ func (m *Member) compareHistories(ctx context.Context, withVoters bool) (s histo
 	return s, m.cfg.Others - len(told)
 }
 
-// damagedSight is what an outvoted member sees. It has no history to compare, and only asks who has a leader.
-func (m *Member) damagedSight(ctx context.Context) historySight {
-	s := historySight{damaged: true}
+// damagedView is what an outvoted member sees. It has no history to compare, and only asks who has a leader.
+func (m *Member) damagedView(ctx context.Context) historyView {
+	s := historyView{damaged: true}
 	in, err := etcddata.ReadIntent(m.cfg.StateDir)
 	if err != nil {
 		return s

@@ -29,8 +29,8 @@ type peerHistory struct {
 	conflicts bool // the two have committed different entries at the same index
 }
 
-// historySight is all that decides a member's course.
-type historySight struct {
+// historyView is all that decides a member's course.
+type historyView struct {
 	own    etcddata.History
 	peers  []peerHistory // those of the same cluster that have answered
 	voters []string      // their IDs, according to its own log; nil: several, and it does not matter which
@@ -42,24 +42,24 @@ type historySight struct {
 }
 
 // decide returns the member's course, and why.
-func (s historySight) decide() (course, string) {
+func (s historyView) decide() (course, string) {
 	quorum := majority.Of(len(s.voters))
-	foes := s.which(func(p peerHistory) bool { return p.conflicts })
+	conflicting := s.which(func(p peerHistory) bool { return p.conflicts })
 	led := s.which(func(p peerHistory) bool { return p.Led })
-	friends := s.which(func(p peerHistory) bool { return !p.conflicts && s.votes(p.History) })
+	agreeing := s.which(func(p peerHistory) bool { return !p.conflicts && s.votes(p.History) })
 	// A minority that is known to have diverged, and stays out, says nothing against this member.
-	opposed := len(foes) >= quorum || slices.ContainsFunc(foes, func(p peerHistory) bool { return !p.Diverged })
+	opposed := len(conflicting) >= quorum || slices.ContainsFunc(conflicting, func(p peerHistory) bool { return !p.Diverged })
 	switch {
-	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Led }), opposed && 1+len(friends) < quorum:
-		return diverged, fmt.Sprintf("it has acknowledged writes that are missing on %s, which went on from older data", mastersOf(foes))
+	case slices.ContainsFunc(conflicting, func(p peerHistory) bool { return p.Led }), opposed && 1+len(agreeing) < quorum:
+		return diverged, fmt.Sprintf("it has acknowledged writes that are missing on %s, which continued from older data", mastersOf(conflicting))
 	case s.diverged != "" && !s.isConfirmed():
 		return diverged, s.diverged
-	case slices.ContainsFunc(foes, func(p peerHistory) bool { return p.Runs }):
-		return holdBack, "the data on " + mastersOf(foes) + " have another history"
+	case slices.ContainsFunc(conflicting, func(p peerHistory) bool { return p.Runs }):
+		return holdBack, "the data on " + mastersOf(conflicting) + " has another history"
 	case s.forgot && len(led) > 0:
 		return outdated, forgotWhy
 	case s.damaged && len(led) > 0: // it would only make them hash all their data, and be outvoted again
-		return holdBack, "its data differ from the majority's, and the others have a quorum without it; it has to be replaced"
+		return holdBack, "its data differs from the majority's, and the others have a quorum without it; it has to be replaced"
 	}
 	for _, ahead := range s.which(func(p peerHistory) bool { return !p.conflicts && s.own.Last.Before(p.Acknowledged) }) {
 		alike := s.which(func(p peerHistory) bool { return p.Runs && s.votes(p.History) && p.Last.Before(ahead.Acknowledged) })
@@ -76,7 +76,7 @@ func (s historySight) decide() (course, string) {
 
 // isConfirmed reports whether a quorum, or a member with a leader, is known to share this member's
 // history. Silence does not show that, nor does a log that no longer reaches back to this one's end.
-func (s historySight) isConfirmed() bool {
+func (s historyView) isConfirmed() bool {
 	hasAll := func(p peerHistory) bool { return p.Asked.Index != 0 && !p.conflicts }
 	alike := s.which(func(p peerHistory) bool {
 		return s.votes(p.History) && (hasAll(p) || !p.conflicts && p.Acknowledged.Index <= s.own.Acknowledged.Index)
@@ -84,11 +84,11 @@ func (s historySight) isConfirmed() bool {
 	return 1+len(alike) >= majority.Of(len(s.voters)) || slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Led && hasAll(p) })
 }
 
-const forgotWhy = "its data are older than what it had confirmed to the others, as after a return to an older disk image"
+const forgotWhy = "its data is older than what it had confirmed to the others, as after a return to an older disk image"
 
-func (s historySight) votes(h etcddata.History) bool { return slices.Contains(s.voters, h.MemberID) }
+func (s historyView) votes(h etcddata.History) bool { return slices.Contains(s.voters, h.MemberID) }
 
-func (s historySight) which(is func(peerHistory) bool) []peerHistory {
+func (s historyView) which(is func(peerHistory) bool) []peerHistory {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peerHistory) bool { return !is(p) })
 }
 

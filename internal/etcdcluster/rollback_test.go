@@ -54,7 +54,7 @@ var courses = map[string]struct {
 
 func courseFault(mistake func(*peerHistory)) string {
 	for name, tt := range courses {
-		s := historySight{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), forgot: tt.forgot}
+		s := historyView{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), forgot: tt.forgot}
 		for _, p := range tt.peers {
 			mistake(&p)
 			s.peers = append(s.peers, p)
@@ -98,7 +98,7 @@ func TestADivergedMemberNeedsProofToReturn(t *testing.T) {
 		"a quorum does":              {"abc", []peerHistory{logAt("b", 8, ""), logAt("c", 20, "conflicts")}, goOn},
 		"a member with a leader":     {"abcde", []peerHistory{withOwn(logAt("b", 20, "led"))}, goOn},
 	} {
-		s := historySight{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), peers: tt.peers, diverged: "as before"}
+		s := historyView{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), peers: tt.peers, diverged: "as before"}
 		if got, why := s.decide(); got != tt.want {
 			t.Errorf("%s: %d (%s), want %d", name, got, why, tt.want)
 		}

@@ -73,7 +73,7 @@ func decideStart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) 
 // firstStart returns the plan for a first start, with a pending intent.
 func firstStart(cfg etcdconf.Config, in etcddata.Intent, d etcddata.Identity) (startPlan, error) {
 	p := startPlan{state: embed.ClusterStateFlagNew, initialCluster: in.InitialCluster(), token: in.Token, intent: in}
-	// The folder was empty in WriteIntent. So these files are from a first start that was
+	// The directory was empty in WriteIntent. So these files are from a first start that was
 	// interrupted before there was a log, and so before any vote.
 	p.clearLeftover = d.DB
 	if in.Action == etcddata.Join {
@@ -91,7 +91,7 @@ func firstStart(cfg etcdconf.Config, in etcddata.Intent, d etcddata.Identity) (s
 	return p, nil
 }
 
-// restart returns the plan for a start with data, which alone decide which member the machine
+// restart returns the plan for a start with data, which alone decides which member the machine
 // is.
 func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (startPlan, error) {
 	p := startPlan{restart: true, state: embed.ClusterStateFlagExisting, memberID: d.MemberID, clusterID: d.ClusterID}
@@ -109,7 +109,7 @@ func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (sta
 			Version: etcddata.IntentVersion, Action: etcddata.Join, Cluster: cfg.Cluster, Token: cfg.Cluster, Member: cfg.Name,
 			Peers: []etcddata.Peer{{Name: cfg.Name, URL: cfg.PeerURL}}, Created: time.Now().UTC(), State: etcddata.Pending,
 		}
-		p.notes = append(p.notes, "the data have no intent beside them: adopted as they are")
+		p.notes = append(p.notes, "the data has no intent: it is adopted as it is")
 		return p, nil
 	}
 	p.intent = *in
@@ -128,7 +128,7 @@ func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (sta
 	return p, nil
 }
 
-// replaceHint says how a member that has lost its data gets them back.
+// replaceHint says how a member that has lost its data gets it back.
 func replaceHint(member string) string {
 	return fmt.Sprintf("while other masters have the data: hactl etcd member replace %s, on this machine; if none has: hactl restore, from a backup", member)
 }
@@ -156,7 +156,7 @@ func (m *Member) prepare() (startPlan, error) {
 	}
 	if err := m.checkData(d, err); err != nil {
 		return startPlan{}, exitcode.Errorf(exitcode.Failed, "etcd member %s: %w", m.cfg.Name, err).
-			WithHint("look at the disk; the agent fetches the data anew while the others are a quorum, or at once: %s", replaceHint(m.cfg.Name))
+			WithHint("check the disk; the agent rebuilds the member while the others are a quorum; to do it now, %s", replaceHint(m.cfg.Name))
 	}
 	p, err := decideStart(m.cfg, in, d)
 	if err != nil {
@@ -167,7 +167,7 @@ func (m *Member) prepare() (startPlan, error) {
 	}
 	if p.clearLeftover {
 		aside := fmt.Sprintf("%s.interrupted-%d", m.cfg.DataDir, time.Now().Unix())
-		m.cfg.Logger.Warn("a first start was interrupted: its incomplete data were moved aside", "member", m.cfg.Name, "to", aside)
+		m.cfg.Logger.Warn("a first start was interrupted: its incomplete data was moved aside", "member", m.cfg.Name, "to", aside)
 		if err := etcddata.MoveAside(m.cfg.DataDir, aside); err != nil {
 			return startPlan{}, err
 		}
@@ -175,13 +175,13 @@ func (m *Member) prepare() (startPlan, error) {
 	return p, nil
 }
 
-// checkData returns an error if the data that d describes are damaged. It reads all of them
-// only if the last start was cut off while it read them, because etcd exits its process over a
+// checkData returns an error if the data that d describes are damaged. It reads all of it
+// only if the last start died while it read the data, because etcd exits its process over a
 // damaged database without leaving a trace.
 func (m *Member) checkData(d etcddata.Identity, readErr error) error {
 	err := readErr
 	if err == nil && d.WAL && d.DB && etcddata.CurrentNote(m.cfg.StateDir, layout.EtcdStartingName) != "" {
-		m.cfg.Logger.Info("the last start was cut off: the whole database is read first", "member", m.cfg.Name)
+		m.cfg.Logger.Info("the last start was interrupted: the whole database is read first", "member", m.cfg.Name)
 		err = etcddata.ReadAllPages(m.cfg.DataDir)
 	}
 	switch {
@@ -194,7 +194,7 @@ func (m *Member) checkData(d etcddata.Identity, readErr error) error {
 	}
 	err = etcddata.WriteNote(m.cfg.StateDir, layout.EtcdStartingName, "it reads its data")
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the data are from elsewhere, without an intent
+		return nil // the data is from elsewhere, without an intent
 	}
 	return err
 }

@@ -125,7 +125,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"Cluster is missing":                    func(c *etcdconf.Config) { c.Cluster = "" },
 		"DataDir is missing":                    func(c *etcdconf.Config) { c.DataDir = "" },
 		"StateDir is missing":                   func(c *etcdconf.Config) { c.StateDir = "" },
-		"are the same folder":                   func(c *etcdconf.Config) { c.DataDir = c.StateDir },
+		"are the same directory":                func(c *etcdconf.Config) { c.DataDir = c.StateDir },
 		"ClientURL: \"\"":                       func(c *etcdconf.Config) { c.ClientURL = "" },
 		"PeerURL: \"https://m1:2380\"":          func(c *etcdconf.Config) { c.PeerURL = "https://m1:2380" },
 		"10.0.0.1 is not a loopback address":    func(c *etcdconf.Config) { c.PeerURL = "http://10.0.0.1:2380" },

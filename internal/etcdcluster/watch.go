@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// roleEvery is how often to check the role; a new leader is noticed at once.
+	// roleEvery is how often to check the role; a new leader is noticed immediately.
 	roleEvery = time.Second
 	// workMax is how long a member may be doing work that blocks all reads, such as the
 	// defragmentation of 8 GiB on a slow disk. After that it counts as hanging.
@@ -108,7 +108,7 @@ func (m *Member) feedWatchdog(ctx context.Context, s *etcdserver.EtcdServer) {
 				m.cfg.Notify("WATCHDOG=1")
 			} else if ctx.Err() == nil {
 				m.metrics.selfReadErrors.Inc()
-				m.cfg.Logger.Warn("the member does not answer its own read", "member", m.cfg.Name, "err", err)
+				m.cfg.Logger.Warn("the member does not respond to its own read", "member", m.cfg.Name, "err", err)
 			}
 			asked = time.Time{}
 			select {
@@ -121,7 +121,7 @@ func (m *Member) feedWatchdog(ctx context.Context, s *etcdserver.EtcdServer) {
 				m.cfg.Notify("WATCHDOG=1")
 			} else {
 				m.metrics.selfReadErrors.Inc()
-				m.cfg.Logger.Warn("the member does not answer its own read", "member", m.cfg.Name, "took", took)
+				m.cfg.Logger.Warn("the member does not respond to its own read", "member", m.cfg.Name, "took", took)
 			}
 		}
 	}

@@ -94,7 +94,7 @@ func (c *cluster) runsStock(t *testing.T) {
 		if !off {
 			t.Errorf("%s has not started without the additions", m)
 		}
-		for _, trace := range []string{"stands for election", "another member answered"} {
+		for _, trace := range []string{"stands for election", "another member served"} {
 			if strings.Contains(since, trace) {
 				t.Errorf("%s still logs %q", m, trace)
 			}

@@ -24,7 +24,7 @@ func TestDefragmentationUnderClients(t *testing.T) {
 	w.progress(t, "afterwards")
 	for _, n := range all {
 		log := m.shell(t, n, fmt.Sprintf("journalctl --no-pager -o cat -u hactl-etcd --since @%d", since)).stdout
-		if !strings.Contains(log, "another member answered this one's clients while it was defragmented") {
+		if !strings.Contains(log, "another member served this one's clients while it was defragmented") {
 			t.Errorf("%s: no other member answered its clients:\n%s", n, log)
 		}
 	}

@@ -189,7 +189,7 @@ func (m *masters) keptOut(t *testing.T, hosts ...string) {
 	t.Helper()
 	for _, n := range hosts {
 		testwait.For(t, "the old member of "+n+" to stay out", patience, func() error {
-			return m.says(t, n, "hactl-etcd", "the cluster went on without this member")
+			return m.says(t, n, "hactl-etcd", "the cluster was restored or recovered without this member")
 		})
 	}
 }

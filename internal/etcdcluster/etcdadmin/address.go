@@ -38,7 +38,7 @@ func GuardMove(members []MemberStatus, id, peerURL string) error {
 	}
 	if m := members[i]; m.Reachable && wire.Hostname(m.Endpoint) != wire.Hostname(peerURL) {
 		return refused("give the copy a name and an address of its own: hactl reset, then hactl join, on that machine",
-			"%s answers at %s, so what is at the new address is a copy of its disk", m.Name, wire.Hostname(m.Endpoint))
+			"%s responds at %s, so what is at the new address is a copy of its disk", m.Name, wire.Hostname(m.Endpoint))
 	}
 	if voters, healthy := count(nodes(members)); healthy < majority.Of(voters) {
 		return refused("bring members back until a quorum is there",

@@ -43,13 +43,13 @@ type Config struct {
 	Endpoints []string     // client URLs of some members, preferably of all
 	TLS       *tls.Config  // nil: plain text
 	Logger    *slog.Logger // nil: nothing is logged
-	// StateDir is the state folder of this machine's member, if there is one. A snapshot of it
+	// StateDir is the state directory of this machine's member, if there is one. A snapshot of it
 	// needs no network.
 	StateDir string
 	// Kubernetes says for which keys Usage distinguishes the kinds of their objects.
 	Kubernetes etcdconf.KubernetesKeys
 	// Late is called for each member that takes longer than ObserveTimeout to answer, possibly for
-	// several at once. Default: nobody is told.
+	// several simultaneously. Default: nobody is told.
 	Late func(endpoint string)
 }
 
@@ -175,7 +175,7 @@ func taken(ms []MemberStatus, s Step) (MemberStatus, bool) {
 func worthWaiting(err error, s Step, settle time.Time) bool {
 	var refused *RefusedError
 	if errors.As(err, &refused) {
-		return s.Kind == Promote && (strings.Contains(refused.Why, "still fetching") || strings.Contains(refused.Why, "does not answer"))
+		return s.Kind == Promote && (strings.Contains(refused.Why, "still fetching") || strings.Contains(refused.Why, "does not respond"))
 	}
 	switch {
 	case errors.Is(err, ErrUnreachable):
@@ -275,7 +275,7 @@ func (a *Admin) MoveLeader(ctx context.Context, to string) (MemberStatus, error)
 // successor returns the member to, or the most advanced voter.
 func successor(ms []MemberStatus, to string) (MemberStatus, error) {
 	refused := func(who, why string) error {
-		return &RefusedError{Step: Step{Kind: "move-leader", Peer: etcddata.Peer{Name: who}}, Why: why, Safe: "move it to a voter that answers: hactl etcd member list"}
+		return &RefusedError{Step: Step{Kind: "move-leader", Peer: etcddata.Peer{Name: who}}, Why: why, Safe: "move it to a voter that responds: hactl etcd member list"}
 	}
 	if to != "" {
 		m, err := Find(ms, to)
@@ -285,7 +285,7 @@ func successor(ms []MemberStatus, to string) (MemberStatus, error) {
 		case m.Role == Learner:
 			return m, refused(m.Name, "a learner cannot lead")
 		case !m.Reachable:
-			return m, refused(m.Name, "it does not answer")
+			return m, refused(m.Name, "it does not respond")
 		}
 		return m, nil
 	}
@@ -296,7 +296,7 @@ func successor(ms []MemberStatus, to string) (MemberStatus, error) {
 		}
 	}
 	if best.ID == 0 {
-		return best, refused("", "no other voter answers")
+		return best, refused("", "no other voter responds")
 	}
 	return best, nil
 }

@@ -53,7 +53,7 @@ func TestReplaceALostMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(done.Aside, "member", "snap", "db")); err != nil {
-		t.Errorf("the old data are not kept: %v", err)
+		t.Errorf("the old data is not kept: %v", err)
 	}
 	// A repetition changes nothing.
 	if again, err := admin.Replace(membertest.Within(t), lost.Cfg); err != nil || len(again.Steps) != 0 {
@@ -287,7 +287,7 @@ func TestSpaceAlarm(t *testing.T) {
 func TestPlanReplaceAndUpkeepRefuse(t *testing.T) {
 	cfg := etcdconf.Config{Name: "m3", PeerURL: peerURL("m3"), DataDir: "/data"}
 	for members3, want := range map[string]string{
-		"m1* m2 m3":      "it runs and answers",
+		"m1* m2 m3":      "it is running and reachable",
 		"m1! m2! m3!":    "0 of 3 voters",
 		"m1* m2! m3!":    "1 of 3 voters",
 		"m1* m2 m3! m4?": "m4 is still a learner",
@@ -307,7 +307,7 @@ func TestPlanReplaceAndUpkeepRefuse(t *testing.T) {
 		t.Errorf("with a place kept: %+v, %v; want nothing to do", r, err)
 	}
 
-	for ms, want := range map[string]string{"m1* m2# m3": "alarm CORRUPT", "m1* m2 m3?": "is a learner", "m1* m2 m3!": "does not answer"} {
+	for ms, want := range map[string]string{"m1* m2# m3": "alarm CORRUPT", "m1* m2 m3?": "is a learner", "m1* m2 m3!": "does not respond"} {
 		if _, err := DefragOrder(members(ms)); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("defrag in %s: %v, want the refusal %q", ms, err, want)
 		}

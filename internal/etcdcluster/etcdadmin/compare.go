@@ -132,7 +132,7 @@ func Differ(ctx context.Context, endpoints []string, tlsConfig *tls.Config) bool
 }
 
 // checkSource returns a *RefusedError unless all members from which cfg's machine may get its data
-// have the same. It gets them from whichever member leads then.
+// have the same. It gets it from whichever member leads then.
 func (a *Admin) checkSource(ctx context.Context, ms []MemberStatus, cfg etcdconf.Config) error {
 	c := a.compare(ctx, ms)
 	refused := func(safe, format string, args ...any) error {

@@ -54,7 +54,7 @@ func TestReplaceChecksItsSource(t *testing.T) {
 	membertest.MustPut(t, blamed, "other", "v")
 }
 
-// One member is lost, and the other two differ. Only a person can choose between them.
+// One member is lost, and the other two differ. Only an operator can choose between them.
 func TestWithoutAMajorityAPersonDecides(t *testing.T) {
 	t.Parallel()
 	bad, good := membertest.WithDamagedLeader(t)

@@ -9,5 +9,5 @@ var (
 	// ErrNoMember is returned if no member has the given name or ID.
 	ErrNoMember = errors.New("no such member")
 	// ErrUnreachable is returned if no member of the cluster answers.
-	ErrUnreachable = errors.New("no etcd member answers")
+	ErrUnreachable = errors.New("no etcd member responds")
 )

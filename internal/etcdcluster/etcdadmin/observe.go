@@ -68,7 +68,7 @@ func Observe(ctx context.Context, endpoints []string, tlsConfig *tls.Config) []M
 }
 
 // observe is Observe with another limit. After ObserveTimeout it calls late, if that is not nil, for
-// each endpoint that has not answered yet, possibly for several at once.
+// each endpoint that has not answered yet, possibly for several simultaneously.
 func observe(ctx context.Context, endpoints []string, tlsConfig *tls.Config, limit time.Duration, late func(endpoint string)) []MemberStatus {
 	answers := observeAll(ctx, endpoints, tlsConfig, limit, late)
 	known := newestList(answers)

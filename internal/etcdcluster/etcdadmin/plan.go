@@ -124,7 +124,7 @@ func guard(ns []node, s Step) error {
 	}
 	voters, healthy := count(ns)
 	if healthy < majority.Of(voters) {
-		return refused("bring members back until a quorum is there; if their data are lost for good, restore a snapshot",
+		return refused("bring members back until a quorum is there; if their data is permanently lost, restore a snapshot",
 			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, majority.Of(voters))
 	}
 	i := slices.IndexFunc(ns, s.isAbout)
@@ -135,7 +135,7 @@ func guard(ns []node, s Step) error {
 		}
 		if voters > 1 && healthy < majority.Of(voters+1) {
 			down := listDown(ns)
-			return refused(fmt.Sprintf("bring %s back first, or remove what is lost for good: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
+			return refused(fmt.Sprintf("bring %s back first, or remove members that are permanently lost: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
 				"only %d of %d voters are healthy; etcd accepts a new member only if %d are", healthy, voters, majority.Of(voters+1))
 		}
 		return nil
@@ -146,7 +146,7 @@ func guard(ns []node, s Step) error {
 		case !ns[i].learner:
 			return refused("nothing to do", "it votes already")
 		case !ns[i].healthy:
-			return refused("start it, or remove it", "it does not answer, so it is not known whether it has caught up")
+			return refused("start it, or remove it", "it does not respond, so it is not known whether it has caught up")
 		case !ns[i].caughtUp:
 			return refused("wait until it has caught up", "it is still fetching the data")
 		}
@@ -176,10 +176,10 @@ func guard(ns []node, s Step) error {
 
 func guardAdd(ns []node, same int, refused func(string, string, ...any) error) error {
 	if same >= 0 {
-		return refused("hactl etcd member replace replaces a member whose data are lost", "a member with this peer URL exists: %s", ns[same].id)
+		return refused("hactl etcd member replace replaces a member whose data is lost", "a member with this peer URL exists: %s", ns[same].id)
 	}
 	if i := slices.IndexFunc(ns, func(n node) bool { return n.corrupt }); i >= 0 {
-		return refused(repairFirst(ns[i].peer.Name), "the data of %s are damaged; a new member might fetch them", ns[i].peer.Name)
+		return refused(repairFirst(ns[i].peer.Name), "the data of %s is damaged; a new member might copy it", ns[i].peer.Name)
 	}
 	if i := slices.IndexFunc(ns, func(n node) bool { return n.learner }); i >= 0 {
 		who := ns[i].peer.Name
@@ -222,7 +222,7 @@ func count(ns []node) (voters, healthy int) {
 }
 
 // MakeRoom returns the steps that must come before a member is added: first learners that are
-// not in wish leave, then dead voters that are not. Even a machine that takes its own place
+// not in wish leave, then dead voters that are not. Even a machine that takes its own member slot
 // again needs them, whichever masters are still to come. A member is in wish if its name is,
 // even if its address has changed; a member without a name is recognised by its peer URL. A
 // member in wish is never removed, even if it is down, because it may come back.

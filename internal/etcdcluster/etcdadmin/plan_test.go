@@ -81,9 +81,9 @@ var guarded = []struct{ members, step, refused string }{
 	{"m1! m2! m3!", "remove m1", "0 of 3 voters are healthy"},
 	{"m1* m2 m3", "add m3", "a member with this peer URL exists: 3"},
 	{"m1* m2 m3?", "add m4", "m3 is still a learner"},
-	{"m1* m2# m3", "add m4", "the data of m2 are damaged"},
+	{"m1* m2# m3", "add m4", "the data of m2 is damaged"},
 	{"m1* m2 m3?…", "promote m3", "still fetching"},
-	{"m1* m2 m3?!", "promote m3", "does not answer"},
+	{"m1* m2 m3?!", "promote m3", "does not respond"},
 	{"m1* m2 m3", "promote m3", "votes already"},
 	{"m1* m2 m3", "promote m9", "no such member"},
 	{"m1* m2 m3", "remove m9", "no such member"},
@@ -183,7 +183,7 @@ func TestMakeRoom(t *testing.T) {
 	for _, tt := range []struct{ members, wanted, steps string }{
 		{"m1* m2 m3", "m1 m2 m3", ""},
 		{"m1* m2 m3!", "m1 m2 m4", "remove m3"},
-		{"m1* m2 m3!", "m1 m2 m3 m4 m5", ""}, // m3 takes its own place again, whichever masters are still to come
+		{"m1* m2 m3!", "m1 m2 m3 m4 m5", ""}, // m3 takes its own member slot again, whichever masters are still to come
 		{"m1* m2 m3", "m1 m2 m4", ""},        // m3 is healthy, so it leaves only after m4 has joined
 		{"m1* m2 m3?!", "m1 m2 m4", "remove m3"},
 		{"m1* m2 m3! m4?", "m1 m2 m5", "remove m4, remove m3"},

@@ -15,11 +15,11 @@ import (
 )
 
 // MayRebuild reports whether the member with this ID is corrupt, because the members say that
-// its data differ from those of the others, and whether the others can spare it. They can if
+// its data differs from that of the others, and whether the others can do without it. They can if
 // the undamaged ones are a quorum, and there is no learner, which would be another member that is
 // being rebuilt. Both are false if the cluster has no such member at peerURL.
-func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
-	spared = true
+func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, dispensable bool) {
+	dispensable = true
 	voters, healthy, mine := 0, 0, false
 	for _, m := range ms {
 		switch damaged := slices.Contains(m.Alarms, Corrupt); {
@@ -28,7 +28,7 @@ func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
 			corrupt, mine = damaged, slices.Contains(m.PeerURLs, peerURL)
 			voters++
 		case m.Role == Learner:
-			spared = false
+			dispensable = false
 		default:
 			voters++
 			if m.Healthy() && !damaged {
@@ -36,7 +36,7 @@ func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, spared bool) {
 			}
 		}
 	}
-	return corrupt && mine, spared && mine && healthy >= majority.Of(voters)
+	return corrupt && mine, dispensable && mine && healthy >= majority.Of(voters)
 }
 
 // Rejoin makes this machine, whose member must not run, a new member of the others' cluster, as
@@ -53,7 +53,7 @@ func (a *Admin) Rejoin(ctx context.Context, cfg etcdconf.Config) (Replacement, e
 	damaged := slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return !slices.Contains(m.Alarms, Corrupt) })
 	i := slices.IndexFunc(damaged, func(m MemberStatus) bool { return slices.Contains(m.PeerURLs, cfg.PeerURL) })
 	if i >= 0 && len(damaged) > 1 && a.Agree(ctx, ms, damaged[i].IDText) {
-		if _, err := a.Do(ctx, Step{Remove, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}, damaged[i].IDText, "its data are damaged"}); err != nil {
+		if _, err := a.Do(ctx, Step{Remove, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}, damaged[i].IDText, "its data is damaged"}); err != nil {
 			return Replacement{}, err
 		}
 	}
@@ -66,7 +66,7 @@ func CanReturn(ms []MemberStatus, id string, cfg etcdconf.Config) bool {
 	return etcddata.HasData(cfg.DataDir) && !etcddata.Rejoined(cfg.StateDir) && slices.ContainsFunc(ms, func(m MemberStatus) bool { return m.IDText == id && !m.Unlisted })
 }
 
-// RebuiltSince reports whether data were put aside for a new member since t. If a member is
+// RebuiltSince reports whether data was put aside for a new member since t. If a member is
 // damaged again so soon, something else is wrong, and each copy takes space on the disk.
 func RebuiltSince(cfg etcdconf.Config, t time.Time) bool {
 	for _, beside := range []string{cfg.DataDir, filepath.Join(cfg.DataDir, filepath.Base(cfg.DataDir))} {

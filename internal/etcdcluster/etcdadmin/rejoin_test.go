@@ -32,7 +32,7 @@ func down(m MemberStatus) MemberStatus {
 	return m
 }
 
-// A damaged member is rebuilt if the others can spare it, and only at its own address, because
+// A damaged member is rebuilt if the others can do without it, and only at its own address, because
 // a copy of its disk reports the same damage.
 func TestMayRebuild(t *testing.T) {
 	if fault := rebuildFault(func([]MemberStatus, *string) {}); fault != "" {
@@ -150,14 +150,14 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 		t.Fatal("nothing tells the agent what is wrong")
 	}
 	if state, _ := etcddata.InspectData(m.Cfg.StateDir, m.Cfg.DataDir); state != etcddata.DataDamaged {
-		t.Errorf("its data are %s", state)
+		t.Errorf("its data is %s", state)
 	}
 	r, err := adminOf(ms[:2]).Rejoin(membertest.Within(t), m.Cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(r.Aside, etcddata.MemberDir)); err != nil {
-		t.Errorf("the damaged data are not kept: %v", err)
+		t.Errorf("the damaged data is not kept: %v", err)
 	}
 	if why := etcddata.Fault(m.Cfg.StateDir); why != "" {
 		t.Errorf("the new member is said to be damaged: %s", why)

@@ -19,7 +19,7 @@ import (
 // Replacement says what Replace will do, or has done.
 type Replacement struct {
 	Steps []Step `json:"steps"`
-	// Aside is where the old data are moved; empty if there are none.
+	// Aside is where the old data is moved; empty if there is none.
 	Aside string `json:"dataMovedTo,omitempty"`
 }
 
@@ -65,9 +65,9 @@ func planReplace(ms []MemberStatus, cfg etcdconf.Config, data bool) (Replacement
 		if mine && m.Name == "" && m.Role == Learner {
 			return r, nil // it was already added and has never started
 		}
-		s := Step{Remove, etcddata.Peer{Name: cfg.Name, URL: wire.FirstURL(m.PeerURLs)}, m.IDText, "its data are given up"}
+		s := Step{Remove, etcddata.Peer{Name: cfg.Name, URL: wire.FirstURL(m.PeerURLs)}, m.IDText, "its data is given up"}
 		if m.Reachable {
-			return r, &RefusedError{Step: s, Why: "it runs and answers", Safe: "stop it first, if it runs on this machine and its data are really to be given up; if it runs on another one, this machine has a copy of its disk: hactl reset --force here"}
+			return r, &RefusedError{Step: s, Why: "it is running and reachable", Safe: "stop it first, if it runs on this machine and its data is really to be given up; if it runs on another one, this machine has a copy of its disk: hactl reset --force here"}
 		}
 		if err := Guard(ms, s); err != nil {
 			return r, err
@@ -91,7 +91,7 @@ func (a *Admin) Replace(ctx context.Context, cfg etcdconf.Config) (Replacement, 
 	if err != nil {
 		if errors.Is(err, etcddata.ErrInUse) {
 			return Replacement{}, exitcode.Errorf(exitcode.Refused, "replace %s: it runs: %w", cfg.Name, err).
-				WithHint("stop it first, if its data are really to be given up: systemctl stop hactl-etcd, or hactl dev stop %s", cfg.Name)
+				WithHint("stop it first, if its data is really to be given up: systemctl stop hactl-etcd, or hactl dev stop %s", cfg.Name)
 		}
 		return Replacement{}, err
 	}
@@ -103,7 +103,7 @@ func (a *Admin) Replace(ctx context.Context, cfg etcdconf.Config) (Replacement, 
 	if r.Aside != "" {
 		// PutBack needs the label. This may fail if the disk is the reason for the replacement.
 		if err := etcddata.LabelData(cfg.StateDir, cfg.DataDir); err != nil {
-			a.cfg.Logger.Warn("the old data are kept without their intent", "err", err)
+			a.cfg.Logger.Warn("the old data is kept without its intent", "err", err)
 		}
 		mounted := etcddata.IsMount(cfg.DataDir)
 		if err := etcddata.MoveAside(cfg.DataDir, r.Aside); err != nil {
@@ -193,7 +193,7 @@ func (a *Admin) become(ctx context.Context, cfg etcdconf.Config, in etcddata.Int
 	if err := in.Write(cfg.StateDir); err != nil {
 		return err
 	}
-	errs := []error{etcddata.RemoveNote(cfg.StateDir, layout.EtcdDiscardName)} // or it would apply again if the old data were put back
+	errs := []error{etcddata.RemoveNote(cfg.StateDir, layout.EtcdDiscardName)} // or it would apply again if the old data was put back
 	if was {
 		errs = append(errs, etcddata.NoteExchange(cfg.StateDir, diverged || old.ClusterID != in.ClusterID))
 	}

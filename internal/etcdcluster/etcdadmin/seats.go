@@ -7,7 +7,7 @@ import (
 )
 
 // Seated reports whether the master self is one of the members, and how many of the other
-// masters in the configuration are. If there are spares and others is the number of places,
+// masters in the configuration are. If there are spares and others is the number of member slots,
 // self must stay out.
 func Seated(ms []MemberStatus, c *config.Cluster, self string) (mine bool, others int) {
 	for _, o := range c.Masters {
@@ -24,7 +24,7 @@ func Seated(ms []MemberStatus, c *config.Cluster, self string) (mine bool, other
 	return mine, others
 }
 
-// Replaced reports whether a spare has taken the place of the master self.
+// Replaced reports whether a spare has taken the member slot of the master self.
 func Replaced(ms []MemberStatus, c *config.Cluster, self string) bool {
 	mine, others := Seated(ms, c, self)
 	return c.HasSpares() && !mine && others >= c.Seats()

@@ -67,7 +67,7 @@ func (a *Admin) Save(ctx context.Context, file string, progress func(done, total
 		return s, fmt.Errorf("save a snapshot: %w", err)
 	}
 	if err := s.check(tmp.Name()); err != nil {
-		return s, fmt.Errorf("the snapshot of %s is not whole: %w", s.Member, err)
+		return s, fmt.Errorf("the snapshot of %s is incomplete: %w", s.Member, err)
 	}
 	// A rename would replace a file that was created meanwhile.
 	if err := os.Link(tmp.Name(), file); err != nil {

@@ -52,13 +52,13 @@ func TestSaveSnapshot(t *testing.T) {
 		t.Errorf("got %+v, want revision %d of a follower", s, revision)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
-		t.Errorf("the folder has %v, %v; want the snapshot only", left, err)
+		t.Errorf("the directory has %v, %v; want the snapshot only", left, err)
 	}
 	if _, err := admin.Save(membertest.Within(t), file, nil); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("over a file: %v, want fs.ErrExist", err)
 	}
 	if _, err := admin.Save(membertest.Within(t), filepath.Join(dir, "no", "file"), nil); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("into no folder: %v", err)
+		t.Errorf("into no directory: %v", err)
 	}
 	for _, m := range c.Members {
 		m.Kill()
@@ -67,7 +67,7 @@ func TestSaveSnapshot(t *testing.T) {
 		t.Errorf("of nobody: %v, want ErrUnreachable", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
-		t.Errorf("after failures the folder has %v, %v", left, err)
+		t.Errorf("after failures the directory has %v, %v", left, err)
 	}
 }
 

@@ -71,7 +71,7 @@ func allHealthy(ms []MemberStatus) error {
 	for _, m := range ms {
 		switch {
 		case !m.Reachable:
-			return fmt.Errorf("%s does not answer: %s", nameOf(m), m.Error)
+			return fmt.Errorf("%s does not respond: %s", nameOf(m), m.Error)
 		case m.LeaderID == "":
 			return fmt.Errorf("%s sees no leader", nameOf(m))
 		}
@@ -221,7 +221,7 @@ func mayDisarm(ms []MemberStatus) error {
 			return &RefusedError{Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
 		}
 		if slices.Contains(m.Alarms, Corrupt) {
-			return refused("its data differ from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)))
+			return refused("its data differs from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)))
 		}
 		// Whichever member raised the alarm, each one must have room.
 		if m.Reachable && m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*QuotaShare {
@@ -230,7 +230,7 @@ func mayDisarm(ms []MemberStatus) error {
 	}
 	if HasAlarm(ms, Corrupt) {
 		return &RefusedError{
-			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "not all members that answer could be compared",
+			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "not all reachable members could be compared",
 			Safe: "run the same command again; hactl etcd member list shows who is behind",
 		}
 	}

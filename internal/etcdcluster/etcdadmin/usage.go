@@ -17,7 +17,7 @@ import (
 // Usage is how much space one kind of object uses, without the history that the next compaction
 // drops.
 type Usage struct {
-	Kind  string `json:"kind"`  // "pods", "cilium.io/ciliumendpoints"; for other programs the first folder, such as "/hactl"
+	Kind  string `json:"kind"`  // "pods", "cilium.io/ciliumendpoints"; for other programs the first directory, such as "/hactl"
 	Keys  int64  `json:"keys"`  // the exact number
 	Bytes int64  `json:"bytes"` // estimated from the average of some of them
 }
@@ -103,26 +103,26 @@ func averageSize(r *etcdserverpb.RangeResponse) int64 {
 
 // kindOf returns the kind of the object at a key, and the range of the keys of that kind.
 // Kubernetes uses /registry/KIND/… for its first kinds, and /registry/GROUP/KIND/… for others,
-// whose groups contain a dot. For the keys of other programs, the kind is their first folder.
+// whose groups contain a dot. For the keys of other programs, the kind is their first directory.
 func kindOf(k etcdconf.KubernetesKeys, key string) (string, wire.KeyRange) {
-	folder := k.Dir()
-	rest, ours := strings.CutPrefix(key, folder+"/")
+	dir := k.Dir()
+	rest, ours := strings.CutPrefix(key, dir+"/")
 	if !ours {
-		first, _, inFolder := strings.Cut(strings.TrimPrefix(key, "/"), "/")
-		if !inFolder {
+		first, _, inDir := strings.Cut(strings.TrimPrefix(key, "/"), "/")
+		if !inDir {
 			return key, wire.OneKey([]byte(key))
 		}
 		first = key[:len(key)-len(strings.TrimPrefix(key, "/"))] + first
 		return first, wire.Below(first)
 	}
-	kind, more, inFolder := strings.Cut(rest, "/")
-	if !inFolder {
+	kind, more, inDir := strings.Cut(rest, "/")
+	if !inDir {
 		return kind, wire.OneKey([]byte(key))
 	}
 	if group, _, deeper := strings.Cut(more, "/"); deeper && (strings.Contains(kind, ".") || kind == "services") {
 		kind += "/" + group
 	}
-	return kind, wire.Below(folder + "/" + kind)
+	return kind, wire.Below(dir + "/" + kind)
 }
 
 // churnSample is how many changes Churn reads.
@@ -180,7 +180,7 @@ func (a *Admin) Churn(ctx context.Context, m MemberStatus) ([]Usage, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look at the history of %s: %w", nameOf(m), plainError(err))
+		return nil, fmt.Errorf("read the history of %s: %w", nameOf(m), plainError(err))
 	}
 	return bySize(found), nil
 }

@@ -50,7 +50,7 @@ func TestUsage(t *testing.T) {
 	put(300, 8000, "/registry/events/default/%d")
 	put(20, 1000, "/registry/pods/default/%d")
 	put(5, 10, "/registry/apiregistration.k8s.io/apiservices/%d")
-	put(3, 10, "/registry/zone.example.com/%d") // a folder with a dot, but without a kind below it
+	put(3, 10, "/registry/zone.example.com/%d") // a directory with a dot, but without a kind below it
 	put(2, 10, "/hactl/%d")
 	put(1, 10, "key%d")
 	admin := New(Config{Endpoints: c.Endpoints()})

@@ -39,8 +39,8 @@ const PeerCertName = "localhost"
 type Config struct {
 	Name     string // of the member: the master's name
 	Cluster  string // the cluster's name
-	DataDir  string // etcd's own folder; created if it is missing
-	StateDir string // the folder for the intent and the lock, outside DataDir; must exist
+	DataDir  string // etcd's own directory; created if it is missing
+	StateDir string // the directory for the intent and the lock, outside DataDir; must exist
 
 	// ClientURL and PeerURL are where the member listens, and where others reach it:
 	// https://IP:PORT, or http:// for loopback addresses only.
@@ -68,7 +68,7 @@ type Config struct {
 	Disabled []config.Addition // the additions to upstream's etcd that are off
 
 	// Generations returns in which generation of the cluster the other masters are, as far as
-	// they answer at once. Nil: a member of an earlier generation does not notice, and
+	// they answer immediately. Nil: a member of an earlier generation does not notice, and
 	// continues.
 	Generations func(context.Context) []etcddata.ReportedGeneration
 	Others      int // the number of other masters
@@ -182,7 +182,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.DataDir != "" && c.DataDir == c.StateDir {
-		bad("DataDir and StateDir are the same folder %s: the intent must outlive the data", c.DataDir)
+		bad("DataDir and StateDir are the same directory %s: the intent must outlive the data", c.DataDir)
 	}
 	for field, u := range map[string]struct {
 		url   string

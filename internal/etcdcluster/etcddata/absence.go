@@ -41,9 +41,9 @@ func (a absence) includes(t time.Time) bool {
 	return !t.Before(a.From.Add(-maxClockSkew)) && (a.To.IsZero() || !t.After(a.To.Add(maxClockSkew)))
 }
 
-// Yields reports whether the member with these folders gives up its data in favour of g, which
+// Yields reports whether the member with these directories gives up its data in favour of g, which
 // replaces its generation. It does if it was off, or without a quorum, when g began, and has
-// hardly served since. Otherwise it has writes that g does not have, and a person must decide;
+// hardly served since. Otherwise it has writes that g does not have, and an operator must decide;
 // the same if a clock is wrong. After the restore of a backup it always yields, because a
 // person has already decided to go back in time, whatever was written.
 func Yields(stateDir, dataDir string, g Generation) bool {
@@ -59,7 +59,7 @@ func Yields(stateDir, dataDir string, g Generation) bool {
 	return slices.ContainsFunc(append(readAbsences(stateDir), absence{From: last}), func(a absence) bool { return a.includes(g.Began) })
 }
 
-// GenerationStart returns the start of a new generation whose data were last written at
+// GenerationStart returns the start of a new generation whose data was last written at
 // written. This is now, unless the clock has gone back since.
 func GenerationStart(now, written time.Time) time.Time {
 	if now.After(written) {

@@ -12,20 +12,20 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
-// AsideTime is the format of the time in the names of folders with replaced data.
+// AsideTime is the format of the time in the names of directories with replaced data.
 const AsideTime = "20060102-150405"
 
-// HasData reports whether dir has a member's data. An empty folder does not count,
+// HasData reports whether dir has a member's data. An empty directory does not count,
 // because a disk may be mounted there.
 func HasData(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, MemberDir))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// MemberDir is the folder in etcd's data folder that contains all data.
+// MemberDir is the directory in etcd's data directory that contains all data.
 const MemberDir = "member"
 
-// MoveAside moves the data in dir to aside or, if a disk is mounted at dir, into a folder of
+// MoveAside moves the data in dir to aside or, if a disk is mounted at dir, into a directory of
 // that name on the disk.
 func MoveAside(dir, aside string) error {
 	err := atomicfile.MoveAside(dir, aside)
@@ -39,20 +39,20 @@ func MoveAside(dir, aside string) error {
 	return os.Rename(filepath.Join(dir, MemberDir), filepath.Join(within, MemberDir))
 }
 
-// IsMount reports whether something is mounted at dir, even if it is a folder of the same disk.
+// IsMount reports whether something is mounted at dir, even if it is a directory of the same disk.
 func IsMount(dir string) bool {
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BASIC_STATS, &st)
 	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
-// The names of folders with old data consist of the data folder's, one of these, and the time.
+// The names of directories with old data consist of the data directory's, one of these, and the time.
 const (
 	RestoreMark = ".before-restore-"
 	ReplaceMark = ".replaced-"
 )
 
-// LabelData writes the intent and the generation among the machine's data, which are about to be
+// LabelData writes the intent and the generation among the machine's data, which is about to be
 // moved aside.
 func LabelData(stateDir, dataDir string) error {
 	dir := filepath.Join(dataDir, MemberDir)

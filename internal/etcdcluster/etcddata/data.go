@@ -26,8 +26,8 @@ import (
 // boltWait is how long to wait for another process's lock on the database.
 const boltWait = 200 * time.Millisecond
 
-// Identity is what a data folder says about its member. The zero value is for an empty or
-// missing folder.
+// Identity is what a data directory says about its member. The zero value is for an empty or
+// missing directory.
 type Identity struct {
 	WAL, DB   bool // whether there is a log, and a database; a member has both
 	MemberID  uint64
@@ -150,16 +150,16 @@ func RemoveDefragCopies(dir string) error {
 	return err
 }
 
-// PrivateDir is the folder for sockets without authentication. Its name is short, because the
+// PrivateDir is the directory for sockets without authentication. Its name is short, because the
 // path of a socket must not be long.
 const PrivateDir = ".http"
 
 // A backup is made on a master, usually from that master's own member. Through gRPC and TLS a
-// snapshot takes several times the processor time on both sides, while clients wait for the
+// snapshot takes several times the CPU time on both sides, while clients wait for the
 // same member. So a member also sends snapshots through a socket beside its files, to anybody
 // who may read these: first the size in eight bytes, then the database.
 
-// OwnSocket returns the socket's path, in a folder that only the member's user can enter.
+// OwnSocket returns the socket's path, in a directory that only the member's user can enter.
 func OwnSocket(stateDir string) string { return filepath.Join(stateDir, PrivateDir, "db") }
 
 // The restored cluster's log begins with one entry, which adds its only member.

@@ -7,7 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Discard is a person's decision that a machine gives up its data for those of other masters.
+// Discard is an operator's decision that a machine gives up its data for that of other masters.
 type Discard struct {
 	MemberID string   `json:"memberID"` // the machine's member; the order ends with it
 	Keep     []string `json:"keep"`     // the masters whose cluster it joins
@@ -38,7 +38,7 @@ func Discarded(stateDir string) []string {
 	return d.Keep
 }
 
-// CancelDiscard returns the commands with which a person withdraws the order, on its machine.
+// CancelDiscard returns the commands with which an operator withdraws the order, on its machine.
 func CancelDiscard(stateDir string) string {
 	return fmt.Sprintf("systemctl stop hactl-agent; rm -f %s %s; systemctl start hactl-agent hactl-etcd",
 		filepath.Join(stateDir, layout.EtcdDiscardName), filepath.Join(stateDir, layout.EtcdRejoinName))

@@ -6,18 +6,18 @@ import (
 	proc "github.com/hactl/hactl/internal/units/process"
 )
 
-// exchangeFile is beside the intent.
+// exchangeFile is in the state directory.
 const exchangeFile = layout.EtcdExchangedName
 
-// Exchange is the last time that a machine's data were replaced with others. A process that is older
-// may still have the old ones in a cache, and does not notice: it only asks for later revisions.
+// Exchange is the last time that a machine's data was replaced. A process that is older
+// may still have the old data in a cache, and does not notice: it only asks for later revisions.
 type Exchange struct {
 	At proc.Moment `json:"at"`
-	// OtherHistory says that the new data do not continue the old ones.
+	// OtherHistory says that the new data does not continue the old data.
 	OtherHistory bool `json:"otherHistory,omitempty"`
 }
 
-// LastExchange returns false if the data have never been replaced.
+// LastExchange returns false if the data has never been replaced.
 func LastExchange(stateDir string) (e Exchange, ok bool) {
 	ok = readJSON(stateDir, exchangeFile, &e)
 	return e, ok

@@ -29,7 +29,7 @@ const (
 	Recovering Cause = "recovered" // from the data of a surviving member
 )
 
-// Generation is one life of the cluster's data. The first begins when the cluster is founded,
+// Generation is one incarnation of the cluster's data. The first begins when the cluster is founded,
 // and another one with each restore and recovery. Each has a new cluster ID, and members of
 // earlier generations must not continue beside it.
 type Generation struct {
@@ -77,13 +77,13 @@ func GenerationsIn(told []ReportedGeneration) []Generation {
 	return all
 }
 
-// generationFile, in the state folder, is for questions while etcd does not answer.
+// generationFile, in the state directory, is for questions while etcd does not answer.
 const generationFile = layout.EtcdGenerationName
 
-// nextGenerationFile is the same for data that are about to replace the old ones.
+// nextGenerationFile is the same for data that is about to replace the old data.
 const nextGenerationFile = layout.EtcdGenerationNextName
 
-// String is for people: "generation 3, restored from X on m1 at …".
+// String is for display: "generation 3, restored from X on m1 at …".
 func (g Generation) String() string {
 	text := fmt.Sprintf("generation %d, %s", g.Number, g.Cause)
 	if g.From != "" {
@@ -180,7 +180,7 @@ func (g Generation) LeftBy(stateDir string) bool {
 	return err == nil && left != nil && slices.Contains(left.Ancestors, in.ClusterID) && in.Changed.Truncate(time.Second).After(g.Began)
 }
 
-// Announce records g before the machine's data are replaced with those of g, so that the machine
+// Announce records g before the machine's data is replaced with that of g, so that the machine
 // always knows its generation. The other file then has the one that the machine leaves.
 func (g Generation) Announce(stateDir string) error {
 	if now, err := ReadGeneration(stateDir); err == nil && now.ClusterID != g.ClusterID {
@@ -191,7 +191,7 @@ func (g Generation) Announce(stateDir string) error {
 	return g.write(stateDir, nextGenerationFile)
 }
 
-// Save records in the state folder that this machine's member is in g.
+// Save records in the state directory that this machine's member is in g.
 func (g Generation) Save(stateDir string) error { return g.write(stateDir, generationFile) }
 
 func (g Generation) write(stateDir, file string) error {

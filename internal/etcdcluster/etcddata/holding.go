@@ -28,9 +28,9 @@ type DataState string
 
 // The states.
 const (
-	DataWhole   DataState = "whole"   // as far as is known without reading all of them
-	DataLost    DataState = "lost"    // the master is a member, but its data are missing, or a part of them
-	DataDamaged DataState = "damaged" // the data cannot be read, or differ from the majority's
+	DataWhole   DataState = "whole"   // as far as is known without reading all of it
+	DataLost    DataState = "lost"    // the master is a member, but its data is missing, or a part of it
+	DataDamaged DataState = "damaged" // the data cannot be read, or differs from the majority's
 	DataNone    DataState = "none"    // the master was never a member
 	DataRemoved DataState = "removed" // the cluster removed the master's member
 )
@@ -39,8 +39,8 @@ const (
 // member runs, and without a quorum.
 type Holding struct {
 	State     DataState `json:"data,omitempty"`
-	Why       string    `json:"why,omitempty"`     // if the data are not whole
-	Differs   bool      `json:"differs,omitempty"` // they are damaged, but can be read
+	Why       string    `json:"why,omitempty"`     // if the data is not whole
+	Differs   bool      `json:"differs,omitempty"` // it is damaged, but can be read
 	MemberID  string    `json:"memberID,omitempty"`
 	ClusterID string    `json:"clusterID,omitempty"`
 
@@ -63,8 +63,8 @@ func (h Holding) Newer(other Holding) bool {
 	return h.Term > other.Term || h.Term == other.Term && h.Index > other.Index
 }
 
-// InspectData returns the state of the data of the member with the given folders, and why they
-// are not whole. It does not read them.
+// InspectData returns the state of the data of the member with the given directories, and why it
+// is not whole. It does not read the data.
 func InspectData(stateDir, dataDir string) (state DataState, why string) {
 	in, err := ReadIntent(stateDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -81,12 +81,12 @@ func InspectData(stateDir, dataDir string) (state DataState, why string) {
 	case there && err == nil:
 		return DataWhole, ""
 	case in.State == Used || there || err == nil:
-		return DataLost, dataDir + " has no data, or not all of them"
+		return DataLost, dataDir + " has no data, or only a part"
 	}
-	return DataNone, "there are no data of a member"
+	return DataNone, "there is no member data"
 }
 
-// ReadHolding returns what the member with the given folders holds. It changes nothing.
+// ReadHolding returns what the member with the given directories holds. It changes nothing.
 func ReadHolding(stateDir, dataDir string) Holding {
 	var h Holding
 	if in, err := ReadIntent(stateDir); err == nil {
@@ -293,7 +293,7 @@ func (r *logReader) finish() logEnd {
 }
 
 // writtenAt returns when an entry was written, if the entry says so: the holders of singletons
-// renew their terms about every second, and write the time into each renewal.
+// renew their leases about every second, and write the time into each renewal.
 func writtenAt(entry []byte) (time.Time, bool) {
 	if !bytes.Contains(entry, []byte("/beat")) {
 		return time.Time{}, false

@@ -19,7 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
-// IntentFile returns the path of the intent in a state folder.
+// IntentFile returns the path of the intent in a state directory.
 func IntentFile(stateDir string) string { return filepath.Join(stateDir, layout.EtcdIntentName) }
 
 // IntentVersion is the version of the file's format.
@@ -78,7 +78,7 @@ func NewIntent(cluster, member string, peers []Peer) Intent {
 }
 
 // WriteIntent writes in, before anything else is done. It returns ErrIntentExists if there is
-// already an intent that is used or different, or if there are data. Writing the same pending
+// already an intent that is used or different, or if there is data. Writing the same pending
 // intent again is allowed.
 func WriteIntent(stateDir, dataDir string, in Intent) error {
 	if err := in.Validate(); err != nil {
@@ -161,7 +161,7 @@ func (in Intent) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("etcd intent: "+format, args...)) }
 	if in.Version != IntentVersion {
-		bad("version %d: this program knows version %d", in.Version, IntentVersion)
+		bad("version %d: this binary knows version %d", in.Version, IntentVersion)
 	}
 	if in.Action != Create && in.Action != Join {
 		bad("action %q: want %s or %s", in.Action, Create, Join)
@@ -252,7 +252,7 @@ func MarkRemoved(stateDir string) error {
 	return in.Advance(stateDir, Removed, member, cluster)
 }
 
-// ClusterOf returns the ID of the cluster to which the machine with this state folder belongs.
+// ClusterOf returns the ID of the cluster to which the machine with this state directory belongs.
 func ClusterOf(stateDir string) (uint64, error) {
 	in, err := ReadIntent(stateDir)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 )
 
-// LockFile, in the state folder, is locked while a member runs. etcd has its own locks, but
+// LockFile, in the state directory, is locked while a member runs. etcd has its own locks, but
 // waits for one of them without saying so.
 const LockFile = "etcd.lock"
 
@@ -78,7 +78,7 @@ func lockOf(part int64, kind int16) *unix.Flock_t {
 	return &unix.Flock_t{Type: kind, Start: part, Len: 1}
 }
 
-// Serves reports whether the member with this state folder answers its master's API server.
+// Serves reports whether the member with this state directory answers its master's API server.
 func Serves(stateDir string) bool { return partLocked(stateDir, ServingPart) }
 
 func partLocked(stateDir string, part int64) bool {

@@ -124,9 +124,9 @@ func Rejoined(stateDir string) bool {
 // EndRejoin records that the new member is running.
 func EndRejoin(stateDir string) error { return RemoveNote(stateDir, layout.EtcdRejoinName) }
 
-// Outdated returns why this machine's member has to be rebuilt although its data are whole, or "".
+// Outdated returns why this machine's member has to be rebuilt although its data is whole, or "".
 func Outdated(stateDir string) string { return CurrentNote(stateDir, layout.EtcdOutdatedName) }
 
-// Diverged returns which masters lack writes that this machine's member has acknowledged, or "". A person
+// Diverged returns which masters lack writes that this machine's member has acknowledged, or "". An operator
 // must then decide which data to keep.
 func Diverged(stateDir string) string { return CurrentNote(stateDir, layout.EtcdDivergedName) }

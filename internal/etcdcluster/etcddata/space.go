@@ -24,14 +24,14 @@ func CheckSpaceForMember(size int64, dataDir string) error {
 }
 
 // OldDataHint is for CheckFreeSpace on the disk of a data directory.
-const OldDataHint = "; old data that were put aside lie there, too"
+const OldDataHint = "; old data that was moved aside is there, too"
 
 // CheckFreeSpace returns a refusal if there are less than size bytes free in dir. also is
 // appended to the hint.
 func CheckFreeSpace(size int64, dir, also string) error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("look at the free space of %s: %w", dir, err)
+		return fmt.Errorf("check the free space of %s: %w", dir, err)
 	}
 	if free := int64(fs.Bavail) * fs.Bsize; free < size {
 		return exitcode.Errorf(exitcode.Refused, "%d MiB are needed in %s, which has %d MiB free", size>>20, dir, free>>20).
@@ -40,7 +40,7 @@ func CheckFreeSpace(size int64, dir, also string) error {
 	return nil
 }
 
-// StagingPath returns where a restore prepares the data that will replace those in dir.
+// StagingPath returns where a restore prepares the data that will replace that in dir.
 func StagingPath(dir string) string {
 	staging := dir + ".restoring"
 	if IsMount(dir) { // even if the disk is still empty

@@ -12,17 +12,17 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
-// Aside is a folder with a member's old data, which PutBack can put back.
+// Aside is a directory with a member's old data, which PutBack can put back.
 type Aside struct {
 	Dir     string
-	Written time.Time // when the data were last written; zero: unknown
+	Written time.Time // when the data was last written; zero: unknown
 
-	moved      string // the time in the folder's name
+	moved      string // the time in the directory's name
 	intent     etcddata.Intent
 	generation *etcddata.Generation // nil: not recorded
 }
 
-// String says which data these are: "generation 1, founded; last written at …".
+// String says which data this is: "generation 1, founded; last written at …".
 func (a Aside) String() string {
 	text := "cluster " + a.intent.ClusterID
 	if a.generation != nil {
@@ -34,15 +34,15 @@ func (a Aside) String() string {
 	return text
 }
 
-// ClusterID is the ID of the etcd cluster whose data these are.
+// ClusterID is the ID of the etcd cluster whose data this is.
 func (a Aside) ClusterID() string { return a.intent.ClusterID }
 
-// Follows reports whether these data began with a restore or a recovery that replaced the cluster.
+// Follows reports whether this data began with a restore or a recovery that replaced the cluster.
 func (a Aside) Follows(clusterID string) bool {
 	return a.generation != nil && slices.Contains(a.generation.Ancestors, clusterID)
 }
 
-// Replaced reports whether the data were moved aside for a new member, and not by a restore.
+// Replaced reports whether the data was moved aside for a new member, and not by a restore.
 func (a Aside) Replaced() bool { return strings.Contains(filepath.Base(a.Dir), etcddata.ReplaceMark) }
 
 // CheckStopped refuses the command while cfg's member runs. Commands call it before they replace
@@ -56,7 +56,7 @@ func CheckStopped(cfg etcdconf.Config, command string) error {
 	return nil
 }
 
-// ReadAside returns what is in a folder with old data, or fs.ErrNotExist if it has none with an
+// ReadAside returns what is in a directory with old data, or fs.ErrNotExist if it has none with an
 // intent.
 func ReadAside(dir string) (Aside, error) {
 	a, data := Aside{Dir: dir}, filepath.Join(dir, etcddata.MemberDir)
@@ -71,7 +71,7 @@ func ReadAside(dir string) (Aside, error) {
 	return a, nil
 }
 
-// ListAside returns the old data of the member with this data folder, those that were moved last
+// ListAside returns the old data of the member with this data directory, what was moved last
 // first.
 func ListAside(dataDir string) []Aside {
 	var all []Aside

@@ -19,7 +19,7 @@ import (
 // asideEnv is set when the test runs again in its own mount namespace.
 const asideEnv = "HACTL_TEST_ASIDE"
 
-// If a disk is mounted for etcd's data, the folder itself cannot be moved, and if it has no
+// If a disk is mounted for etcd's data, the directory itself cannot be moved, and if it has no
 // member's data, there is nothing to move.
 func TestDataOnADiskOfTheirOwn(t *testing.T) {
 	dir := os.Getenv(asideEnv)
@@ -76,8 +76,8 @@ func TestDataOnADiskOfTheirOwn(t *testing.T) {
 	}
 }
 
-// After two restores there are two folders with old data, and only one has those of before both. It
-// must be clear which, and data that are put back keep their generation.
+// After two restores there are two directories with old data, and only one has those of before both. It
+// must be clear which, and data that is put back keep their generation.
 func TestWhichOldDataAreWhich(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 1)
@@ -124,7 +124,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 			}
 		}
 		if dirs, err := filepath.Glob(m.Cfg.DataDir + ".*-*"); err != nil || len(dirs) != len(want) {
-			t.Errorf("there are %q, %v; want %d folders with data", dirs, err, len(want))
+			t.Errorf("there are %q, %v; want %d directories with data", dirs, err, len(want))
 		}
 	}
 	expect("restored from one", "generation 1, founded")
@@ -134,7 +134,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(aside); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("an empty folder is left: %v", err)
+			t.Errorf("an empty directory is left: %v", err)
 		}
 	}
 	putBack(second.Aside)

@@ -80,7 +80,7 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 	return beginLog(lg, walDir, snapDir, cluster, self)
 }
 
-// receiveDatabase writes database to a new file and syncs it. A trial must not slow down a member
+// receiveDatabase writes database to a new file and syncs it. A test restore must not slow down a member
 // that writes to the same disk.
 func receiveDatabase(file string, database io.Reader, trial bool) error {
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -173,7 +173,7 @@ func beginLog(lg *zap.Logger, walDir, snapDir string, cluster *membership.RaftCl
 }
 
 // StripHash returns a reader for the database in a snapshot of etcd, whose last 32 bytes are a hash
-// of the rest. If the hash is wrong, the last read fails. A database from a data folder has no
+// of the rest. If the hash is wrong, the last read fails. A database from a data directory has no
 // hash, and is returned as it is.
 func StripHash(snapshot io.Reader) io.Reader {
 	return &hashStripper{r: bufio.NewReaderSize(snapshot, ReadSize+sha256.Size), hash: sha256.New()}
@@ -231,7 +231,7 @@ func (p *hashStripper) finish(out, rest []byte, err error) (int, error) {
 		p.n += int64(n)
 		return n, err
 	case size%pageSize != sha256.Size || len(rest) < sha256.Size:
-		return 0, fmt.Errorf("no snapshot of etcd's, or one that is cut off after %d bytes", size)
+		return 0, fmt.Errorf("not an etcd snapshot, or one that is cut off after %d bytes", size)
 	}
 	if p.hash != nil {
 		if got := p.hash.Sum(nil); !bytes.Equal(got, rest) {

@@ -42,7 +42,7 @@ const replayWait = time.Minute
 // of everything in its log.
 //
 // A member's database contains the entries that the member knew to be committed. Its log may
-// have later ones that are committed, too: clients learn of that at once, but followers only
+// have later ones that are committed, too: clients learn of that immediately, but followers only
 // with the leader's next message. If the leader is lost, nobody can say which of these entries
 // clients were told about, so a recovery keeps them all. (etcd's --force-new-cluster drops
 // them.)
@@ -54,12 +54,12 @@ type Replay struct {
 	Accused bool
 }
 
-// StartReplay copies the data of cfg's member, which must not run, to a new folder dir, and
+// StartReplay copies the data of cfg's member, which must not run, to a new directory dir, and
 // starts a member with them that only this process and its user can reach. If the database cannot be
 // read, it records that as the member's Fault. With other damage, etcd may exit the process.
 func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay, error) {
 	cfg = cfg.WithDefaults()
-	fail := func(err error) (*Replay, error) { return nil, fmt.Errorf("read all that %s has: %w", cfg.Name, err) }
+	fail := func(err error) (*Replay, error) { return nil, fmt.Errorf("replay the log of %s: %w", cfg.Name, err) }
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
 		return nil, stillRuns("recover", cfg.Name, err)
@@ -93,7 +93,7 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 		return fail(context.Cause(ctx))
 	case <-time.After(replayWait):
 		r.Close()
-		return fail(fmt.Errorf("no member of its own within %v", replayWait))
+		return fail(fmt.Errorf("it did not elect itself within %v", replayWait))
 	}
 	r.Accused = slices.ContainsFunc(e.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
 		return a.GetAlarm() == etcdserverpb.AlarmType_CORRUPT && a.GetMemberID() == uint64(e.Server.MemberID())
@@ -107,7 +107,7 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 }
 
 // replayConfig is for a member that soon becomes its own leader, and listens on a socket in its
-// folder.
+// directory.
 func replayConfig(name, dir string, lg *zap.Logger) *embed.Config {
 	e := embed.NewConfig()
 	peer := url.URL{Scheme: "http", Host: "127.0.0.1:0"} // only a name, because there are no peers
@@ -117,7 +117,7 @@ func replayConfig(name, dir string, lg *zap.Logger) *embed.Config {
 	e.ListenClientUrls, e.AdvertiseClientUrls = []url.URL{socket}, []url.URL{socket}
 	e.TickMs, e.ElectionMs = 10, 100
 	e.QuotaBackendBytes = -1 // what was already written must not be refused now
-	e.UnsafeNoFsync = true   // the data are synced when they are used
+	e.UnsafeNoFsync = true   // the data is synced when it is used
 	e.EnableGRPCGateway = false
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(lg)
 	return e

@@ -34,7 +34,7 @@ type Restored struct {
 	Raised    int64  `json:"raisedTo"`  // the revision with which the cluster continues
 	MemberID  string `json:"memberID"`  // of this machine
 	ClusterID string `json:"clusterID"` // a new ID, so that no old member fits
-	// Aside is where the old data are; empty if there were none.
+	// Aside is where the old data is; empty if there was none.
 	Aside string `json:"dataMovedTo,omitempty"`
 }
 
@@ -47,7 +47,7 @@ type Source struct {
 	Trial    bool           // it will be discarded, and must not disturb a restore that is under way
 	Cause    etcddata.Cause // Restoring or Recovering
 	From     string         // the name of the backup, or of the master with the data
-	// Written is when a recovered master's data were last written, according to themselves.
+	// Written is when a recovered master's data was last written, according to its log.
 	Written time.Time
 	// Ancestors are the IDs of clusters that the new one replaces. Those in this machine's
 	// files and in the database are added automatically.
@@ -56,7 +56,7 @@ type Source struct {
 	Unlabelled bool
 }
 
-// Prepared is a new generation whose data are ready beside the old ones.
+// Prepared is a new generation whose data is ready alongside the old data.
 type Prepared struct {
 	Restored
 	// AuthDisabled: etcd's own authentication was on without users for the control plane, and is off now.
@@ -69,7 +69,7 @@ type Prepared struct {
 }
 
 // Prepare prepares the data with which Begin replaces this machine's. It does not touch the old
-// ones, so the member may run meanwhile. It reads and opens the whole database, and makes it
+// data, so the member may run meanwhile. It reads and opens the whole database, and makes it
 // that of a new cluster with this machine as its only member.
 func Prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	cfg = cfg.WithDefaults()
@@ -119,7 +119,7 @@ func (p *Prepared) Discard() error {
 }
 
 // Begin starts the new generation on this machine, whose member must not run. It moves the old
-// data aside with their intent; PutBack undoes that. If it is interrupted, the member does not
+// data aside with its intent; PutBack undoes that. If it is interrupted, the member does not
 // start, and everything can be repeated.
 func (p *Prepared) Begin() (Restored, error) {
 	unlock, err := etcddata.Lock(p.cfg.StateDir)
@@ -163,7 +163,7 @@ func Restore(cfg etcdconf.Config, src Source) (Restored, error) {
 	return p.begin()
 }
 
-// stillRuns adds what to do to the error for a locked state folder.
+// stillRuns adds what to do to the error for a locked state directory.
 func stillRuns(command, name string, err error) error {
 	if !errors.Is(err, etcddata.ErrInUse) {
 		return err
@@ -172,7 +172,7 @@ func stillRuns(command, name string, err error) error {
 		WithHint("stop it first: systemctl stop hactl-etcd, or hactl dev stop %s", name)
 }
 
-// stagingDir creates an empty folder on the same disk as dir: beside it, or in it if a disk is
+// stagingDir creates an empty directory on the same disk as dir: beside it, or in it if a disk is
 // mounted there.
 func stagingDir(dir string, trial bool) (string, error) {
 	staging := etcddata.StagingPath(dir)
@@ -185,15 +185,15 @@ func stagingDir(dir string, trial bool) (string, error) {
 	return staging, os.MkdirAll(staging, 0o700)
 }
 
-// HalfExchanged reports whether a restore or a recovery was interrupted after the old data were
-// moved aside, but before the new ones were in their place. The machine cannot start then,
+// HalfExchanged reports whether a restore or a recovery was interrupted after the old data was
+// moved aside, but before the new data was in place. The machine cannot start then,
 // although its intent may already say that it is a member of the new cluster.
 func HalfExchanged(stateDir, dataDir string) bool {
 	state, _ := etcddata.InspectData(stateDir, dataDir)
 	return state == etcddata.DataLost && etcddata.HasData(etcddata.StagingPath(dataDir))
 }
 
-// exchange replaces the old data with those in staging. It writes the intent between the two
+// exchange replaces the old data with that in staging. It writes the intent between the two
 // moves. So a member that starts in between finds data and an intent that do not match, and
 // refuses.
 func exchange(cfg etcdconf.Config, in etcddata.Intent, staging string) (aside string, err error) {
@@ -215,8 +215,8 @@ func exchange(cfg etcdconf.Config, in etcddata.Intent, staging string) (aside st
 	return aside, atomicfile.SyncDir(cfg.DataDir)
 }
 
-// MoveDataAside moves the data of this machine, whose member must not run, to a folder for PutBack,
-// and returns its path, or "" if there are no data. The machine's etcd does not start until it
+// MoveDataAside moves the data of this machine, whose member must not run, to a directory for PutBack,
+// and returns its path, or "" if there is no data. The machine's etcd does not start until it
 // is made a new member.
 func MoveDataAside(cfg etcdconf.Config) (string, error) {
 	unlock, err := etcddata.Lock(cfg.StateDir)
@@ -245,8 +245,8 @@ func moveDataAside(cfg etcdconf.Config) (string, error) {
 }
 
 // PutBack undoes a restore on this machine, whose member must not run. It restores the data in
-// aside with their intent, and moves those of the restored cluster aside, to the folder that it
-// returns. It returns fs.ErrNotExist if there are no data with an intent in aside.
+// aside with its intent, and moves that of the restored cluster aside, to the directory that it
+// returns. It returns fs.ErrNotExist if there is no data with an intent in aside.
 func PutBack(cfg etcdconf.Config, aside string) (string, error) {
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {

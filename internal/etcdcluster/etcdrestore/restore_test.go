@@ -153,7 +153,7 @@ func TestRestore(t *testing.T) {
 	ms[2].Start()
 	m.WaitSaid("READY=1")
 	if got, err := m.Client().Get(membertest.Within(t), "lost"); err != nil || len(got.Kvs) != 1 {
-		t.Errorf("after the data were put back: %v, %v", got, err)
+		t.Errorf("after the data was put back: %v, %v", got, err)
 	}
 }
 
@@ -246,7 +246,7 @@ func fingerprint(t *testing.T, dir string) string {
 	return b.String()
 }
 
-// A database from a data folder has no hash at its end. A file with a hash gives the same
+// A database from a data directory has no hash at its end. A file with a hash gives the same
 // result however it is read.
 func TestStripHash(t *testing.T) {
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<13)
@@ -265,7 +265,7 @@ func TestStripHash(t *testing.T) {
 	}
 }
 
-// If the source finds at its end that the data are damaged, its error is returned, even if the hash
+// If the source finds at its end that the data is damaged, its error is returned, even if the hash
 // is not checked.
 func TestStripHashReturnsErrorOfSource(t *testing.T) {
 	damaged := fmt.Errorf("damaged: %w", io.EOF)

@@ -27,7 +27,7 @@ import (
 type TestMember struct {
 	clientv3.KV
 	etcd *embed.Etcd
-	copy string // removed by Close; empty: the data are the caller's
+	copy string // removed by Close; empty: the data is the caller's
 }
 
 // StartTestMember starts a member with the data in dir, which a restore has written.

@@ -257,7 +257,7 @@ func (m *Member) PeerURL() string {
 	return u.String()
 }
 
-// Dir returns the member's data folder.
+// Dir returns the member's data directory.
 func (m *Member) Dir() string { return m.spec.Dir }
 
 // Stop stops the member gracefully: a leader first hands its leadership over.

@@ -20,7 +20,7 @@ import (
 const memberEnv = "HACTL_ETCDTEST_MEMBER"
 
 // Main runs an etcd member if StartProcesses has started this test binary, and otherwise
-// returns at once. Call it first in TestMain.
+// returns immediately. Call it first in TestMain.
 func Main() {
 	text, ok := os.LookupEnv(memberEnv)
 	if !ok {
@@ -148,7 +148,7 @@ func (p *process) pause() error {
 	return fmt.Errorf("member %s does not stop", p.spec.Name)
 }
 
-// allStopped reports whether all threads in a process's task folder are in state T.
+// allStopped reports whether all threads in a process's task directory are in state T.
 func allStopped(tasks string) (bool, error) {
 	threads, err := os.ReadDir(tasks)
 	if err != nil {

@@ -249,7 +249,7 @@ func RemoveAll(tb testing.TB, dir string) {
 	}
 }
 
-// ClientWith returns a client of m with one of the certificates in l's PKI folder.
+// ClientWith returns a client of m with one of the certificates in l's PKI directory.
 func ClientWith(tb testing.TB, m *Master, l layout.Layout, name string) *clientv3.Client {
 	tb.Helper()
 	file := filepath.Join(l.PKI(), name)
@@ -312,7 +312,7 @@ func StartEach(ms ...*Master) {
 }
 
 // TLSMasters returns masters from a configuration, with real certificates, each in its own
-// folder.
+// directory.
 func TLSMasters(t testing.TB, n int) ([]*Master, []layout.Layout, *config.Cluster) {
 	t.Helper()
 	c := config.Default()

@@ -20,7 +20,7 @@ import (
 )
 
 // Listen listens at a loopback address as the first program. When the process is killed, the
-// listener is the first of its sockets that ends, so clients that reconnect at once reach the
+// listener is the first of its sockets that ends, so clients that reconnect immediately reach the
 // second program.
 func Listen(address string) (net.Listener, error) {
 	l, err := bind(address)

@@ -256,12 +256,12 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	}
 	to, err := d.helper(ctx, s)
 	if err != nil {
-		d.cfg.Logger.Warn("no other member answers this one's clients while it is defragmented: they wait", "member", d.cfg.Name, "err", err)
+		d.cfg.Logger.Warn("no other member serves this one's clients while it is defragmented: they wait", "member", d.cfg.Name, "err", err)
 	} else {
 		stop, err := d.holdHelper(to)
 		if err != nil {
 			_ = to.Close()
-			return nil, status.Errorf(codes.Unavailable, "hactl: the member that should answer meanwhile: %v", err)
+			return nil, status.Errorf(codes.Unavailable, "hactl: the member that should serve meanwhile: %v", err)
 		}
 		defer stop()
 	}
@@ -299,7 +299,7 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	resp, err := handler(ctx, req)
 	unlocked := time.Now()
 	catchUp(s)
-	d.cfg.Logger.Info("another member answered this one's clients while it was defragmented", "member", d.cfg.Name,
+	d.cfg.Logger.Info("another member served this one's clients while it was defragmented", "member", d.cfg.Name,
 		"ended", locked.Sub(began), "took", unlocked.Sub(locked), "caughtUp", time.Since(unlocked))
 	return resp, err
 }
@@ -319,7 +319,7 @@ func (d *Detour) checkFree(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return status.Error(codes.FailedPrecondition, "hactl: another member is being defragmented, and this one answers for it; try again when that is done")
+			return status.Error(codes.FailedPrecondition, "hactl: another member is being defragmented, and this one serves its clients; try again when that is done")
 		}
 	}
 	return nil
@@ -368,7 +368,7 @@ func (d *Detour) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.Cl
 		}
 		creds = credentials.NewTLS(conf)
 	} else if d.cfg.ServerTLS.Cert != "" {
-		return nil, errors.New("there is no certificate to ask others with")
+		return nil, errors.New("there is no client certificate for the other members")
 	}
 	var at []resolver.Address
 	for _, other := range s.Cluster().Members() {

@@ -17,8 +17,8 @@ import (
 // memberCheckEvery is how often to check the membership.
 const memberCheckEvery = time.Second
 
-// leaderWatch keeps a link to each other member, so that this one can react at once when the
-// leader's process dies or is silent.
+// leaderWatch keeps a link to each other member, so that this one can react immediately when the
+// leader's process dies or is unreachable.
 type leaderWatch struct {
 	cfg     etcdconf.Config
 	server  *etcdserver.EtcdServer
@@ -30,7 +30,7 @@ type leaderWatch struct {
 // processes is what is known about the other members' processes.
 type processes struct {
 	mu   sync.Mutex
-	down map[types.ID]bool          // it has died or is silent, and has not answered since
+	down map[types.ID]bool          // it has died or is unreachable, and has not answered since
 	took map[types.ID]time.Duration // how long its last answer took
 }
 

@@ -24,7 +24,7 @@ const (
 	linkNoHurry = time.Second            // after a timeout or a bad certificate, which prove nothing
 )
 
-// peerLink keeps an idle connection to another member's peer port, only to notice at once when
+// peerLink keeps an idle connection to another member's peer port, only to notice immediately when
 // its process dies.
 type peerLink struct {
 	url     string
@@ -99,7 +99,7 @@ func (l peerLink) hold(ctx context.Context, alive *bool) error {
 		answered := watchSilence(within, func() {
 			if *alive {
 				*alive = false
-				l.process.lost("it does not answer")
+				l.process.lost("it does not respond")
 			}
 		})
 		asked := time.Now()
@@ -158,7 +158,7 @@ func ping(ctx context.Context, client *http.Client, url string) error {
 }
 
 // lossConn calls lost when a read fails. The transport always reads from an idle connection, so
-// this happens at once.
+// this happens immediately.
 type lossConn struct {
 	net.Conn
 	lost func()

@@ -32,7 +32,7 @@ const (
 type succession struct {
 	self   uint64
 	voters []uint64 // all voters, including lost ones
-	down   []uint64 // those whose process has died or is silent
+	down   []uint64 // those whose process has died or is unreachable
 	led    bool     // there is a leader that is not down
 	// between is the time between the first two voters' elections.
 	between time.Duration

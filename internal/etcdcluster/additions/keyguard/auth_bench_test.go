@@ -71,7 +71,7 @@ func write(b *testing.B, c *clientv3.Client, writers int) {
 	b.ReportMetric(float64((processorTime(b)-before).Microseconds())/float64(b.N), "cpu-µs/write")
 }
 
-// processorTime returns the processor time of this process, which is client and member. Other
+// processorTime returns the CPU time of this process, which is client and member. Other
 // work on the machine hardly affects it.
 func processorTime(b *testing.B) time.Duration {
 	var u syscall.Rusage

@@ -113,7 +113,7 @@ func New(cfg etcdconf.Config, server func() *etcdserver.EtcdServer) grpc.UnarySe
 // leaseKeys returns the keys that are deleted if the lease is revoked.
 func leaseKeys(ctx context.Context, s *etcdserver.EtcdServer, id int64) ([][]byte, error) {
 	if s == nil {
-		return nil, status.Error(codes.Unavailable, "hactl: this member starts")
+		return nil, status.Error(codes.Unavailable, "hactl: this member is starting")
 	}
 	resp, err := s.LeaseTimeToLive(ctx, &etcdserverpb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	switch {

@@ -51,7 +51,7 @@ var strangersCalls = map[string]struct {
 	"lease of an event":       {&etcdserverpb.LeaseRevokeRequest{ID: 1}, true},
 	"lease of our own":        {&etcdserverpb.LeaseRevokeRequest{ID: 2}, false},
 	"lock":                    {&v3lockpb.LockRequest{Name: []byte("/registry/secrets")}, true},
-	"lock at the folder":      {&v3lockpb.LockRequest{Name: []byte("/registry")}, true},
+	"lock at the directory":   {&v3lockpb.LockRequest{Name: []byte("/registry")}, true},
 	"unlock":                  {&v3lockpb.UnlockRequest{Key: []byte("/registry/x")}, true},
 	"election":                {&v3electionpb.CampaignRequest{Name: []byte("/registry/secrets")}, true},
 	"proclaim":                {&v3electionpb.ProclaimRequest{Leader: &v3electionpb.LeaderKey{Key: []byte("/registry/x")}}, true},

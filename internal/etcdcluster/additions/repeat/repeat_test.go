@@ -61,7 +61,7 @@ type fakeRaft struct {
 	mu     sync.Mutex
 	lead   uint64
 	notify chan struct{}
-	read   func(context.Context) error // a linearizable read; nil: it succeeds at once
+	read   func(context.Context) error // a linearizable read; nil: it succeeds immediately
 }
 
 func (f *fakeRaft) Lead() uint64 {

@@ -158,7 +158,7 @@ func TestASilentClientIsNotWaitedFor(t *testing.T) {
 }
 
 // An API server has more than a hundred connections. When the member is killed, all of them are
-// made again at once, while the kernel still closes the others. None may be refused or reset,
+// made again simultaneously, while the kernel still closes the others. None may be refused or reset,
 // because its client would then wait for a second.
 func TestNoConnectionIsRefusedAfterAKill(t *testing.T) {
 	t.Parallel()

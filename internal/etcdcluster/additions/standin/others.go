@@ -113,7 +113,7 @@ func (s *others) say(err error) {
 	s.said = text
 	s.mu.Unlock()
 	if err != nil && !known {
-		s.cfg.Logger.Warn("no other etcd member answers this master's API server", "err", err)
+		s.cfg.Logger.Warn("no other etcd member serves this master's API server", "err", err)
 	}
 }
 
@@ -158,7 +158,7 @@ func (o *other) isLost() bool {
 	}
 }
 
-// search asks all other members at once, and returns the connection to the first that answers.
+// search asks all other members simultaneously, and returns the connection to the first that answers.
 func (s *others) search() (conn *grpc.ClientConn, client string, cluster uint64, err error) {
 	if cluster, err = s.cfg.Cluster(); err != nil {
 		return nil, "", 0, err

@@ -6,7 +6,7 @@
 // An API server uses only its own master's member (docs/adr/0006), and its etcd client waits for a
 // second after a refused connection. So it must never be refused. Which of the two gets a
 // connection is decided by the kernel (package backstop). When the member serves again, the
-// stand-in asks its clients to connect anew, which loses none of their calls.
+// stand-in asks its clients to connect again, which loses none of their calls.
 package standin
 
 import (
@@ -85,7 +85,7 @@ func (s *StandIn) Run(ctx context.Context) error {
 }
 
 // serve answers whenever the member does not. It listens all the time, because a member that has
-// just come back may be gone again at once.
+// just come back may be gone again immediately.
 func (s *StandIn) serve(ctx context.Context) error {
 	ln, err := backstop.ListenBehind(ctx, s.cfg.Address)
 	if err != nil {
@@ -160,9 +160,9 @@ func (a *absence) last(ctx context.Context) {
 	defer a.others.forget()
 	if !a.cfg.Serves() {
 		began := time.Now()
-		a.cfg.Logger.Info("this master's etcd member does not run: another one answers its API server")
+		a.cfg.Logger.Info("this master's etcd member does not run: another one serves its API server")
 		if a.waitMember(ctx) {
-			a.cfg.Logger.Info("this master's etcd member answers its API server again", "after", time.Since(began).Round(time.Millisecond))
+			a.cfg.Logger.Info("this master's etcd member serves its API server again", "after", time.Since(began).Round(time.Millisecond))
 		}
 	}
 	sleep.For(ctx, homeCheck) // clients that came before are still to be accepted

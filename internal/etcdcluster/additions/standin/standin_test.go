@@ -32,7 +32,7 @@ func (l failing) Accept() (net.Conn, error) {
 
 func (failing) Close() error { return nil }
 
-// If it cannot accept clients any more, it must not wait for the member before it listens anew. Nor
+// If it cannot accept clients any more, it must not wait for the member before it listens again. Nor
 // may it say that the member is back.
 func TestItListensAnewWhileTheMemberIsAway(t *testing.T) {
 	var said strings.Builder

@@ -57,7 +57,7 @@ func ListenerError(err error) error {
 	return err
 }
 
-// Dial returns a connection on which calls fail at once if nobody listens. etcd's own client
+// Dial returns a connection on which calls fail immediately if nobody listens. etcd's own client
 // would retry until its deadline.
 func Dial(endpoint string, tlsConfig *tls.Config) (*grpc.ClientConn, error) {
 	u, err := url.Parse(endpoint)
