@@ -99,8 +99,8 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 		return err
 	}
 	l := layoutOf(c)
-	if l.Root != "" && !c.Bool("dry-run") {
-		return exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("to run masters under folders: hactl dev up")
+	if err := needsSystemd(c, "to run masters in directories: hactl dev up"); err != nil {
+		return err
 	}
 	if err := noWorker(l); err != nil {
 		return err
@@ -167,7 +167,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	}
 	return bootstrap.Config{
 		File: file, Layout: l, Name: c.String("name"),
-		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: l.Root != "",
+		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: !systemdRuns(l),
 		Hactl: self, Podmaster: podmaster, Systemd: units,
 		Checks: &bootstrap.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {

@@ -73,7 +73,7 @@ func devUp(e *env) *cli.Command {
 		Description: "Run it again to start what has stopped; it changes nothing else.\n" +
 			"It returns when everything serves; the processes stay in the background until `hactl dev down`.",
 		Flags: append([]cli.Flag{
-			dirFlag(e),
+			dirFlag(e), dryRunFlag(),
 			&cli.IntFlag{Name: "masters", Usage: "1, 3 or 5", DefaultText: "3, or as many as the folder has", EnvVars: []string{"HACTL_DEV_MASTERS"}},
 			&cli.StringFlag{Name: "front-door", Usage: "`ADDRESS:PORT` of one more balancer, as a worker would run it (default: 127.0.0.1:6443)", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"}},
 			&cli.StringFlag{Name: "network", Usage: "loopback /24 whose .1, .2, … are the masters (default: 127.0.1.0)", EnvVars: []string{"HACTL_DEV_NETWORK"}},
@@ -98,8 +98,7 @@ func devUp(e *env) *cli.Command {
 				return err
 			}
 			defer done()
-			began := time.Now()
-			f, report, err := dev.Up(c.Context, dev.Config{
+			cfg := dev.Config{
 				Dir: dir, Masters: c.Int("masters"), Network: c.String("network"), FrontDoor: c.String("front-door"),
 				DropIn: c.String("drop-in"), Programs: programs, Timeout: c.Duration("timeout"), Progress: e.stderr,
 				Restore: restore,
@@ -114,7 +113,12 @@ func devUp(e *env) *cli.Command {
 					}
 					return col.Report(ctx), nil
 				},
-			})
+			}
+			if c.Bool("dry-run") {
+				return dev.DryUp(c.Context, cfg)
+			}
+			began := time.Now()
+			f, report, err := dev.Up(c.Context, cfg)
 			if errors.Is(err, context.Canceled) && c.Err() != nil {
 				return exitcode.Errorf(exitcode.Failed, "interrupted; the processes that were started have been stopped: %w", err).WithHint("the same command again")
 			}
@@ -173,7 +177,7 @@ func devDown(e *env) *cli.Command {
 		Name:  "down",
 		Usage: "stop everything; data are kept unless you say --purge",
 		Flags: []cli.Flag{
-			dirFlag(e),
+			dirFlag(e), dryRunFlag(),
 			&cli.BoolFlag{Name: "purge", Usage: "delete the folder, too, with its data, scheduled backups and recovery key"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask before --purge"},
 		},
@@ -182,12 +186,15 @@ func devDown(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
+			if c.Bool("dry-run") {
+				return dev.DryDown(c.Context, dir, c.Bool("purge"), e.stderr)
+			}
 			exists, err := there(dir)
 			if err != nil {
 				return err
 			}
-			if exists && c.Bool("purge") && !c.Bool("yes") {
-				ok, err := confirm(e, fmt.Sprintf("Delete %s with all its data, the backups that its masters made there, and their copies of the recovery key?", dir))
+			if exists && c.Bool("purge") {
+				ok, err := confirmer(c, e, refuseUnattended)(fmt.Sprintf("Delete %s with all its data, the backups that its masters made there, and their copies of the recovery key?", dir))
 				if err != nil || !ok {
 					return err
 				}
@@ -330,7 +337,7 @@ func devFolder(l layout.Layout) (f *dev.Folder, master string) {
 func devStop(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "stop", Usage: "stop one master, as if its machine were shut down", ArgsUsage: "MASTER",
-		Flags: []cli.Flag{dirFlag(e)},
+		Flags: []cli.Flag{dirFlag(e), dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			f, args, err := devArgs(c, "MASTER")
 			if err != nil {
@@ -339,7 +346,11 @@ func devStop(e *env) *cli.Command {
 			if err := f.Stop(c.Context, args[0], e.stderr); err != nil {
 				return err
 			}
-			fmt.Fprintf(e.stderr, "%s is stopped\n", args[0])
+			if f.DryRun {
+				fmt.Fprintf(e.stderr, "would stop %s\n", args[0])
+				return nil
+			}
+			fmt.Fprintf(e.stderr, "%s is stopped\ntry: hactl dev start %[1]s%s\n", args[0], dirHint(f, e))
 			return nil
 		},
 	}
@@ -348,7 +359,7 @@ func devStop(e *env) *cli.Command {
 func devStart(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "start", Usage: "start one master again", ArgsUsage: "MASTER",
-		Flags: []cli.Flag{dirFlag(e)},
+		Flags: []cli.Flag{dirFlag(e), dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			f, args, err := devArgs(c, "MASTER")
 			if err != nil {
@@ -361,6 +372,10 @@ func devStart(e *env) *cli.Command {
 			if err := f.Start(c.Context, args[0], self); err != nil {
 				return err
 			}
+			if f.DryRun {
+				fmt.Fprintf(e.stderr, "would start %s\n", args[0])
+				return nil
+			}
 			fmt.Fprintf(e.stderr, "%s is started\n", args[0])
 			return nil
 		},
@@ -370,7 +385,7 @@ func devStart(e *env) *cli.Command {
 func devSignal(e *env, name, usage string, sig syscall.Signal) *cli.Command {
 	return &cli.Command{
 		Name: name, Usage: usage, ArgsUsage: "MASTER PROCESS",
-		Flags: []cli.Flag{dirFlag(e)},
+		Flags: []cli.Flag{dirFlag(e), dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			f, args, err := devArgs(c, "MASTER", "PROCESS")
 			if err != nil {
@@ -379,6 +394,10 @@ func devSignal(e *env, name, usage string, sig syscall.Signal) *cli.Command {
 			pids, err := f.Signal(c.Context, args[0], args[1], sig)
 			if err != nil {
 				return err
+			}
+			if f.DryRun {
+				fmt.Fprintf(e.stderr, "%s %s: would send %s to %v\n", args[0], args[1], unix.SignalName(sig), pids)
+				return nil
 			}
 			fmt.Fprintf(e.stderr, "%s %s: %s\n", args[0], args[1], signalled(sig, pids))
 			if sig == syscall.SIGSTOP {
@@ -477,9 +496,14 @@ func devSupervise(e *env) *cli.Command {
 func devArgs(c *cli.Context, names ...string) (*dev.Folder, []string, error) {
 	args := c.Args().Slice()
 	if len(args) != len(names) {
+		dir, _ := devDir(c)
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "want %s, got %d arguments", strings.Join(names, " "), len(args)).
-			WithHint("hactl dev %s %s", c.Command.Name, strings.Join(names, " "))
+			WithHint("%s", dev.Command(dir, c.Command.Name+" "+strings.Join(names, " ")))
 	}
 	f, err := openDev(c)
-	return f, args, err
+	if err != nil {
+		return nil, nil, err
+	}
+	f.DryRun = c.Bool("dry-run")
+	return f, args, nil
 }

@@ -155,3 +155,28 @@ func TestSignalsAreNamedAsUsersKnowThem(t *testing.T) {
 		}
 	}
 }
+
+func TestDryRunsOfDevChangeNothing(t *testing.T) {
+	dir, err := os.MkdirTemp("", "dev") // short enough for a socket's path
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"format": 1, "masters": 1}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	l := layout.Layout{Root: filepath.Join(dir, "m1")}
+	superviseNothing(t, l)
+	for command, want := range map[string]string{"stop m1": "would stop m1", "down": "would stop m1", "down --purge": "would delete " + dir} {
+		_, talk, err := hactl(t, "", append(strings.Fields("dev "+command), "--dry-run", "--dir", dir)...)
+		if err != nil || !strings.Contains(talk, want) {
+			t.Errorf("%s: %v, %s", command, err, talk)
+		}
+		if _, err := child.NewClient(l.SupervisorSocket()).Units(t.Context()); err != nil {
+			t.Fatalf("after %s: %v", command, err)
+		}
+	}
+	if _, talk, err := hactl(t, "", "dev", "stop", "--dir", dir); err == nil || !strings.Contains(talk, "hactl dev stop MASTER --dir "+dir) {
+		t.Errorf("without a master: %v, %s", err, talk)
+	}
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,24 +22,40 @@ func leaveCommand(e *env) *cli.Command {
 		Usage: "remove this master or worker from its cluster, without an interruption for clients",
 		Description: "Hands over its singletons, lets its API server finish, removes its etcd member and stops everything, the\n" +
 			"balancer last. Data and keys stay on the machine. To use it again: hactl reset, then hactl join.\n" +
-			"If it is interrupted, run it again to continue. Afterwards remove the master from cluster.yaml on the others.\n\n" +
+			"On a terminal it asks first. If it is interrupted, run it again to continue.\n" +
+			"Afterwards remove the master from cluster.yaml on the others.\n\n" +
 			"Refused (exit code 3), before anything is changed, if the remaining masters would have no safe quorum.\n\n" +
 			"On a worker: stops its pods, deletes the node, and disables what would start at the next boot.",
 		Flags: []cli.Flag{
 			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
 			&cli.BoolFlag{Name: "drain", EnvVars: []string{"HACTL_DRAIN"}, Usage: "on a worker: first move its pods to other nodes, as far as their disruption budgets allow"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, EnvVars: []string{"HACTL_YES"}, Usage: "no effect: leave never asks (accepted for symmetry with hactl reset)"},
-			dryRunFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
+			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
 		},
 		Action: func(c *cli.Context) error { return runLeave(c, e) },
 	}
 }
 
+// errDeclined ends a command whose user has answered no.
+var errDeclined = errors.New("declined")
+
 func runLeave(c *cli.Context, e *env) error {
-	done, err := endWorker(c, e, worker.Leave, func(ctx context.Context, cfg bootstrap.Config) error {
+	confirm := confirmer(c, e, proceedUnattended)
+	leaveNode := func(ctx context.Context, cfg worker.Config) (*worker.Result, error) {
+		if !cfg.DryRun {
+			if yes, err := confirm("Remove this machine from its cluster? Its pods are stopped, and its node is deleted."); err != nil || !yes {
+				return nil, cmp.Or(err, errDeclined)
+			}
+			confirm = nil // a master that is also a node is asked once
+		}
+		return worker.Leave(ctx, cfg)
+	}
+	done, err := endWorker(c, e, leaveNode, func(ctx context.Context, cfg bootstrap.Config) error {
 		_, err := bootstrap.Leave(ctx, cfg)
 		return err
 	})
+	if errors.Is(err, errDeclined) {
+		return nil
+	}
 	if done || err != nil {
 		return err
 	}
@@ -47,8 +64,9 @@ func runLeave(c *cli.Context, e *env) error {
 		return err
 	}
 	defer end()
+	cfg.Confirm = confirm
 	result, err := bootstrap.Leave(ctx, cfg)
-	if err != nil {
+	if err != nil || result == nil {
 		return hintsBelow(cfg.Layout.Root, etcdError(err))
 	}
 	if asJSON {
@@ -72,8 +90,8 @@ func endConfig(c *cli.Context, e *env) (asJSON bool, _ context.Context, _ bootst
 		return fail(err)
 	}
 	l := layoutOf(c)
-	if l.Root != "" && !c.Bool("dry-run") {
-		return fail(exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("for masters of hactl dev: hactl dev stop NAME, or hactl dev down"))
+	if err := needsSystemd(c, "for masters of hactl dev: hactl dev stop NAME, or hactl dev down"); err != nil {
+		return fail(err)
 	}
 	cfg, closeSystemd, err := bootstrapConfig(c, e, l)
 	if err != nil {

@@ -34,11 +34,8 @@ func runReset(c *cli.Context, e *env) error {
 		return err
 	}
 	defer done()
-	reset := bootstrap.ResetConfig{Config: cfg, Force: c.Bool("force")}
-	if !c.Bool("yes") {
-		reset.Confirm = func(question string) (bool, error) { return confirm(e, question) }
-	}
-	result, err := bootstrap.Reset(ctx, reset)
+	cfg.Confirm = confirmer(c, e, refuseUnattended)
+	result, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: overrides(c, e, "force")})
 	if err != nil || result == nil {
 		return hintsBelow(cfg.Layout.Root, etcdError(err))
 	}

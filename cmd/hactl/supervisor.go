@@ -28,6 +28,18 @@ func supervisorFlag() cli.Flag {
 	}
 }
 
+// systemdRuns reports whether this machine's systemd runs the units of l. This is where --root
+// selects the host; below package main a root is only a path prefix.
+func systemdRuns(l layout.Layout) bool { return l.Root == "" }
+
+// needsSystemd refuses --root for a command that installs or removes units, except in a dry run.
+func needsSystemd(c *cli.Context, hint string) error {
+	if systemdRuns(layoutOf(c)) || c.Bool("dry-run") {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("%s", hint)
+}
+
 // closingManager is a manager that must be closed after use.
 type closingManager interface {
 	units.Manager
@@ -37,7 +49,7 @@ type closingManager interface {
 // managerOf returns the supervisor of this machine's units that the flag names.
 func managerOf(c *cli.Context, l layout.Layout, cluster *config.Cluster, log *slog.Logger) (closingManager, error) {
 	switch kind := c.String("supervisor"); {
-	case kind == supervisorSystemd, kind == "" && l.Root == "":
+	case kind == supervisorSystemd, kind == "" && systemdRuns(l):
 		return systemdManager(cluster, log)
 	case kind == supervisorChild, kind == "":
 		return childManager{child.NewClient(l.SupervisorSocket())}, nil
@@ -48,7 +60,7 @@ func managerOf(c *cli.Context, l layout.Layout, cluster *config.Cluster, log *sl
 
 // localManager returns the supervisor of the units under l, which it infers from the layout.
 func localManager(l layout.Layout, cluster *config.Cluster) (closingManager, error) {
-	if l.Root == "" {
+	if systemdRuns(l) {
 		return systemdManager(cluster, logging.Discard())
 	}
 	return childManager{child.NewClient(l.SupervisorSocket())}, nil

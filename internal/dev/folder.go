@@ -51,8 +51,8 @@ func DefaultDir(getenv func(string) string) string {
 	return filepath.Join(getenv("HOME"), ".local", "state", "hactl", "dev")
 }
 
-// command is a `hactl dev` command for the folder at dir, as a hint.
-func command(dir, words string) string {
+// Command is a `hactl dev` command for the folder at dir, as a hint.
+func Command(dir, words string) string {
 	if dir == DefaultDir(os.Getenv) {
 		return "hactl dev " + words
 	}
@@ -75,18 +75,18 @@ type Folder struct {
 func Open(dir string) (*Folder, error) {
 	data, err := os.ReadFile(infoFile(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, exitcode.Errorf(exitcode.Failed, "no dev cluster in %s", dir).WithHint("%s", command(dir, "up"))
+		return nil, exitcode.Errorf(exitcode.Failed, "no dev cluster in %s", dir).WithHint("%s", Command(dir, "up"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open dev folder: %w", err)
 	}
 	f := &Folder{Dir: dir}
 	if err := json.Unmarshal(data, &f.Info); err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "%s/dev.json is damaged: %w", dir, err).WithHint("%s", command(dir, "down --purge"))
+		return nil, exitcode.Errorf(exitcode.Failed, "%s/dev.json is damaged: %w", dir, err).WithHint("%s", Command(dir, "down --purge"))
 	}
 	if f.Info.Format != format {
 		return nil, exitcode.Errorf(exitcode.Refused, "%s was created by another version of hactl (folder format %d, but this hactl supports %d)", dir, f.Info.Format, format).
-			WithHint("%s", command(dir, "down --purge"))
+			WithHint("%s", Command(dir, "down --purge"))
 	}
 	return f, nil
 }
@@ -134,7 +134,7 @@ func (f *Folder) host(name string) error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Usage, "no master %q here, only %s; %s runs one more balancer", name, strings.Join(f.MasterNames(), ", "), FrontDoorHost).
-		WithHint("%s", command(f.Dir, "status"))
+		WithHint("%s", Command(f.Dir, "status"))
 }
 
 // ErrLocked is returned while another command is changing the folder.

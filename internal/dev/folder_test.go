@@ -118,7 +118,7 @@ func TestAWrongNameGetsTheRightOnes(t *testing.T) {
 		t.Errorf("%v, try %q", err, e.Hint)
 	}
 	t.Setenv("XDG_STATE_HOME", "/state")
-	if got := command("/state/hactl/dev", "status"); got != "hactl dev status" {
+	if got := Command("/state/hactl/dev", "status"); got != "hactl dev status" {
 		t.Errorf("in the default folder: %s", got)
 	}
 }

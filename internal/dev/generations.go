@@ -144,7 +144,7 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 		}
 		if !slices.Contains(stopped, name) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s must join the restored cluster, but it runs with its old data", name).
-				WithHint("%s; %s", command(f.Dir, "down"), command(f.Dir, "up"))
+				WithHint("%s; %s", Command(f.Dir, "down"), Command(f.Dir, "up"))
 		}
 	}
 	return j, nil
@@ -154,7 +154,7 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 // old folder.
 func (f *Folder) anew(name string) string {
 	folder := filepath.Join(f.Dir, name)
-	return fmt.Sprintf("%s; mv %s %s; %s", command(f.Dir, "down"), plain.Word(folder), plain.Word(folder+".old"), command(f.Dir, "up"))
+	return fmt.Sprintf("%s; mv %s %s; %s", Command(f.Dir, "down"), plain.Word(folder), plain.Word(folder+".old"), Command(f.Dir, "up"))
 }
 
 // checkQuorum refuses if masters have to join others that are no quorum without them: nobody could let
@@ -173,7 +173,7 @@ func (f *Folder) checkQuorum(stopped []string) error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s: etcd's data are lost, and it cannot work without them", strings.Join(who.joins, ", ")).
-		WithHint("%s; %s", command(f.Dir, "recover"), command(f.Dir, "up"))
+		WithHint("%s; %s", Command(f.Dir, "recover"), Command(f.Dir, "up"))
 }
 
 // quorate reports whether members with these data can elect a leader, according to the newest of them. If
@@ -213,9 +213,9 @@ func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
 	if left >= majority.Of(len(all)) {
 		return
 	}
-	next := command(f.Dir, "recover")
+	next := Command(f.Dir, "recover")
 	if left == 0 { // no --purge: the backups and their key may be in the same folder
-		next = fmt.Sprintf("%s; hactl restore --name %s --root %s; %s", command(f.Dir, "down"), all[0], plain.Word(f.Layout(all[0]).Root), command(f.Dir, "up"))
+		next = fmt.Sprintf("%s; hactl restore --name %s --root %s; %s", Command(f.Dir, "down"), all[0], plain.Word(f.Layout(all[0]).Root), Command(f.Dir, "up"))
 	}
 	fmt.Fprintf(progress, "%s: etcd's data are lost, and it cannot work without them\ntry: Ctrl-C; %s\n", strings.Join(lost, ", "), next)
 }

@@ -238,6 +238,25 @@ func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error
 	return err
 }
 
+// DryDown reports what Down would do, and changes nothing.
+func DryDown(ctx context.Context, dir string, purge bool, progress io.Writer) error {
+	f, err := Open(dir)
+	if err != nil && (!purge || !exists(infoFile(dir))) {
+		return err
+	}
+	if f != nil {
+		running, err := f.which(ctx, f.Hosts(), true)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(progress, "would stop %s\n", cmp.Or(strings.Join(running, ", "), "nothing"))
+	}
+	if purge {
+		fmt.Fprintf(progress, "would delete %s\n", dir)
+	}
+	return nil
+}
+
 // stopUnknown stops the supervisors in a folder with an unusable dev.json: those of every
 // subfolder that has a supervisor's socket.
 func stopUnknown(ctx context.Context, dir string, progress io.Writer) error {
@@ -271,7 +290,7 @@ func (f *Folder) Stop(ctx context.Context, host string, progress io.Writer) erro
 		return err
 	}
 	if !up {
-		return exitcode.Errorf(exitcode.Failed, "%s is not running", host).WithHint("%s", command(f.Dir, "start "+host))
+		return exitcode.Errorf(exitcode.Failed, "%s is not running", host).WithHint("%s", Command(f.Dir, "start "+host))
 	}
 	if f.DryRun {
 		return nil
@@ -297,10 +316,10 @@ func (f *Folder) Start(ctx context.Context, host, hactl string) error {
 		return err
 	}
 	if up {
-		return exitcode.Errorf(exitcode.Failed, "%s is running already", host).WithHint("%s", command(f.Dir, "status"))
+		return exitcode.Errorf(exitcode.Failed, "%s is running already", host).WithHint("%s", Command(f.Dir, "status"))
 	}
 	if l := f.Layout(host); !exists(l.UnitsFile()) {
-		return exitcode.Errorf(exitcode.Failed, "%s has lost its files in %s", host, l.Root).WithHint("%s", command(f.Dir, "up"))
+		return exitcode.Errorf(exitcode.Failed, "%s has lost its files in %s", host, l.Root).WithHint("%s", Command(f.Dir, "up"))
 	}
 	if err := f.checkPorts([]string{host}); err != nil || f.DryRun {
 		return err
@@ -314,7 +333,7 @@ func (f *Folder) Wake(ctx context.Context, hactl string, progress io.Writer) err
 	stopped, err := f.which(ctx, f.Hosts(), false)
 	for _, host := range stopped {
 		if l := f.Layout(host); !exists(l.UnitsFile()) {
-			fmt.Fprintf(progress, "%s: has lost its files in %s, and stays off until the next %s\n", host, l.Root, command(f.Dir, "up"))
+			fmt.Fprintf(progress, "%s: has lost its files in %s, and stays off until the next %s\n", host, l.Root, Command(f.Dir, "up"))
 			continue
 		}
 		if err == nil {

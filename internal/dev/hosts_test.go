@@ -125,7 +125,7 @@ func TestPaused(t *testing.T) {
 func TestStartAMasterWithoutFiles(t *testing.T) {
 	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 3}}
 	var coded *exitcode.Error
-	if err := f.Start(t.Context(), "m2", "hactl"); !errors.As(err, &coded) || coded.Hint != command(f.Dir, "up") {
+	if err := f.Start(t.Context(), "m2", "hactl"); !errors.As(err, &coded) || coded.Hint != Command(f.Dir, "up") {
 		t.Errorf("%v, %+v; want a hint to hactl dev up", err, coded)
 	}
 	var said strings.Builder // a recovery from another master's data goes on without it

@@ -43,12 +43,12 @@ func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Sign
 	}
 	switch {
 	case errors.Is(err, child.ErrUnreachable):
-		return nil, exitcode.Errorf(exitcode.Failed, "%s is not running", host).WithHint("%s", command(f.Dir, "start "+host))
+		return nil, exitcode.Errorf(exitcode.Failed, "%s is not running", host).WithHint("%s", Command(f.Dir, "start "+host))
 	case other != "":
 		return nil, exitcode.Errorf(exitcode.Failed, "%s does not run on %s now, but on %s", proc, host, other).
-			WithHint("%s", command(f.Dir, signals[sig]+" "+other+" "+proc))
+			WithHint("%s", Command(f.Dir, signals[sig]+" "+other+" "+proc))
 	case err != nil:
-		return nil, exitcode.Errorf(exitcode.Failed, "%s: %w", host, err).WithHint("%s", command(f.Dir, "status"))
+		return nil, exitcode.Errorf(exitcode.Failed, "%s: %w", host, err).WithHint("%s", Command(f.Dir, "status"))
 	}
 	return pids, nil
 }

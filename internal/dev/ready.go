@@ -81,7 +81,7 @@ func (f *Folder) notReady(ctx context.Context, cfg Config, active map[string]boo
 		missing = append(missing, err.Error())
 	}
 	return exitcode.Errorf(exitcode.TimedOut, "not everything was ready in time, so what was started was stopped again:\n  %s", strings.Join(missing, "\n  ")).
-		WithHint("%s; or, if the machine is only slow: %s", next, command(f.Dir, "up --timeout 10m"))
+		WithHint("%s; or, if the machine is only slow: %s", next, Command(f.Dir, "up --timeout 10m"))
 }
 
 // progress asks every supervisor for its units, and records the active ones as "HOST UNIT". It

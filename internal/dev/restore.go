@@ -57,7 +57,7 @@ func (f *Folder) sameRestore(r *Restore) error {
 	}
 	if f.Info.Restored != nil && f.neverRan() {
 		return exitcode.Errorf(exitcode.Refused, "%s contains the unfinished restore of %s", f.Dir, f.Info.Restored.Backup).
-			WithHint("%s; then the same command again", command(f.Dir, "down --purge"))
+			WithHint("%s; then the same command again", Command(f.Dir, "down --purge"))
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s already contains a cluster", f.Dir).
 		WithHint("another --dir; or, to take that cluster back to the backup: %s", f.takeBack())
@@ -66,7 +66,7 @@ func (f *Folder) sameRestore(r *Restore) error {
 // takeBack are the commands that restore a backup over an existing cluster.
 func (f *Folder) takeBack() string {
 	return fmt.Sprintf("%s; hactl restore --root %s FILE; %s",
-		command(f.Dir, "down"), plain.Word(filepath.Join(f.Dir, f.MasterNames()[0])), command(f.Dir, "up"))
+		Command(f.Dir, "down"), plain.Word(filepath.Join(f.Dir, f.MasterNames()[0])), Command(f.Dir, "up"))
 }
 
 // neverRan reports whether no master has ever been an etcd member: there are no data to lose.
@@ -106,7 +106,7 @@ func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config
 	}
 	if cfg.Restore == nil {
 		return exitcode.Errorf(exitcode.Refused, "the restore of %s into %s was interrupted", f.Info.Restored.Backup, f.Dir).
-			WithHint("run the same command with --restore to continue; to discard it: %s", command(f.Dir, "down --purge"))
+			WithHint("run the same command with --restore to continue; to discard it: %s", Command(f.Dir, "down --purge"))
 	}
 	member, err := etcdconf.FromConfig(c, l, first)
 	if err != nil {

@@ -278,7 +278,7 @@ func (f *Folder) sameAs(want Info) error {
 	}
 	return exitcode.Errorf(exitcode.Refused, "%w", errors.Join(errs...)).
 		WithHint("%s, without that flag or its HACTL_DEV_ variable; for a new cluster, another --dir, or first %s   (which deletes this one's data)",
-			command(f.Dir, "up"), command(f.Dir, "down --purge"))
+			Command(f.Dir, "up"), Command(f.Dir, "down --purge"))
 }
 
 // which returns the hosts whose supervisors run or, with running false, do not run. err lists

@@ -82,9 +82,5 @@ func (h *Host) ensure(dryRun, learned bool) ([]pki.Change, error) {
 // programs starts, so that a machine that was off while its certificates expired starts with new
 // ones, without waiting for another master.
 func (h *Host) RenewCommand() []string {
-	args := []string{h.programs.Hactl, "cert", "renew", "--due", "--name", h.self.Name}
-	if h.layout.Root != "" {
-		args = append(args, "--root", h.layout.Root)
-	}
-	return args
+	return append([]string{h.programs.Hactl, "cert", "renew", "--due", "--name", h.self.Name}, h.layout.RootArgs()...)
 }

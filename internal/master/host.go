@@ -89,9 +89,7 @@ const etcdStart = 10 * 365 * 24 * time.Hour
 func (h *Host) hactl(name, description string, watchdog time.Duration, command ...string) units.Unit {
 	args := append([]string{h.programs.Hactl}, command...)
 	args = append(args, "--name", h.self.Name)
-	if h.layout.Root != "" {
-		args = append(args, "--root", h.layout.Root)
-	}
+	args = append(args, h.layout.RootArgs()...)
 	u := units.Unit{
 		Name: name, Description: description, Exec: args,
 		Notify: true, WatchdogSec: watchdog, StopTimeout: 30 * time.Second,
@@ -184,9 +182,7 @@ func (h *Host) etcdServers() []string {
 // none of the masters' secrets.
 func FrontDoor(l layout.Layout, p Programs, listen, metrics string) units.Unit {
 	args := []string{p.Hactl, "lb", "run"}
-	if l.Root != "" {
-		args = append(args, "--root", l.Root)
-	}
+	args = append(args, l.RootArgs()...)
 	return units.Unit{
 		Name: Balancer, Description: "load balancer",
 		Exec:   append(args, "--from-masters", "--listen", listen, "--listen-metrics", metrics),

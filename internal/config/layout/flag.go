@@ -9,3 +9,11 @@ func (l Layout) RootFlag() string {
 	}
 	return " --root " + plain.Word(l.Root)
 }
+
+// RootArgs returns the arguments that give another hactl process this layout.
+func (l Layout) RootArgs() []string {
+	if l.Root == "" {
+		return nil
+	}
+	return []string{"--root", l.Root}
+}

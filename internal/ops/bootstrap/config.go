@@ -43,6 +43,9 @@ type Config struct {
 	DryRun    bool        // say what would be done, and change nothing
 	Restore   *Restore    // create the cluster from a backup; nil: create an empty one
 
+	// Confirm is asked before Leave and Reset change anything; nil: the answer is yes.
+	Confirm func(question string) (bool, error)
+
 	Hactl, Podmaster string     // the paths of this program and of podmaster
 	Systemd          units.Host // runs the units
 	Checks           *Checks    // nil: skip the checks

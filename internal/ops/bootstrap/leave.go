@@ -35,7 +35,7 @@ func LeaveSteps() []string { return steps.Names((&leaving{}).steps()) }
 
 func (r *leaving) steps() []steps.Step {
 	return []steps.Step{
-		{Name: StepCheck, Do: r.mayLeave},
+		{Name: StepCheck, Do: r.checkAndConfirm},
 		{Name: StepAgent, Do: r.stopAgent},
 		{Name: StepSingletons, Do: r.handOverSingletons},
 		{Name: StepDrain, Do: r.drain},
@@ -56,7 +56,7 @@ type leaving struct {
 // Leave removes this master from its cluster. Its data and keys stay. If the others would have no
 // safe quorum, it returns an *etcdadmin.RefusedError before anything is stopped; on a copy of a
 // master's disk it returns an error with exitcode.Refused. If it was interrupted, running it
-// again continues.
+// again continues. The Result is nil if the user declined.
 func Leave(ctx context.Context, cfg Config) (*Result, error) {
 	r := &leaving{command: newCommand(cfg)}
 	if err := r.identify(); err != nil {
@@ -73,7 +73,9 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 	defer r.journal.close()
 	r.sayResuming(last)
 	for _, s := range r.steps() {
-		if err := r.runStep(ctx, s); err != nil {
+		if err := r.runStep(ctx, s); errors.Is(err, errDeclined) {
+			return nil, nil
+		} else if err != nil {
 			return &r.result, errors.Join(err, r.undo(ctx, s.Name))
 		}
 	}
@@ -153,6 +155,22 @@ func (r *leaving) removal(ctx context.Context) (step etcdadmin.Step, members []e
 	}
 	listed = slices.ContainsFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
 	return s, ms, listed, nil
+}
+
+// errDeclined ends a leave whose user has answered no.
+var errDeclined = errors.New("declined")
+
+// checkAndConfirm asks the user last, so that nobody confirms what is then refused.
+func (r *leaving) checkAndConfirm(ctx context.Context) (string, error) {
+	note, err := r.mayLeave(ctx)
+	if err != nil || r.cfg.Confirm == nil {
+		return note, err
+	}
+	yes, err := r.cfg.Confirm(fmt.Sprintf("Remove %s from cluster %s (%s)? It can only return as a new master.", r.self.Name, r.cluster.Name, note))
+	if err == nil && !yes {
+		err = errDeclined
+	}
+	return note, err
 }
 
 // mayLeave checks that the others will have a safe quorum, and that this disk is not a copy.

@@ -177,3 +177,15 @@ func TestOnlyARefusedLeaveStartsUnitsAgain(t *testing.T) {
 		t.Errorf("refused at the check: %v, started %v", err, sd.started())
 	}
 }
+
+func TestADeclinedLeaveStopsNothing(t *testing.T) {
+	_, sd, cfg := leaver(t)
+	asked := ""
+	cfg.Confirm = func(question string) (bool, error) { asked = question; return false, nil }
+	if result, err := Leave(t.Context(), cfg); result != nil || err != nil || len(sd.calls) > 0 {
+		t.Errorf("%+v, %v, calls %v", result, err, sd.calls)
+	}
+	if !strings.Contains(asked, "2 of 3 voters will be left") {
+		t.Errorf("asked %q", asked)
+	}
+}

@@ -54,8 +54,6 @@ type ResetConfig struct {
 	Config
 	// Force wipes even a voter of a cluster.
 	Force bool
-	// Confirm asks the user before anything is removed; nil: do not ask.
-	Confirm func(question string) (bool, error)
 }
 
 // Reset removes what hactl put on this machine: units, keys, state. The configuration, the token

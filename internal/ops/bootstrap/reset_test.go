@@ -90,8 +90,8 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 	}
 	asked := ""
 	_, err := Reset(t.Context(), ResetConfig{
-		Config: Config{Layout: l, Systemd: bare{}}, Force: true,
-		Confirm: func(question string) (bool, error) { asked = question; return false, nil },
+		Config: Config{Layout: l, Systemd: bare{}, Confirm: func(question string) (bool, error) { asked = question; return false, nil }},
+		Force:  true,
 	})
 	if err != nil || !strings.Contains(asked, "copy "+key+" and "+former) {
 		t.Errorf("asked %q, %v; want it to name %s and %s", asked, err, key, former)
