@@ -30,9 +30,9 @@ const (
 
 // Clients use a cluster like ordinary clients do, in a namespace of their own.
 type Clients struct {
-	Server string // https://HOST:PORT, the front door
+	Server string // https://HOST:PORT, the control-plane endpoint
 	TLS    *tls.Config
-	// Others are more front doors. Each gets a client whose answers are compared.
+	// Others are more control-plane endpoints. Each gets a client whose answers are compared.
 	Others []string
 
 	api       *apiclient.Client
@@ -70,10 +70,10 @@ const (
 	until = "hactl.dev/drill-until"
 )
 
-// ErrUnderWay is returned by Begin while somebody else's drill is under way.
-var ErrUnderWay = errors.New("another drill is under way")
+// ErrUnderWay is returned by Begin while somebody else's drill is in progress.
+var ErrUnderWay = errors.New("another drill is in progress")
 
-// Begin creates the namespace, unless another drill is under way. End deletes it, with everything that the
+// Begin creates the namespace, unless another drill is in progress. End deletes it, with everything that the
 // clients have created. The drill takes at most the given time.
 //
 // If two begin at the same time, at least one of them finds the other's namespace.
@@ -223,8 +223,8 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 	pods.Good = placed
 	return []Seen{
 		seen(streams[0].Name, "reads, each over a new connection", beat, results[0]),
-		seen(streams[1].Name, "reads over a kept connection", beat, results[1]),
-		seen(streams[2].Name, "writes over a kept connection", beat, results[2]),
+		seen(streams[1].Name, "reads over a persistent connection", beat, results[1]),
+		seen(streams[2].Name, "writes over a persistent connection", beat, results[2]),
 		{Client: "watcher", What: "events of a watch, like a controller's", every: beat, Sent: len(news), Good: news},
 		pods,
 	}

@@ -1,6 +1,6 @@
 // Package drill causes failures on purpose, in one's own cluster, and measures what clients notice.
 //
-//	hactl drill run ── Judge: healthy? enough redundancy? ──▶ Run: clients begin (open loop, through the front door)
+//	hactl drill run ── Judge: healthy? enough redundancy? ──▶ Run: clients begin (open loop, through the control-plane endpoint)
 //	        └── Order ──▶ the agent of the affected master: Target
 //	                        stores the order ──▶ causes the failure ──▶ repairs it when told, or when its time is over
 //

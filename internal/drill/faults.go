@@ -41,7 +41,7 @@ var (
 	}
 	machine = part{"", "a master", "host", serving, nil}
 	does    = map[Action]string{
-		Kill: "%s is killed", Freeze: "%s hangs: it exists, but does nothing", Stop: "%s is stopped cleanly",
+		Kill: "%s is killed", Freeze: "%s hangs: it exists, but does nothing", Stop: "%s is stopped gracefully",
 		Drain: "%s gets no new connections from any balancer",
 	}
 )
@@ -128,7 +128,7 @@ func holder(singleton string) func(*status.Report) []string {
 	}
 }
 
-// undone are states in which the verdict can be healthy, but which a drill's repair would end, which would
+// undone are states in which the cluster can be healthy, but which a drill's repair would end, which would
 // disturb its clients, or which it would disturb.
 var undone = []string{status.CodeBackendDrained, status.CodeSingletonPaused, status.CodeWatchdogPaused, status.CodeUpgrade}
 

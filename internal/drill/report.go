@@ -82,7 +82,7 @@ func (r *Report) Verdict() string {
 	case r.Well.IsZero():
 		return "failed: the cluster did not become healthy again"
 	case r.Writes.Wrong != "":
-		return "failed: writes are lost, or answers contradict each other"
+		return "failed: writes are lost, or responses contradict each other"
 	case !r.Passed:
 		return "failed: a client waited longer than " + seconds(r.MaxGap)
 	case r.MaxGap > 0:

@@ -29,7 +29,7 @@ const unitStops = 2 * time.Minute
 const longest = 10 * time.Minute
 
 // ErrBusy is returned by Do while an earlier failure has not ended.
-var ErrBusy = errors.New("a drill is under way on this master")
+var ErrBusy = errors.New("a drill is in progress on this master")
 
 // Action is what is done to a unit, or to a machine.
 type Action string
@@ -55,12 +55,12 @@ const (
 	CutPower    Action = "cut-power"
 )
 
-// Order tells a master's agent to cause a failure, and to end it by itself after a time.
+// Order tells a master's agent to cause a failure, and to end it automatically after a time.
 type Order struct {
 	Drill   string  `json:"drill"` // its name, for the events
 	Action  Action  `json:"action"`
 	Unit    string  `json:"unit"`       // for Drain the backend's name, "host" for a machine
-	Seconds float64 `json:"forSeconds"` // after which the agent ends it by itself
+	Seconds float64 `json:"forSeconds"` // after which the agent ends it automatically
 	By      string  `json:"by,omitempty"`
 	Reason  string  `json:"reason,omitempty"`
 
@@ -183,7 +183,7 @@ func (h Host) signalFrom(ctx context.Context, unit string, send func(pid int, si
 		}
 	}
 	if sent == 0 && err == nil {
-		err = fmt.Errorf("the program of %s: %w", unit, units.ErrNotRunning)
+		err = fmt.Errorf("the process of %s: %w", unit, units.ErrNotRunning)
 	}
 	return err
 }

@@ -18,13 +18,13 @@ type Backups struct {
 	KeyKept bool `json:"keyKept"`
 }
 
-// BackupPlace is a place where backups are stored.
+// BackupPlace is a backup destination.
 type BackupPlace struct {
 	URL    string    `json:"url"`
 	Made   time.Time `json:"made,omitzero"`
 	Master string    `json:"master,omitempty"` // the master that stored the newest one there
 	Size   int64     `json:"sizeBytes,omitempty"`
-	// OwnDisk is true for a folder on Master's own disk.
+	// OwnDisk is true for a directory on Master's own disk.
 	OwnDisk  bool           `json:"ownDisk,omitempty"`
 	Failed   *BackupFailure `json:"failed,omitempty"`   // nil: it received the last one
 	Unpruned *BackupFailure `json:"unpruned,omitempty"` // nil: old ones are being removed there

@@ -14,12 +14,12 @@ func TestCausesComeBeforeEffects(t *testing.T) {
 		want   string // cause > effects; the next cause
 	}{
 		"a master is lost":  {func(r *Report) { loseMaster(r, 1) }, "degraded master-unreachable m2 > etcd-no-spare etcd"},
-		"most masters lost": {func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, "down master-unreachable m2, master-unreachable m3 > etcd-no-quorum etcd, apiserver-none apiserver, front-door front door, singleton-unknown kube-scheduler, singleton-unknown kube-controller-manager"},
+		"most masters lost": {func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, "down master-unreachable m2, master-unreachable m3 > etcd-no-quorum etcd, apiserver-none apiserver, front-door control-plane endpoint, singleton-unknown kube-scheduler, singleton-unknown kube-controller-manager"},
 		"a firewall": {func(r *Report) {
 			r.Masters[0].Blocked = []Blocked{{"m3", "10.0.0.3:2380", "no answer"}}
 			r.Etcd.Members[2].Leader = ""
 		}, "degraded port-blocked m3 > etcd-no-leader etcd/m3"},
-		"a program ends at each start": {func(r *Report) {
+		"a program exits at every start": {func(r *Report) {
 			r.Singletons[0].Holder = ""
 			for i := range r.Masters {
 				r.Masters[i].Processes[3].Active = "activating"
@@ -148,7 +148,7 @@ func TestTexts(t *testing.T) {
 	}{
 		"full a moment ago":           {full(time.Minute), CodeEtcdAlarm, "hactl is dropping old revisions", "hactl etcd usage"},
 		"full for long":               {full(3 * time.Minute), CodeEtcdAlarm, "Delete something", "hactl etcd usage"},
-		"a machine that is off":       {silent("no answer within 1s", 1), CodeMasterUnreachable, "off, or cut off", switchOn},
+		"a machine that is off":       {silent("no answer within 1s", 1), CodeMasterUnreachable, "powered off, or cut off from the network", switchOn},
 		"a machine that is on":        {silent("connection refused", 1), CodeMasterUnreachable, "the machine is on", "on m2: systemctl list-units --failed"},
 		"most machines off":           {silent("no answer within 1s", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", switchOn},
 		"most machines on":            {silent("connection refused", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", "on another master: hactl status; on m2 and m3: systemctl start hactl-etcd"},
@@ -158,7 +158,7 @@ func TestTexts(t *testing.T) {
 		"a program that just started": {func(r *Report) { r.Masters[0].Processes[3].Active = "activating" }, CodeProcessNotActive, "kube-scheduler of m1 is starting", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
 		"one that always ends": {func(r *Report) {
 			r.Masters[0].Processes[3].Active, r.Masters[0].Processes[3].Restarts = "activating", 9
-		}, CodeProcessNotActive, "ends at each start", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
+		}, CodeProcessNotActive, "exits at every start", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
 		"a restart that did not help": {func(r *Report) {
 			r.Masters[0].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", Held: true, Reason: "hold (budget spent, 5 restarts within 10m0s)"}
 		}, CodeWatchdogHeld, "tries again later (5 restarts within 10m0s)", "on m1: journalctl -u kube-apiserver -n 50"},

@@ -11,9 +11,9 @@ const (
 	CodeEtcdDiverged        = "etcd-diverged"         // a member has acknowledged writes that the others lack
 	CodeEtcdUnknown         = "etcd-unknown"          // it is unknown whether etcd has a quorum
 	CodeEtcdAlarm           = "etcd-alarm"            // NOSPACE or CORRUPT: etcd refuses requests
-	CodeEtcdUnreachable     = "etcd-unreachable"      // a member does not answer
+	CodeEtcdUnreachable     = "etcd-unreachable"      // a member does not respond
 	CodeEtcdDataLost        = "etcd-data-lost"        // a member's data are missing, and nobody replaces it
-	CodeEtcdNoLeader        = "etcd-no-leader"        // a member answers but sees no leader
+	CodeEtcdNoLeader        = "etcd-no-leader"        // a member responds but sees no leader
 	CodeEtcdMemberMissing   = "etcd-member-missing"   // a master has no member
 	CodeEtcdMemberAddress   = "etcd-member-address"   // the members expect one at another address than the configured one
 	CodeEtcdMemberAnew      = "etcd-member-anew"      // a member's data are useless, and its agent is replacing it
@@ -33,9 +33,9 @@ const (
 	CodeAPIServerStale    = "apiserver-stale"     // an API server serves other data than etcd has
 	CodeAPIServerUnknown  = "apiserver-unknown"   // an API server could not be asked
 
-	CodeFrontDoor           = "front-door"             // nothing is served at the front door
+	CodeFrontDoor           = "front-door"             // nothing is served at the control-plane endpoint
 	CodeFrontDoorSick       = "front-door-sick"        // it leads to an API server that is not ready, although another one is
-	CodeFrontDoorUnknown    = "front-door-unknown"     // the front door could not be tried
+	CodeFrontDoorUnknown    = "front-door-unknown"     // the control-plane endpoint could not be tried
 	CodeBalancerNotServing  = "balancer-not-serving"   // a balancer serves nothing
 	CodeBalancerUnknown     = "balancer-unknown"       // a balancer could not be tried
 	CodeBalancerBackend     = "balancer-backend"       // a balancer does not use an API server that is ready
@@ -47,11 +47,11 @@ const (
 	CodeSingletonPaused     = "singleton-paused"       // stopped on purpose
 	CodeSingletonOutside    = "singleton-outside"      // its holder is not a member of the cluster
 	CodeMasterOutside       = "master-outside"         // a machine runs as a master, but is not a member of the cluster
-	CodeSpareMissing        = "spare-missing"          // a machine that would be a spare does not answer
+	CodeSpareMissing        = "spare-missing"          // a machine that would be a spare does not respond
 	CodeSpareNotReady       = "spare-not-ready"        // a spare could not replace a master now
 	CodeSpareTakesOver      = "spare-takes-over"       // a spare is replacing a lost master, or will
 	CodeSpareHeld           = "spare-held"             // a spare would replace a lost master, but something prevents it
-	CodeAgentUnreachable    = "agent-unreachable"      // a master's agent does not answer
+	CodeAgentUnreachable    = "agent-unreachable"      // a master's agent does not respond
 	CodeAgentVersions       = "agent-versions"         // masters run different versions of hactl
 	CodeClockSkew           = "clock-skew"             // a master's clock differs from this machine's
 	CodeGossipLost          = "gossip-lost"            // a master does not see another one that answers us
@@ -75,9 +75,9 @@ const (
 	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
 
-	CodeBackupFailing  = "backup-failing"   // backups fail, or a place does not receive them
+	CodeBackupFailing  = "backup-failing"   // backups fail, or a destination does not receive them
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason
-	CodeBackupBroken   = "backup-broken"    // the newest one could not be restored as a test
+	CodeBackupBroken   = "backup-broken"    // the newest one failed its test restore
 	CodeBackupUnpruned = "backup-unpruned"  // old ones cannot be removed
 	CodeBackupKey      = "backup-key"       // nobody other than the masters can open them
 	CodeBackupOwnDisks = "backup-own-disks" // they are lost with the masters

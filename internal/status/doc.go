@@ -1,4 +1,4 @@
-// Package status judges the state of a cluster: one verdict, with its reasons.
+// Package status judges the state of a cluster: its health, with its reasons.
 //
 //	facts (collect, api) ──▶ Report ──▶ Judge ──▶ verdict + reasons ──▶ table, wide, json, yaml
 //

@@ -131,7 +131,7 @@ func loseAgent(r *Report, i int) {
 	*m = Master{Name: m.Name, Address: m.Address, Agent: Agent{Error: "connection refused"}}
 	r.Balancers[i].Backends = nil
 	for _, what := range []string{"processes", "certificates", "balancer's backends"} {
-		r.Unknown = append(r.Unknown, Unknown{Object: m.Name, What: what, Why: "its agent does not answer"})
+		r.Unknown = append(r.Unknown, Unknown{Object: m.Name, What: what, Why: "its agent does not respond"})
 	}
 	for k := range r.Masters {
 		if r.Masters[k].Peers != nil {

@@ -34,7 +34,7 @@ const (
 // Judge sets r's Verdict, Answered and Reasons, and the certificates' DaysLeft, from the rest of
 // r. It is a pure function whose only clock is r.Time, and can be called again.
 //
-// The verdict follows from the most serious reason: down for LevelDown, else degraded for
+// The health follows from the most serious reason: down for LevelDown, else degraded for
 // LevelDegraded, else healthy. Warnings do not change it. If something is Unknown and no other
 // reason covers that, it is a reason itself: unknown never counts as healthy.
 func Judge(r *Report) {
@@ -111,7 +111,7 @@ func (j *judge) nothing() {
 		hint = j.hint.restore()
 	}
 	j.add(LevelDown, CodeNothingAnswers, "cluster", hint,
-		"no etcd member, API server, balancer or agent answered: every master is down, or this machine is cut off")
+		"no etcd member, API server, balancer or agent responded: every master is down, or this machine is cut off")
 }
 
 // lostMasters finds the masters on which no part answers.
@@ -123,10 +123,10 @@ func (j *judge) lostMasters() {
 			continue
 		case j.beyond(m.Name):
 			j.add(Warning, CodeSpareMissing, m.Name, j.hint.start(m.Name, m.Agent.Error),
-				"spare %s does not answer at all%s", m.Name, because(m.Agent.Error))
+				"spare %s is unreachable%s", m.Name, because(m.Agent.Error))
 		default:
 			j.add(LevelDegraded, CodeMasterUnreachable, m.Name, j.hint.start(m.Name, m.Agent.Error),
-				"nothing answers on %s: %s%s", m.Name, j.hint.whetherOn(m.Agent.Error), because(m.Agent.Error))
+				"nothing responds on %s: %s%s", m.Name, j.hint.whetherOn(m.Agent.Error), because(m.Agent.Error))
 		}
 		j.lost[m.Name] = true
 	}

@@ -22,7 +22,7 @@ func (j *judge) backups() {
 	}
 	if !b.KeyKept && len(j.r.Masters) > 0 {
 		j.add(Warning, CodeBackupKey, "backup",
-			"on a machine that is no master: (umask 077 && ssh root@"+j.r.Masters[0].Address+" hactl backup key > recovery.key)",
+			"on a machine that is not a master: (umask 077 && ssh root@"+j.r.Masters[0].Address+" hactl backup key > recovery.key)",
 			"nobody has saved the recovery key: if the masters are lost, the backups cannot be opened")
 	}
 	if !slices.ContainsFunc(b.Places, func(p BackupPlace) bool { return !p.OwnDisk }) {
@@ -49,7 +49,7 @@ func (j *judge) backupTroubles(b *Backups) {
 	}
 	if r := b.Rehearsal; r != nil && r.Error != "" {
 		j.add(Warning, CodeBackupBroken, "backup", orElse(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
-			"%s could not be restored as a test %s ago: %s", orElse(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
+			"%s failed its test restore %s ago: %s", orElse(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
 	}
 }
 
@@ -63,7 +63,7 @@ func (j *judge) backupsFailing(b *Backups) {
 	}
 	fail(CodeBackupFailing, "backup", "no backup could be made", b.Failed)
 	for _, p := range b.Places {
-		fail(CodeBackupFailing, p.URL, "a place has received no backup", p.Failed)
+		fail(CodeBackupFailing, p.URL, "a backup destination has received no backup", p.Failed)
 		fail(CodeBackupUnpruned, p.URL, "old backups could not be removed", p.Unpruned)
 	}
 	last, limit := b.Made, 2*b.Every.Duration()+BackupSlack

@@ -28,7 +28,7 @@ func (j *judge) etcd() {
 			hint = j.hint.restore()
 		}
 		j.add(LevelDown, CodeEtcdNoQuorum, "etcd", hint,
-			"etcd has no quorum: %d of %d voters answer this machine, %d are needed%s", up, voters, majority.Of(voters), because(e.Why))
+			"etcd has no quorum: %d of %d voters are reachable from this machine, %d are needed%s", up, voters, majority.Of(voters), because(e.Why))
 	default:
 		j.add(LevelDegraded, CodeEtcdUnknown, "etcd", "", "it is unknown whether etcd has a quorum%s", because(e.Why))
 	}
@@ -86,7 +86,7 @@ func (j *judge) alarms() {
 			j.noSpace(who)
 		case a == "CORRUPT" && who == noMember:
 			j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd alarm disarm"),
-				"etcd refuses every request: alarm CORRUPT, which names no present member. Once a majority has the same data, hactl ends it")
+				"etcd refuses every request: alarm CORRUPT, which names no present member. Once a majority has the same data, hactl clears it")
 		case a == "CORRUPT":
 			j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd alarm list"),
 				"etcd refuses every request: alarm CORRUPT, the data of %s differ from the others'", who)
@@ -116,13 +116,13 @@ func (j *judge) noSpace(who string) {
 	switch {
 	case fullOfData && !since.IsZero() && j.r.Time.Sub(since) > roomWithin:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd usage"),
-			"etcd refuses every write: its database is full (alarm NOSPACE of %s). Delete something, and hactl ends the alarm", who)
+			"etcd refuses every write: its database is full (alarm NOSPACE of %s). Delete something, and hactl clears the alarm", who)
 	case fullOfData:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd usage"),
 			"etcd refuses every write: its database is full (alarm NOSPACE of %s). hactl is dropping old revisions; if that is not enough, something must be deleted", who)
 	case agents:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("events --unit hactl-etcd"),
-			"etcd refuses every write: its database was full (alarm NOSPACE of %s). hactl is making room, and then ends the alarm", who)
+			"etcd refuses every write: its database was full (alarm NOSPACE of %s). hactl is freeing space, and then clears the alarm", who)
 	default:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd alarm repair"),
 			"etcd refuses every write: alarm NOSPACE, the database of %s reached its quota", who)
@@ -160,7 +160,7 @@ func (j *judge) member(m *Member) {
 				hint = j.hint.hactl(m.Name, "etcd member replace "+m.Name)
 			}
 		}
-		j.add(LevelDegraded, CodeEtcdUnreachable, object, hint, "etcd of %s does not answer%s", m.Name, because(why))
+		j.add(LevelDegraded, CodeEtcdUnreachable, object, hint, "etcd of %s does not respond%s", m.Name, because(why))
 		return
 	}
 	if m.Role == RoleLearner {
@@ -170,7 +170,7 @@ func (j *judge) member(m *Member) {
 	switch {
 	case m.Leader == "" && e.Quorum == Yes:
 		j.add(LevelDegraded, CodeEtcdNoLeader, object, j.hint.process(m.Name, "hactl-etcd"),
-			"member %s answers but sees no leader: it is cut off from the others%s%s", m.Name, because(m.Error), j.lastOnes())
+			"member %s responds but sees no leader: it is cut off from the others%s%s", m.Name, because(m.Error), j.lastOnes())
 	case m.Leader == "": // the missing quorum is reported already
 	default:
 		if lead := leaderOf(e); lead != nil && lead.Index > m.Applied && lead.Index-m.Applied > BehindLimit {
@@ -243,7 +243,7 @@ func (j *judge) spare() {
 	up, voters := countVoters(&j.r.Etcd)
 	if j.r.Etcd.Quorum == Yes && up < voters && up <= majority.Of(voters) {
 		j.add(LevelDegraded, CodeEtcdNoSpare, "etcd", "",
-			"%d of %d voters answer: losing one more ends etcd's quorum, and stops the Kubernetes API", up, voters)
+			"%d of %d voters respond, so no fault tolerance is left: losing one more costs etcd its quorum, and stops the Kubernetes API", up, voters)
 	}
 }
 
@@ -252,7 +252,7 @@ func (j *judge) lastOnes() string {
 	if j.r.Etcd.Spare() > 0 {
 		return ""
 	}
-	return "; losing one more ends etcd's quorum, and stops the Kubernetes API"
+	return "; no fault tolerance is left: losing one more costs etcd its quorum, and stops the Kubernetes API"
 }
 
 func (j *judge) etcdVersions() {

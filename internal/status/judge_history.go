@@ -21,7 +21,7 @@ func (j *judge) histories() {
 			if leader := j.r.Etcd.Leader; leader != "" {
 				hint += "; to discard them: " + j.hint.keep(leader)
 			}
-			j.add(LevelDegraded, CodeEtcdDiverged, m.Name, hint, "the etcd member of %s keeps its data, and stays out: %s", m.Name, m.OwnEtcd.Diverged)
+			j.add(LevelDegraded, CodeEtcdDiverged, m.Name, hint, "the etcd member of %s keeps its data, and needs operator action: %s", m.Name, m.OwnEtcd.Diverged)
 		case j.r.Etcd.Membership == Yes && j.isMember(m.Name):
 			j.anew(m)
 		}

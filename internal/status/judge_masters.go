@@ -19,7 +19,7 @@ func (j *judge) masters() {
 			continue // nothing should be running there
 		}
 		j.agent(m)
-		if standsBy(m) == nil { // a spare's programs are not running yet
+		if standsBy(m) == nil { // a spare's components are not running yet
 			j.processes(m)
 		}
 		j.certificates(m)
@@ -74,7 +74,7 @@ func (j *judge) processes(m *Master) {
 func inactive(p *Process) string {
 	switch {
 	case p.Active == "activating" && p.Restarts >= FlapRestarts:
-		return "ends at each start"
+		return "exits at every start"
 	case p.Active == "activating":
 		return "is starting"
 	case p.Active == "deactivating":
@@ -156,7 +156,7 @@ func (j *judge) gossip(m *Master) {
 		}
 		if state != "alive" && state != "suspect" { // a suspect still counts as alive
 			j.add(LevelDegraded, CodeGossipLost, m.Name+"/hactl-agent", "",
-				"%s does not see %s by gossip (%s), though both agents answer", m.Name, other.Name, state)
+				"%s does not see %s by gossip (%s), though both agents respond", m.Name, other.Name, state)
 		}
 	}
 }
@@ -169,7 +169,7 @@ var keyChanges = map[string]string{
 }
 
 // blocked reports the ports that masters cannot reach, combined for each machine. It omits
-// machines that do not answer at all.
+// machines that do not respond at all.
 func (j *judge) blocked() {
 	for _, closed := range j.r.Masters {
 		if j.lost[closed.Name] || closed.Outside != "" {
@@ -205,7 +205,7 @@ func (j *judge) watchdog(m *Master) {
 	}
 	if m.Watchdog.Marked != "" {
 		j.add(LevelDegraded, CodeMasterMarked, m.Name, j.hint.anywhere("events --unit host"),
-			"%s cannot be repaired automatically, so balancers drain it and singletons leave it: %s", m.Name, m.Watchdog.Marked)
+			"%s is quarantined: it cannot be repaired automatically, so balancers drain it and singletons leave it: %s", m.Name, m.Watchdog.Marked)
 	}
 	for _, n := range m.Watchdog.Notices {
 		hint := j.hint.on(m.Name, "df -h")

@@ -7,14 +7,14 @@ import (
 	"github.com/hactl/hactl/internal/base/majority"
 )
 
-// RecoverAfter is how long a master must not have seen the others before silent ones can be
+// RecoverAfter is how long a master must not have seen the others before unreachable ones can be
 // considered lost: a reboot takes less.
 const RecoverAfter = 3 * time.Minute
 
 // onlyRecovery reports whether etcd cannot regain its quorum, either by itself or by starting
 // machines that are off: fewer voters have data, or may return with them, than a quorum needs. It
-// returns a master that has data, and the silent ones, about which the user must say whether they
-// are lost for good.
+// returns a master that has data, and the unreachable ones, about which the user must say whether they
+// are permanently lost.
 func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 	there, alone := 0, time.Duration(0)
 	voters := map[string]bool{}
@@ -59,7 +59,7 @@ func (j *judge) anew(m *Master) bool {
 		j.add(LevelDegraded, CodeEtcdMemberAnew, m.Name, "", "the agent of %s is replacing its etcd member: %s", m.Name, o.Rejoins)
 	case o.Overtaken != "":
 		j.add(LevelDegraded, CodeEtcdMemberOvertaken, m.Name, j.hint.overtaken(m.Name, orElse(o.Next, "hactl restore, with the same backup")),
-			"the etcd member of %s stays out: %s", m.Name, o.Overtaken)
+			"the etcd member of %s needs operator action: %s", m.Name, o.Overtaken)
 	default:
 		return false
 	}

@@ -12,15 +12,15 @@ func TestRecoveryIsSuggestedOnlyIfNeeded(t *testing.T) {
 	alone := func(d time.Duration) *OwnEtcd { return &OwnEtcd{Data: DataWhole, AloneSince: now.Add(-d)} }
 	lost := &OwnEtcd{Data: "lost"}
 	for name, tt := range map[string]struct {
-		m1, m2, m3 *OwnEtcd // of three masters; nil: it does not answer at all
+		m1, m2, m3 *OwnEtcd // of three masters; nil: it is unreachable
 		want       string
 		dev        bool
 	}{
-		"two are silent for long":              {m3: alone(10 * time.Minute), want: "start m1,m2 or repair the network; only if they are lost for good: on m3: hactl recover --lost m1,m2"},
+		"two are silent for long":              {m3: alone(10 * time.Minute), want: "start m1,m2 or repair the network; only if they are permanently lost: on m3: hactl recover --lost m1,m2"},
 		"two are silent, as in a reboot":       {m3: alone(40 * time.Second)},
 		"two have lost their data":             {lost, lost, alone(time.Second), "on m3: hactl recover", false},
 		"two have damaged data":                {&OwnEtcd{Data: "damaged"}, lost, alone(time.Second), "on m3: hactl recover", false},
-		"one has lost them, and one is silent": {m1: lost, m3: alone(10 * time.Minute), want: "start m2 or repair the network; only if they are lost for good: on m3: hactl recover --lost m2"},
+		"one has lost them, and one is silent": {m1: lost, m3: alone(10 * time.Minute), want: "start m2 or repair the network; only if they are permanently lost: on m3: hactl recover --lost m2"},
 		"the same for a moment":                {m1: lost, m3: alone(10 * time.Second)},
 		"two have their data and do not run":   {m1: alone(time.Hour), m2: lost, m3: alone(time.Hour)},
 		"nobody has any":                       {lost, lost, lost, "on every master: hactl restore", false},

@@ -36,7 +36,7 @@ func (j *judge) restores() {
 			if !m.Restore.CanUndo {
 				undo = j.hint.on(m.Name, "hactl reset --force")
 			}
-			j.add(level, CodeRestoreUnfinished, m.Name, "unless it still runs, to go on: "+again+"; to go back: "+undo,
+			j.add(level, CodeRestoreUnfinished, m.Name, "unless it still runs, to continue: "+again+"; to undo it: "+undo,
 				"the restore of %s began on %s at %s, and has not finished", orElse(m.Restore.Backup, "a backup"), m.Name, m.Restore.Began.UTC().Format(time.RFC3339))
 		}
 	}

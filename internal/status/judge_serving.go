@@ -45,16 +45,16 @@ func (j *judge) frontDoor() {
 		case f.Serving == No && f.Latency > 0 && j.oneReady():
 			// It forwards connections, and will notice that the API server is not ready.
 			j.add(LevelDegraded, CodeFrontDoorSick, "front door", "",
-				"the front door %s leads to an API server that is not ready%s, although another one is", f.Address, because(f.Why))
+				"the control-plane endpoint %s leads to an API server that is not ready%s, although another one is", f.Address, because(f.Why))
 		case f.Serving == No:
 			hint := j.hint.frontDoor()
 			if j.noAPIServer() {
 				hint = "" // it has no API server, which is a reason itself
 			}
 			j.add(LevelDown, CodeFrontDoor, "front door", hint,
-				"nothing is served at the front door %s%s", f.Address, because(f.Why))
+				"nothing is served at the control-plane endpoint %s%s", f.Address, because(f.Why))
 		default:
-			j.add(LevelDegraded, CodeFrontDoorUnknown, "front door", "", "it is unknown whether the front door %s serves%s", f.Address, because(f.Why))
+			j.add(LevelDegraded, CodeFrontDoorUnknown, "front door", "", "it is unknown whether the control-plane endpoint %s serves%s", f.Address, because(f.Why))
 		}
 	}
 	if !j.noBalancer() {

@@ -9,7 +9,7 @@ import (
 type Spare struct {
 	// Why it could not replace a master now; empty: it could.
 	Why string `json:"why,omitempty"`
-	// Lost is the master whose place is free or will be; empty: none is missing.
+	// Lost is the master whose member slot is free or will be; empty: none is missing.
 	Lost    string  `json:"lost,omitempty"`
 	LostFor Seconds `json:"lostForSeconds,omitempty"` // as reported by every voter
 	After   Seconds `json:"afterSeconds,omitempty"`   // when the spare replaces it automatically; 0: never
@@ -17,7 +17,7 @@ type Spare struct {
 	Takes   bool    `json:"takes,omitempty"`          // it is doing so now
 }
 
-// spares reports the state of machines that have no member because all places are taken.
+// spares reports the state of machines that have no member because all member slots are taken.
 func (j *judge) spares() {
 	for i := range j.r.Masters {
 		m := &j.r.Masters[i]
@@ -29,7 +29,7 @@ func (j *judge) spares() {
 		if s.Why != "" {
 			j.add(Warning, CodeSpareNotReady, m.Name, "", "%s is a spare, but could not replace a master now: %s", m.Name, s.Why)
 		}
-		byHand := fmt.Sprintf("if %s is lost for good, on %s: hactl join --in-place-of %s", s.Lost, m.Name, s.Lost)
+		byHand := fmt.Sprintf("if %s is permanently lost, on %s: hactl join --in-place-of %s", s.Lost, m.Name, s.Lost)
 		switch lost := age(s.LostFor.Duration()); {
 		case s.Lost == "":
 		case s.Takes:
@@ -39,7 +39,7 @@ func (j *judge) spares() {
 		case s.After > 0:
 			j.add(Warning, CodeSpareTakesOver, m.Name, byHand, "%s has been lost for %s; after %s, %s will replace it", s.Lost, lost, age(s.After.Duration()), m.Name)
 		case s.Why == "":
-			j.add(Warning, CodeSpareTakesOver, m.Name, byHand, "%s does not answer, and %s is ready to replace it", s.Lost, m.Name)
+			j.add(Warning, CodeSpareTakesOver, m.Name, byHand, "%s does not respond, and %s is ready to replace it", s.Lost, m.Name)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (r *Report) IsSpare(master string) bool {
 	return slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == master && standsBy(&m) != nil })
 }
 
-// beyond reports whether the machine called name has no member and needs none, because all places
+// beyond reports whether the machine called name has no member and needs none, because all member slots
 // are taken.
 func (j *judge) beyond(name string) bool {
 	places, members := 0, 0

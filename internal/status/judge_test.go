@@ -92,23 +92,23 @@ var rules = []struct {
 		r.APIServers[0].Ready, r.APIServers[1].Ready, r.APIServers[2].Ready = No, No, ""
 	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "apiserver-not-ready m2/kube-apiserver", "apiserver-unknown m3/kube-apiserver"}},
 
-	{"front door serves", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: Yes} }, Healthy, nil},
-	{"front door does not", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: No} }, Down, []string{"front-door front door"}},
-	{"front door leads to a sick one", 3, func(r *Report) {
+	{"control-plane endpoint serves", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: Yes} }, Healthy, nil},
+	{"control-plane endpoint does not", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: No} }, Down, []string{"front-door control-plane endpoint"}},
+	{"control-plane endpoint leads to a sick one", 3, func(r *Report) {
 		r.FrontDoor = &FrontDoor{Serving: No, Latency: 0.01, Why: "HTTP 500"}
 		r.APIServers[0].Ready = No
-	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "front-door-sick front door"}},
-	{"front door leads to sick ones only", 3, func(r *Report) {
+	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "front-door-sick control-plane endpoint"}},
+	{"control-plane endpoint leads to sick ones only", 3, func(r *Report) {
 		r.FrontDoor = &FrontDoor{Serving: No, Latency: 0.01, Why: "HTTP 500"}
 		for i := range r.APIServers {
 			r.APIServers[i].Ready, r.Balancers[i].Serving = No, No
 		}
-	}, Down, []string{"apiserver-none apiserver", "front-door front door"}},
-	{"front door not tried", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443"} }, Degraded, []string{"front-door-unknown front door"}},
+	}, Down, []string{"apiserver-none apiserver", "front-door control-plane endpoint"}},
+	{"control-plane endpoint not tried", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443"} }, Degraded, []string{"front-door-unknown control-plane endpoint"}},
 	{"one balancer lost", 3, func(r *Report) { r.Balancers[0].Serving = No }, Degraded, []string{"balancer-not-serving m1/hactl-lb"}},
-	{"all balancers lost", 1, func(r *Report) { r.Balancers[0].Serving = No }, Down, []string{"front-door front door"}},
-	{"no balancer", 1, func(r *Report) { r.Balancers = nil }, Down, []string{"front-door front door"}},
-	{"all balancers lost behind a front door that serves", 1, func(r *Report) {
+	{"all balancers lost", 1, func(r *Report) { r.Balancers[0].Serving = No }, Down, []string{"front-door control-plane endpoint"}},
+	{"no balancer", 1, func(r *Report) { r.Balancers = nil }, Down, []string{"front-door control-plane endpoint"}},
+	{"all balancers lost behind a control-plane endpoint that serves", 1, func(r *Report) {
 		r.Balancers[0].Serving = No
 		r.FrontDoor = &FrontDoor{Serving: Yes}
 	}, Degraded, []string{"balancer-not-serving balancers"}},
@@ -331,7 +331,7 @@ var rules = []struct {
 		"agent-unreachable m2/hactl-agent",
 	}},
 	{"most masters lost", 3, func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, Down, []string{
-		"etcd-no-quorum etcd", "apiserver-none apiserver", "front-door front door", "master-unreachable m2", "master-unreachable m3",
+		"etcd-no-quorum etcd", "apiserver-none apiserver", "front-door control-plane endpoint", "master-unreachable m2", "master-unreachable m3",
 		"singleton-unknown kube-scheduler", "singleton-unknown kube-controller-manager",
 	}},
 }
@@ -424,13 +424,13 @@ func TestWhoAnswered(t *testing.T) {
 		change func(*Report)
 		want   bool
 	}{
-		"nobody":         {func(*Report) {}, false},
-		"a supervisor":   {func(r *Report) { r.Masters[0].ProcessesFrom = "supervisor" }, false},
-		"a member":       {func(r *Report) { r.Etcd.Members[0].Reachable = true }, true},
-		"a 500":          {func(r *Report) { r.APIServers[0].Latency = 0.1 }, true},
-		"an agent":       {func(r *Report) { r.Masters[0].Agent.Reachable = true }, true},
-		"a balancer":     {func(r *Report) { r.Balancers[0].Backends = []Backend{{Name: "m1"}} }, true},
-		"the front door": {func(r *Report) { r.FrontDoor = &FrontDoor{Serving: Yes} }, true},
+		"nobody":                     {func(*Report) {}, false},
+		"a supervisor":               {func(r *Report) { r.Masters[0].ProcessesFrom = "supervisor" }, false},
+		"a member":                   {func(r *Report) { r.Etcd.Members[0].Reachable = true }, true},
+		"a 500":                      {func(r *Report) { r.APIServers[0].Latency = 0.1 }, true},
+		"an agent":                   {func(r *Report) { r.Masters[0].Agent.Reachable = true }, true},
+		"a balancer":                 {func(r *Report) { r.Balancers[0].Backends = []Backend{{Name: "m1"}} }, true},
+		"the control-plane endpoint": {func(r *Report) { r.FrontDoor = &FrontDoor{Serving: Yes} }, true},
 	}
 	for name, c := range cases {
 		r := dead()

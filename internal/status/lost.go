@@ -22,16 +22,16 @@ func (r *Report) Lost() (names []string) {
 	return names
 }
 
-// TakeOut says how the cluster continues without a machine that is lost for good.
+// TakeOut says how the cluster continues without a machine that is permanently lost.
 func (r *Report) TakeOut(name string) string {
 	member := slices.ContainsFunc(r.Etcd.Members, func(e Member) bool { return e.Name == name })
 	configured := slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == name })
 	switch {
 	case !member:
-		return fmt.Sprintf("if %s is lost for good: remove it from cluster.yaml on the others", name)
+		return fmt.Sprintf("if %s is permanently lost: remove it from cluster.yaml on the others", name)
 	case !configured:
-		return fmt.Sprintf("if %[1]s is lost for good: hactl etcd member remove %[1]s", name)
+		return fmt.Sprintf("if %[1]s is permanently lost: hactl etcd member remove %[1]s", name)
 	default:
-		return fmt.Sprintf("if %[1]s is lost for good: hactl etcd member remove %[1]s, then remove it from cluster.yaml on the others", name)
+		return fmt.Sprintf("if %[1]s is permanently lost: hactl etcd member remove %[1]s, then remove it from cluster.yaml on the others", name)
 	}
 }

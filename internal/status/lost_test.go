@@ -17,9 +17,9 @@ func TestTakeOut(t *testing.T) {
 		t.Errorf("lost: %q", got)
 	}
 	for name, want := range map[string]string{
-		"m2": "if m2 is lost for good: hactl etcd member remove m2, then remove it from cluster.yaml on the others",
-		"m3": "if m3 is lost for good: hactl etcd member remove m3",
-		"m4": "if m4 is lost for good: remove it from cluster.yaml on the others",
+		"m2": "if m2 is permanently lost: hactl etcd member remove m2, then remove it from cluster.yaml on the others",
+		"m3": "if m3 is permanently lost: hactl etcd member remove m3",
+		"m4": "if m4 is permanently lost: remove it from cluster.yaml on the others",
 	} {
 		if got := r.TakeOut(name); got != want {
 			t.Errorf("%s, want %s", got, want)

@@ -55,7 +55,7 @@ func columns(b *strings.Builder, rows [][]string) {
 	_ = plain.Table(b, rows) // a strings.Builder does not fail
 }
 
-// table is the short format: the verdict, a line for each master, the singletons, and then what
+// table is the short format: the health, a line for each master, the singletons, and then what
 // is wrong or unknown.
 func table(b *strings.Builder, r *Report) {
 	headline(b, r)
@@ -92,7 +92,7 @@ func headline(b *strings.Builder, r *Report) {
 		fmt.Fprintf(b, "\n%s", plain.Text(line))
 	}
 	if f := r.FrontDoor; f != nil {
-		fmt.Fprintf(b, "\nfront door %s: %s", plain.Text(f.Address), servingWord(f.Serving))
+		fmt.Fprintf(b, "\ncontrol-plane endpoint %s: %s", plain.Text(f.Address), servingWord(f.Serving))
 		if f.Why != "" && f.Serving != Yes {
 			fmt.Fprintf(b, " (%s)", plain.Text(f.Why))
 		}
@@ -100,7 +100,7 @@ func headline(b *strings.Builder, r *Report) {
 	if k := r.Backups; k != nil && !k.Made.IsZero() {
 		fmt.Fprintf(b, "\nlast backup: %s ago", age(r.Time.Sub(k.Made)))
 		if t := k.Rehearsal; t != nil && t.Error == "" {
-			fmt.Fprintf(b, "; restored as a test %s ago", age(r.Time.Sub(t.At)))
+			fmt.Fprintf(b, "; test restore %s ago", age(r.Time.Sub(t.At)))
 		}
 	}
 	b.WriteByte('\n')
@@ -128,7 +128,7 @@ func inOneSentence(c Cause) string {
 
 func etcdLine(e *Etcd) string {
 	up, voters := countVoters(e)
-	line := fmt.Sprintf("etcd: %d of %d voters answer", up, voters)
+	line := fmt.Sprintf("etcd: %d of %d voters respond", up, voters)
 	switch e.Quorum {
 	case Yes:
 		line += ", quorum"
@@ -137,7 +137,7 @@ func etcdLine(e *Etcd) string {
 	default:
 		line += ", quorum unknown"
 	}
-	if e.Leader != "" && e.Quorum != No { // a leader that has lost its followers does not know it at once
+	if e.Leader != "" && e.Quorum != No { // a leader that has lost its followers does not know it immediately
 		line += ", leader " + e.Leader
 	}
 	if e.Term > 0 {

@@ -41,7 +41,7 @@ type Report struct {
 	Reasons  []Reason `json:"reasons"` // why it is not healthy, the worst first; includes warnings
 	// Unknown is what could not be determined.
 	Unknown    []Unknown   `json:"unknown"`
-	FrontDoor  *FrontDoor  `json:"frontDoor,omitempty"` // nil: each master's own balancer is the front door
+	FrontDoor  *FrontDoor  `json:"frontDoor,omitempty"` // nil: each master's own balancer is the control-plane endpoint
 	Masters    []Master    `json:"masters"`
 	Etcd       Etcd        `json:"etcd"`
 	APIServers []APIServer `json:"apiServers"`
@@ -49,7 +49,7 @@ type Report struct {
 	Balancers  []Balancer  `json:"balancers"`
 	// Backups is nil if none are configured, or nobody answered.
 	Backups *Backups `json:"backups,omitempty"`
-	// Dev is true for a `hactl dev` cluster, and DevDir is its folder unless that is the default
+	// Dev is true for a `hactl dev` cluster, and DevDir is its directory unless that is the default
 	// one. They only change the hints.
 	Dev    bool   `json:"dev,omitempty"`
 	DevDir string `json:"devDir,omitempty"`
@@ -60,9 +60,9 @@ type Level string
 
 // The levels, from light to serious.
 const (
-	Warning       Level = "warning"  // needs attention soon, but does not change the verdict
-	LevelDegraded Level = "degraded" // the verdict is at least degraded
-	LevelDown     Level = "down"     // the verdict is down
+	Warning       Level = "warning"  // needs attention soon, but does not change the health
+	LevelDegraded Level = "degraded" // the cluster is at least degraded
+	LevelDown     Level = "down"     // the cluster is down
 )
 
 // Reason is one cause of the verdict.
@@ -160,7 +160,7 @@ type OwnEtcd struct {
 	Diverged string `json:"diverged,omitempty"`
 	// Next is the command for that user; empty: an older agent, which does not report it.
 	Next string `json:"next,omitempty"`
-	// Spare is set on a machine that has no member because all places are taken.
+	// Spare is set on a machine that has no member because all member slots are taken.
 	Spare *Spare `json:"spare,omitempty"`
 }
 
@@ -195,7 +195,7 @@ type Process struct {
 
 // Certificate is one certificate file of a master.
 type Certificate struct {
-	File      string    `json:"file"`              // relative to the folder of certificates, or the path of a kubeconfig
+	File      string    `json:"file"`              // relative to the directory of certificates, or the path of a kubeconfig
 	Subject   string    `json:"subject,omitempty"` // its common name
 	NotBefore time.Time `json:"notBefore,omitzero"`
 	NotAfter  time.Time `json:"notAfter,omitzero"`
@@ -222,7 +222,7 @@ type Blocked struct {
 type Watchdog struct {
 	Paused  bool          `json:"paused"`
 	Targets []WatchTarget `json:"targets"`
-	// Marked says why this host is marked as beyond repair; empty: it is not.
+	// Marked says why this host is quarantined; empty: it is not.
 	Marked string `json:"marked,omitempty"`
 	// Notices are problems that it cannot solve, but people must know.
 	Notices []WatchNotice `json:"notices,omitempty"`

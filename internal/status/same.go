@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Same reports whether two judged reports mean the same to a person: the verdict, the reasons,
+// Same reports whether two judged reports mean the same to a person: the health, the reasons,
 // who answers, who leads, who holds. Times, latencies, indexes, sizes and numbers of connections
 // may differ. --watch only prints reports that are not the Same as the previous one.
 func Same(a, b *Report) bool {

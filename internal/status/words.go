@@ -16,7 +16,7 @@ type hints struct {
 	masters []Master
 }
 
-// devCommand returns a hactl dev command for this cluster's folder.
+// devCommand returns a hactl dev command for this cluster's directory.
 func (h hints) devCommand(verb string, args ...string) string {
 	words := []string{"hactl dev", verb}
 	if h.dir != "" {
@@ -77,7 +77,7 @@ func (h hints) anyProcess(unit string) string {
 	return h.process(h.masters[0].Name, unit)
 }
 
-// start returns the command to get a silent master back.
+// start returns the command to get an unreachable master back.
 func (h hints) start(master, why string) string {
 	switch {
 	case h.dev:
@@ -89,13 +89,13 @@ func (h hints) start(master, why string) string {
 	}
 }
 
-// switchOn is the hint for machines that are silent.
-const switchOn = "switch on what is off, or repair the network"
+// switchOn is the hint for machines that are unreachable.
+const switchOn = "power on the machines that are off, or repair the network"
 
 // refused reports whether the machine itself answered that nobody listens there: it is on.
 func refused(why string) bool { return strings.Contains(why, "connection refused") }
 
-// whetherOn says what is probably the matter with a silent master.
+// whetherOn says what is probably the matter with an unreachable master.
 func (h hints) whetherOn(why string) string {
 	switch {
 	case h.dev:
@@ -103,7 +103,7 @@ func (h hints) whetherOn(why string) string {
 	case refused(why):
 		return "the machine is on, but runs no part of the cluster"
 	default:
-		return "off, or cut off"
+		return "powered off, or cut off from the network"
 	}
 }
 
@@ -136,7 +136,7 @@ func (h hints) overtaken(master, next string) string {
 	return fmt.Sprintf("on %s: %s", master, next)
 }
 
-// quorum says how to get the lost members back; off are those whose whole machine is silent.
+// quorum says how to get the lost members back; off are those whose whole machine is unreachable.
 func (h hints) quorum(lost, off []string) string {
 	for _, master := range lost {
 		if h.paused(master, "hactl-etcd") != "" {
@@ -158,7 +158,7 @@ func (h hints) quorum(lost, off []string) string {
 }
 
 // recover returns the command to continue with the data of the remaining masters. silent are
-// masters that do not answer, and on is one that has data. The silent ones may only be cut off
+// masters that do not respond, and on is one that has data. The unreachable ones may only be cut off
 // from here, and be the cluster: then a recovery would lose what they write.
 func (h hints) recover(on string, silent []string) string {
 	command := "on " + on + ": hactl recover"
@@ -168,7 +168,7 @@ func (h hints) recover(on string, silent []string) string {
 	if len(silent) == 0 {
 		return command
 	}
-	return fmt.Sprintf("start %[1]s or repair the network; only if they are lost for good: %[2]s --lost %[1]s", strings.Join(silent, ","), command)
+	return fmt.Sprintf("start %[1]s or repair the network; only if they are permanently lost: %[2]s --lost %[1]s", strings.Join(silent, ","), command)
 }
 
 // restore returns the command to continue if no master has its data.

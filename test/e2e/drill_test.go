@@ -75,7 +75,7 @@ func (c *cluster) drills(t *testing.T) {
 	}
 	k.eventually(t, "", "", "wait", "--for=delete", "namespace/hactl-drill-killed", "--timeout=60s")
 	begun("hactl-drill-other", time.Now().Add(time.Minute))
-	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes"); r.code != 3 || !strings.Contains(r.stderr, "another drill is under way") {
+	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes"); r.code != 3 || !strings.Contains(r.stderr, "another drill is in progress") {
 		t.Errorf("beside another drill: %v", r)
 	}
 	k.eventually(t, "", "", "delete", "namespace", "hactl-drill-other", "--wait=false")

@@ -297,7 +297,7 @@ func TestRotateWithoutALostMaster(t *testing.T) {
 	t.Parallel() // it has no clients
 	c := rotated(t, "127.0.39.0")
 	c.must(t, "dev", "stop", "m3")
-	const takeOut = "if m3 is lost for good: hactl etcd member remove m3, then remove it from cluster.yaml on the others"
+	const takeOut = "if m3 is permanently lost: hactl etcd member remove m3, then remove it from cluster.yaml on the others"
 	if r := c.run(t.Context(), "cert", "rotate-ca", "front-proxy", "--yes", "--root", c.root("m1")); r.code != exitcode.Refused || !strings.Contains(r.stderr, takeOut) {
 		t.Errorf("a new CA without m3: %v", r)
 	}

@@ -135,7 +135,7 @@ func (m *masters) givenUp(t *testing.T, host string, after time.Time) {
 	})
 	m.oneOfEach(t)
 	o := m.run(t.Context(), "m2", "status")
-	if o.code != 4 || !strings.Contains(o.stdout, host+" cannot be repaired automatically") {
+	if o.code != 4 || !strings.Contains(o.stdout, host+" is quarantined") {
 		t.Errorf("status: %v", o)
 	}
 	t.Logf("measure: given up after %.0fs: %s", time.Since(asked).Seconds(), mark.Reason)

@@ -57,7 +57,7 @@ func (c Cluster) Support(ctx context.Context, patience time.Duration, hactl func
 	return files, missing, slow
 }
 
-// supportPart is what m's agent returns or, if it does not answer and m is this machine, what m's
+// supportPart is what m's agent returns or, if it does not respond and m is this machine, what m's
 // files say.
 func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, patience time.Duration) (files []support.File, missing []error) {
 	open := api.Opener(l, cluster, m)

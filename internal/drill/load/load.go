@@ -93,7 +93,7 @@ func Run(ctx context.Context, cfg Config) []Result {
 	return all
 }
 
-// schedule calls f at once and then at each interval, until ctx ends. If it is late, it catches up. A
+// schedule calls f immediately and then at each interval, until ctx ends. If it is late, it catches up. A
 // Ticker would skip some intervals, and all later calls would seem to be late.
 func schedule(ctx context.Context, every time.Duration, f func(i int, due time.Time)) {
 	due := time.Now()
@@ -106,7 +106,7 @@ func schedule(ctx context.Context, every time.Duration, f func(i int, due time.T
 	}
 }
 
-// Pings returns client-go's settings for pings, with which a client notices that a kept connection
+// Pings returns client-go's settings for pings, with which a client notices that a persistent connection
 // is dead.
 func Pings() *http.HTTP2Config {
 	return &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second}

@@ -127,7 +127,7 @@ func (d session) wait(ctx context.Context) error {
 		}
 	}
 	if late := time.Since(d.Begins); late > tooLate {
-		return exitcode.Errorf(exitcode.Refused, "no drill: its time has been over for %v", late.Round(time.Second))
+		return exitcode.Errorf(exitcode.Refused, "no drill: its start time passed %v ago", late.Round(time.Second))
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func New(cfg Config) (*Collector, error) {
 	return c, nil
 }
 
-// Report asks everything at once, and returns a judged report of the answers after at most
+// Report asks everything concurrently, and returns a judged report of the answers after at most
 // Timeout.
 func (c *Collector) Report(ctx context.Context) *status.Report {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)

@@ -77,11 +77,11 @@ func TestReportOfLosses(t *testing.T) {
 				return n, err
 			}
 		}, status.Degraded, status.CodeUnknown},
-		"API server": {func(_ *testing.T, _ *Config, c *config.Cluster) { c.APIServer.Port = 1 }, status.Down, status.CodeAPIServerNone},
-		"balancer":   {func(_ *testing.T, _ *Config, c *config.Cluster) { c.FrontDoor.Port = 1 }, status.Down, status.CodeFrontDoor},
-		"front door": {func(_ *testing.T, cfg *Config, _ *config.Cluster) { cfg.FrontDoor = "127.204.1.1:1" }, status.Down, status.CodeFrontDoor},
-		"named door": {func(_ *testing.T, _ *Config, c *config.Cluster) { c.FrontDoor.Host = "127.0.0.2" }, status.Down, status.CodeFrontDoor},
-		"etcd":       {func(_ *testing.T, cfg *Config, _ *config.Cluster) { cfg.Etcd = nil }, status.Down, status.CodeEtcdNoQuorum},
+		"API server":             {func(_ *testing.T, _ *Config, c *config.Cluster) { c.APIServer.Port = 1 }, status.Down, status.CodeAPIServerNone},
+		"balancer":               {func(_ *testing.T, _ *Config, c *config.Cluster) { c.FrontDoor.Port = 1 }, status.Down, status.CodeFrontDoor},
+		"control-plane endpoint": {func(_ *testing.T, cfg *Config, _ *config.Cluster) { cfg.FrontDoor = "127.204.1.1:1" }, status.Down, status.CodeFrontDoor},
+		"named door":             {func(_ *testing.T, _ *Config, c *config.Cluster) { c.FrontDoor.Host = "127.0.0.2" }, status.Down, status.CodeFrontDoor},
+		"etcd":                   {func(_ *testing.T, cfg *Config, _ *config.Cluster) { cfg.Etcd = nil }, status.Down, status.CodeEtcdNoQuorum},
 		"all the keys": {func(t *testing.T, cfg *Config, _ *config.Cluster) {
 			cfg.Layout = layout.Layout{Root: t.TempDir()}
 			cfg.Etcd = nil
@@ -110,11 +110,11 @@ func TestFrontDoor(t *testing.T) {
 	cfg.FrontDoor = net.JoinHostPort("127.0.0.1", "0")
 	c.FrontDoor.Host = "127.204.1.1"
 	if r := report(t, cfg); r.FrontDoor.Address != "127.0.0.1:0" {
-		t.Errorf("the given front door is not asked: %+v", r.FrontDoor)
+		t.Errorf("the given control-plane endpoint is not asked: %+v", r.FrontDoor)
 	}
 	cfg.FrontDoor = ""
 	if r := report(t, cfg); r.FrontDoor.Serving != status.Yes {
-		t.Errorf("the configured front door: %+v", r.FrontDoor)
+		t.Errorf("the configured control-plane endpoint: %+v", r.FrontDoor)
 	}
 }
 

@@ -134,7 +134,7 @@ func TestEtcd(t *testing.T) {
 	})
 	c.Members[2].Kill()
 	see("nothing", func(e status.Etcd) error {
-		if e.Quorum != status.No || e.Why != "no member answers" || len(e.Members) != 3 || e.Members[2].Reachable {
+		if e.Quorum != status.No || e.Why != "no member responds" || len(e.Members) != 3 || e.Members[2].Reachable {
 			return fmt.Errorf("the cluster")
 		}
 		return nil

@@ -96,7 +96,7 @@ func masterAt(c *config.Cluster, m etcdadmin.MemberStatus) string {
 	return m.Name
 }
 
-// followed reports whether a quorum of the voters answers and sees the same leader, which also
+// followed reports whether a quorum of the voters responds and sees the same leader, which also
 // answers.
 func followed(e status.Etcd) bool {
 	voters, follow, leads := 0, 0, false
@@ -152,7 +152,7 @@ func distinct(list []status.Member) []status.Member {
 		case at < 0:
 			out = append(out, m)
 		case out[at].Reachable && !m.Reachable:
-			m.Error = "another member answers there: " + out[at].ID
+			m.Error = "another member responds there: " + out[at].ID
 			out[at] = m
 		}
 	}
@@ -182,7 +182,7 @@ func whyNoQuorum(list []status.Member, err error) string {
 		answer = answer || m.Reachable
 	}
 	if !answer {
-		return "no member answers"
+		return "no member responds"
 	}
 	return words(err)
 }

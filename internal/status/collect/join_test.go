@@ -57,7 +57,7 @@ func TestJoin(t *testing.T) {
 			return e.Quorum == status.No && e.Membership == status.No && e.Why == "m1 sees no leader" && e.Leader == ""
 		}},
 		{"nobody answers", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{down(0, refused), down(1, "no answer within 1.2s")}}, func(e status.Etcd) bool {
-			return e.Quorum == status.No && e.Why == "no member answers" && e.Members[1].Error == "no answer in time"
+			return e.Quorum == status.No && e.Why == "no member responds" && e.Members[1].Error == "no answer in time"
 		}},
 		{"no member at all", etcdSaid{err: noLeader}, func(e status.Etcd) bool { return e.Quorum == status.No && e.Members == nil || len(e.Members) == 0 }},
 		{"a leader and yet no read", etcdSaid{err: fmt.Errorf("etcd: %w", context.DeadlineExceeded), members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}},
@@ -66,7 +66,7 @@ func TestJoin(t *testing.T) {
 			func(e status.Etcd) bool { return e.Quorum == status.No && e.Why == "etcdserver: no leader" }},
 		{"no read, and too few follow", etcdSaid{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "", 4)}},
 			func(e status.Etcd) bool { return e.Quorum == status.No }},
-		{"no read, and the leader does not answer", etcdSaid{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{
+		{"no read, and the leader does not respond", etcdSaid{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{
 			up(0, "a", "c", 4), up(1, "b", "c", 4), {Name: "m3", IDText: "c", Error: "no answer within 1.2s", Role: etcdadmin.Voter},
 		}}, func(e status.Etcd) bool { return e.Quorum == status.No }},
 		{"our certificate is refused everywhere", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{down(0, badCert), down(1, badCert)}}, func(e status.Etcd) bool {
@@ -84,7 +84,7 @@ func TestJoin(t *testing.T) {
 			up(0, "a", "a", 4), {IDText: "ff", Endpoint: at(1), Reachable: true, Role: etcdadmin.Voter},
 			{Name: "m2", IDText: "b", Role: etcdadmin.Voter, Error: "it was added and never started"},
 		}}, func(e status.Etcd) bool {
-			return len(e.Members) == 2 && e.Members[1].ID == "b" && !e.Members[1].Reachable && e.Members[1].Error == "another member answers there: ff"
+			return len(e.Members) == 2 && e.Members[1].ID == "b" && !e.Members[1].Reachable && e.Members[1].Error == "another member responds there: ff"
 		}},
 		{"a master's new address is no fourth voter", etcdSaid{members: []etcdadmin.MemberStatus{
 			up(0, "a", "a", 4), {Endpoint: at(1), Error: refused, Unlisted: true},

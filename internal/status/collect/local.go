@@ -100,7 +100,7 @@ func (l Local) Certificates(context.Context) ([]status.Certificate, error) {
 	return all, nil
 }
 
-// short returns a file's path relative to the folder of certificates or kubeconfigs.
+// short returns a file's path relative to the directory of certificates or kubeconfigs.
 func (l Local) short(file string) string {
 	for _, dir := range []string{l.Layout.PKI(), l.Layout.Kubernetes()} {
 		if rel, err := filepath.Rel(dir, file); err == nil && !strings.HasPrefix(rel, "..") {

@@ -68,7 +68,7 @@ func (c *Collector) node(ctx context.Context, m config.Master) inside {
 	}
 	t.unknown = missing(&status.Node{Errors: map[string]string{}})
 	for section := range t.unknown {
-		t.unknown[section] = "its agent does not answer"
+		t.unknown[section] = "its agent does not respond"
 	}
 	return t
 }

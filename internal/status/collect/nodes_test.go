@@ -123,7 +123,7 @@ func TestLocals(t *testing.T) {
 		t.Errorf("with another cluster's certificate: %v", got)
 	}
 	if got := Locals(c, layout.Layout{Root: t.TempDir()}); len(got) != 0 {
-		t.Errorf("on a machine that is no master: %v", got)
+		t.Errorf("on a machine that is not a master: %v", got)
 	}
 }
 

@@ -243,7 +243,7 @@ func TestPageIsLive(t *testing.T) {
 	var all atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if all.Load() {
-			http.Error(w, "No master answers.", http.StatusBadGateway)
+			http.Error(w, "No master responds.", http.StatusBadGateway)
 			return
 		}
 		d.Handler().ServeHTTP(w, r)
@@ -252,9 +252,9 @@ func TestPageIsLive(t *testing.T) {
 	b := open(start(t), t, server.URL, 1600, "light")
 	b.until(`document.querySelector("h1").textContent == "prod is healthy"`)
 	lost.Store(true)
-	b.until(`document.querySelector("h1").textContent == "prod is degraded" && document.title == "prod · degraded" && document.body.textContent.includes("nothing answers on m2")`)
+	b.until(`document.querySelector("h1").textContent == "prod is degraded" && document.title == "prod · degraded" && document.body.textContent.includes("nothing responds on m2")`)
 	all.Store(true)
-	b.until(`document.getElementById("lost").innerText.endsWith("is from then. No master answers.")`)
+	b.until(`document.getElementById("lost").innerText.endsWith("is from then. No master responds.")`)
 }
 
 // The connections flow for a moment, also if the page is updated then, and not for people who want no

@@ -27,19 +27,19 @@ type step struct {
 	Typed bool // Text is a command, not advice
 }
 
-// meaning says what the verdict means for the cluster's users.
+// meaning says what the health means for the cluster's users.
 func meaning(r *status.Report) string {
 	has := func(codes ...string) bool {
 		return slices.ContainsFunc(r.Reasons, func(x status.Reason) bool { return slices.Contains(codes, x.Code) })
 	}
 	switch {
 	case !r.Answered:
-		return "No part of the cluster answers."
+		return "No part of the cluster responds."
 	case r.Verdict == status.Down && has(status.CodeEtcdAlarm) && !has(status.CodeAPIServerNone, status.CodeFrontDoor, status.CodeEtcdNoQuorum):
 		return "The Kubernetes API can be read, but changes fail until there is space again. Running pods keep running."
 	case r.Verdict == status.Down && has(status.CodeEtcdNoQuorum) && has(status.CodeMasterUnreachable):
 		return "As far as this page can see, the Kubernetes API does not work. Running pods keep running, but none is started, moved or replaced. " +
-			"If only the network is split, the masters that do not answer may still serve others."
+			"If only the network is split, the masters that do not respond may still serve others."
 	case r.Verdict == status.Down:
 		return "The Kubernetes API does not work. Running pods keep running, but none is started, moved or replaced."
 	case has(status.CodeUnknown, status.CodeEtcdUnknown, status.CodeFrontDoorUnknown):
@@ -136,7 +136,7 @@ func repair(r *status.Report, c status.Cause) string {
 		}
 		for _, t := range m.Watchdog.Targets {
 			if t.Name == unit && (t.State == "failing" || t.State == "restart") {
-				return "hactl restarts it by itself."
+				return "hactl restarts it automatically."
 			}
 		}
 		for _, p := range m.Processes {

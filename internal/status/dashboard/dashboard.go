@@ -16,11 +16,11 @@ import (
 const (
 	// fresh is how long one answer of the cluster is used for all requests.
 	fresh = time.Second
-	// patience limits one query; it allows for masters that do not answer.
+	// patience limits one query; it allows for masters that do not respond.
 	patience = 5 * time.Second
 	// Memory is how far back the page can show events.
 	Memory = 7 * 24 * time.Hour
-	// trendsFresh is how long the masters' figures are used: they have a new one each minute.
+	// trendsFresh is how long the masters' metrics are used: they have a new one each minute.
 	trendsFresh = trend.Every / 2
 	// most is how many events are kept, about as many as three masters' files hold.
 	most = 24000
@@ -31,7 +31,7 @@ type Config struct {
 	Report func(context.Context) *status.Report
 	// Events returns the events that it has not returned before, and the masters that did not answer.
 	Events func(context.Context) (events []event.Event, silent []string, err error)
-	// Trends returns the figures of the masters that answer, by name. Nil: the page has none.
+	// Trends returns the metrics of the masters that answer, by name. Nil: the page has none.
 	Trends func(context.Context) map[string][]trend.Sample
 }
 
@@ -78,7 +78,7 @@ func (d *Dashboard) look(ctx context.Context) look {
 		d.plotted = time.Now()
 		next.trends = map[string][]trend.Sample{}
 		wg.Go(func() {
-			maps.Copy(next.trends, d.latest.trends) // keep those of masters that are silent now
+			maps.Copy(next.trends, d.latest.trends) // keep those of masters that are unreachable now
 			maps.Copy(next.trends, d.cfg.Trends(ctx))
 		})
 	}

@@ -61,7 +61,7 @@ func TestAskedOncePerSecond(t *testing.T) {
 		if reports != 2 {
 			t.Errorf("asked %d times after two seconds, want 2", reports)
 		}
-		for _, want := range []string{"the first", "the second", "No answer from m3: what happens there now is not known", `<line class="dark" x1="0%"`, `href="?span=24h" aria-current="true"`} {
+		for _, want := range []string{"the first", "the second", "No response from m3: what happens there now is not known", `<line class="dark" x1="0%"`, `href="?span=24h" aria-current="true"`} {
 			if !strings.Contains(text, want) {
 				t.Errorf("no %q in the page", want)
 			}
@@ -147,7 +147,7 @@ func TestUnknownLooksUnknown(t *testing.T) {
 func TestWhereToTypeIsNoCommand(t *testing.T) {
 	for hint, want := range map[string][]step{
 		"on another master: hactl status; on m2 and m3: systemctl start hactl-etcd": {{"on another master", "hactl status", true}, {"on m2 and m3", "systemctl start hactl-etcd", true}},
-		"start m2; only if it is lost for good: on m1: hactl recover --lost m2":     {{"", "start m2", false}, {"only if it is lost for good: on m1", "hactl recover --lost m2", true}},
+		"start m2; only if it is permanently lost: on m1: hactl recover --lost m2":  {{"", "start m2", false}, {"only if it is permanently lost: on m1", "hactl recover --lost m2", true}},
 		"on m2: hactl reset, then hactl join":                                       {{"on m2", "hactl reset", true}, {"then", "hactl join", true}},
 		"on m2: hactl restore, with the same backup":                                {{"", "on m2: hactl restore, with the same backup", false}},
 		"hactl cert renew":  {{"on any master", "hactl cert renew", true}},

@@ -1,5 +1,5 @@
 // Package dashboard renders the page of `hactl dashboard`, which shows the report of `hactl status`,
-// the masters' events, and how their figures have changed.
+// the masters' events, and how their metrics have changed.
 //
 //	Report, Events, Trends ──▶ Dashboard (queries them at most once a second, and only while a browser asks)
 //	                            └──▶ view, timeline, plots: pure ──▶ page.html ──▶ browser (reloads every 2 s)

@@ -85,7 +85,7 @@ func drawFlows(r *status.Report, masters []string) flows {
 	for i := range p.Rows {
 		row := &p.Rows[i]
 		switch row.In = strconv.Itoa(in[i]); {
-		case unknown > 0 && in[i] == 0: // silent balancers may still use it
+		case unknown > 0 && in[i] == 0: // unreachable balancers may still use it
 			row.In, row.InTone = "unknown", status.ToneUnknown
 		case unknown > 0:
 			row.In = "at least " + row.In

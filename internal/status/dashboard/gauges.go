@@ -62,7 +62,7 @@ func gauges(r *status.Report) []gauge {
 		places := ""
 		for _, p := range k.Places {
 			if p.Failed != nil {
-				places = ", but not in every place"
+				places = ", but not in every destination"
 			}
 		}
 		add("last backup", int(50*late), 75, 100, "%s%s", ago(r.Time.Sub(k.Made)), places)

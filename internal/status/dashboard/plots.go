@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/status/trend"
 )
 
-// plot shows how a figure changed, with one line for each master.
+// plot shows how a metric changed, with one line for each master.
 type plot struct {
 	Name  string
 	Note  string // the highest value, or the growth; empty: nothing is known
@@ -49,7 +49,7 @@ var plotted = []figure{
 	{name: "etcd's disk: a commit", text: timeText, values: own(func(s trend.Sample) float64 { return s.Commit })},
 	{name: "API server: connections", text: func(n float64) string { return fmt.Sprintf("%.0f", n) }, sum: true,
 		values: each(func(k trend.Backend) (float64, bool) { return float64(k.Connections), true })},
-	{name: "API server: an answer", text: timeText, values: each(func(k trend.Backend) (float64, bool) { return k.Probe, k.Probe > 0 })},
+	{name: "API server: response time", text: timeText, values: each(func(k trend.Backend) (float64, bool) { return k.Probe, k.Probe > 0 })},
 }
 
 // own is for values that a master reports about itself; zero: unknown.

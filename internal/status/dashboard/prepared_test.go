@@ -21,7 +21,7 @@ type prepared struct {
 	events       []event.Event
 }
 
-// silent are the masters whose agents do not answer.
+// silent are the masters whose agents do not respond.
 func (p prepared) silent() (names []string) {
 	for _, m := range p.report.Masters {
 		if !m.Agent.Reachable {
@@ -107,7 +107,7 @@ func preparedStates(t testing.TB) []prepared {
 		state("master-lost", "the machine m2 is off or cut off; the others go on, and none more may be lost", "master-lost", silent,
 			happened{12 * time.Second, "m1", "balancer", "backend:m2", "eject", "no answer within 1s", "", ""},
 			happened{4 * time.Second, "m1", "supervisor", "podmaster@kube-controller-manager", "holds", "elected", "token 4001", ""}),
-		state("no-quorum", "two of three masters do not answer, so that etcd has no majority and nothing is served", "no-quorum", func(r *status.Report) {
+		state("no-quorum", "two of three masters do not respond, so that etcd has no majority and nothing is served", "no-quorum", func(r *status.Report) {
 			silent(r)
 			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataWhole, AloneSince: r.Time.Add(-40 * time.Second)}
 		}, happened{42 * time.Second, "m1", "balancer", "backend:m2", "eject", "no answer within 1s", "", ""},
@@ -130,7 +130,7 @@ func preparedStates(t testing.TB) []prepared {
 				Text: "certificates that are due cannot be issued: the set of CA files in /etc/kubernetes/pki is incomplete: etcd/ca.key is missing, but etcd/ca.crt is there; the other masters and clients would not trust new ones",
 			}}
 		}),
-		state("no-scheduler", "the scheduler runs nowhere: new pods stay Pending; it ends at each start", "healthy", func(r *status.Report) {
+		state("no-scheduler", "the scheduler runs nowhere: new pods stay Pending; it exits at every start", "healthy", func(r *status.Report) {
 			r.Singletons[0].Holder, r.Singletons[0].Waiting, r.Singletons[0].Token = "", []string{}, 0
 			for i := range r.Masters {
 				p := &r.Masters[i].Processes[3]

@@ -20,7 +20,7 @@ type Agent struct {
 
 const (
 	// connecting is how long an agent may take to accept a connection, and answering to send its
-	// page, for which it may have to wait for masters that do not answer.
+	// page, for which it may have to wait for masters that do not respond.
 	connecting = time.Second
 	answering  = patience + 2*time.Second
 )
@@ -43,7 +43,7 @@ func Remote(agents []Agent) http.Handler {
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			w.Header().Set("Refresh", "5")
-			http.Error(w, "No master answers.\n\n"+err.Error(), http.StatusBadGateway)
+			http.Error(w, "No master responds.\n\n"+err.Error(), http.StatusBadGateway)
 		},
 	}
 	mux := http.NewServeMux()

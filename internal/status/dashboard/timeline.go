@@ -131,7 +131,7 @@ type sign struct{ Sign, Kind, Means string }
 var signs = []sign{
 	{"", "leads", "leads etcd"}, {"", "down", "a process was not running"}, {"", "dark", "unknown"},
 	{"★", "", "became etcd's leader"}, {"◆", "", "took over a singleton, such as the scheduler"}, {"▼", "", "stopped leading etcd or running a singleton"},
-	{"✕", "", "a process ended"}, {"⟳", "", "hactl restarted a process"}, {"‖", "", "hactl did not restart a process"},
+	{"✕", "", "a process exited"}, {"⟳", "", "hactl restarted a process"}, {"‖", "", "hactl did not restart a process"},
 	{"⊘", "", "load balancers avoided its API server"}, {"➜", "", "drained: clients go elsewhere"}, {"▣", "", "backup or test restore"},
 	{"✎", "", "new certificates or keys"}, {"⇧", "", "upgrade"}, {"△", "", "warning"}, {"!", "", "failed"}, {"●", "", "anything else"},
 }
@@ -176,7 +176,7 @@ func (d drawing) Key() []sign {
 	return slices.DeleteFunc(slices.Clone(signs), func(s sign) bool { return !there[s.Sign+s.Kind] })
 }
 
-// darken marks the time for which the events of the silent masters are unknown. It begins when the
+// darken marks the time for which the events of the unreachable masters are unknown. It begins when the
 // others stopped sending them clients, or with their last event if that is later.
 func (d *drawing) darken(silent []string, events []event.Event, open map[string]time.Time) {
 	for i := range d.Lanes {
@@ -365,9 +365,9 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 	case e.Action == "eject":
 		return fmt.Sprintf("load balancers avoided its API server for %v: %s", good.Round(100*time.Millisecond), e.Reason), "⊘", status.ToneOdd
 	case e.Action == "ended" && good == 0:
-		return fmt.Sprintf("%s ended (%s)", unit, e.Reason), "✕", status.ToneBad
+		return fmt.Sprintf("%s exited (%s)", unit, e.Reason), "✕", status.ToneBad
 	case e.Action == "ended":
-		return fmt.Sprintf("%s ended (%s), and ran again after %v", unit, e.Reason, good.Round(100*time.Millisecond)), "✕", status.ToneOdd
+		return fmt.Sprintf("%s exited (%s), and ran again after %v", unit, e.Reason, good.Round(100*time.Millisecond)), "✕", status.ToneOdd
 	}
 	switch {
 	case e.Source == "command":
@@ -439,7 +439,7 @@ var upkeep = map[string]string{
 // holds describes the watchdog's reasons not to restart a unit.
 var holds = map[string]string{
 	"budget spent":         "hactl stops restarting UNIT for a while, because it did not help",
-	"ends again and again": "UNIT ends after each start; hactl only starts it again",
+	"ends again and again": "UNIT exits after each start; hactl only starts it again",
 	"dependency is sick":   "hactl does not restart UNIT, which waits for something else",
 	"backing off":          "hactl waits before it restarts UNIT again",
 }

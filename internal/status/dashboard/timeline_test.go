@@ -32,11 +32,11 @@ func TestTimeline(t *testing.T) {
 	for _, x := range d.Told {
 		words = append(words, x.Master+" "+x.Text)
 	}
-	if text := strings.Join(words, "\n"); text != `m1 kube-apiserver ended (signal: killed), and ran again after 8s
+	if text := strings.Join(words, "\n"); text != `m1 kube-apiserver exited (signal: killed), and ran again after 8s
 m1 hactl restarts kube-apiserver: no answer (3 checks in a row)
 m3 runs kube-scheduler
 m1 leads etcd
-m2 hactl-etcd ended (exit 0), and ran again after 30s
+m2 hactl-etcd exited (exit 0), and ran again after 30s
 m3 backup (84 MiB)` {
 		t.Errorf("in words:\n%s", text)
 	}

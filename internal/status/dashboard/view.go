@@ -14,7 +14,7 @@ import (
 type view struct {
 	Cluster  string
 	Verdict  string
-	Means    string // what the verdict means for the cluster's users
+	Means    string // what the health means for the cluster's users
 	Endures  string // how many more masters may fail; empty: none, or the reasons say so
 	Tone     status.Tone
 	At       time.Time
@@ -53,7 +53,7 @@ type processView struct {
 	Restarts    string // empty: none
 }
 
-// cellView is a part of a machine, with a few figures.
+// cellView is a part of a machine, with a few metrics.
 type cellView struct {
 	status.Cell
 	More string
@@ -87,7 +87,7 @@ func draw(l look, span int) view {
 		v.Silent = "The masters' events could not be read: " + l.why
 		v.Timeline.darken(names, nil, nil)
 	case len(l.silent) > 0:
-		v.Silent = "No answer from " + strings.Join(l.silent, ", ") + ": what happens there now is not known."
+		v.Silent = "No response from " + strings.Join(l.silent, ", ") + ": what happens there now is not known."
 		v.Timeline.darken(l.silent, l.events, open)
 	}
 	return v
@@ -167,7 +167,7 @@ func viewMaster(r *status.Report, m *status.Master) masterView {
 	return v
 }
 
-// figures returns a part's latency and load. Each figure begins with a dot.
+// figures returns a part's latency and load. Each metric begins with a dot.
 func figures(r *status.Report, m *status.Master, part string) string {
 	var all strings.Builder
 	add := func(format string, args ...any) { fmt.Fprintf(&all, " · "+format, args...) }

@@ -21,7 +21,7 @@ const MaxBytes = 1 << 20
 // maxLine limits the size of one event.
 const maxLine = 16 << 10
 
-// Append writes events to the end of the file at path, which it creates, with its folder, if
+// Append writes events to the end of the file at path, which it creates, with its directory, if
 // missing. Several processes can call it at the same time.
 func Append(path string, events ...Event) error { return appendTo(path, MaxBytes, events) }
 

@@ -34,7 +34,7 @@ func NewRecorder(path, master string, log *slog.Logger) *Recorder {
 	return &Recorder{path: path, master: master, log: log, wake: make(chan struct{}, 1)}
 }
 
-// Record accepts an event and returns at once. It sets Master, and Time if that is zero; no two
+// Record accepts an event and returns immediately. It sets Master, and Time if that is zero; no two
 // events of one Recorder have the same time.
 func (r *Recorder) Record(e Event) {
 	if r == nil {

@@ -8,7 +8,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: no master answers Prometheus"
+          summary: "{{ $labels.cluster }}: no master responds Prometheus"
           description: "All masters are down, or cut off from Prometheus. On any master: hactl status"
 
       - alert: HactlMasterSilent
@@ -16,7 +16,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.master }} does not answer Prometheus"
+          summary: "{{ $labels.cluster }}: {{ $labels.master }} does not respond Prometheus"
           description: "The machine or its agent is down, or cut off from Prometheus. On another master: hactl status"
 
       - alert: HactlProgramSilent
@@ -24,8 +24,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.program }} on {{ $labels.master }} does not answer"
-          description: "It has ended, hangs, or waits for something that it needs, and hactl has not repaired it. hactl status; hactl events --unit {{ $labels.program }}"
+          summary: "{{ $labels.cluster }}: {{ $labels.program }} on {{ $labels.master }} does not respond"
+          description: "It has exited, hangs, or waits for something that it needs, and hactl has not repaired it. hactl status; hactl events --unit {{ $labels.program }}"
 
       - alert: HactlEtcdNoLeader
         expr: max by (cluster) (etcd_server_has_leader{job="hactl"}) == 0
@@ -48,7 +48,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: no master runs the program of {{ $labels.program }}"
+          summary: "{{ $labels.cluster }}: no master runs the singleton of {{ $labels.program }}"
           description: "It was paused, or no candidate can start it. hactl singleton ls"
 
       - alert: HactlWatchdogHolds

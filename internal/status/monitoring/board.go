@@ -6,7 +6,7 @@ import (
 	"maps"
 )
 
-// panel is one panel of the board.
+// panel is one panel of the dashboard.
 type panel struct {
 	title   string
 	style   style
@@ -17,20 +17,20 @@ type panel struct {
 
 type query struct{ expr, legend string }
 
-// of is the beginning of every selector. The user chooses the cluster with the board's variable.
+// of is the beginning of every selector. The user chooses the cluster with the dashboard's variable.
 const of = `job="hactl",cluster="$cluster"`
 
 // panels has the most important ones first. Counts and states are 0, not absent, if nothing answers:
 // Grafana would go on showing their last value.
 var panels = []panel{
-	{"Masters that answer", count, "none", 4, []query{{`sum(max by (master) (up{` + of + `})) or vector(0)`, ""}}},
+	{"Reachable masters", count, "none", 4, []query{{`sum(max by (master) (up{` + of + `})) or vector(0)`, ""}}},
 	{"API servers in use", count, "none", 4, []query{{`max(sum by (master) (hactl_lb_backend_usable{` + of + `})) or vector(0)`, ""}}},
 	{"etcd members that see a leader", count, "none", 4, []query{{`sum(etcd_server_has_leader{` + of + `}) or vector(0)`, ""}}},
 	{"Who runs what", roles, "none", 12, []query{
 		{`max by (program, master) (hactl_lease_holding{` + of + `}) or 0 * max by (program, master) (up{` + of + `,program=~"podmaster@.+"})`, "{{program}} {{master}}"},
 		{`max by (master) (etcd_server_is_leader{` + of + `}) or 0 * max by (master) (up{` + of + `})`, "etcd's leader {{master}}"},
 	}},
-	{"Programs that answer", answers, "none", 24, []query{{`up{` + of + `}`, "{{master}} {{program}}"}}},
+	{"Reachable components", answers, "none", 24, []query{{`up{` + of + `}`, "{{master}} {{program}}"}}},
 	{"API requests, by code", graph, "reqps", 12, []query{{`sum by (code) (rate(apiserver_request_total{` + of + `}[$__rate_interval]))`, "{{code}}"}}},
 	{"API request latency, 99th percentile", graph, "s", 12, []query{
 		{`histogram_quantile(0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{` + of + `,verb!~"WATCH|CONNECT"}[$__rate_interval])))`, "{{verb}}"},
@@ -87,7 +87,7 @@ func states(zero, zeroColor, one, oneColor string) style {
 	return style{kind: "state-timeline", height: 8, field: field, options: object{"mergeValues": true, "showValue": "never"}}
 }
 
-// board returns the board as JSON that Grafana can import.
+// board returns the dashboard as JSON that Grafana can import.
 func board() ([]byte, error) {
 	source := object{"type": "prometheus", "uid": "${source}"}
 	var drawn []object

@@ -21,7 +21,7 @@ const (
 	KeyFile    = "hactl-reader.key"
 )
 
-// job is the value of the label job in all clusters' series. The alerts and the board select by it.
+// job is the value of the label job in all clusters' series. The alerts and the dashboard select by it.
 const job = "hactl"
 
 //go:embed alerts.yml

@@ -13,12 +13,12 @@ import (
 // whats describes the files of a master's part, by the beginning of their names.
 var whats = []struct{ name, what string }{
 	{"cluster.yaml", "the effective configuration"},
-	{"flags.txt", "the command line of each program"},
+	{"flags.txt", "the command line of each component"},
 	{"hactl.txt", "the version of hactl that gathered this"},
-	{"trends.json", "the figures of a week: etcd's size and speed, the API servers' connections"},
+	{"trends.json", "a week of metrics: etcd's size and speed, the API servers' connections"},
 	{"host/", "the machine: kernel, memory, load, mounts"},
 	{"log/", "the end of the log"},
-	{"metrics/", "the program's metrics"},
+	{"metrics/", "the component's metrics"},
 }
 
 func (f File) what() string {
@@ -44,7 +44,7 @@ func Contents(files []File, missing []string) string {
 	return b.String()
 }
 
-// Archive writes the files as a compressed tar, below a folder with the given name, starting with
+// Archive writes the files as a compressed tar, below a directory with the given name, starting with
 // the list of contents.
 func Archive(w io.Writer, folder, contents string, files []File) error {
 	packed := gzip.NewWriter(w)

@@ -35,7 +35,7 @@ const (
 
 // File is a file of the archive.
 type File struct {
-	Name string // with its folder: m1/log/hactl-etcd.log
+	Name string // with its directory: m1/log/hactl-etcd.log
 	What string // its description in CONTENTS.txt
 	Text []byte
 }
@@ -48,8 +48,8 @@ type Host struct {
 	Units   []units.Unit // according to its configuration
 }
 
-// Part writes, as a tar, what only this machine can provide: its configuration, its programs'
-// command lines, its figures of the last week, the machine's state, and the ends of the logs.
+// Part writes, as a tar, what only this machine can provide: its configuration, its components'
+// command lines, its metrics of the last week, the machine's state, and the ends of the logs.
 func (h Host) Part(ctx context.Context, w io.Writer) error {
 	clean := NewScrubber(h.Layout, h.Cluster)
 	out := tar.NewWriter(w)

@@ -15,7 +15,7 @@ import (
 // Every is the time between two samples.
 const Every = time.Minute
 
-// Sample contains a master's figures at one time. Zero: unknown.
+// Sample contains a master's metrics at one time. Zero: unknown.
 type Sample struct {
 	Time time.Time `json:"time"`
 	Size int64     `json:"dbSizeBytes,omitempty"` // of its etcd member's database
@@ -27,7 +27,7 @@ type Sample struct {
 	Backends map[string]Backend `json:"backends,omitempty"`
 }
 
-// Backend contains a load balancer's figures about one API server.
+// Backend contains a load balancer's metrics about one API server.
 type Backend struct {
 	Connections int64   `json:"connections"`            // through this load balancer
 	Probe       float64 `json:"probeSeconds,omitempty"` // duration of the last probe; zero: no answer
@@ -67,7 +67,7 @@ func stepAt(age time.Duration) (time.Duration, bool) {
 	return 0, false
 }
 
-// highest returns the highest value of each figure, so that a short peak remains visible, with the
+// highest returns the highest value of each metric, so that a short peak remains visible, with the
 // later time.
 func highest(a, b Sample) Sample {
 	b.Size, b.Sync, b.Commit = max(a.Size, b.Size), max(a.Sync, b.Sync), max(a.Commit, b.Commit)

@@ -85,7 +85,7 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 			f.Servers[2].AgentErr = errors.New("no route to host")
 			f.Report.Reasons = []status.Reason{{Level: status.Warning, Code: status.CodeMasterUnreachable, Object: "m3"}}
 			f.Report.Etcd.Members = []status.Member{{Name: "m3"}}
-		}, "error Agents: m3 cannot take part, because nothing there answers: no route to host", "if m3 is lost for good: hactl etcd member remove m3, then"},
+		}, "error Agents: m3 cannot take part, because nothing there answers: no route to host", "if m3 is permanently lost: hactl etcd member remove m3, then"},
 		{"an agent of before", func(f *Facts) { f.Servers[2].AgentErr = errors.New("404") }, "error Agents: the agent of m3 would not take part: 404", "hactl bootstrap"},
 		{"an old kubelet", func(f *Facts) { f.Nodes[1].Kubelet = "v1.32.9" }, "error Kubelets: more than 3 minor releases older than the new API servers: kubelet of n2 (v1.32.9)", "v1.33"},
 		{"a new kubelet", func(f *Facts) { f.Nodes[0].Kubelet = "v1.37.0" }, "error Kubelets: newer than the new API servers, which Kubernetes does not support: kubelet of n1", ""},
