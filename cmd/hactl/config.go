@@ -37,7 +37,7 @@ func configCommand(e *env) *cli.Command {
 			},
 			{
 				Name:      "validate",
-				Usage:     "check the configuration and report all faults at once",
+				Usage:     "check the configuration and report all errors",
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins. Exit code 2 if it is not valid.\n" +
 					"Faults and warnings go to stderr; with -o json they go to stdout (docs/config.md describes the format).",
@@ -54,7 +54,7 @@ func configCommand(e *env) *cli.Command {
 				Description: "kube-bench checks a master against the CIS Kubernetes benchmark. On a master, as root:\n" +
 					"    hactl config cis > /root/hactl-cis.yaml\n" +
 					"    kube-bench run --config /root/hactl-cis.yaml --config-dir CFG --benchmark cis-1.12 --targets master,etcd,controlplane\n" +
-					"CFG is the folder with kube-bench's own rules. docs/cis.md lists the results by id.",
+					"CFG is the directory with kube-bench's own rules. docs/cis.md lists the results by id.",
 				Flags:  []cli.Flag{rootFlag()},
 				Action: func(c *cli.Context) error { return configCIS(c, e) },
 			},

@@ -163,7 +163,7 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, h http.Handler) err
 		}
 	})
 	err := srv.Serve(ln)
-	if stop() { // Serve returned by itself
+	if stop() { // Serve returned on its own
 		_ = srv.Close()
 		return fmt.Errorf("serve the API on %s: %w", ln.Addr(), err)
 	}

@@ -37,7 +37,7 @@ type Error struct {
 	Text string // the agent's message
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("the agent answered %d: %s", e.Code, e.Text) }
+func (e *Error) Error() string { return fmt.Sprintf("the agent responded with %d: %s", e.Code, e.Text) }
 
 // NewClient returns a client. It does not connect yet.
 func NewClient(cfg ClientConfig) (*Client, error) {

@@ -83,11 +83,7 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 
 // OrderDiscard sends the order to the agent of master m. l has the certificates.
 func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcddata.Discard) error {
-	conf, err := ClientTLS(l, m.Name)
-	if err != nil {
-		return err
-	}
-	client, err := NewClient(ClientConfig{Address: c.AgentAddress(m), TLS: conf})
+	client, err := ClientOf(l, c, m)
 	if err != nil {
 		return err
 	}

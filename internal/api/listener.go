@@ -13,7 +13,7 @@ const (
 	maxStrangers = 64  // from addresses that are neither a master's nor loopback
 )
 
-// limitedListener counts a listener's connections, and closes surplus ones at once. Room is reserved
+// limitedListener counts a listener's connections, and closes surplus ones immediately. Room is reserved
 // for the masters, so that they can reach each other whatever other clients do.
 type limitedListener struct {
 	net.Listener

@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		}, []string{"pattern", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "hactl_api_request_seconds",
-			Help:    "Time to answer a request to the agent's API.",
+			Help:    "Time to respond to a request to the agent's API.",
 			Buckets: []float64{.001, .005, .02, .1, .5, 1, 5},
 		}, []string{"pattern"}),
 		readerEnds: prometheus.NewGaugeVec(prometheus.GaugeOpts{

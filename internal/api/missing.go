@@ -54,7 +54,7 @@ func AskWitnesses(ctx context.Context, c *config.Cluster, l layout.Layout, log *
 }
 
 // LostFor returns how long the master called name has been lost: the shortest time reported by
-// the other voters of etcd. It returns an error if one of them does not answer, unless all who do
+// the other voters of etcd. It returns an error if one of them does not respond, unless all who do
 // report that one as lost, too. A master that answers itself is not lost.
 func (w Witnesses) LostFor(name string, ms []etcdadmin.MemberStatus) (time.Duration, error) {
 	if _, answers := w[name]; answers {

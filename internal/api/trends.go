@@ -10,13 +10,13 @@ import (
 	"github.com/hactl/hactl/internal/status/trend"
 )
 
-// PathTrends returns a master's figures of the last week.
+// PathTrends returns a master's metrics of the last week.
 const PathTrends = "/v1/trends"
 
 // trendsTimeout is how long a master may take to answer that.
 const trendsTimeout = 2 * time.Second
 
-// AskTrends asks all masters at the same time, and returns the figures of those that answer, by name. l has
+// AskTrends asks all masters at the same time, and returns the metrics of those that respond, by name. l has
 // the certificates.
 func AskTrends(ctx context.Context, c *config.Cluster, l layout.Layout) map[string][]trend.Sample {
 	ctx, cancel := context.WithTimeout(ctx, trendsTimeout)
@@ -28,7 +28,7 @@ func AskTrends(ctx context.Context, c *config.Cluster, l layout.Layout) map[stri
 		all.Go(func() {
 			var samples []trend.Sample
 			if askMaster(ctx, c, l, m, PathTrends, &samples) != nil {
-				return // the events already say that this master is silent
+				return // the events already say that this master is unreachable
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -20,7 +20,7 @@ const maxSocketPath = 107
 // dead process left behind, but not one that answers, nor any other kind of file.
 func ListenUnix(path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("listen on %s: the path has %d bytes, a unix socket's at most %d: use a shorter folder", path, len(path), maxSocketPath)
+		return nil, fmt.Errorf("listen on %s: the path has %d bytes, a unix socket's at most %d: use a shorter directory name", path, len(path), maxSocketPath)
 	}
 	if err := socketfile.RemoveUnused(path); err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)

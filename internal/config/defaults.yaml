@@ -34,7 +34,7 @@ frontDoor:
   host: ""                        # a name or address in front of all masters; empty: each master's own balancer
   port: 6443                      # every balancer listens here
   sans: []                        # further names and addresses for the API servers' certificate
-  #- virtual: false               # true: host is an address that keepalived, say, moves among the masters; all answer there
+  #- virtual: false               # true: host is an address that keepalived, say, moves among the masters; all listen there
 
 kubernetes:
   version: v1.36.3
@@ -59,7 +59,7 @@ apiServer:
   #- authorizationFile: /etc/hactl/authorization.yaml   # its AuthorizationConfiguration, instead of authorizationModes
   #- extraArgs: {max-requests-inflight: "800"} # flags without dashes; they override hactl's
 
-# Programs that run once in the whole cluster. hactl can run these two by name;
+# Components that run once in the whole cluster. hactl can run these two by name;
 # others need a command. Your list replaces this one, so include these two.
 singletons:
   - name: kube-scheduler
@@ -83,12 +83,12 @@ etcd:
   backup:
     every: 1h
     keep: 48
-    to: ["dir:///var/backups/hactl"] # dir:///folder or s3://bucket/prefix; []: no backups
+    to: ["dir:///var/backups/hactl"] # dir:///directory or s3://bucket/prefix; []: no backups
     #- hourly: 0                  # also keep the last one of each of that many hours, days, weeks
     #- daily: 14
     #- weekly: 8
     #- recipients: [age1…]        # public keys of others who can open them, besides the recovery key (hactl backup key)
-    #- rehearse: 24h              # how often the newest one is restored as a test; or never
+    #- rehearse: 24h              # how often the newest one gets a test restore; or never
     #- s3:
     #-   endpoint: https://s3.example.com:9000
     #-   region: us-east-1

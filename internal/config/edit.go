@@ -48,7 +48,7 @@ func SetKubernetesVersion(l layout.Layout, version string) error {
 // replace writes one of the configuration's files if the resulting configuration has the version.
 // It checks that first, because running programs read the files.
 func replace(files []string, file string, text []byte, version string) error {
-	c, err := loadFiles(func(name string) ([]byte, error) {
+	c, err := LoadFrom(func(name string) ([]byte, error) {
 		if name == file {
 			return text, nil
 		}

@@ -21,9 +21,9 @@ func Load(l layout.Layout) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := loadFiles(os.ReadFile, files)
+	c, err := loadFiles(os.ReadFile, files, l.RootFlag())
 	if err != nil && l.Root != "" && errors.Is(err, fs.ErrNotExist) {
-		// The folder of several masters is easily taken for that of one.
+		// The directory of several masters is easily taken for that of one.
 		below := layout.Layout{Root: filepath.Join(l.Root, "*")}
 		if roots, globErr := filepath.Glob(below.ConfigFile()); globErr == nil && len(roots) > 0 {
 			return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--root %s", plain.Word(strings.TrimSuffix(roots[0], layout.Layout{}.ConfigFile())))
@@ -42,11 +42,11 @@ func filesOf(l layout.Layout) ([]string, error) {
 	return append([]string{l.ConfigFile()}, dropIns...), nil
 }
 
-// Misnamed lists files in folders of drop-ins that are ignored because their names end in .yml.
-func Misnamed(folders ...string) []*FieldError {
+// Misnamed lists files in directories of drop-ins that are ignored because their names end in .yml.
+func Misnamed(dirs ...string) []*FieldError {
 	var all []*FieldError
-	for _, folder := range folders {
-		files, _ := filepath.Glob(filepath.Join(folder, "*.yml")) // fails only for an invalid pattern
+	for _, dir := range dirs {
+		files, _ := filepath.Glob(filepath.Join(dir, "*.yml")) // fails only for an invalid pattern
 		for _, f := range files {
 			all = append(all, &FieldError{At: f, Err: errors.New("not read: the name of a drop-in must end in .yaml")})
 		}
@@ -63,10 +63,21 @@ func Misnamed(folders ...string) []*FieldError {
 // FieldErrors). Errors from reading files are wrapped, so that errors.Is(err, fs.ErrNotExist)
 // finds a missing file.
 func LoadFiles(file string, dropIns ...string) (*Cluster, error) {
-	return loadFiles(os.ReadFile, append([]string{file}, dropIns...))
+	files, args := append([]string{file}, dropIns...), ""
+	for _, f := range files {
+		args += " " + plain.Word(f)
+	}
+	return loadFiles(os.ReadFile, files, args)
 }
 
-func loadFiles(read func(name string) ([]byte, error), files []string) (*Cluster, error) {
+// LoadFrom is LoadFiles for files that are not on the disk, such as those in a backup. The first one
+// is the main file.
+func LoadFrom(read func(name string) ([]byte, error), files []string) (*Cluster, error) {
+	return loadFiles(read, files, "")
+}
+
+// loadFiles reads the files. args make hactl config validate read the same ones, for the hint.
+func loadFiles(read func(name string) ([]byte, error), files []string, args string) (*Cluster, error) {
 	d, c := newDecoder(), Default()
 	var unread []error
 	for i, name := range files {
@@ -87,7 +98,7 @@ func loadFiles(read func(name string) ([]byte, error), files []string) (*Cluster
 		}
 		return nil, err
 	}
-	return d.finish(c)
+	return d.finish(c, args)
 }
 
 // Parse reads the content of one file, which errors call name. See LoadFiles.
@@ -95,7 +106,7 @@ func Parse(name string, data []byte) (*Cluster, error) {
 	d, c := newDecoder(), Default()
 	d.read(name, data, c)
 	d.requireHeader(name)
-	return d.finish(c)
+	return d.finish(c, "")
 }
 
 // requireHeader requires apiVersion and kind in the first file, so that later formats can be
@@ -115,7 +126,7 @@ func (d *decoder) requireHeader(file string) {
 }
 
 // finish validates what was read, and joins all faults.
-func (d *decoder) finish(c *Cluster) (*Cluster, error) {
+func (d *decoder) finish(c *Cluster, args string) (*Cluster, error) {
 	unreadable := false
 	broken := map[string]bool{}
 	for _, f := range d.faults {
@@ -135,7 +146,7 @@ func (d *decoder) finish(c *Cluster) (*Cluster, error) {
 		return c, nil
 	}
 	return nil, (&exitcode.Error{Code: exitcode.Usage, Err: joinFields(d.faults)}).
-		WithHint("hactl config validate; docs/config.md explains each field")
+		WithHint("hactl config validate%s; docs/config.md explains each field", args)
 }
 
 // where returns the file and line of path, or of its nearest parent in a file.

@@ -312,3 +312,19 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// The hint validates the files that were read, not those of the real machine.
+func TestTheHintNamesWhatWasRead(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), []byte("frob: 1\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, underRoot := Load(l)
+	_, byName := LoadFiles(l.ConfigFile())
+	for args, err := range map[string]error{"--root " + l.Root: underRoot, l.ConfigFile(): byName} {
+		var e *exitcode.Error
+		if !errors.As(err, &e) || !strings.HasPrefix(e.Hint, "hactl config validate "+args+";") {
+			t.Errorf("%#v, want a hint with %s", err, args)
+		}
+	}
+}

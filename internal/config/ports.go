@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// Ports that are the same in every cluster. The ports of the front door, the API servers and the
+// Ports that are the same in every cluster. The ports of the control-plane endpoint, the API servers and the
 // agents are in the configuration.
 const (
 	EtcdClientPort        = 2379 // TLS
@@ -85,8 +85,8 @@ func (c *Cluster) APIServerAddress(m Master) string { return hostPort(m.Address,
 // BalancerAddress is host:port of m's own load balancer.
 func (c *Cluster) BalancerAddress(m Master) string { return hostPort(m.Address, c.FrontDoor.Port) }
 
-// VirtualAddress is host:port of a front door that moves among the masters, where all
-// balancers answer beside BalancerAddress; empty: it does not move.
+// VirtualAddress is host:port of a control-plane endpoint that moves among the masters, where all
+// balancers listen in addition to BalancerAddress; empty: it does not move.
 func (c *Cluster) VirtualAddress() string {
 	if !c.FrontDoor.Virtual {
 		return ""

@@ -101,9 +101,9 @@ func (k Kubernetes) Minor() int {
 	return n
 }
 
-// APIServer configures kube-apiserver.
+// APIServer conmetrics kube-apiserver.
 type APIServer struct {
-	Port int `yaml:"port"` // default 6444; the front door has 6443
+	Port int `yaml:"port"` // default 6444; the control-plane endpoint has 6443
 	// AuthorizationModes are the authorizers in order; default Node, RBAC. ABAC needs
 	// ABACPolicyFile. AuthorizationFile replaces them.
 	AuthorizationModes []string `yaml:"authorizationModes,omitempty"`
@@ -162,7 +162,7 @@ type Singleton struct {
 	ExtraArgs map[string]string `yaml:"extraArgs,omitempty"` // kube-scheduler and kube-controller-manager only
 }
 
-// Etcd configures the embedded members.
+// Etcd conmetrics the embedded members.
 type Etcd struct {
 	Heartbeat time.Duration `yaml:"heartbeat"` // default 100ms; 0.5 to 1.5 times the round trip between masters
 	Election  time.Duration `yaml:"election"`  // default 1s; at least 5 times Heartbeat
@@ -214,7 +214,7 @@ type Backup struct {
 	// Recipients are public keys of age. Their owners can open the backups, besides the cluster's
 	// own recovery key.
 	Recipients []string `yaml:"recipients,omitempty"`
-	// Rehearse is how often the newest backup is restored as a test: a duration, or never; default
+	// Rehearse is how often the newest backup gets a test restore: a duration, or never; default
 	// 24h.
 	Rehearse string `yaml:"rehearse,omitempty"`
 	S3       S3     `yaml:"s3,omitempty"`
@@ -235,7 +235,7 @@ func (b Backup) RehearseEvery() (time.Duration, error) {
 	}
 }
 
-// S3 says how to reach the server for s3:// places.
+// S3 says how to reach the server for s3:// destinations.
 type S3 struct {
 	Endpoint string `yaml:"endpoint,omitempty"` // https://HOST[:PORT]; default Amazon's
 	Region   string `yaml:"region,omitempty"`   // default: ask the server
@@ -253,7 +253,7 @@ const (
 	S3HostStyle = "host"
 )
 
-// LoadBalancer configures the balancer on every master.
+// LoadBalancer conmetrics the balancer on every master.
 type LoadBalancer struct {
 	Check Check `yaml:"check"`
 }
@@ -266,14 +266,14 @@ type Check struct {
 	Fall    int           `yaml:"fall"`    // failed checks that eject it; default 2
 }
 
-// Agent configures hactl agent.
+// Agent conmetrics hactl agent.
 type Agent struct {
 	Port       int `yaml:"port"`       // API; default 9443
 	GossipPort int `yaml:"gossipPort"` // memberlist; default 7946
 	JoinPort   int `yaml:"joinPort"`   // for the rendezvous of machines with the token; default 7947
 }
 
-// Watchdog configures when hung processes are restarted.
+// Watchdog conmetrics when hung processes are restarted.
 type Watchdog struct {
 	Every   time.Duration `yaml:"every"`   // between two probes of one process; default 1s
 	Timeout time.Duration `yaml:"timeout"` // a probe that takes longer has failed; default 2s

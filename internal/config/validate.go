@@ -30,7 +30,7 @@ func (c *Cluster) CheckMasterCount() error {
 	return nil
 }
 
-// MinTTL is the shortest term that outlasts an election with these timings: one and a half
+// MinTTL is the shortest lease that outlasts an election with these timings: one and a half
 // elections, rounded up to whole seconds. etcd has the same rule for its leases.
 func MinTTL(heartbeat, election time.Duration) time.Duration {
 	if heartbeat <= 0 || election <= 0 {
@@ -156,7 +156,7 @@ func (k *checker) replaceAfter(e Etcd) {
 	case len(e.Backup.To) == 0:
 		k.bad(field, value, "masters are only replaced if there is a backup: set etcd.backup.to")
 	case e.Backup.Rehearse == RehearseNever:
-		k.bad(field, value, "masters are only replaced if a backup was restored as a test: etcd.backup.rehearse must not be %s", RehearseNever)
+		k.bad(field, value, "masters are only replaced after a backup has passed a test restore: etcd.backup.rehearse must not be %s", RehearseNever)
 	}
 }
 

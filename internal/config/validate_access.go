@@ -71,7 +71,7 @@ func (k *checker) authorizers(a APIServer) {
 		}
 		for _, flag := range slices.Sorted(maps.Keys(a.ExtraArgs)) {
 			if flag == "authorization-mode" || strings.HasPrefix(flag, "authorization-webhook-") {
-				k.bad("apiServer.extraArgs."+flag, a.ExtraArgs[flag], "%s has the authorizers, and kube-apiserver takes no flag for them beside it", field)
+				k.bad("apiServer.extraArgs."+flag, a.ExtraArgs[flag], "%s has the authorizers, and kube-apiserver takes no flag for them in addition", field)
 			}
 		}
 		return

@@ -28,7 +28,7 @@ func (k *checker) kubernetes(c *Cluster) {
 		k.bad("kubernetes.version", kube.Version, "must be v1.%d or later: older API servers cannot restrict anonymous requests to health checks", oldestMinor)
 	}
 	if kube.BinDir == "" {
-		k.bad("kubernetes.binDir", "", "missing: the folder with kube-apiserver and the other programs")
+		k.bad("kubernetes.binDir", "", "missing: the directory with kube-apiserver and the other binaries")
 	}
 	k.file("kubernetes.binDir", kube.BinDir, false)
 	service, serr := k.cidr("kubernetes.serviceCIDR", kube.ServiceCIDR)

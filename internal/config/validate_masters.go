@@ -159,7 +159,7 @@ func (k *checker) frontDoor(f FrontDoor) {
 	}
 }
 
-// virtual checks that the front door can move among the masters.
+// virtual checks that the control-plane endpoint can move among the masters.
 func (k *checker) virtual(c *Cluster) {
 	const field = "frontDoor.virtual"
 	host := c.FrontDoor.Host

@@ -56,7 +56,7 @@ func (k *checker) singletonCommand(at string, s Singleton) {
 		}
 		k.bad(at+".command", "", "missing: hactl knows how to run only %s%s", strings.Join(known, " and "), hint)
 	case len(s.Command) > 0 && !path.IsAbs(s.Command[0]):
-		k.bad(at+".command[0]", s.Command[0], "must be the absolute path of a program")
+		k.bad(at+".command[0]", s.Command[0], "must be the absolute path of a binary")
 	}
 	if len(s.ExtraArgs) > 0 {
 		k.bad(at+".extraArgs", "", "only for %s; put them into command", strings.Join(known, " and "))
@@ -108,26 +108,26 @@ func (k *checker) backupMore(b Backup) {
 // recipient matches an X25519 public key of age (bech32).
 var recipient = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
 
-// backupURL checks a place for backups.
+// backupURL checks a backup destination.
 func (k *checker) backupURL(field, to string) {
 	u, err := url.Parse(to)
 	switch {
 	case err != nil && strings.Contains(to, "@"): // a password with a slash; do not print it
 		k.bad(field, "", "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
 	case err != nil || u.Scheme == "":
-		k.bad(field, to, "must be a URL: dir:///folder or s3://bucket/prefix")
+		k.bad(field, to, "must be a URL: dir:///directory or s3://bucket/prefix")
 	case u.User != nil:
 		k.bad(field, u.Redacted(), "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
 	case u.Scheme == "dir":
 		if u.Host != "" || !path.IsAbs(u.Path) || path.Clean(u.Path) == "/" {
-			k.bad(field, to, "must be dir:// and an absolute folder, three slashes in all: dir:///var/backups/hactl")
+			k.bad(field, to, "must be dir:// and an absolute directory, three slashes in all: dir:///var/backups/hactl")
 		}
 	case u.Scheme == "s3":
 		if u.Host == "" {
 			k.bad(field, to, "must name the bucket: s3://bucket/prefix")
 		}
 	default:
-		k.bad(field, to, "unknown kind of place %s:; known are dir: and s3:", u.Scheme)
+		k.bad(field, to, "unknown kind of backup destination %s:; supported are dir: and s3:", u.Scheme)
 	}
 }
 

@@ -172,9 +172,9 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.Etcd.Backup.Keep = 0 }, "etcd.backup.keep", "0", "at least 1"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"/var/backups"} }, "etcd.backup.to[0]", "/var/backups", "must be a URL"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"dir://var/backups"} }, "etcd.backup.to[0]", "dir://var/backups", "three slashes"},
-		{func(c *Cluster) { c.Etcd.Backup.To = []string{"dir:///"} }, "etcd.backup.to[0]", "dir:///", "folder"},
+		{func(c *Cluster) { c.Etcd.Backup.To = []string{"dir:///"} }, "etcd.backup.to[0]", "dir:///", "directory"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"s3:///x"} }, "etcd.backup.to[0]", "s3:///x", "bucket"},
-		{func(c *Cluster) { c.Etcd.Backup.To = []string{"ftp://a/b"} }, "etcd.backup.to[0]", "ftp://a/b", "known are"},
+		{func(c *Cluster) { c.Etcd.Backup.To = []string{"ftp://a/b"} }, "etcd.backup.to[0]", "ftp://a/b", "supported are"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"dir:///a", "dir:///a"} }, "etcd.backup.to[1]", "dir:///a", "same as"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"s3://key:secret@bucket"} }, "etcd.backup.to[0]", "s3://key:xxxxx@bucket", "credentialsFile"},
 		{func(c *Cluster) { c.Etcd.Backup.Hourly = -1 }, "etcd.backup.hourly", "-1", "0 or more"},
@@ -442,7 +442,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// A running cluster may live with such a front door, so its programs still start.
+// A running cluster may live with such a control-plane endpoint, so its programs still start.
 func TestAFrontDoorAmongPodsOrServicesIsMisplaced(t *testing.T) {
 	for host, want := range map[string]int{"": 0, "k8s.example.com": 0, "10.245.1.10": 0, "10.244.3.3": 1, "10.96.0.1": 1} {
 		c, err := Parse("example", []byte(example))

@@ -66,7 +66,7 @@ func (k *checker) inHome(path string, args map[string]string) {
 	}
 }
 
-// Misplaced reports a front door among the addresses of services or pods: a new cluster would hide it
+// Misplaced reports a control-plane endpoint among the addresses of services or pods: a new cluster would hide it
 // from its own nodes. Validate allows it, since a running cluster may live with it: its network plugin
 // may choose the pods' addresses itself. c must be valid.
 func (c *Cluster) Misplaced() []*FieldError {

@@ -39,7 +39,7 @@ func TestBadMachines(t *testing.T) {
 	m.refuseAll(t, []ill{
 		{"m1", listening("10.245.1.11:2379"), "systemctl stop other.socket", 4, []string{"Port-2379", "is taken by systemd (pid 1, other.socket)", "systemctl disable --now other.socket"}},
 		{"m2", full, "umount /var/lib/hactl", 1, []string{"no space left on device", "try: make room on the disk of /var/lib/hactl"}},
-		{"m3", "systemctl stop dbus.socket dbus.service", "systemctl start dbus.socket", 4, []string{"DBus", "systemd does not answer over D-Bus", "systemctl start dbus.socket"}},
+		{"m3", "systemctl stop dbus.socket dbus.service", "systemctl start dbus.socket", 4, []string{"DBus", "systemd does not respond over D-Bus", "systemctl start dbus.socket"}},
 	})
 	m.refuseAll(t, []ill{
 		{"m1", listening("10.245.1.11:7947"), "systemctl stop other.socket", 4, []string{"Port-7947", "is taken by systemd (pid 1, other.socket)"}},

@@ -19,8 +19,8 @@ import (
 const leftoverAge = time.Hour
 
 // Write replaces the content of path by data, and sets its permissions. It writes a temporary file
-// in the same folder, syncs it, and renames it to path. Then it syncs the folder, since a power
-// failure could otherwise undo the rename. The folder must exist. Write also removes temporary
+// in the same directory, syncs it, and renames it to path. Then it syncs the directory, since a power
+// failure could otherwise undo the rename. The directory must exist. Write also removes temporary
 // files that earlier, interrupted writes of path left behind.
 func Write(path string, data []byte, perm fs.FileMode) (err error) {
 	dir := filepath.Dir(path)
@@ -66,7 +66,7 @@ func tempPrefix(path string) string { return "." + filepath.Base(path) + ".tmp-"
 func Leftovers(path string) []string {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
-		return nil // without the folder, there are no files
+		return nil // without the directory, there are no files
 	}
 	var left []string
 	for _, e := range entries {
@@ -77,7 +77,7 @@ func Leftovers(path string) []string {
 	return left
 }
 
-// MkdirWrite creates the folders above path if they are missing, with dirPerm, and calls Write.
+// MkdirWrite creates the directories above path if they are missing, with dirPerm, and calls Write.
 func MkdirWrite(path string, data []byte, perm, dirPerm fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), dirPerm); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
@@ -85,7 +85,7 @@ func MkdirWrite(path string, data []byte, perm, dirPerm fs.FileMode) error {
 	return Write(path, data, perm)
 }
 
-// RenameNoReplace renames tmp, a synced file in the same folder, to path. If path exists, it
+// RenameNoReplace renames tmp, a synced file in the same directory, to path. If path exists, it
 // changes nothing and returns fs.ErrExist, wrapped.
 func RenameNoReplace(tmp, path string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
@@ -100,9 +100,9 @@ func RenameNoReplace(tmp, path string) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// MoveAside renames a folder that is kept only in case somebody needs it again. It also removes the
-// folder's permissions, so that services without capabilities cannot read it; but only if run by
-// root, since any other owner could then no longer delete the folder.
+// MoveAside renames a directory that is kept only in case somebody needs it again. It also removes the
+// directory's permissions, so that services without capabilities cannot read it; but only if run by
+// root, since any other owner could then no longer delete the directory.
 func MoveAside(dir, aside string) error {
 	if err := os.Rename(dir, aside); err != nil {
 		return err

@@ -31,7 +31,7 @@ func TestWriteReplacesAndSetsMode(t *testing.T) {
 func TestFailedWriteKeepsTheOldAndLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "target")
-	// A folder that is not empty cannot be renamed over: the last step fails.
+	// A directory that is not empty cannot be renamed over: the last step fails.
 	if err := os.MkdirAll(filepath.Join(path, "occupied"), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ const syncStep = 32 << 20
 type FastWriter struct {
 	file     *os.File
 	unsynced int64
-	synced   chan error // the result of the last sync; empty while one is under way
+	synced   chan error // the result of the last sync; empty while one is in progress
 }
 
 // NewFastWriter returns a writer to f. The caller must call Sync at the end, even after an error.
@@ -97,7 +97,7 @@ func (w *FastWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Sync returns when all data are on the disk, or an error if some were lost.
+// Sync returns when all data is on the disk, or an error if some was lost.
 func (w *FastWriter) Sync() error {
 	err := <-w.synced
 	if err == nil {

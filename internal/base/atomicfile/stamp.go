@@ -8,7 +8,7 @@ import (
 )
 
 // Stamp returns a text that changes whenever one of the files changes, so that a caller only has to
-// read them again if it did. For a folder, it covers the entries, but not those of folders inside
+// read them again if it did. For a directory, it covers the entries, but not those of directories inside
 // it. The files may be missing.
 func Stamp(paths ...string) string {
 	var b strings.Builder

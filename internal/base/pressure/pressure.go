@@ -1,5 +1,5 @@
 // Package pressure tells whether this machine is too busy to restart a program: kube-apiserver
-// needs several seconds of processor time to start, and meanwhile the other masters must do this
+// needs several seconds of CPU time to start, and meanwhile the other masters must do this
 // one's work as well.
 package pressure
 
@@ -12,8 +12,8 @@ import (
 )
 
 // overloaded is the CPU pressure at which a slow answer says nothing about the process: the
-// percentage of the last ten seconds in which some task waited for a processor. A busy machine
-// has 5 to 40; three control planes and a compiler on two processors had 90 and more.
+// percentage of the last ten seconds in which some task waited for a CPU. A busy machine
+// has 5 to 40; three control planes and a compiler on two CPUs had 90 and more.
 const overloaded = 80
 
 // quietWithin is how long a planned restart waits for a busy machine to become quiet. On a
@@ -33,7 +33,7 @@ func cpu(proc string) error {
 		return nil // the kernel has no pressure stall information
 	}
 	if psi.Some.Avg10 > overloaded {
-		return fmt.Errorf("tasks wait for a processor %.0f %% of the time", psi.Some.Avg10)
+		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", psi.Some.Avg10)
 	}
 	return nil
 }

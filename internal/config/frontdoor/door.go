@@ -12,7 +12,7 @@ import (
 // ErrUnknown is returned for a file of another program.
 var ErrUnknown = errors.New("it has no HAProxy frontend or listen section, and no keepalived vrrp_instance or virtual_server")
 
-// Door is what a file says about the API's front door. Fields that the file does not set are empty.
+// Door is what a file says about the API's control-plane endpoint. Fields that the file does not set are empty.
 type Door struct {
 	HostPort          // where clients reach the API; an empty Host means every address of the machine
 	Servers  []Server // the API servers behind it

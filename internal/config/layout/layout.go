@@ -44,8 +44,7 @@ func (l Layout) State() string { return l.path("var/lib/hactl") }
 // EtcdData is the etcd member's data directory.
 func (l Layout) EtcdData() string { return l.path("var/lib/hactl/etcd") }
 
-// Rehearsal is where a test restore runs. Meanwhile it contains all data of the
-// cluster.
+// Rehearsal is where a test restore runs. Meanwhile it contains all data of the cluster.
 func (l Layout) Rehearsal() string { return l.path("var/lib/hactl/rehearsal") }
 
 // RehearsalInMemory is where the agent's test restores have a file system in memory. Nobody else

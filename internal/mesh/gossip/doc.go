@@ -15,7 +15,7 @@
 //   - Only nodes with the cluster's gossip key take part. Every message is encrypted and
 //     authenticated (AES-GCM), with the cluster's name as its label.
 //   - A configured peer that is not seen is tried again until it answers. (The library,
-//     memberlist, never rejoins after a partition by itself.)
+//     memberlist, never rejoins after a partition on its own.)
 //   - A machine that comes back with its old name and a new address is accepted once the old
 //     address has been dead for ReclaimAfter. Two live machines with the same name are a
 //     conflict, which is logged once and shown in Peers.

@@ -25,7 +25,7 @@ const patience = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// memberlist's Shutdown does not wait for a probe that is under way.
+		// memberlist's Shutdown does not wait for a probe that is in progress.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 	)
 }

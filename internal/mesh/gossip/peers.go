@@ -41,7 +41,7 @@ type peer struct {
 	conflictAt time.Time // when Conflict was last seen
 }
 
-// suspectAfter is how long a peer may be silent before it is suspect: three rounds of probes,
+// suspectAfter is how long a peer may be unreachable before it is suspect: three rounds of probes,
 // and the timeout of one probe.
 func suspectAfter(nodes int) time.Duration {
 	return 3*mesh.ProbeEvery*time.Duration(max(1, nodes-1)) + mesh.ProbeTimeout

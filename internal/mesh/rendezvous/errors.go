@@ -10,6 +10,6 @@ var (
 	ErrRefused = errors.New("it refused")
 	// ErrNone is returned if the other machine has no secrets.
 	ErrNone = errors.New("it has no secrets")
-	// ErrNoAnswer is returned if the other machine did not answer in time.
-	ErrNoAnswer = errors.New("it did not answer")
+	// ErrNoAnswer is returned if the other machine did not respond in time.
+	ErrNoAnswer = errors.New("it did not respond")
 )

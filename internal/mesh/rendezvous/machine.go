@@ -16,7 +16,7 @@ import (
 )
 
 // MachineID distinguishes this machine from others with the same name. It is a hash of
-// /etc/machine-id and 16 random bytes, created once and kept in the state folder. Machines cloned
+// /etc/machine-id and 16 random bytes, created once and kept in the state directory. Machines cloned
 // from one image share the former unless it was emptied; machines whose disks were cloned after
 // hactl's first start share both.
 func MachineID(l layout.Layout) (string, error) {

@@ -335,7 +335,7 @@ func (n *Node) note(seed string, err error) {
 	}
 	u.strangeResults++
 	if u.strangeResults == strangeTries {
-		n.cfg.Logger.Warn("a machine answers with another token or cluster name", "master", n.cfg.Name, "address", seed)
+		n.cfg.Logger.Warn("a machine responds with another token or cluster name", "master", n.cfg.Name, "address", seed)
 	}
 }
 
@@ -354,11 +354,11 @@ func blocked(err error) bool {
 
 func explain(seed string, err error) error {
 	if strange(err) {
-		return fmt.Errorf("somebody at %s answers with another token or cluster name", seed)
+		return fmt.Errorf("the machine at %s responds with another token or cluster name", seed)
 	}
 	text := strings.TrimSpace(err.Error())
 	if i := strings.LastIndex(text, ": "); i >= 0 {
 		text = text[i+2:] // "connection refused", from a list with one element
 	}
-	return fmt.Errorf("nobody answers at %s: %s", seed, text)
+	return fmt.Errorf("%s is unreachable: %s", seed, text)
 }

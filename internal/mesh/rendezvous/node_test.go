@@ -372,7 +372,7 @@ func TestAnotherTokenSeesNobody(t *testing.T) {
 				return fmt.Errorf("%+v", un)
 			}
 			for i, u := range un {
-				if !u.Stranger || !strings.Contains(u.Err.Error(), "somebody at "+ms[i].cfg.Bind+" answers with another token or cluster name") {
+				if !u.Stranger || !strings.Contains(u.Err.Error(), "the machine at "+ms[i].cfg.Bind+" responds with another token or cluster name") {
 					return fmt.Errorf("%+v", u)
 				}
 			}

@@ -81,7 +81,7 @@ func (l List) Has(check string) bool {
 	return slices.ContainsFunc(l, func(f Finding) bool { return f.Check == check })
 }
 
-// String formats the list for people: each finding with its cure, after an empty line.
+// String formats the list for people: each finding with its fix, after an empty line.
 func (l List) String() string {
 	width := 0
 	for _, f := range l {

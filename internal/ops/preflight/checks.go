@@ -128,7 +128,7 @@ func withoutMaster(f *Facts) string {
 
 func withoutAnswer(f *Facts) string {
 	if errors.Is(f.RefusalsErr, fs.ErrNotExist) {
-		return "some of Kubernetes' programs are missing"
+		return "some Kubernetes binaries are missing"
 	}
 	return withoutMaster(f)
 }

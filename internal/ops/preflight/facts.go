@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 )
@@ -13,6 +14,8 @@ import (
 // Facts is what was found out about a machine. If something could not be examined, the error is
 // in a field beside it.
 type Facts struct {
+	Layout layout.Layout // where the files were looked for
+
 	Restoring bool // see Config
 
 	Cluster   *config.Cluster // nil: it could not be read or is invalid; ConfigErr says why
@@ -51,7 +54,7 @@ type Facts struct {
 	Release  string // hactl's own version
 	Kubelet  string // version of the installed kubelet; empty: none
 	Serving  string // version of this master's running API server; empty: none is running
-	// Refusals are the errors of Kubernetes' programs about their configured flags.
+	// Refusals are the errors of the Kubernetes binaries about their configured flags.
 	Refusals    []kube.Refusal
 	RefusalsErr error
 
@@ -80,7 +83,7 @@ type Systemd struct {
 	Booted  bool   // PID 1 is systemd
 	Version int    // major version; 0: unknown
 	State   string // running, degraded, …; empty: unknown
-	BusErr  error  // why it does not answer over D-Bus
+	BusErr  error  // why it does not respond over D-Bus
 }
 
 // PortUse is the state of one of the master's ports.
@@ -116,7 +119,7 @@ type Fsync struct {
 	Err    error
 }
 
-// Volume is a file system, and the space that the folders on it need.
+// Volume is a file system, and the space that the directories on it need.
 type Volume struct {
 	Paths    []string
 	Free     uint64 // bytes for root
@@ -141,7 +144,7 @@ type Program struct {
 type Old struct {
 	Manifests []string  // static pods of a control plane
 	Processes []Process // of a control plane, but not of this installation
-	EtcdData  string    // another etcd's data folder; empty: none
+	EtcdData  string    // another etcd's data directory; empty: none
 	// CAName and CAOrg are the subject of an existing Kubernetes CA; both empty: there is none.
 	CAFile, CAName, CAOrg string
 	CAErr                 error
@@ -158,7 +161,7 @@ func (f *Facts) member() bool {
 }
 
 // unlessMember is the level for problems that prevent a machine from becoming a master. A member
-// is already running with them, and the change may be the cure.
+// is already running with them, and the change may be the fix.
 func (f *Facts) unlessMember() string {
 	if f.member() {
 		return Warning

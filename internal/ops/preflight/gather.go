@@ -26,8 +26,8 @@ type Config struct {
 	ClusterErr error
 	Name       string        // of the master that this machine should be; default: determined by Self
 	Layout     layout.Layout // where the master's files are or will be
-	Hactl      string        // the program's path; default: the running one
-	Podmaster  string        // the program's path; default: podmaster beside Hactl
+	Hactl      string        // the binary's path; default: the running one
+	Podmaster  string        // the binary's path; default: podmaster next to Hactl
 	// Peers are the other machines at the rendezvous, without this one, and Machine is this
 	// machine's id there. Without them, names and clocks are not compared.
 	Peers   []Peer
@@ -49,6 +49,7 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	if f.Cluster == nil && f.ConfigErr == nil {
 		f.ConfigErr = fmt.Errorf("there is no configuration")
 	}
+	f.Layout = cfg.Layout
 	f.Misnamed = config.Misnamed(cfg.Layout.ConfigDropIns())
 	f.Hostname, _ = os.Hostname() // if there is none, the address decides
 	f.Addresses = addresses()
@@ -119,7 +120,7 @@ func addresses() []netip.Addr {
 	return out
 }
 
-// cpus returns the number of processors that this process may use, not the number that Go was
+// cpus returns the number of CPUs that this process may use, not the number that Go was
 // told to use.
 func cpus() int {
 	var set unix.CPUSet
@@ -147,7 +148,7 @@ func lookMemory() (memory, swap uint64, err error) {
 	return uint64(s.Totalram) * unit, uint64(s.Totalswap) * unit, nil //nolint:unconvert // 32-bit machines have other types
 }
 
-// existing returns the nearest existing folder at or above path.
+// existing returns the nearest existing directory at or above path.
 func existing(path string) string {
 	for {
 		if fi, err := os.Stat(path); err == nil && fi.IsDir() {

@@ -243,7 +243,7 @@ func TestPrograms(t *testing.T) {
 	text := strings.Join(words, "\n")
 	for _, want := range []string{
 		"hactl v9 go1 <nil>", "podmaster v9 go1 <nil>", "kube-apiserver v1.36.3 <nil>",
-		"kube-scheduler is not a program (mode -rw-r--r--)", "does not run: exit status 3: broken",
+		"kube-scheduler is not an executable file (mode -rw-r--r--)", "does not run: exit status 3: broken",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
@@ -255,7 +255,7 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// A program that did not answer in time is not reported as broken.
+// A program that did not respond in time is not reported as broken.
 func TestProgramsThatDoNotAnswerInTime(t *testing.T) {
 	hung := filepath.Join(t.TempDir(), "kube-apiserver")
 	if err := os.WriteFile(hung, []byte("#!/bin/sh\nexec sleep 600\n"), 0o755); err != nil {
@@ -468,7 +468,7 @@ func insideReadOnly() (any, error) {
 	return diskFindings("/mnt"), nil
 }
 
-// Kubernetes' programs exist, but cannot run.
+// the Kubernetes binaries exist, but cannot run.
 func TestProgramsOnANoexecDisk(t *testing.T) {
 	var v []Finding
 	inside(t, "noexec", &v)
@@ -513,7 +513,7 @@ func systemdFindings() []Finding {
 	return append(s.Findings, d.Findings...)
 }
 
-// insideNoBus is a machine that was booted by systemd (which this folder indicates), but whose
+// insideNoBus is a machine that was booted by systemd (which this directory indicates), but whose
 // message bus does not run.
 func insideNoBus() (any, error) {
 	if err := run("mount", "-t", "tmpfs", "tmpfs", "/run"); err != nil {

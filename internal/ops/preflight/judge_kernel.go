@@ -48,7 +48,7 @@ func judgeLocalPorts(f *Facts, v *verdict) {
 	}
 	setting := "net.ipv4.ip_local_reserved_ports=" + want
 	v.Add(Warning, fmt.Sprintf("sysctl -w %s, and the same line in /etc/sysctl.d/50-hactl.conf", setting),
-		"outgoing connections may use this master's ports (%s), and then the programs that listen there cannot start: net.ipv4.ip_local_port_range is %d to %d",
+		"outgoing connections may use this master's ports (%s), and then the components that listen there cannot start: net.ipv4.ip_local_port_range is %d to %d",
 		formatRanges(open), k.FirstPort, k.LastPort)
 }
 

@@ -10,7 +10,7 @@ const (
 	// oldestSystemd supports all protections in our units (ProtectProc since 247).
 	oldestSystemd = 247
 	// leastSystemd can kill hung processes (WatchdogSignal since 240): without that, a frozen
-	// podmaster's program would continue after its term.
+	// podmaster's program would continue after its lease.
 	leastSystemd = 240
 )
 
@@ -40,7 +40,7 @@ func judgeSystemd(f *Facts, v *verdict) {
 func judgeDBus(f *Facts, v *verdict) {
 	if err := f.Systemd.BusErr; err != nil {
 		v.Add(Error, "apt-get install dbus && systemctl start dbus.socket (or your distribution's way)",
-			"systemd does not answer over D-Bus: %v", err)
+			"systemd does not respond over D-Bus: %v", err)
 	}
 }
 
@@ -138,7 +138,7 @@ func judgeMemory(f *Facts, v *verdict) {
 
 func judgeCPU(f *Facts, v *verdict) {
 	if f.CPUs < 2 {
-		v.Add(Warning, "give the machine 2 processors or more", "there is only one processor: a busy API server delays etcd's heartbeats")
+		v.Add(Warning, "give the machine 2 CPUs or more", "there is only one CPU: a busy API server delays etcd's heartbeats")
 	}
 }
 

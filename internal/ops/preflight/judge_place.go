@@ -15,28 +15,29 @@ import (
 )
 
 func judgeConfig(f *Facts, v *verdict) {
+	validate := "hactl config validate" + f.Layout.RootFlag()
 	for _, m := range f.Misnamed {
 		v.Add(Warning, "mv "+m.At+" "+strings.TrimSuffix(m.At, ".yml")+".yaml, or remove it", "%v", m)
 	}
 	if f.Cluster != nil {
 		for _, w := range f.Cluster.Warnings() {
-			v.Add(Warning, "hactl config validate", "%v", w)
+			v.Add(Warning, validate, "%v", w)
 		}
 		for _, w := range f.Cluster.Misplaced() {
-			v.Add(f.unlessMember(), "hactl config validate", "%v", w)
+			v.Add(f.unlessMember(), validate, "%v", w)
 		}
 		level := f.unlessMember()
 		if f.Restoring { // the backup's cluster ran with them
 			level = Warning
 		}
 		for _, w := range f.Cluster.Unusable() {
-			v.Add(level, "hactl config validate", "%v", w)
+			v.Add(level, validate, "%v", w)
 		}
 		return
 	}
 	faults := config.FieldErrors(f.ConfigErr)
 	for _, fault := range faults {
-		v.Add(Error, "correct it: hactl config validate", "%v", fault)
+		v.Add(Error, "correct it: "+validate, "%v", fault)
 	}
 	if len(faults) == 0 {
 		v.Add(Error, hintOf(f.ConfigErr, "hactl config print-defaults"), "%v", f.ConfigErr)
@@ -146,7 +147,7 @@ var ownUnits = []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent
 const ownPodmasters = "podmaster@"
 
 // ownUnit reports whether a unit belongs to hactl on this machine. A hactl command in its own
-// unit may also be asking Kubernetes' programs for their versions.
+// unit may also be asking the Kubernetes binaries for their versions.
 func ownUnit(unit string) bool {
 	name := strings.TrimSuffix(strings.TrimSuffix(unit, ".service"), ".socket")
 	if name == unit {
@@ -187,7 +188,7 @@ func judgeOldCA(f *Facts, v *verdict) {
 		v.Add(Error, "if that cluster no longer exists: hactl reset; otherwise use another machine",
 			"%s is the CA of cluster %s, but the configuration is for %s", o.CAFile, o.CAOrg, f.Cluster.Name)
 	case o.CAOrg == "":
-		v.Add(Warning, "move its folder away, unless it was put there for this cluster",
+		v.Add(Warning, "move its directory away, unless it was put there for this cluster",
 			"%s is a CA that hactl did not create (%s), and would become this cluster's", o.CAFile, o.CAName)
 	}
 }
@@ -240,12 +241,12 @@ func judgePrograms(f *Facts, v *verdict) {
 			v.Add(Error, fmt.Sprintf("mount -o remount,exec %s, and remove noexec from /etc/fstab; or %s", p.NoExec, cure), "%v", p.Err)
 		case p.Err == nil && f.Kernel.SELinux && !systemdMayRun(p.Label):
 			v.Add(Error, fmt.Sprintf("restorecon -v %s; if that changes nothing, first semanage fcontext -a -t bin_t %[1]s", p.Path),
-				"SELinux prevents systemd from running %s, whose type is %s, probably because it was moved from a home folder", p.Path, p.Label)
+				"SELinux prevents systemd from running %s, whose type is %s, probably because it was moved from a home directory", p.Path, p.Label)
 		case p.Err == nil && f.Kernel.SELinux && p.Label == "usr_t" && !podmasterRuns(p):
 			v.Add(f.unlessMember(), fmt.Sprintf("semanage fcontext -a -t bin_t %s && restorecon -v %[1]s", p.Path),
 				"SELinux lets systemd run %s, whose type is usr_t, but it could not connect to etcd", p.Path)
 		case p.Err != nil && p.Kubernetes:
-			v.Add(Error, "put Kubernetes' programs there, or correct kubernetes.binDir", "%v", p.Err)
+			v.Add(Error, "put the Kubernetes binaries there, or correct kubernetes.binDir", "%v", p.Err)
 		case p.Err != nil:
 			v.Add(Error, "put hactl and podmaster of one release there", "%v", p.Err)
 		case !p.Kubernetes && f.Release != "" && p.Version != f.Release:

@@ -174,8 +174,8 @@ var faults = []fault{
 	}, CheckToken, Error, "the token expired", "hactl token rotate"},
 	{"no podmaster", func(f *Facts) { f.Programs[1] = Program{Path: "/p", Err: errors.New("/p: no such file")} }, CheckPrograms, Error, "/p: no such file", "hactl and podmaster"},
 	{"no API server", func(f *Facts) {
-		f.Programs[2] = Program{Path: "/k", Kubernetes: true, Err: errors.New("/k is not a program")}
-	}, CheckPrograms, Error, "/k is not a program", "kubernetes.binDir"},
+		f.Programs[2] = Program{Path: "/k", Kubernetes: true, Err: errors.New("/k is not an executable file")}
+	}, CheckPrograms, Error, "/k is not an executable file", "kubernetes.binDir"},
 	{"programs where none may run", func(f *Facts) {
 		f.Programs[2] = Program{Path: "/srv/k", Kubernetes: true, NoExec: "/srv", Err: errors.New("/srv is mounted noexec")}
 	}, CheckPrograms, Error, "/srv is mounted noexec", "mount -o remount,exec /srv"},
@@ -213,7 +213,7 @@ var faults = []fault{
 	{"the clock cannot be asked", func(f *Facts) { f.ClockErr = errors.New("denied") }, CheckClock, Warning, "denied", "root"},
 	{"little memory", func(f *Facts) { f.Memory = 1 << 30 }, CheckMemory, Warning, "1.0 GiB of memory", "2 GB"},
 	{"memory not known", func(f *Facts) { f.MemoryErr = errors.New("denied") }, CheckMemory, Warning, "denied", "root"},
-	{"one processor", func(f *Facts) { f.CPUs = 1 }, CheckCPU, Warning, "one processor", "2 processors"},
+	{"one CPU", func(f *Facts) { f.CPUs = 1 }, CheckCPU, Warning, "one CPU", "2 CPUs"},
 	{"swap", func(f *Facts) { f.Swap = 1 << 30 }, CheckSwap, Warning, "swap is on (1.0 GiB)", "swapoff"},
 }
 

@@ -24,7 +24,7 @@ const (
 )
 
 // lookDuplicates asks the network whether another machine uses the same address, and returns the
-// hardware addresses of those that answer. It does not ask if the address is on no interface, or
+// hardware addresses of those that respond. It does not ask if the address is on no interface, or
 // is a loopback address.
 func lookDuplicates(ctx context.Context, address string) ([]string, error) {
 	addr, err := netip.ParseAddr(address)

@@ -103,7 +103,7 @@ const (
 	logsLeast = 64 << 20
 )
 
-// lookVolumes examines the file systems of the master's current or future folders.
+// lookVolumes examines the file systems of the master's current or future directories.
 func lookVolumes(l layout.Layout, c *config.Cluster) []Volume {
 	quota := uint64(config.Default().Etcd.Quota)
 	if c != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// fakeRoot returns a folder with these files.
+// fakeRoot returns a directory with these files.
 func fakeRoot(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()

@@ -60,7 +60,7 @@ func lookServing(ctx context.Context, own func(unit string) bool) string {
 	return ""
 }
 
-// besideReal returns the path of the program called name in the folder that contains program,
+// besideReal returns the path of the program called name in the directory that contains program,
 // after following links.
 func besideReal(program, name string) string {
 	if path, err := filepath.EvalSymlinks(program); err == nil {
@@ -77,7 +77,7 @@ func lookProgram(ctx context.Context, path string, kubernetes bool) Program {
 		p.Err = err
 		return p
 	case fi.IsDir() || fi.Mode()&0o111 == 0:
-		p.Err = fmt.Errorf("%s is not a program (mode %v)", path, fi.Mode())
+		p.Err = fmt.Errorf("%s is not an executable file (mode %v)", path, fi.Mode())
 		return p
 	}
 	p.Label = labelOf(path)
@@ -88,7 +88,7 @@ func lookProgram(ctx context.Context, path string, kubernetes bool) Program {
 	cmd := exec.CommandContext(ctx, path, "--version")
 	out, err := cmd.Output()
 	if ctx.Err() != nil {
-		p.Err = fmt.Errorf("%s --version did not answer in time: %w", path, ctx.Err())
+		p.Err = fmt.Errorf("%s --version timed out: %w", path, ctx.Err())
 		return p
 	}
 	if err != nil {

@@ -23,7 +23,7 @@ type Way struct {
 // repeats a lost packet after one second and after two more.
 const wayTimeout = 4 * time.Second
 
-// ClosedWays tries, all at once, the ports on which other masters must reach m, and returns those
+// ClosedWays tries, concurrently, the ports on which other masters must reach m, and returns those
 // from which no answer comes. The machine must be known to be on. It does not matter whether a
 // program listens there: a refusal is an answer.
 func ClosedWays(ctx context.Context, c *config.Cluster, m config.Master) []Way {

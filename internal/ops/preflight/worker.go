@@ -100,7 +100,7 @@ func (w worker) judgePorts(f *Facts, v *verdict) {
 func (w worker) judgeKubelet(_ *Facts, v *verdict) {
 	switch {
 	case w.cfg.Kubelet == "":
-		v.Add(Error, "install Kubernetes' package kubelet, or put the program into /usr/local/bin", "there is no kubelet on this machine")
+		v.Add(Error, "install Kubernetes' package kubelet, or put the binary into /usr/local/bin", "there is no kubelet on this machine")
 	case w.kubelet.Err != nil:
 		v.Add(Error, "install it again", "%v", w.kubelet.Err)
 	}

@@ -148,7 +148,7 @@ func TestRealFaults(t *testing.T) {
 			"Port-7946", "10.245.1.11:7946/udp, for gossip, is taken by systemd (pid 1, other.socket)"},
 		{"its own front door is open", w.m1, unit("hactl-lb", "ListenStream=10.245.1.11:6443"), "systemctl stop hactl-lb.socket", nil, "", ""},
 		{"the disk is small", w.m1, "mount -t tmpfs -o size=64M tmpfs /var/lib", "umount /var/lib", nil, "DiskSpace", "64 MiB free for /var/lib/hactl/etcd"},
-		{"no D-Bus", w.m1, "systemctl stop dbus.socket dbus.service", "systemctl start dbus.socket", nil, "DBus", "systemd does not answer over D-Bus"},
+		{"no D-Bus", w.m1, "systemctl stop dbus.socket dbus.service", "systemctl start dbus.socket", nil, "DBus", "systemd does not respond over D-Bus"},
 		{"a token for all to read", w.m1, "chmod 644 /etc/hactl/token", "chmod 600 /etc/hactl/token", nil, "Token", "others can read"},
 		{"an old control plane's manifests", w.m1, "mkdir -p /etc/kubernetes/manifests; touch /etc/kubernetes/manifests/etcd.yaml", "rm -r /etc/kubernetes/manifests", nil,
 			"OldInstallation", "static pods of another control plane"},
