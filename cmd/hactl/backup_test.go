@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -32,7 +33,7 @@ func TestRecoveryKeyWithoutEtcd(t *testing.T) {
 		}
 	})
 	out, talk, err := hactl(t, "", "backup", "key", "--root", m.layout.Root, "--timeout", "100ms")
-	if err != nil || out != key || !strings.Contains(talk, "etcd does not answer") {
+	if err != nil || out != key || !strings.Contains(talk, "etcd does not respond") {
 		t.Errorf("without etcd: %q, %v, %v", talk, err, out == key)
 	}
 	if err := os.Remove(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile)); err != nil {
@@ -78,15 +79,7 @@ func TestPrune(t *testing.T) {
 		if _, left := os.Stat(elsewhere.State()); err != nil || !errors.Is(left, os.ErrNotExist) {
 			t.Errorf("a test restore on a machine that is no master: %v; left: %v\n%s", err, left, talk)
 		}
-		tools, err := openBackups(m.layout)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer tools.etcd.Close()
-		id, err := tools.ledger.ID(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		id := saved.Manifest.ID
 		name := func(revision int) string {
 			return backup.Manifest{Cluster: "prod", ID: id, Made: time.Date(2026, 1, 1, 0, 0, revision, 0, time.UTC), Revision: int64(revision)}.Name()
 		}
@@ -95,7 +88,7 @@ func TestPrune(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := keepWhileRestored(t.Context(), m.layout, name(2)); err != nil {
+		if err := backups.Protect(t.Context(), m.layout, name(2)); err != nil {
 			t.Fatal(err)
 		}
 		if _, talk := run("prune", "--dry-run"); !strings.Contains(talk, "2 to remove; nothing was changed") || !strings.Contains(talk, place+"/"+name(1)) || strings.Contains(talk, name(2)) {
@@ -140,7 +133,7 @@ func TestVerifyReadsAnotherCopy(t *testing.T) {
 			}
 		}
 		out, talk, err := hactl(t, "", "backup", "verify", "--root", m.layout.Root)
-		if !strings.HasPrefix(out, "dir://"+places[1]+"/"+name+" is whole") {
+		if !strings.HasPrefix(out, "dir://"+places[1]+"/"+name+" is intact") {
 			t.Errorf("%s: %q, %q", name, out, talk)
 		}
 		if err != nil && errors.Is(err, backup.ErrDamaged) && strings.Contains(talk, "dir://"+places[0]+"/"+name) {

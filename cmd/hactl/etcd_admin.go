@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -76,26 +74,7 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 	}
 }
 
-// etcdError adds an exit code and the next command to err.
-func etcdError(err error) error {
-	var coded *exitcode.Error
-	var refused *etcdadmin.RefusedError
-	switch {
-	case err == nil, errors.As(err, &coded):
-		return err
-	case errors.As(err, &refused):
-		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
-	case errors.Is(err, context.DeadlineExceeded):
-		return exitcode.Errorf(exitcode.TimedOut, "%w", err).WithHint("hactl etcd member list; then run the same command again to continue, with a longer --timeout if needed")
-	case errors.Is(err, etcdadmin.ErrUnreachable):
-		return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
-	case errors.Is(err, etcdadmin.ErrNoMember):
-		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl etcd member list")
-	case errors.Is(err, fs.ErrExist):
-		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use another file name, or remove that file first")
-	}
-	return err
-}
+var etcdError = etcdadmin.Explain
 
 // say prints a message to stderr, away from the data.
 func (t etcdTool) say(format string, args ...any) {

@@ -17,14 +17,16 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/restore"
 )
 
 // devRestoreFlags are the flags with which dev up starts a new cluster from a backup.
 func devRestoreFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "restore", TakesFile: true, EnvVars: []string{"HACTL_RESTORE"}, Usage: "start a new cluster from a backup: `FILE`, dir:///folder, s3://bucket/prefix or an etcd snapshot"},
+		&cli.StringFlag{Name: "restore", TakesFile: true, EnvVars: []string{"HACTL_RESTORE"}, Usage: "start a new cluster from a backup: `FILE`, dir:///directory, s3://bucket/prefix or an etcd snapshot"},
 		&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup"},
-		&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `FOLDER` like kubeadm's /etc/kubernetes/pki; default: this machine's"},
+		&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this machine's"},
 		&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or beside --pki"},
 		skipTestFlag(),
 	}
@@ -37,28 +39,26 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	if from == "" {
 		return nil, func() {}, nil
 	}
-	if !isSnapshotFile(from) && snapshot.InDirectory(from) == "" && c.String("identity") == "" && c.String("pki") == "" {
+	if !restore.IsSnapshot(from) && snapshot.InDirectory(from) == "" && c.String("identity") == "" && c.String("pki") == "" {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--restore needs the key that opens the backup").WithHint("--identity FILE, as hactl backup key printed it")
 	}
-	src, err := openSource(c.Context, c, e, from)
+	src, err := restore.Open(c.Context, bootstrap.Config{Layout: layoutOf(c), File: c.String("config"), Progress: e.stderr}, restoreFrom(c, e, from))
 	if err != nil {
 		return nil, nil, err
 	}
-	t := restoring{env: e, layout: elsewhere, src: src}
-	defer t.clean()
-	cluster, err := t.configOf()
+	cluster, err := src.Config()
 	if err != nil {
-		src.close()
+		src.Close()
 		return nil, nil, err
 	}
-	files := master.Archived(src.files)
+	files := master.Archived(src.Files)
 	if own, ok := files.Read(filepath.Join("/", cluster.APIServer.ExtraArgs["encryption-provider-config"])); ok { // dev takes none of the flags
-		src.secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own
+		src.Secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own
 	}
 	test := func(ctx context.Context, p *etcdrestore.Prepared, c *config.Cluster, l layout.Layout) error {
-		return src.test(ctx, e, p, c, l, master.Disk{})
+		return src.Test(ctx, p, c, l, master.Disk{})
 	}
-	return &dev.Restore{Backup: src.id, Cluster: cluster, Secrets: src.secrets, Prepare: src.prepare, Test: test}, src.close, nil
+	return &dev.Restore{Backup: src.ID, Cluster: cluster, Secrets: src.Secrets, Prepare: src.Prepare, Test: test}, src.Close, nil
 }
 
 // devMaster returns the master of hactl dev whose files are below l, and the --dir that commands

@@ -206,7 +206,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		t.Fatalf("again: %v\n%s", err, talk)
 	}
 	aside, err := filepath.Glob(empty.layout.EtcdData() + ".before-restore-*")
-	if err != nil || len(aside) != 1 || !strings.Contains(talk, "its old data are in "+aside[0]+". "+next) {
+	if err != nil || len(aside) != 1 || !strings.Contains(talk, "its old data is in "+aside[0]+". "+next) {
 		t.Fatalf("put aside: %q, %v\n%s", aside, err, talk)
 	}
 	closed(t, aside[0])
@@ -347,59 +347,6 @@ func (m onlyMaster) writeSecret() {
 	}
 }
 
-// A place has a newer backup soon after a restore. The same command must not go back to that one.
-func TestSameCommandAfterANewBackup(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	name := func(revision int64) string {
-		return backup.Manifest{Cluster: "prod", ID: "0123abcd", Made: time.Unix(revision, 0), Revision: revision}.Name()
-	}
-	id := func(revision int64) string { return strings.TrimSuffix(name(revision), ".tar.zst.age") }
-	in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
-	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "b"
-	restored := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, From: id(1), Began: time.Now()}
-	err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in), restored.Save(l.State()))
-	for _, file := range []string{"member/wal/0000000000000000-0000000000000000.wal", "member/snap/db"} {
-		err = errors.Join(err, atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), file), nil, 0o600, 0o700))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		arg, madeBy string
-		refused     bool
-	}{
-		{"", "b", true},
-		{"dir:///backups/", "b", true},
-		{"dir:///backups", "a", false}, // the backup that was restored, or another one of the old cluster
-		{"dir:///backups/" + name(2), "b", false},
-		{name(2), "b", false},
-		{"my.age", "b", false},
-	} {
-		r := restoring{layout: l, src: &restoreSource{id: id(2), manifest: backup.Manifest{EtcdID: tt.madeBy}}}
-		err := r.isMeant(tt.arg)
-		if refused := exitcode.Of(err) == exitcode.Refused; refused != tt.refused || !refused && err != nil {
-			t.Errorf("%q, made by %s: %v", tt.arg, tt.madeBy, err)
-		}
-	}
-	r := restoring{layout: l, src: &restoreSource{id: id(2), manifest: backup.Manifest{EtcdID: "b"}}}
-	meant := func(what string) {
-		t.Helper()
-		if err := r.isMeant(""); err != nil {
-			t.Errorf("%s, the newest backup is the right one: %v", what, err)
-		}
-	}
-	long := restored
-	long.Began = time.Now().Add(-2 * commandRepeated)
-	if err := long.Save(l.State()); err != nil {
-		t.Fatal(err)
-	}
-	meant("long after the restore")
-	if err := errors.Join(restored.Save(l.State()), os.RemoveAll(l.EtcdData())); err != nil {
-		t.Fatal(err)
-	}
-	meant("if the data are lost")
-}
-
 // closed checks that sandboxed services, which also run as root, cannot read the old data and
 // keys.
 func closed(t *testing.T, dir string) {
@@ -442,7 +389,7 @@ func givenUpAndBack(t *testing.T, restore func(string, ...string) (string, error
 		t.Errorf("it is %+v, %v", now, err)
 	}
 	for _, place := range []string{other.layout.PKI(), file} {
-		aside, err := filepath.Glob(place + asideMark + "*")
+		aside, err := filepath.Glob(place + ".before-restore-" + "*")
 		if err != nil || len(aside) != 1 {
 			t.Fatalf("put aside: %q, %v", aside, err)
 		}
@@ -468,7 +415,7 @@ func devTakesASnapshotWithoutAKey(t *testing.T, file string) {
 	if err := flags.Parse([]string{"--restore", file, "--root", t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := devRestore(cli.NewContext(cli.NewApp(), flags, nil), &env{}); err == nil || !strings.Contains(err.Error(), "contains no keys") {
+	if _, _, err := devRestore(cli.NewContext(cli.NewApp(), flags, nil), &env{getenv: os.Getenv}); err == nil || !strings.Contains(err.Error(), "contains no keys") {
 		t.Errorf("dev up --restore with a snapshot: %v", err)
 	}
 }
@@ -486,7 +433,7 @@ func (m onlyMaster) restoreSnapshot(file string) {
 	}
 	next := onlyMaster{m.T, m.cluster, layout.Layout{Root: m.TempDir()}}
 	argv := []string{"restore", file, "--root", next.layout.Root, "--name", "m1", "--yes", "--config", m.layout.ConfigFile()}
-	if _, talk, err := hactl(m.T, "", argv...); exitcode.Of(err) != exitcode.Usage || !strings.Contains(talk, "--pki FOLDER") {
+	if _, talk, err := hactl(m.T, "", argv...); exitcode.Of(err) != exitcode.Usage || !strings.Contains(talk, "--pki DIR") {
 		m.Errorf("a snapshot without keys: %v\n%s", err, talk)
 	}
 	other := filepath.Join(m.TempDir(), "encryption.yaml")

@@ -16,10 +16,10 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -123,7 +123,7 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	}
 	has("after the undo", current)
 
-	_, aside, _ := strings.Cut(must(file), "its old data are in ")
+	_, aside, _ := strings.Cut(must(file), "its old data is in ")
 	aside, _, _ = strings.Cut(aside, ". Next")
 	must("--put-back", aside)
 	has("after --put-back", current)
@@ -206,8 +206,7 @@ func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
 func TestARepeatedRestoreEndsDifferently(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		var out, talk bytes.Buffer
-		r := restoring{env: &env{stdout: &out, stderr: &talk}, cluster: &config.Cluster{Name: "prod"}, repeated: true}
-		if err := r.report(restored{Start: &bootstrap.Result{}}, asJSON); err != nil {
+		if err := printRestored(&env{stdout: &out, stderr: &talk}, &restore.Result{Start: &bootstrap.Result{Cluster: "prod"}, Unchanged: true}, asJSON); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(talk.String(), "\nNothing was restored") || !strings.Contains(talk.String(), "--again") || strings.Contains(out.String(), `"unchanged": true`) != asJSON {

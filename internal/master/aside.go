@@ -19,20 +19,30 @@ func SecretsAsidePattern(l layout.Layout) string { return l.PKI() + asideSuffix 
 
 const asideSuffix = ".before-restore-"
 
-// MoveSecretsAside moves this machine's keys, and what was made with them, to a new folder beside
-// them, and returns its path. If it was interrupted, calling it again completes it.
+// NewSecretsAside returns the path of a new directory for old keys.
+func NewSecretsAside(l layout.Layout) string {
+	return l.PKI() + asideSuffix + time.Now().UTC().Format("20060102-150405.000")
+}
+
+// MoveSecretsAside is MoveSecretsTo a new directory, whose path it returns.
 func MoveSecretsAside(l layout.Layout) (string, error) {
+	aside := NewSecretsAside(l)
+	return aside, MoveSecretsTo(l, aside)
+}
+
+// MoveSecretsTo moves this machine's keys, and what was made with them, to the directory aside. If it
+// was interrupted, calling it again completes it.
+func MoveSecretsTo(l layout.Layout, aside string) error {
 	for _, file := range append(pki.Kubeconfigs(l.Kubernetes()), kube.EncryptionFile(l)) {
 		err := os.Rename(file, filepath.Join(l.PKI(), filepath.Base(file)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("move the keys aside: %w", err)
+			return fmt.Errorf("move the keys aside: %w", err)
 		}
 	}
-	aside := l.PKI() + asideSuffix + time.Now().UTC().Format("20060102-150405.000")
 	if err := atomicfile.MoveAside(l.PKI(), aside); err != nil {
-		return "", fmt.Errorf("move the keys aside: %w", err)
+		return fmt.Errorf("move the keys aside: %w", err)
 	}
-	return aside, nil
+	return nil
 }
 
 // PutSecretsBack undoes the MoveSecretsAside that returned aside. It moves the current keys aside

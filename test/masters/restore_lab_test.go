@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/restore"
 )
 
 const (
@@ -38,7 +38,7 @@ func TestRestore(t *testing.T) {
 	for _, n := range all {
 		together.Go(func() {
 			if n != "m3" {
-				for _, at := range entries(bootstrap.RestoreSteps()) {
+				for _, at := range entries(restore.Steps()) {
 					if !m.killedAt(t, n, at, "restore", "--yes", "--identity", savedKey, savedAs) {
 						return
 					}
@@ -50,7 +50,7 @@ func TestRestore(t *testing.T) {
 		})
 	}
 	together.Wait()
-	t.Logf("measure: restore on three running masters, two killed %d times each: %.1fs", len(entries(bootstrap.RestoreSteps())), time.Since(began).Seconds())
+	t.Logf("measure: restore on three running masters, two killed %d times each: %.1fs", len(entries(restore.Steps())), time.Since(began).Seconds())
 	m.isAsBefore(t, all...)
 	if o := m.command(t.Context(), "m2", "sh", "-c", "ls -d /var/lib/hactl/etcd.before-restore-*"); o.code != 0 {
 		t.Errorf("its old data: %v", o)

@@ -17,8 +17,8 @@
 //	node       start kubelet, if it is installed                     serve.go
 //
 // Two steps wait for the other machines. While they do, agree (agree.go) looks at who takes part
-// in the rendezvous until Decide (decide.go) says what this machine may do. restore.go has the
-// steps that create a cluster from a backup; leave.go and reset.go are separate commands.
+// in the rendezvous until Decide (decide.go) says what this machine may do. Package restore runs
+// these steps between its own, through a Session (session.go); leave.go and reset.go are separate commands.
 //
 // Guarantees:
 //

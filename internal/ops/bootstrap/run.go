@@ -73,41 +73,55 @@ func newRun(cfg Config) *run {
 // time; a step whose work is done already notices that. ctx limits the time.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
 	r := newRun(cfg)
-	defer func() { r.closeRendezvous() }()
 	if err := r.identify(); err != nil {
 		return nil, err
 	}
-	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	if cfg.DryRun {
+		r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: true, Steps: []steps.Result{}}
 		r.spare = ReadSpare(cfg.Layout)
 		return &r.result, r.plan(ctx)
 	}
-	if err := cfg.Layout.MkdirAll(); err != nil {
-		return nil, unwritten("make the folders", cfg.Layout.State(), err)
+	if !cfg.Rejoin { // which does not start the old data
+		if err := RefuseMixedState(cfg.Layout); err != nil {
+			return nil, err
+		}
 	}
-	command, execute := CommandBootstrap, func(Record) error { return r.runSteps(ctx, r.steps()) }
-	if cfg.Restore != nil {
-		command, execute = CommandRestore, func(last Record) error { return r.restore(ctx, last) }
-	}
-	if err := r.refuseMixedState(); err != nil {
+	if _, err := r.begin(CommandBootstrap); err != nil {
 		return nil, err
+	}
+	defer r.close()
+	if err := r.runSteps(ctx, r.steps()); err != nil {
+		return &r.result, err
+	}
+	return &r.result, r.finish()
+}
+
+// begin opens the journal of a command, and returns the previous command's record.
+func (r *run) begin(command string) (Record, error) {
+	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, Steps: []steps.Result{}}
+	if err := r.cfg.Layout.MkdirAll(); err != nil {
+		return Record{}, unwritten("make the directories", r.cfg.Layout.State(), err)
 	}
 	last, err := r.openJournal(command)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		r.sayResuming(last)
+		r.spare = last.Spare
 	}
-	defer r.journal.close()
-	r.sayResuming(last)
-	r.spare = last.Spare
-	if err := execute(last); err != nil {
-		return &r.result, err
-	}
+	return last, err
+}
+
+func (r *run) finish() error {
 	if !r.result.Spare {
-		r.result.Kubeconfig = cfg.Layout.Kubeconfig("admin")
-	} else if err := checkpoint.Finish(cfg.Layout); err != nil { // a spare never gets to the step start
-		return &r.result, err
+		r.result.Kubeconfig = r.cfg.Layout.Kubeconfig("admin")
+	} else if err := checkpoint.Finish(r.cfg.Layout); err != nil { // a spare never gets to the step start
+		return err
 	}
-	return &r.result, r.journal.finish()
+	return r.journal.finish()
+}
+
+func (r *run) close() {
+	r.closeRendezvous()
+	r.journal.close()
 }
 
 func (r *run) programs() master.Programs {

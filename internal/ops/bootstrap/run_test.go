@@ -20,24 +20,24 @@ import (
 // attend does what a master's agent does at the rendezvous: it reports that there is a cluster,
 // and hands out the keys.
 func (m *machine) attend(ctx context.Context) error {
-	token, err := pki.ReadToken(m.layout.TokenFile())
+	token, err := pki.ReadToken(m.Layout.TokenFile())
 	if err != nil {
 		return err
 	}
-	key, err1 := rendezvous.Key(token, m.cluster.Name)
-	text, err2 := config.Marshal(m.cluster)
-	secrets, err3 := master.ReadSecrets(m.layout, m.cluster)
-	id, err4 := rendezvous.MachineID(m.layout)
+	key, err1 := rendezvous.Key(token, m.Cluster.Name)
+	text, err2 := config.Marshal(m.Cluster)
+	secrets, err3 := master.ReadSecrets(m.Layout, m.Cluster)
+	id, err4 := rendezvous.MachineID(m.Layout)
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
-	self, _ := m.cluster.MasterByName(m.name)
+	self, _ := m.Cluster.MasterByName(m.Name)
 	card := rendezvous.Card{
-		Name: m.name, Address: self.Address, Machine: id, Phase: rendezvous.Member, Kubernetes: m.cluster.Kubernetes.Version,
+		Name: m.Name, Address: self.Address, Machine: id, Phase: rendezvous.Member, Kubernetes: m.Cluster.Kubernetes.Version,
 		Config: rendezvous.HashConfig(text), CA: secrets.Fingerprint(),
 	}
 	node, err := rendezvous.New(rendezvous.Config{
-		Name: m.name, Cluster: m.cluster.Name, Bind: m.cluster.RendezvousAddress(self), Key: key,
+		Name: m.Name, Cluster: m.Cluster.Name, Bind: m.Cluster.RendezvousAddress(self), Key: key,
 		Card:    func() rendezvous.Card { return card },
 		Config:  func() ([]byte, error) { return text, nil },
 		Secrets: func() (rendezvous.Secrets, error) { return secrets, nil },
@@ -59,10 +59,10 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range ms {
-		if err := atomicfile.MkdirWrite(m.layout.TokenFile(), []byte(token), 0o600, 0o700); err != nil {
+		if err := atomicfile.MkdirWrite(m.Layout.TokenFile(), []byte(token), 0o600, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		m.agent = m.attend
+		m.Agent = m.attend
 		wg.Go(func() {
 			for _, step := range Steps() {
 				for _, state := range []string{steps.Begun, steps.Done} {
@@ -70,7 +70,7 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 						return // nothing here would serve
 					}
 					if _, err := m.run(ctx, Config{}, step+":"+state); err != nil {
-						t.Errorf("%s, cut at %s:%s: %v", m.name, step, state, err)
+						t.Errorf("%s, cut at %s:%s: %v", m.Name, step, state, err)
 						cancel()
 						return
 					}
@@ -84,14 +84,14 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 	}
 	clusters, keys := map[string]bool{}, map[string]bool{}
 	for _, m := range ms {
-		in, err := etcddata.ReadIntent(m.layout.State())
+		in, err := etcddata.ReadIntent(m.Layout.State())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if founded := in.Action == etcddata.Create; founded != (m == ms[0]) {
-			t.Errorf("%s founded: %v", m.name, founded)
+			t.Errorf("%s founded: %v", m.Name, founded)
 		}
-		secrets, err := master.ReadSecrets(m.layout, m.cluster)
+		secrets, err := master.ReadSecrets(m.Layout, m.Cluster)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,8 +100,8 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 	if len(clusters) != 1 || len(keys) != 1 {
 		t.Errorf("the clusters %v with the keys %v, want one", clusters, keys)
 	}
-	r := newRun(Config{Layout: ms[0].layout})
-	r.cluster = ms[0].cluster
+	r := newRun(Config{Layout: ms[0].Layout})
+	r.cluster = ms[0].Cluster
 	admin, err := r.admin()
 	if err != nil {
 		t.Fatal(err)

@@ -193,7 +193,7 @@ func TestASpareIsKnownBeforeItsAgentStarts(t *testing.T) {
 func TestSpareReplacesALostMaster(t *testing.T) {
 	t.Parallel()
 	ms := newMachines(t, 4)
-	c, m4 := ms[0].cluster, ms[3]
+	c, m4 := ms[0].Cluster, ms[3]
 	c.Masters[3].Spare = true
 	text, err := config.Marshal(c)
 	if err != nil {
@@ -205,8 +205,8 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	}
 	token := pki.NewToken(time.Now().Add(time.Hour)) + "\n"
 	for _, m := range ms {
-		err := errors.Join(os.WriteFile(m.layout.ConfigFile(), text, 0o644), master.WriteSecrets(m.layout, c, secrets),
-			atomicfile.MkdirWrite(m.layout.TokenFile(), []byte(token), 0o600, 0o700))
+		err := errors.Join(os.WriteFile(m.Layout.ConfigFile(), text, 0o644), master.WriteSecrets(m.Layout, c, secrets),
+			atomicfile.MkdirWrite(m.Layout.TokenFile(), []byte(token), 0o600, 0o700))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -222,7 +222,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 			}
 			r, err := m.run(ctx, Config{}, until)
 			if err != nil || m == m4 && !r.Spare {
-				t.Errorf("%s: %+v, %v", m.name, r, err)
+				t.Errorf("%s: %+v, %v", m.Name, r, err)
 				cancel()
 			}
 		})
@@ -231,19 +231,13 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	running := func(m *machine) (units []string) {
-		for unit := range m.running {
-			units = append(units, unit)
-		}
-		return units
-	}
 	agent := systemd.FileName(master.Agent)
-	if got := running(m4); !slices.Equal(got, []string{agent}) || !strings.Contains(string(m4.files[Target]), "Wants="+agent+"\n") {
-		t.Errorf("on the spare runs %v, and its boot starts\n%s", got, m4.files[Target])
+	if got := m4.Running(); !slices.Equal(got, []string{agent}) || !strings.Contains(string(m4.Files[Target]), "Wants="+agent+"\n") {
+		t.Errorf("on the spare runs %v, and its boot starts\n%s", got, m4.Files[Target])
 	}
 
 	// Again, with an expired token: nothing changes.
-	if err := os.Remove(m4.layout.TokenFile()); err != nil {
+	if err := os.Remove(m4.Layout.TokenFile()); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := m4.run(ctx, Config{JoinOnly: true}, ""); err != nil || !r.Spare {
@@ -268,10 +262,10 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 			t.Fatalf("until %s: %v", until, err)
 		}
 	}
-	if !strings.Contains(string(m4.files[Target]), "hactl-etcd.service") || ReadSpare(m4.layout) != nil {
-		t.Errorf("the spare is a master now, and its boot starts\n%s", m4.files[Target])
+	if !strings.Contains(string(m4.Files[Target]), "hactl-etcd.service") || ReadSpare(m4.Layout) != nil {
+		t.Errorf("the spare is a master now, and its boot starts\n%s", m4.Files[Target])
 	}
-	r := newRun(Config{Layout: m4.layout})
+	r := newRun(Config{Layout: m4.Layout})
 	r.cluster = c
 	admin, err := r.admin()
 	if err != nil {

@@ -54,11 +54,11 @@ func (r *run) settleRestore() error {
 	if _, pending := checkpoint.Pending(l); !pending {
 		return checkpoint.Finish(l) // the record may be unreadable
 	}
-	own, err := ownGeneration(l)
+	own, err := ownClusterID(l)
 	if err != nil {
 		return err
 	}
-	return checkpoint.Settle(l, own.ClusterID)
+	return checkpoint.Settle(l, own)
 }
 
 // bringUp makes one unit run with its current file, and returns when it is active.

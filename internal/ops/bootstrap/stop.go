@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"syscall"
+	"time"
 
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -42,4 +45,36 @@ func (c *command) disable(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "nothing starts at the next boot", c.cfg.Systemd.Disable(ctx, names...)
+}
+
+// drainTime is how long an API server may take to end before it is killed.
+const drainTime = 15 * time.Second
+
+// Quiesce stops the units on cfg's host, and keeps them from starting at the next boot. It returns a
+// note for a step.
+func Quiesce(ctx context.Context, cfg Config) (string, error) {
+	c := newCommand(cfg)
+	names, err := c.cfg.Systemd.Rendered()
+	if err != nil || len(names) == 0 {
+		return "", err
+	}
+	// The other masters stop, too. Without a quorum of etcd an API server takes more than a minute
+	// to stop, waiting for requests that nobody can answer. It keeps no state, so it can be
+	// killed.
+	stopping, stopped := context.WithCancel(ctx)
+	defer stopped()
+	go func() {
+		for {
+			select {
+			case <-stopping.Done():
+				return
+			case <-time.After(drainTime):
+				_ = c.cfg.Systemd.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
+			}
+		}
+	}()
+	if _, err := c.disable(ctx); err != nil {
+		return "", err
+	}
+	return c.stopAll(ctx)
 }

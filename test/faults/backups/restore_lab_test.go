@@ -141,7 +141,7 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 	}
 	works := func(what string) {
 		t.Helper()
-		if out, err := restore(); err != nil || !strings.Contains(out, "m1 is restored; its old data are in ") {
+		if out, err := restore(); err != nil || !strings.Contains(out, "m1 is restored; its old data is in ") {
 			t.Errorf("%s: %v\n%s", what, err, out)
 		}
 		before = files(t, cfg.Layout.EtcdData())

@@ -1,4 +1,4 @@
-package bootstrap
+package restore
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -29,34 +29,15 @@ func hintOf(err error) string {
 	return coded.Hint
 }
 
-// restoreAgain restores over a running master whose keys were rotated, until this journal entry.
-func (m *machine) restoreAgain(database []byte, secrets rendezvous.Secrets, until string) {
-	m.t.Helper()
-	restore := &Restore{
-		Backup: "prod-2", Secrets: secrets, Generations: m.others,
-		Prepare: func(_ context.Context, cfg etcdconf.Config) (*etcdrestore.Prepared, error) {
-			cfg.NoFsync = true
-			return etcdrestore.Prepare(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-2"})
-		},
-		Install: func() error {
-			_, err := master.MoveSecretsAside(m.layout)
-			return errors.Join(err, master.WriteSecrets(m.layout, m.cluster, secrets))
-		},
-	}
-	if _, err := m.run(m.t.Context(), Config{Restore: restore}, until); err != nil {
-		m.t.Fatalf("until %s: %v", until, err)
-	}
-}
-
 // A restore from before a rotation is given up at each stage. One command returns the master to its
 // data and its keys.
 func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 	t.Parallel()
-	database, ms := snapshot(t, 1), newMachines(t, 1)
-	m, l := ms[0], ms[0].layout
+	database, ms := databaseOf(t, 1), newMachines(t, 1)
+	m, l := ms[0], ms[0].Layout
 	secrets := restoreOn(t, database, ms, 0)
 	elsewhere := layout.Layout{Root: t.TempDir()}
-	_, err := master.EnsureSecrets(elsewhere, m.cluster)
+	_, err := master.EnsureSecrets(elsewhere, m.Cluster)
 	rotated, err2 := os.ReadFile(kube.EncryptionFile(elsewhere))
 	if err := errors.Join(err, err2, os.WriteFile(kube.EncryptionFile(l), rotated, 0o600)); err != nil {
 		t.Fatal(err)
@@ -66,23 +47,25 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		mixed       bool // it has the old data and the backup's keys
 	}{
 		{StepQuiet + ":" + steps.Done, "unfinished", false},
-		{StepFiles + ":" + steps.Done, "unfinished", true},
-		{StepIntent + ":" + steps.Done, "unfinished", false},
+		{bootstrap.StepFiles + ":" + steps.Done, "unfinished", true},
+		{bootstrap.StepIntent + ":" + steps.Done, "unfinished", false},
 		{started, "in the restored cluster", false},
 	} {
-		m.restoreAgain(database, secrets, c.until)
-		err := WithWayOut(l, true, context.Canceled)
+		if err := m.restore(t.Context(), sourceOf("prod-2", database, secrets), c.until); err != nil {
+			t.Fatalf("until %s: %v", c.until, err)
+		}
+		err := withWayOut(l, true, context.Canceled)
 		if hint := hintOf(err); !strings.Contains(err.Error(), c.says) || !strings.Contains(hint, "the same command again") || !strings.Contains(hint, "hactl restore --undo") {
 			t.Errorf("Ctrl-C at %s: %v; %s", c.until, err, hint)
 		}
 		if c.mixed {
-			if _, err := m.run(t.Context(), Config{}, started); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--undo") {
+			if err := m.bootstrap(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--undo") {
 				t.Fatalf("bootstrap with keys that do not fit the data: %v", err)
 			}
 		}
-		undo, err := PlanUndo(l, "")
+		undo, err := planUndo(l, "")
 		if err == nil {
-			_, err = undo.Run(t.Context(), m.name, m)
+			err = Undo(t.Context(), Options{Machine: m.config(nil)})
 		}
 		if err != nil {
 			t.Fatalf("undo at %s: %v", c.until, err)
@@ -90,7 +73,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		if _, err := checkpoint.Open(l, undo.back); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("undo at %s: a copy stays, whose keys a later --put-back would take for the data's: %v", c.until, err)
 		}
-		if _, err := m.run(t.Context(), Config{}, started); err != nil {
+		if err := m.bootstrap(); err != nil {
 			t.Fatalf("bootstrap after the undo at %s: %v", c.until, err)
 		}
 		areRestored(t, ms) // from the first backup
@@ -99,13 +82,13 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 			t.Errorf("after the undo at %s: its own key: %v, pending: %v, %v", c.until, bytes.Equal(key, rotated), pending, err)
 		}
 	}
-	if err := WithWayOut(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {
+	if err := withWayOut(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {
 		t.Errorf("Ctrl-C during the download: %v", err)
 	}
 	// The command that restored this cluster, once more, and again after that was interrupted.
 	for range 2 {
-		if again, err := m.restore(t.Context(), database, secrets, started); err != nil || !again.Repeated {
-			t.Errorf("the same backup again: repeated: %v, %v", again.Repeated, err)
+		if err := m.restore(t.Context(), sourceOf("prod-1", database, secrets), started); err != nil || !m.repeated() {
+			t.Errorf("the same backup again: repeated: %v, %v", m.repeated(), err)
 		}
 	}
 }
@@ -113,8 +96,8 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 // --undo is typed on every master. One that the restore never reached must not undo an earlier one.
 func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	t.Parallel()
-	database, m := snapshot(t, 1), newMachines(t, 1)[0]
-	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, m.name)
+	database, m := databaseOf(t, 1), newMachines(t, 1)[0]
+	cfg, err := etcdconf.FromConfig(m.Cluster, m.Layout, m.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +107,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if undo, err := PlanUndo(m.layout, ""); err != nil || undo.Data == nil {
+	if undo, err := planUndo(m.Layout, ""); err != nil || undo.data == nil {
 		t.Fatalf("right after the restore: %+v, %v", undo, err)
 	}
 	refused := func(when string, err error) {
@@ -132,13 +115,13 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := PlanUndo(m.layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--put-back") {
+		if _, err := planUndo(m.Layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--put-back") {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	cut := &journal{path: JournalFile(m.layout), Record: Record{Version: journalVersion, Command: CommandRestore}}
-	refused("another restore ended during its download", cut.Begin(StepBackup))
-	own, err := etcddata.ReadGeneration(m.layout.State())
+	journal := bootstrap.JournalFile(m.Layout)
+	refused("another restore ended during its download", os.WriteFile(journal, []byte(`{"version": 1, "command": "restore", "steps": [{"name": "backup", "state": "begun"}]}`), 0o600))
+	own, err := etcddata.ReadGeneration(m.Layout.State())
 	own.Began = time.Now().Add(-2 * undoWithin)
-	refused("long after it", errors.Join(err, os.Remove(cut.path), own.Save(m.layout.State())))
+	refused("long after it", errors.Join(err, os.Remove(journal), own.Save(m.Layout.State())))
 }

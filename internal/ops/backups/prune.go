@@ -1,0 +1,71 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/job"
+	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// PruneOptions say how Prune asks.
+type PruneOptions struct {
+	DryRun  bool
+	Confirm func(question string) (bool, error)
+}
+
+// Prune lists the backups that the configuration does not keep, asks, and removes them.
+func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
+	if err := c.checkQuorum(ctx); err != nil {
+		return err
+	}
+	owner, err := c.ledger.Owner(ctx)
+	if err != nil {
+		return err
+	}
+	targets := configured(c.cluster, c.cfg.Layout)
+	prune := func(dryRun bool) (total int, failed error) {
+		for i := range targets {
+			t := &targets[i]
+			var names []string
+			if t.err == nil {
+				names, t.err = job.Prune(ctx, t.Target, c.cluster.Etcd.Backup, owner, dryRun)
+			}
+			total, failed = total+len(names), errors.Join(failed, t.err)
+			for _, name := range names {
+				if dryRun {
+					c.say("%s/%s", t.Target, name)
+				}
+			}
+		}
+		return total, failed
+	}
+	total, err := prune(true)
+	if total == 0 || o.DryRun {
+		c.say("%d to remove; nothing was changed", total)
+		return err
+	}
+	if yes, err := o.Confirm(fmt.Sprintf("Remove these %d backups?", total)); err != nil || !yes {
+		return err
+	}
+	total, err = prune(false)
+	c.say("%d removed", total)
+	return err
+}
+
+// Protect keeps the masters that still run from pruning the backup called name, which the machine l
+// is about to restore: the others need it too. Without a quorum nobody prunes, so an error does no
+// harm.
+func Protect(ctx context.Context, l layout.Layout, name string) error {
+	c, err := Open(Config{Layout: l})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	return c.ledger.Update(ctx, func(s *ledger.State) { s.Restoring = name })
+}

@@ -1,0 +1,37 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/bootstrap/hosttest"
+	"github.com/hactl/hactl/internal/status"
+)
+
+type machine struct{ *hosttest.Machine }
+
+func newMachines(t *testing.T, n int) (all []*machine) {
+	for _, m := range hosttest.NewMachines(t, n) {
+		all = append(all, &machine{m})
+	}
+	return all
+}
+
+var errCut = errors.New("cut")
+
+// run runs a command until it writes this journal entry; empty: to the end.
+func (m *machine) run(ctx context.Context, cfg Config, until string) (result *Result, err error) {
+	bin := m.Cluster.Kubernetes.BinDir
+	cfg.Layout, cfg.Name, cfg.Hactl, cfg.Podmaster = m.Layout, m.Name, filepath.Join(bin, "hactl"), filepath.Join(bin, "podmaster")
+	cfg.Systemd, cfg.Progress = m, m.T.Output()
+	cfg.Report = func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errCut }
+	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
+		cfg.Journaled = hook
+		result, err = Run(ctx, cfg)
+		return err
+	})
+	return result, err
+}

@@ -1,0 +1,18 @@
+// Package restore creates a cluster from a backup or an etcd snapshot, and undoes that.
+//
+// Start reading at Run. It opens the source (source.go), works out what would change on this machine
+// (plan.go), and takes one of three ways:
+//
+//	dry run   restore.go   check and test the data, change nothing
+//	offline   offline.go   write the files of a machine that is not running; it becomes the only member
+//	online    online.go    the steps on each running master; those shared with bootstrap are bootstrap's
+//
+// Undo and PutBack are in undo.go.
+//
+// Invariants:
+//   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.
+//   - Nothing is deleted: data, keys and configuration are moved aside or copied first.
+//   - Only files that the configuration names are written, and none is overwritten.
+//   - There are never two clusters: a restore refuses while an old member runs that does not take part.
+//   - After an interruption at any point the same command continues, or Undo goes back.
+package restore

@@ -1,0 +1,250 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/backups"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
+)
+
+// The steps that only a restore has. The journal records them by these names.
+const (
+	StepBackup = "backup" // read and test the whole backup
+	StepQuiet  = "quiet"  // stop the old cluster's services, and disable them
+)
+
+// Steps lists the names of an online restore's steps in order.
+func Steps() []string {
+	o := &online{boot: &bootstrap.Session{}}
+	return steps.Names(append(o.checks(), o.changes()...))
+}
+
+// checks are the steps before the old cluster is touched.
+func (o *online) checks() []steps.Step {
+	return []steps.Step{
+		{Name: bootstrap.StepPreflight, Do: o.preflight},
+		{Name: StepBackup, Do: o.readBackup},
+	}
+}
+
+// changes are the other steps. The old data is only moved aside once all machines have met.
+func (o *online) changes() []steps.Step {
+	return []steps.Step{
+		{Name: StepQuiet, Do: o.stopOldCluster},
+		{Name: bootstrap.StepConfig, Do: o.replaceConfig},
+		o.boot.Step(bootstrap.StepMeet),
+		{Name: bootstrap.StepSecrets, Do: o.installKeys},
+		o.boot.Step(bootstrap.StepFiles),
+		o.boot.Step(bootstrap.StepUnits),
+		{Name: bootstrap.StepIntent, Do: o.createOrJoin},
+		o.boot.Step(bootstrap.StepEtcd),
+		o.boot.Step(bootstrap.StepVote),
+		o.boot.Step(bootstrap.StepStart),
+		o.boot.Step(bootstrap.StepServe),
+		o.boot.Step(bootstrap.StepNode),
+	}
+}
+
+// online is a restore on a running machine, while its steps run.
+type online struct {
+	*run
+	boot     *bootstrap.Session
+	record   bootstrap.RestoreRecord
+	done     bool                  // this machine is already in the restored cluster
+	prepared *etcdrestore.Prepared // the backup's data, ready for use
+}
+
+// online restores on this machine, together with the other masters.
+func (r *run) online(ctx context.Context) error {
+	if own, err := etcddata.ReadGeneration(r.layout.State()); err == nil && !r.Again {
+		_, r.Again = etcddata.Overtaken(own, r.otherGenerations(ctx)) // the others have been restored again since this machine was
+	}
+	if err := r.confirmOnline(ctx); err != nil {
+		return err
+	}
+	machine := r.Machine
+	machine.File = r.configFile
+	boot, err := bootstrap.BeginRestore(machine, bootstrap.Restore{Backup: r.src.ID, Secrets: r.src.Secrets, Brings: r.files.Missing})
+	if err != nil {
+		return err
+	}
+	defer boot.Close()
+	o := &online{run: r, boot: boot}
+	defer func() { _ = o.prepared.Discard() }()
+	if err := o.begin(); err != nil {
+		return err
+	}
+	if err := boot.Run(ctx, o.checks()); err != nil {
+		return err
+	}
+	if r.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
+	}
+	if err := boot.Run(ctx, o.changes()); err != nil {
+		return err
+	}
+	r.result.Start, err = boot.Finish()
+	return err
+}
+
+// confirmOnline prints the plan and asks, unless the machine is already in the restored cluster.
+func (r *run) confirmOnline(ctx context.Context) error {
+	done, err := alreadyRestored(r.layout, r.src.ID, r.Again)
+	if err != nil {
+		return err
+	}
+	if done {
+		r.say("%s has already been restored from this backup: its data stays as it is, and its services are started", r.self.Name)
+		r.listAside()
+		r.files, r.rotated = master.FilePlan{}, nil // nothing is replaced
+		return bootstrap.RefuseMixedState(r.layout)
+	}
+	if r.src.Manifest.ID != "" {
+		_ = backups.Protect(ctx, r.layout, r.src.Manifest.Name()) // an empty machine has nobody to tell
+	}
+	r.announce()
+	return r.confirm("Make this machine (%s) a master of %s in that state? The cluster's services on this machine will be stopped.", r.self.Name, r.cluster.Name)
+}
+
+// begin records in the journal which restore this is: a new one, or one that was interrupted.
+func (o *online) begin() (err error) {
+	last := o.boot.Last
+	if o.record, err = recordFor(last, o.src.ID, o.Again, o.layout); err != nil {
+		return err
+	}
+	if o.done, err = isDone(o.record, o.layout); err != nil {
+		return err
+	}
+	o.result.Unchanged = o.done && (!leftUnfinished(last, o.src.ID) || last.Repeated)
+	o.boot.Record(o.record, o.result.Unchanged)
+	return nil
+}
+
+// preflight adds to bootstrap's checks that no old member runs elsewhere.
+func (o *online) preflight(ctx context.Context) (string, error) {
+	note, err := o.boot.Step(bootstrap.StepPreflight).Do(ctx)
+	if err != nil {
+		return "", err
+	}
+	if o.done {
+		return "this machine is already in the restored cluster", nil
+	}
+	o.boot.StartOver()
+	return note, o.refuseOldMembers(ctx)
+}
+
+// readBackup runs on every machine: any of them may be the one that creates the cluster, and none
+// should be stopped for a useless backup.
+func (o *online) readBackup(ctx context.Context) (_ string, err error) {
+	if o.done {
+		return "", nil
+	}
+	if o.prepared, err = o.prepare(ctx); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%s is intact: revision %d", o.src.ID, o.prepared.Revision), nil
+}
+
+// stopOldCluster is the first step that changes the machine, so it saves what an undo needs.
+func (o *online) stopOldCluster(ctx context.Context) (string, error) {
+	if o.done {
+		return "", nil
+	}
+	own, err := ownGeneration(o.layout)
+	if err != nil {
+		return "", err
+	}
+	if err := checkpoint.Begin(o.layout, own.ClusterID, o.src.ID); err != nil {
+		return "", err
+	}
+	return bootstrap.Quiesce(ctx, o.Machine)
+}
+
+// replaceConfig installs the configuration, and keeps a copy of the previous one.
+func (o *online) replaceConfig(ctx context.Context) (string, error) {
+	aside, err := keepConfig(o.layout, o.configFile)
+	if err != nil {
+		return "", err
+	}
+	note, err := o.boot.Step(bootstrap.StepConfig).Do(ctx)
+	if aside != "" {
+		note += "; the previous one is kept as " + aside
+	}
+	return note, err
+}
+
+func (o *online) installKeys(context.Context) (string, error) {
+	if o.done {
+		return "", nil
+	}
+	return "the cluster's keys are in place", o.install()
+}
+
+// createOrJoin makes this machine a member of the restored cluster: the first one, or one that joins.
+// Only now is its old data moved aside.
+func (o *online) createOrJoin(ctx context.Context) (string, error) {
+	if o.done {
+		return o.boot.Resume(ctx)
+	}
+	create, err := o.boot.Agree(ctx, func(ctx context.Context) bool { return slices.ContainsFunc(o.otherGenerations(ctx), o.isRestored) })
+	if err != nil {
+		return "", err
+	}
+	if !create {
+		return o.join(ctx)
+	}
+	if err := errors.Join(o.refuseOldMembers(ctx), o.refuseExcluded(ctx)); err != nil {
+		return "", err
+	}
+	if o.result.Etcd, err = o.prepared.Begin(); err != nil {
+		return "", err
+	}
+	o.boot.Created()
+	return "this machine creates the restored cluster" + asideNote(o.result.Etcd.Aside), nil
+}
+
+// join joins the cluster that another machine has restored. Until that responds, this machine keeps
+// its old data, so that the user can still cancel.
+func (o *online) join(ctx context.Context) (string, error) {
+	if err := o.prepared.Discard(); err != nil { // the others have the same data, or newer
+		return "", err
+	}
+	if err := o.boot.AwaitCluster(ctx); err != nil {
+		return "", err
+	}
+	member, err := o.member()
+	if err != nil {
+		return "", err
+	}
+	if o.result.Etcd.Aside, err = etcdrestore.MoveDataAside(member); err != nil {
+		return "", err
+	}
+	note, err := o.boot.Join(ctx)
+	return note + asideNote(o.result.Etcd.Aside), err
+}
+
+// isRestored reports whether another master's generation is the restored cluster that this machine
+// should join. A machine that is restored late may use a backup which that cluster has made since.
+func (o *online) isRestored(g etcddata.Generation) bool {
+	return created(o.record, g) ||
+		g.Cause == etcddata.Restoring && g.ClusterID == o.src.Manifest.EtcdID && g.ClusterID != o.record.Replaces
+}
+
+// otherGenerations asks the other masters which cluster they are in.
+func (r *run) otherGenerations(ctx context.Context) []etcddata.Generation {
+	if r.generations != nil {
+		return r.generations(ctx)
+	}
+	return etcddata.GenerationsIn(api.Generations(ctx, r.cluster, r.layout, r.self.Name))
+}

@@ -1,0 +1,379 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/base/etcdclient"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/bootstrap/hosttest"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+type machine struct{ *hosttest.Machine }
+
+func newMachines(t *testing.T, n int) (all []*machine) {
+	for _, m := range hosttest.NewMachines(t, n) {
+		all = append(all, &machine{m})
+	}
+	return all
+}
+
+// config describes the machine to bootstrap and restore.
+func (m *machine) config(hook func(step, state string)) bootstrap.Config {
+	bin := m.Cluster.Kubernetes.BinDir
+	return bootstrap.Config{
+		Layout: m.Layout, Name: m.Name, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster"),
+		Systemd: m, Progress: m.T.Output(), Journaled: hook,
+	}
+}
+
+// sourceOf is a backup called id.
+func sourceOf(id string, database []byte, secrets rendezvous.Secrets) *Source {
+	return &Source{
+		ID: id, Secrets: secrets, from: From{Backup: id, SkipTest: true}, progress: io.Discard,
+		snapshot: func(w io.Writer) error { _, err := w.Write(database); return err },
+		database: func(r io.Reader) io.Reader { return r },
+	}
+}
+
+// restore runs the command until it writes this journal entry.
+func (m *machine) restore(ctx context.Context, src *Source, until string) error {
+	return hosttest.Interrupt(until, func(hook func(step, state string)) error {
+		_, err := Run(ctx, Options{Machine: m.config(hook), Source: src, generations: m.Others})
+		return err
+	})
+}
+
+// bootstrap runs hactl bootstrap until everything has started.
+func (m *machine) bootstrap() error {
+	return hosttest.Interrupt(started, func(hook func(step, state string)) error {
+		_, err := bootstrap.Run(m.T.Context(), m.config(hook))
+		return err
+	})
+}
+
+// repeated reports whether the last restore found that an earlier one had been completed.
+func (m *machine) repeated() bool {
+	last, err := bootstrap.ReadJournal(m.Layout)
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return last.Repeated
+}
+
+// cutWhileMoving leaves the data like a restore that was killed after it wrote the intent, and
+// before the new data are in their place.
+func (m *machine) cutWhileMoving(database []byte) {
+	m.T.Helper()
+	cfg, err := etcdconf.FromConfig(m.Cluster, m.Layout, m.Name)
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	cfg.NoFsync = true
+	if _, err := etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}); err != nil {
+		m.T.Fatal(err)
+	}
+	staging := m.Layout.EtcdData() + ".restoring"
+	err = errors.Join(os.Mkdir(staging, 0o700),
+		os.Rename(filepath.Join(m.Layout.EtcdData(), "member"), filepath.Join(staging, "member")),
+		os.Remove(filepath.Join(m.Layout.State(), "etcd-generation.json"))) // it comes last
+	if err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+// databaseOf returns a database with one key, from a cluster of n masters that no longer exists.
+func databaseOf(t *testing.T, n int) []byte {
+	t.Helper()
+	c := etcdtest.Start(t, n, etcdtest.Options{})
+	if _, err := c.Client().Put(t.Context(), "kept", "before"); err != nil {
+		t.Fatal(err)
+	}
+	from, err := c.Client(c.Leader()).Snapshot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer from.Close()
+	var b bytes.Buffer
+	if _, err := b.ReadFrom(etcdrestore.StripHash(from)); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// started is the last journal entry of a restore that machines reach here, without Kubernetes.
+const started = bootstrap.StepServe + ":" + steps.Begun
+
+// restoreOn runs the command on all machines at the same time. The first cut of them are
+// interrupted at every journal entry.
+func restoreOn(t *testing.T, database []byte, ms []*machine, cut int) rendezvous.Secrets {
+	t.Helper()
+	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, ms[0].Cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	began := time.Now()
+	var wg sync.WaitGroup
+	for i, m := range ms {
+		wg.Go(func() {
+			stops := []string{started}
+			if i < cut {
+				stops = entriesUntil(started)
+			}
+			for _, until := range stops {
+				if err := m.restore(ctx, sourceOf("prod-1", database, secrets), until); err != nil {
+					t.Errorf("%s, until %s: %v", m.Name, until, err)
+					cancel()
+					return
+				}
+				if i == 0 && until == bootstrap.StepIntent+":"+steps.Begun {
+					m.cutWhileMoving(database)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	t.Logf("all have started after %v", time.Since(began).Round(time.Millisecond))
+	if t.Failed() {
+		t.FailNow()
+	}
+	return secrets
+}
+
+// entriesUntil returns the journal entries of a restore up to last.
+func entriesUntil(last string) (all []string) {
+	for _, step := range Steps() {
+		all = append(all, step+":"+steps.Begun, step+":"+steps.Done)
+	}
+	return all[:slices.Index(all, last)+1]
+}
+
+// areRestored expects that the machines form one cluster of voters with the backup's data.
+func areRestored(t *testing.T, ms []*machine) {
+	t.Helper()
+	ids := map[string]bool{}
+	for _, m := range ms {
+		self, _ := m.Cluster.MasterByName(m.Name)
+		files := etcdconf.ClientFiles(m.Layout)
+		conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if got, err := client.Get(t.Context(), "kept"); err != nil || len(got.Kvs) != 1 {
+			t.Errorf("%s has %v, %v", m.Name, got, err)
+		}
+		members, err := client.MemberList(t.Context())
+		if err != nil || len(members.Members) != len(ms) || slices.ContainsFunc(members.Members, (*etcdserverpb.Member).GetIsLearner) {
+			t.Errorf("%s knows the members %v, %v", m.Name, members, err)
+		}
+		g, err := etcddata.ReadGeneration(m.Layout.State())
+		if err != nil || g.From != "prod-1" {
+			t.Errorf("%s is in %v, %v", m.Name, g, err)
+		}
+		ids[g.ClusterID] = true
+		if there, err := alreadyRestored(m.Layout, "prod-1", false); !there || err != nil {
+			t.Errorf("%s would be restored once more: %v", m.Name, err)
+		}
+		if there, err := alreadyRestored(m.Layout, "prod-2", false); there || err != nil {
+			t.Errorf("%s takes another backup for the one it has: %v", m.Name, err)
+		}
+	}
+	if len(ids) != 1 {
+		t.Errorf("they are of several clusters: %v", ids)
+	}
+}
+
+// The same command runs on three empty machines. The one that restores the data, and one that
+// joins it, are interrupted at every journal entry until everything has started. In the end all
+// three form one cluster with the backup's data.
+func TestThreeMachinesRestoreWhereverTwoAreInterrupted(t *testing.T) {
+	t.Parallel()
+	database, ms := databaseOf(t, 1), newMachines(t, 3)
+	secrets := restoreOn(t, database, ms, 2)
+	areRestored(t, ms)
+
+	// The same command changes nothing more.
+	err := ms[2].restore(t.Context(), sourceOf("prod-1", database, secrets), started)
+	if aside := etcdrestore.ListAside(ms[2].Layout.EtcdData()); err != nil || len(aside) > 0 || ms[2].repeated() { // it continues: no run has got to the end
+		t.Errorf("once more: %v, %v", aside, err)
+	}
+	if left, err := filepath.Glob(ms[0].Layout.EtcdData() + ".*"); err != nil || strings.Contains(strings.Join(left, " "), "restoring") {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// A backup of three masters makes a cluster of one or of five.
+func TestRestoreOnAnotherNumberOfMachines(t *testing.T) {
+	t.Parallel()
+	database := databaseOf(t, 3)
+	for _, n := range []int{1, 5} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Parallel()
+			ms := newMachines(t, n)
+			restoreOn(t, database, ms, 0)
+			areRestored(t, ms)
+		})
+	}
+}
+
+// A joining machine keeps its old data until there is a cluster to join, so that its user can
+// cancel until then.
+func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
+	m := newMachines(t, 1)[0]
+	if _, err := master.EnsureSecrets(m.Layout, m.Cluster); err != nil {
+		t.Fatal(err)
+	}
+	host, err := master.New(m.Cluster, m.Name, m.Layout, master.Programs{})
+	if err == nil {
+		_, err = host.EnsureCertificates(false)
+	}
+	data := filepath.Join(m.Layout.EtcdData(), "member")
+	if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, giveUp := context.WithCancel(t.Context())
+	cfg := m.config(nil)
+	cfg.Progress = writerFunc(func(line []byte) (int, error) {
+		if strings.Contains(string(line), "waiting") {
+			giveUp()
+		}
+		return len(line), nil
+	})
+	boot, err := bootstrap.BeginRestore(cfg, bootstrap.Restore{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer boot.Close()
+	o := &online{boot: boot, run: &run{session: newSession(Options{Machine: cfg}), cluster: m.Cluster, self: m.Cluster.Masters[0]}}
+	if _, err := o.join(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+	if _, err := os.Stat(data); err != nil {
+		t.Errorf("the old data: %v", err)
+	}
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// An interrupted restore continues with the cluster that it began with. A completed one does
+// nothing, unless --again is given.
+func TestWhichRestoreContinues(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	if err := l.MkdirAll(); err != nil {
+		t.Fatal(err)
+	}
+	member := func(clusterID, from string) {
+		t.Helper()
+		in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
+		in.State, in.MemberID, in.ClusterID = etcddata.Pending, "1", clusterID
+		if err := errors.Join(os.RemoveAll(l.State()), os.MkdirAll(l.State(), 0o700), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
+			t.Fatal(err)
+		}
+		if err := (etcddata.Generation{Number: 2, ClusterID: clusterID, Cause: etcddata.Restoring, From: from}).Save(l.State()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cut := func(r bootstrap.RestoreRecord) bootstrap.Record {
+		return bootstrap.Record{Command: bootstrap.CommandRestore, Restore: &r, Steps: []bootstrap.StepRecord{{Name: StepQuiet, State: steps.Begun}}}
+	}
+	for _, c := range []struct {
+		what, id, from string // where this machine's data come from
+		last           bootstrap.Record
+		again          bool
+		replaces       string
+		there          bool
+	}{
+		{"a running cluster", "a", "", bootstrap.Record{}, false, "a", false},
+		{"restored from it", "b", "b1", bootstrap.Record{}, false, "", true},
+		{"restored from it, and again", "b", "b1", bootstrap.Record{}, true, "b", false},
+		{"restored from another", "b", "b2", bootstrap.Record{}, false, "b", false},
+		{"cut before it restored", "a", "", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", false},
+		{"cut after it restored", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", true},
+		{"again, and cut before it restored", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "b"}), false, "b", false},
+		{"cut with another backup", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b2", Replaces: "b"}), false, "", true},
+	} {
+		member(c.id, c.from)
+		r, err := recordFor(c.last, "b1", c.again, l)
+		if err != nil || r.Backup != "b1" || r.Replaces != c.replaces {
+			t.Errorf("%s: %+v, %v; want that it replaces %q", c.what, r, err, c.replaces)
+		}
+		g, err := ownGeneration(l)
+		if err != nil || created(r, g) != c.there {
+			t.Errorf("%s: there: %v, %v", c.what, !c.there, err)
+		}
+	}
+}
+
+// An old member at an address outside the configuration does not take part in the rendezvous.
+func TestAnOldMemberElsewhereStopsTheRestore(t *testing.T) {
+	old, named := etcdtest.Address(t), etcdtest.Address(t)
+	r := &run{src: &Source{}, cluster: &config.Cluster{Masters: []config.Master{{Name: "m3", Address: named}}}}
+	r.src.Manifest.Members = []backup.Member{{Name: "m2", PeerURLs: []string{"https://" + old + ":2380"}}, {Name: "m3", PeerURLs: []string{"https://" + named + ":2380"}}}
+	for _, address := range []string{named, old} {
+		l, err := net.Listen("tcp", address+":2379")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		err = r.refuseOldMembers(t.Context())
+		if refused := exitcode.Of(err) == exitcode.Refused; refused != (address == old) {
+			t.Errorf("somebody answers at %s: %v", address, err)
+		}
+	}
+}
+
+// A late machine may use a backup that the restored cluster has made. But a master that restores
+// an old backup of its own cluster has no cluster to join.
+func TestWhichClusterALateMasterJoins(t *testing.T) {
+	restored := etcddata.Generation{ClusterID: "b", Cause: etcddata.Restoring, From: "b1"}
+	for _, c := range []struct {
+		what                     string
+		backup, madeBy, replaces string
+		joins                    bool
+	}{
+		{"the same backup", "b1", "a", "a", true},
+		{"a later one, of the restored cluster", "b2", "b", "a", true},
+		{"the same, on an empty machine", "b2", "b", "", true},
+		{"back in time", "b2", "b", "b", false},
+		{"another backup of the first cluster", "b0", "a", "", false},
+	} {
+		o := &online{run: &run{src: &Source{Manifest: backup.Manifest{EtcdID: c.madeBy}}}, record: bootstrap.RestoreRecord{Backup: c.backup, Replaces: c.replaces}}
+		if got := o.isRestored(restored); got != c.joins {
+			t.Errorf("%s: joins = %v", c.what, got)
+		}
+	}
+}
