@@ -14,7 +14,7 @@ func TestCausesComeBeforeEffects(t *testing.T) {
 		want   string // cause > effects; the next cause
 	}{
 		"a master is lost":  {func(r *Report) { loseMaster(r, 1) }, "degraded master-unreachable m2 > etcd-no-spare etcd"},
-		"most masters lost": {func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, "down master-unreachable m2, master-unreachable m3 > etcd-no-quorum etcd, apiserver-none apiserver, front-door control-plane endpoint, singleton-unknown kube-scheduler, singleton-unknown kube-controller-manager"},
+		"most masters lost": {func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, "down master-unreachable m2, master-unreachable m3 > etcd-no-quorum etcd, apiserver-none apiserver, front-door front door, singleton-unknown kube-scheduler, singleton-unknown kube-controller-manager"},
 		"a firewall": {func(r *Report) {
 			r.Masters[0].Blocked = []Blocked{{"m3", "10.0.0.3:2380", "no answer"}}
 			r.Etcd.Members[2].Leader = ""

@@ -93,21 +93,21 @@ var rules = []struct {
 	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "apiserver-not-ready m2/kube-apiserver", "apiserver-unknown m3/kube-apiserver"}},
 
 	{"control-plane endpoint serves", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: Yes} }, Healthy, nil},
-	{"control-plane endpoint does not", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: No} }, Down, []string{"front-door control-plane endpoint"}},
+	{"control-plane endpoint does not", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: No} }, Down, []string{"front-door front door"}},
 	{"control-plane endpoint leads to a sick one", 3, func(r *Report) {
 		r.FrontDoor = &FrontDoor{Serving: No, Latency: 0.01, Why: "HTTP 500"}
 		r.APIServers[0].Ready = No
-	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "front-door-sick control-plane endpoint"}},
+	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "front-door-sick front door"}},
 	{"control-plane endpoint leads to sick ones only", 3, func(r *Report) {
 		r.FrontDoor = &FrontDoor{Serving: No, Latency: 0.01, Why: "HTTP 500"}
 		for i := range r.APIServers {
 			r.APIServers[i].Ready, r.Balancers[i].Serving = No, No
 		}
-	}, Down, []string{"apiserver-none apiserver", "front-door control-plane endpoint"}},
-	{"control-plane endpoint not tried", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443"} }, Degraded, []string{"front-door-unknown control-plane endpoint"}},
+	}, Down, []string{"apiserver-none apiserver", "front-door front door"}},
+	{"control-plane endpoint not tried", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443"} }, Degraded, []string{"front-door-unknown front door"}},
 	{"one balancer lost", 3, func(r *Report) { r.Balancers[0].Serving = No }, Degraded, []string{"balancer-not-serving m1/hactl-lb"}},
-	{"all balancers lost", 1, func(r *Report) { r.Balancers[0].Serving = No }, Down, []string{"front-door control-plane endpoint"}},
-	{"no balancer", 1, func(r *Report) { r.Balancers = nil }, Down, []string{"front-door control-plane endpoint"}},
+	{"all balancers lost", 1, func(r *Report) { r.Balancers[0].Serving = No }, Down, []string{"front-door front door"}},
+	{"no balancer", 1, func(r *Report) { r.Balancers = nil }, Down, []string{"front-door front door"}},
 	{"all balancers lost behind a control-plane endpoint that serves", 1, func(r *Report) {
 		r.Balancers[0].Serving = No
 		r.FrontDoor = &FrontDoor{Serving: Yes}
@@ -331,7 +331,7 @@ var rules = []struct {
 		"agent-unreachable m2/hactl-agent",
 	}},
 	{"most masters lost", 3, func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, Down, []string{
-		"etcd-no-quorum etcd", "apiserver-none apiserver", "front-door control-plane endpoint", "master-unreachable m2", "master-unreachable m3",
+		"etcd-no-quorum etcd", "apiserver-none apiserver", "front-door front door", "master-unreachable m2", "master-unreachable m3",
 		"singleton-unknown kube-scheduler", "singleton-unknown kube-controller-manager",
 	}},
 }
