@@ -1,11 +1,13 @@
 package pki
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/pem"
 	"slices"
 	"testing"
 )
@@ -50,7 +52,7 @@ func TestCheckSuccession(t *testing.T) {
 		t.Error("only the CAs of a rotation are related")
 	}
 
-	for name, c := range map[string]struct {
+	cases := map[string]struct {
 		trusted, offered []byte
 		accepted         bool
 	}{
@@ -67,9 +69,37 @@ func TestCheckSuccession(t *testing.T) {
 		"a copied endorsement":      {old, encodeCert(copied), false},
 		"a copied key":              {old, encodeCert(unsigned), false},
 		"no CA":                     {old, nil, false},
-	} {
+	}
+	for name, c := range cases {
 		if err := CheckSuccession(c.trusted, c.offered); (err == nil) != c.accepted {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	// Each mutant is CheckSuccession without one of its rules, and accepts a CA that a case refuses.
+	takenForGenuine := func(forged []byte) func(trusted, offered []byte) error {
+		return func(trusted, offered []byte) error {
+			return CheckSuccession(trusted, bytes.ReplaceAll(offered, forged, next))
+		}
+	}
+	for name, mutant := range map[string]func(trusted, offered []byte) error{
+		"any endorsement will do, whoever has signed it": func(trusted, offered []byte) error {
+			return CheckSuccession(slices.Concat(trusted, theirs.Now["ca.crt"]), offered)
+		},
+		"the first CA vouches for the others": func(trusted, offered []byte) error {
+			_, rest := pem.Decode(offered)
+			return CheckSuccession(trusted, offered[:len(offered)-len(rest)])
+		},
+		"a retired CA comes back":               func(trusted, offered []byte) error { return CheckSuccession(slices.Concat(trusted, old), offered) },
+		"an endorsement counts for another key": takenForGenuine(encodeCert(copied)),
+		"a CA need not have signed itself":      takenForGenuine(encodeCert(unsigned)),
+	} {
+		noticed := false
+		for _, c := range cases {
+			noticed = noticed || !c.accepted && mutant(c.trusted, c.offered) == nil
+		}
+		if !noticed {
+			t.Errorf("nobody notices that %s", name)
 		}
 	}
 

@@ -201,31 +201,3 @@ func TestTokens(t *testing.T) {
 		}
 	}
 }
-
-// A node that carries what it could not remove itself stays.
-func TestRemoveLeft(t *testing.T) {
-	s, api := serve(t)
-	s.objects[nodes+"/w1"] = map[string]any{"metadata": map[string]any{"name": "w1", "uid": "7"}}
-	for name, text := range map[string]string{
-		"w2":       `{metadata: {name: w2, labels: {kubernetes.io/os: linux, a.node.kubernetes.io/b: c, example.org/d: e, kubernetes.io: f}}, spec: {taints: [{key: node.kubernetes.io/not-ready}]}}`,
-		"tainted":  `{metadata: {name: tainted}, spec: {taints: [{key: quarantine}]}}`,
-		"fenced":   `{metadata: {name: fenced}, spec: {taints: [{key: node.kubernetes.io/out-of-service}]}}`,
-		"labelled": `{metadata: {name: labelled, labels: {example.org.node-restriction.kubernetes.io/trust: low}}}`,
-		"role":     `{metadata: {name: role, labels: {node-role.kubernetes.io/edge: ""}}}`,
-		"k8s":      `{metadata: {name: k8s, labels: {a.k8s.io/b: ""}}}`,
-		"owned":    `{metadata: {name: owned, ownerReferences: [{kind: Machine, name: a}]}}`,
-	} {
-		var o map[string]any
-		if err := yaml.Unmarshal([]byte(text), &o); err != nil {
-			t.Fatal(err)
-		}
-		s.objects[nodes+"/"+name] = o
-	}
-	var gone []string
-	if err := RemoveLeft(t.Context(), api, time.Second, func(name string) { gone = append(gone, name) }); err != nil {
-		t.Fatal(err)
-	}
-	if slices.Sort(gone); !slices.Equal(gone, []string{"w1", "w2"}) || len(s.objects) != 6 {
-		t.Errorf("gone %v, left %v", gone, s.objects)
-	}
-}

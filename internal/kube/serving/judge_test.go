@@ -243,6 +243,17 @@ func TestJudgeMutants(t *testing.T) {
 		"there are no namespaces":          func(q *question) { q.f.Namespaces = nil },
 		"services have no addresses":       func(q *question) { q.f.Services = netip.MustParsePrefix("192.0.2.0/24") },
 		"any kubelet is this master's":     func(q *question) { q.f.Own = append(q.f.Own, q.r.Spec.Extra[credentialID]...) },
+		"a name below svc is a machine's": func(q *question) {
+			rename := strings.NewReplacer(".svc", ".lan").Replace
+			q.r.Spec.Username, q.csr.Subject.CommonName = rename(q.r.Spec.Username), rename(q.csr.Subject.CommonName)
+			for i, name := range q.csr.DNSNames {
+				q.csr.DNSNames[i] = rename(name)
+			}
+			for i, n := range q.f.Nodes {
+				q.f.Nodes[i].Metadata.Name = rename(n.Metadata.Name)
+			}
+		},
+		"services only have addresses in the configured range": func(q *question) { q.f.AllServices[0].Spec.ClusterIPs = nil },
 		"this machine has every address": func(q *question) {
 			for _, ip := range q.csr.IPAddresses {
 				a, _ := netip.AddrFromSlice(ip)
