@@ -23,7 +23,7 @@ const defaultTokenTTL = 24 * time.Hour
 func tokenCommand(e *env) *cli.Command {
 	ttl := &cli.DurationFlag{
 		Name: "ttl", Value: defaultTokenTTL, EnvVars: []string{"HACTL_TTL"},
-		Usage: "how long it is valid; 0: for ever",
+		Usage: "how long it is valid; 0: it never expires",
 	}
 	return &cli.Command{
 		Name:  "token",

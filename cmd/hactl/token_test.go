@@ -105,7 +105,7 @@ func TestTokenCommands(t *testing.T) {
 	if r := m.ls(); r.Status != jointoken.Missing || !r.Confirmed || r.Problem != "" {
 		t.Errorf("before there is one: %+v", r)
 	}
-	m.must("would give all 3 masters a new token, good until", "rotate", "--dry-run")
+	m.must("would give all 3 masters a new token, valid until", "rotate", "--dry-run")
 	if r := m.ls(); r.Status != jointoken.Missing {
 		t.Errorf("after a dry run: %+v", r)
 	}
@@ -125,7 +125,7 @@ func TestTokenCommands(t *testing.T) {
 	}
 	m.must(print, "ls")
 
-	m.must("for ever", "rotate", "--ttl", "0")
+	m.must("indefinitely", "rotate", "--ttl", "0")
 	m.ok(m.orders.Good(t.Context(), m.file()))
 	if r := m.ls(); r.Until != nil || r.Status != jointoken.Valid {
 		t.Errorf("without an end: %+v", r)

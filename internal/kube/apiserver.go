@@ -181,7 +181,7 @@ func (h host) audit(f *flags) {
 }
 
 // stopping sets how a stopping server says goodbye to its clients: after its delay it closes its
-// listener and sends them GOAWAY, and they reconnect elsewhere at once. With
+// listener and sends them GOAWAY, and they reconnect elsewhere immediately. With
 // shutdown-send-retry-after it would first answer 429 and "Retry-After: 5", and client-go would
 // wait 5 s.
 func (h host) stopping(f *flags) {

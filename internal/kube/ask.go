@@ -139,7 +139,7 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 	case strings.Contains(why, absent):
 		return "", nil // it got to its first connection
 	case why == "":
-		return "it exits at once without a message", nil
+		return "it exits immediately without a message", nil
 	default:
 		return why, nil
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// standIns creates temporary certificates and keys for the questions, below the folder of keys.
+// standIns creates temporary certificates and keys for the questions, below the PKI directory.
 // They all use one key that nobody trusts.
 func standIns(l layout.Layout, questions []question) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

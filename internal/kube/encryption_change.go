@@ -45,7 +45,7 @@ func parseEncryption(text []byte) ([]provider, error) {
 }
 
 // ChangeEncryption creates a new key, and returns the EncryptionFile for each stage of the
-// change: with the new key known beside the one used in now, with the new key used and the old
+// change: with the new key known alongside the one used in now, with the new key used and the old
 // one known, and with the new key alone. If kms is set (unix:///PATH), the new key is that of the
 // KMS v2 plugin that listens there.
 func ChangeEncryption(now []byte, kms string) (known, used, alone []byte, err error) {

@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Names of the files that WriteFiles creates, in the folder of the kubeconfigs.
+// Names of the files that WriteFiles creates, in the directory of the kubeconfigs.
 const (
 	authenticationName = "authentication.yaml"
 	auditPolicyName    = "audit-policy.yaml"

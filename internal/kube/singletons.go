@@ -60,7 +60,7 @@ func ControllerManager(l layout.Layout, c *config.Cluster, master string) ([]str
 		f.set("cluster-signing-cert-file", h.pki(pki.SignerFile))
 		f.set("cluster-signing-key-file", h.pki("ca.key"))
 	}
-	// The controller manager creates this folder, so it has to be below the root.
+	// The controller manager creates this directory, so it has to be below the root.
 	f.set("flex-volume-plugin-dir", h.Under("/usr/libexec/kubernetes/kubelet-plugins/volume/exec"))
 	f.int("terminated-pod-gc-threshold", 1000) // the default of 12500 would fill etcd with dead pods
 	f.override(extraArgs(c, config.KubeControllerManager))

@@ -155,7 +155,7 @@ func (s *Store) lost(present, missing []string) error {
 	return exitcode.Errorf(exitcode.Refused,
 		"the set of CA files in %s is incomplete: %s missing, but %s there; the other masters and clients would not trust new ones",
 		s.dir, are(missing), are(present)).
-		WithHint("copy the missing files from another master (or a backup) into %s; only if the cluster never ran, remove that folder and run this again", s.dir)
+		WithHint("copy the missing files from another master (or a backup) into %s; only if the cluster never ran, remove that directory and run this again", s.dir)
 }
 
 func are(names []string) string {
@@ -318,7 +318,7 @@ func signer(certs []*x509.Certificate, key crypto.Signer) (*x509.Certificate, er
 		}
 		return c, nil
 	}
-	return nil, errors.New("it does not fit the key beside it")
+	return nil, errors.New("it does not match its private key")
 }
 
 func (s *Store) writeKey(path string, key crypto.Signer) error {

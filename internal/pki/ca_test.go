@@ -31,7 +31,7 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 			for _, f := range caFiles() {
 				remove(t, s.file(f))
 			}
-		}, "etcd/peer.crt", "remove that folder"},
+		}, "etcd/peer.crt", "remove that directory"},
 		{"CA certificate empty", func(t *testing.T, s *Store) { put(t, s.file("ca.crt"), "") }, "ca.crt cannot be used", "copy"},
 		{"CA key cut", func(t *testing.T, s *Store) { put(t, s.file("ca.key"), read(t, s.file("ca.key"))[:80]) }, "ca.key cannot be used", "copy"},
 		{"CA key of another", func(t *testing.T, s *Store) { copyFile(t, s.file("etcd/ca.key"), s.file("ca.key")) }, "does not fit the key", "ca.crt"},
@@ -80,7 +80,7 @@ func TestClockBehindTheCA(t *testing.T) {
 	}
 }
 
-// companyCA puts a company's intermediate CA into the folder of s, and returns its root.
+// companyCA puts a company's intermediate CA into the directory of s, and returns its root.
 func companyCA(t *testing.T, s *Store) (root *x509.Certificate) {
 	t.Helper()
 	sign := func(name string, parent *x509.Certificate, by crypto.Signer) (*x509.Certificate, crypto.Signer) {
@@ -131,7 +131,7 @@ func TestOwnCA(t *testing.T) {
 			t.Errorf("%s: signed by %v, %v", leaf, certs[0].Issuer, err)
 		}
 	}
-	if changes := mustEnsure(t, s, t.TempDir()); len(changes) > len(users) { // the kubeconfigs of a different folder
+	if changes := mustEnsure(t, s, t.TempDir()); len(changes) > len(users) { // the kubeconfigs of a different directory
 		t.Errorf("made again: %v", changes)
 	}
 

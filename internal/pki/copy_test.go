@@ -74,7 +74,7 @@ func TestInterruptedCopy(t *testing.T) {
 			t.Fatalf("cut %d: %v", n, err)
 		}
 		dst.write = fastWrite
-		if n > 0 { // if nothing was written, the folder is empty
+		if n > 0 { // if nothing was written, the directory is empty
 			if _, err := dst.EnsureCAs(); exitcode.Of(err) != exitcode.Refused {
 				t.Errorf("cut %d: %v, want a refusal", n, err)
 			}

@@ -31,7 +31,7 @@ const elsewhere = "The key of this CA is kept elsewhere; see the requests in pki
 // errElsewhere is wrapped by errors about such a key.
 var errElsewhere = errors.New("the key is kept elsewhere")
 
-// Elsewhere reports whether the key in the given file of the folder of keys is kept elsewhere.
+// Elsewhere reports whether the key in the given file of the PKI directory is kept elsewhere.
 func Elsewhere(dir, file string) bool {
 	_, err := readKey(filepath.Join(dir, filepath.FromSlash(file)))
 	return errors.Is(err, errElsewhere)
@@ -40,8 +40,8 @@ func Elsewhere(dir, file string) bool {
 // IsElsewhere is Elsewhere for the content of a key's file.
 func IsElsewhere(key []byte) bool { return string(key) == elsewhere }
 
-// RequestsFolder contains the requests for the CA's owner, below Config.Dir.
-const RequestsFolder = "requests"
+// RequestsDir contains the requests for the CA's owner, below Config.Dir.
+const RequestsDir = "requests"
 
 // unsigned is the error for a certificate that the CA's owner has to sign.
 type unsigned struct {
@@ -74,13 +74,13 @@ func Usable(err error) bool {
 // unsignedHint adds what to do about a certificate that has to be signed.
 func (s *Store) unsignedHint(err error) error {
 	return exitcode.Errorf(exitcode.Refused, "%w", err).
-		WithHint("sign each *.csr in %s, put the certificate beside it as *.crt, and run the same command again (docs/pki.md)", s.file(RequestsFolder))
+		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/pki.md)", s.file(RequestsDir))
 }
 
 // ask returns the certificate, in PEM, that the CA's owner has signed for key, or requests one.
 // usable says whether the current one is still valid for a while.
 func (s *Store) ask(want leaf, key crypto.Signer, roots []*x509.Certificate, usable bool) ([]byte, error) {
-	stem := s.file(path.Join(RequestsFolder, request(want.name)))
+	stem := s.file(path.Join(RequestsDir, request(want.name)))
 	text, err := os.ReadFile(stem + ".crt")
 	if err == nil {
 		var certs []*x509.Certificate
@@ -105,7 +105,7 @@ func (s *Store) ask(want leaf, key crypto.Signer, roots []*x509.Certificate, usa
 
 // answered removes the files of a request that has been answered.
 func (s *Store) answered(want leaf) {
-	stem := s.file(path.Join(RequestsFolder, request(want.name)))
+	stem := s.file(path.Join(RequestsDir, request(want.name)))
 	for _, end := range []string{".csr", ".crt", ".key"} {
 		_ = os.Remove(stem + end) // leftovers do no harm
 	}

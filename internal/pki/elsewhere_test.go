@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// owner signs the requests in the folder of s, like somebody who keeps the CA's key elsewhere.
+// owner signs the requests in the directory of s, like somebody who keeps the CA's key elsewhere.
 type owner struct {
 	*testing.T
 	s    *Store
@@ -43,7 +43,7 @@ func keepElsewhere(t *testing.T, s *Store) owner {
 // sign returns the number of requests.
 func (o owner) sign() int {
 	o.Helper()
-	files, err := filepath.Glob(o.s.file(RequestsFolder + "/*.csr"))
+	files, err := filepath.Glob(o.s.file(RequestsDir + "/*.csr"))
 	if err != nil {
 		o.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestACAWhoseKeyIsElsewhere(t *testing.T) {
 	if errs[0] != nil || errs[1] != nil || len(changes) != asked {
 		t.Fatalf("%v, %v", changes, errs)
 	}
-	if left, _ := filepath.Glob(s.file(RequestsFolder + "/*")); len(left) > 0 {
+	if left, _ := filepath.Glob(s.file(RequestsDir + "/*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
 	if changes, errs := ensureAsked(s, conf); errs[0] != nil || errs[1] != nil || len(changes) > 0 {
@@ -137,7 +137,7 @@ func TestAWrongCertificateIsRejected(t *testing.T) {
 	o, conf := keepElsewhere(t, s), t.TempDir()
 	ensureAsked(s, conf)
 	o.sign()
-	put(t, s.file(RequestsFolder+"/apiserver.crt"), read(t, s.file(RequestsFolder+"/scheduler.crt")))
+	put(t, s.file(RequestsDir+"/apiserver.crt"), read(t, s.file(RequestsDir+"/scheduler.crt")))
 	_, errs := ensureAsked(s, conf)
 	if errs[0] == nil || !strings.Contains(errs[0].Error(), "apiserver.crt is not what was asked for: it has another key") {
 		t.Errorf("%v", errs[0])

@@ -41,9 +41,9 @@ type Cert struct {
 // Left returns how long c is still valid; negative if it has expired.
 func (c Cert) Left(now time.Time) time.Duration { return c.NotAfter.Sub(now) }
 
-// Certs lists every certificate below the Store's folder, sorted by file, and then those of the
+// Certs lists every certificate below the Store's directory, sorted by file, and then those of the
 // given kubeconfigs that exist, whether inside them or in separate files. Unreadable files are
-// listed as broken; the error is only about the folder itself.
+// listed as broken; the error is only about the directory itself.
 func (s *Store) Certs(kubeconfigs ...string) ([]Cert, error) {
 	var files []string
 	err := filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {

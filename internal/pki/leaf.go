@@ -32,7 +32,7 @@ type Leaves struct {
 	Masters []Master // all masters; Self may be omitted
 	// ServiceIP is the first address of the service range, at which pods reach the API servers.
 	ServiceIP string
-	// SANs are further names and addresses of the API server, such as the front door's.
+	// SANs are further names and addresses of the API server, such as the control-plane endpoint's.
 	SANs []string
 	// Learned says that every client trusts the current CA. Until then, the API server keeps a
 	// certificate of a former one that is still trusted.

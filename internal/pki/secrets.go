@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
-// Secret is a file with keys, or a folder of such files.
+// Secret is a file with keys, or a directory of such files.
 type Secret struct {
 	Path string
 	// Via is a file that refers to the secret: programs that may read that file need the secret,
@@ -21,9 +21,9 @@ type Secret struct {
 	Via string
 }
 
-// Secrets lists the files with keys among a master's files: below dir, the folder of keys, and
-// the kubeconfigs in folder.
-func Secrets(dir, folder string) []Secret {
+// Secrets lists the files with keys among a master's files: below dir, the PKI directory, and
+// the kubeconfigs in directory.
+func Secrets(dir, directory string) []Secret {
 	own := filepath.Join(dir, ownFolder)
 	secrets := []Secret{{Path: own}}
 	names := []string{strings.TrimSuffix(saKey, ".key")}
@@ -36,7 +36,7 @@ func Secrets(dir, folder string) []Secret {
 		}
 	}
 	for _, u := range users {
-		conf := filepath.Join(folder, u.file+".conf")
+		conf := filepath.Join(directory, u.file+".conf")
 		if !u.program {
 			secrets = append(secrets, Secret{Path: conf})
 			continue

@@ -26,7 +26,7 @@ const (
 
 // Config is the configuration of a Store.
 type Config struct {
-	Dir     string // the folder of keys and certificates, such as /etc/kubernetes/pki; created if missing
+	Dir     string // the directory of keys and certificates, such as /etc/kubernetes/pki; created if missing
 	Cluster string // the cluster's name: the organization in the CAs' subjects
 	// RenewBefore is how long before its expiry a certificate is renewed at the latest; each has
 	// its own time, up to half as much earlier. Default DefaultRenewBefore; more means more
@@ -40,7 +40,7 @@ type Config struct {
 	Now    func() time.Time // default time.Now
 }
 
-// Store is one master's folder of keys and certificates.
+// Store is one master's directory of keys and certificates.
 type Store struct {
 	dir, cluster string
 	renewBefore  time.Duration
@@ -49,7 +49,7 @@ type Store struct {
 	write        func(path string, data []byte, perm fs.FileMode) error // tests interrupt writes here
 }
 
-// New returns the Store of cfg.Dir. It does not access the folder.
+// New returns the Store of cfg.Dir. It does not access the directory.
 func New(cfg Config) (*Store, error) {
 	var errs []error
 	if cfg.Dir == "" {
@@ -94,16 +94,16 @@ func writeFile(path string, data []byte, perm fs.FileMode) error {
 // ownFolder has files that only the agent and hactl's commands need.
 const ownFolder = "hactl"
 
-// folders are Dir itself and its subfolders.
-var folders = []string{"", "etcd", ownFolder}
+// directories are Dir itself and its subdirectories.
+var directories = []string{"", "etcd", ownFolder}
 
-// lock creates the folders (0700), removes leftovers of interrupted writes, and excludes other
+// lock creates the directories (0700), removes leftovers of interrupted writes, and excludes other
 // processes until the returned func is called.
 func (s *Store) lock() (unlock func(), err error) {
-	for _, d := range folders {
+	for _, d := range directories {
 		dir := s.file(d)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make the folder of keys: %w", err)
+			return nil, fmt.Errorf("create the PKI directory: %w", err)
 		}
 		if err := tighten(dir, 0o700); err != nil {
 			return nil, err
@@ -116,7 +116,7 @@ func (s *Store) lock() (unlock func(), err error) {
 	if err := flock.Lock(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", s.dir, err), f.Close())
 	}
-	for _, d := range folders {
+	for _, d := range directories {
 		removeLeftovers(s.file(d))
 	}
 	return func() { flock.Release(f) }, nil

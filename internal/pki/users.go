@@ -43,19 +43,19 @@ func (u user) leaf(name string) leaf {
 	return leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: u.name, Organization: u.org}, usages: clientOnly, rbac: slices.Contains(u.org, OrgAdmins)}
 }
 
-// Kubeconfigs lists the kubeconfigs that every master has in folder.
-func Kubeconfigs(folder string) []string {
+// Kubeconfigs lists the kubeconfigs that every master has in directory.
+func Kubeconfigs(directory string) []string {
 	paths := make([]string, len(users))
 	for i, u := range users {
-		paths[i] = filepath.Join(folder, u.file+".conf")
+		paths[i] = filepath.Join(directory, u.file+".conf")
 	}
 	return paths
 }
 
-// EnsureKubeconfigs keeps the valid ones of Kubeconfigs(folder), and writes the others with mode
+// EnsureKubeconfigs keeps the valid ones of Kubeconfigs(directory), and writes the others with mode
 // 0600. server is the URL of the API, such as https://10.245.1.11:6443. Call EnsureLeaves first,
 // which creates the files to which the programs' kubeconfigs refer.
-func (s *Store) EnsureKubeconfigs(folder, server string) ([]Change, error) {
+func (s *Store) EnsureKubeconfigs(directory, server string) ([]Change, error) {
 	if u, err := url.Parse(server); err != nil || u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("pki: kubeconfigs: server %q: must be an https:// URL", server)
 	}
@@ -73,11 +73,11 @@ func (s *Store) EnsureKubeconfigs(folder, server string) ([]Change, error) {
 	if err != nil {
 		return nil, broken(caFile, err)
 	}
-	removeLeftovers(folder)
+	removeLeftovers(directory)
 	var changes []Change
 	var errs []error
 	for _, u := range users {
-		path := filepath.Join(folder, u.file+".conf")
+		path := filepath.Join(directory, u.file+".conf")
 		want := Kubeconfig{Cluster: s.clusterName(), User: u.name, Server: server}
 		if u.program {
 			want = s.naming(want, u)
@@ -144,10 +144,10 @@ func (s *Store) writeKubeconfig(path string, want Kubeconfig, u user, key crypto
 	return s.write(path, data, 0o600)
 }
 
-// keyToAsk returns the key for a kubeconfig that has not been written yet, which is stored beside
+// keyToAsk returns the key for a kubeconfig that has not been written yet, which is stored next to
 // its request.
 func (s *Store) keyToAsk(want leaf) (crypto.Signer, error) {
-	file := s.file(RequestsFolder + "/" + request(want.name) + ".key")
+	file := s.file(RequestsDir + "/" + request(want.name) + ".key")
 	key, err := readKey(file)
 	if err == nil {
 		return key, nil
@@ -185,7 +185,7 @@ func (s *Store) wrongKubeconfig(path string, want Kubeconfig, spec leaf, roots [
 		return "issued to " + have.User + "@" + have.Cluster
 	case have.CAFile != want.CAFile || have.CertFile != want.CertFile || have.KeyFile != want.KeyFile:
 		if want.CertFile != "" && have.CertFile == "" {
-			return "it contains its certificate, which programs only read when they start"
+			return "it contains its certificate, which components only read when they start"
 		}
 		return "its certificates are in other files"
 	case want.CertFile != "":

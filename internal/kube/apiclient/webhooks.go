@@ -54,7 +54,7 @@ func (c *Client) slowWebhooks(ctx context.Context, t target) *Obstacle {
 	}
 	return &Obstacle{
 		Object: "probably " + strings.Join(objects, " or "), Broken: true,
-		advice: "repair the server that does not answer, or delete its configuration", command: "describe " + strings.Join(ids, " "),
+		advice: "repair the unreachable server, or delete its configuration", command: "describe " + strings.Join(ids, " "),
 	}
 }
 

@@ -55,7 +55,7 @@ type configMap struct {
 // CA has the cluster's CAs for nodes, in PEM.
 type CA struct{ Trusted, Signer []byte }
 
-// ReadCA reads the CAs from a master's folder of keys.
+// ReadCA reads the CAs from a master's PKI directory.
 func ReadCA(folder string) (ca CA, err error) {
 	if ca.Trusted, err = os.ReadFile(filepath.Join(folder, "ca.crt")); err != nil {
 		return ca, err

@@ -81,7 +81,7 @@ func shows(ctx context.Context, address string, ca *x509.Certificate) error {
 	case errors.Is(err, errOld):
 		return errOld
 	case err != nil:
-		return fmt.Errorf("its kubelet does not answer: %w", err)
+		return fmt.Errorf("its kubelet is unreachable: %w", err)
 	}
 	return conn.Close()
 }

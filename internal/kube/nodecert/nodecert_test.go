@@ -192,7 +192,7 @@ func TestBehind(t *testing.T) {
 	for _, a := range []struct {
 		ca   authority
 		want []string
-	}{{before, []string{"away (its kubelet does not answer"}}, {now, []string{"w1 (its kubelet has certificates of the old CA)", "away ("}}} {
+	}{{before, []string{"away (its kubelet is unreachable"}}, {now, []string{"w1 (its kubelet has certificates of the old CA)", "away ("}}} {
 		got, err := Behind(t.Context(), c, a.ca.cert)
 		if err != nil || len(got) != len(a.want) {
 			t.Fatalf("%q, %v; want %q", got, err, a.want)

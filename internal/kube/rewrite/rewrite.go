@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	page    = 100 // Secrets that are read at once; each can have 1.5 MB
+	page    = 100 // Secrets that are read in one request; each can have 1.5 MB
 	writers = 8
 )
 

@@ -39,7 +39,7 @@ const (
 	// patience is how many rounds in a row may fail before that is a trouble: an API server that
 	// starts or stops refuses a request now and then.
 	patience = 2
-	// breath is the pause between two watches, since a server may end each of them at once.
+	// breath is the pause between two watches, since a server may end each of them immediately.
 	breath = time.Second
 	// recent is how long a list of all nodes can be used for further requests of a watch: a
 	// thousand nodes may ask at the same time, and every list has a thousand nodes.
@@ -52,7 +52,7 @@ type Config struct {
 	APIServer  string // path of the API servers' certificate
 	Services   string // CIDR
 	Pods       string // CIDR; it may be empty
-	Kubelet    string // folder of this machine's kubelet certificates; it may be missing
+	Kubelet    string // directory of this machine's kubelet certificates; it may be missing
 	// Approved is called after each approval.
 	Approved func(node, request string)
 	// Trouble is called with the reason while requests cannot be handled although the API server can

@@ -39,7 +39,7 @@ func Rotate(ctx context.Context, o Options) error {
 	}
 	defer t.close()
 	if o.DryRun {
-		return t.would(ctx, "give all %d masters a new token, good %s, and write it to %s", len(t.cluster.Masters), untilWords(o.Until), t.file())
+		return t.would(ctx, "give all %d masters a new token, valid %s, and write it to %s", len(t.cluster.Masters), untilWords(o.Until), t.file())
 	}
 	if yes, err := o.Confirm("Replace the token, so that no machine can join with the old one?"); err != nil || !yes {
 		return err
@@ -56,7 +56,7 @@ func Rotate(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(o.Progress, "the token is now %s, good %s; the other masters' agents write it to their %s\n", fingerprint, untilWords(o.Until), t.cluster.Token.File)
+	fmt.Fprintf(o.Progress, "the token is now %s, valid %s; the other masters' agents write it to their %s\n", fingerprint, untilWords(o.Until), t.cluster.Token.File)
 	fmt.Fprintf(o.Progress, "to let a machine join, copy %s to it\n", t.file())
 	return nil
 }
@@ -177,7 +177,7 @@ func unreachable(l layout.Layout, err error) error {
 
 func untilWords(until time.Time) string {
 	if until.IsZero() {
-		return "for ever"
+		return "indefinitely"
 	}
 	return "until " + until.UTC().Format(time.RFC3339)
 }

@@ -58,7 +58,7 @@ func CreateWorker(ctx context.Context, o Options) (*joining.Ticket, error) {
 		return nil, err
 	}
 	if o.DryRun {
-		fmt.Fprintf(o.Progress, "would create a worker token for %s, good %s\n", cluster.Name, untilWords(o.Until))
+		fmt.Fprintf(o.Progress, "would create a worker token for %s, valid %s\n", cluster.Name, untilWords(o.Until))
 		return nil, nil
 	}
 	host, err := os.Hostname()

@@ -73,7 +73,7 @@ func (r Record) first() Next {
 	for _, part := range r.parts() {
 		for _, master := range r.Masters {
 			if !r.done(master, part) {
-				return Next{Do: Work, Master: master.Name, Part: part, Why: "it is its turn"}
+				return Next{Do: Work, Master: master.Name, Part: part, Why: "it is next in the rollout order"}
 			}
 		}
 	}

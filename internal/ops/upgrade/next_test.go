@@ -53,7 +53,7 @@ func TestOrder(t *testing.T) {
 	}
 	// On the way back from the middle, only those masters change that had changed.
 	half := begun(t, old, young, "m1", "m2", "m3")
-	for range 4 { // all programs, one API server
+	for range 4 { // all binaries, one API server
 		if _, err := half.Begin(Decide(half, friday).Master, friday); err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestOrder(t *testing.T) {
 
 func TestOnlyWhoseTurnItIs(t *testing.T) {
 	r := begun(t, old, young, "m1", "m2")
-	if _, err := r.Begin("m2", friday); !errors.Is(err, ErrNotItsTurn) || r.Doing != nil {
+	if _, err := r.Begin("m2", friday); !errors.Is(err, ErrNotNext) || r.Doing != nil {
 		t.Errorf("m2 began before m1: %v", err)
 	}
 	for range 2 { // the second time it goes on after a cut
@@ -100,7 +100,7 @@ func TestOnlyWhoseTurnItIs(t *testing.T) {
 			t.Errorf("m1: %s, %v", part, err)
 		}
 	}
-	if _, err := r.Begin("m2", friday); !errors.Is(err, ErrNotItsTurn) {
+	if _, err := r.Begin("m2", friday); !errors.Is(err, ErrNotNext) {
 		t.Errorf("m2 began beside m1: %v", err)
 	}
 }

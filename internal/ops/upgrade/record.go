@@ -9,12 +9,12 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// Part is what one master does in one turn.
+// Part is what one master does in one step of an upgrade.
 type Part string
 
 // The parts.
 const (
-	// Programs gets the programs of both versions, and checks that the new ones accept this
+	// Programs gets the binaries of both versions, and checks that the new ones accept this
 	// master's flags.
 	Programs Part = "programs"
 	// APIServer changes kube-apiserver to the new version.
@@ -34,7 +34,7 @@ type Record struct {
 	Program string    `json:"program,omitempty"` // hactl; empty: Kubernetes
 	From    string    `json:"from"`              // the old version
 	To      string    `json:"to"`
-	Masters []Master  `json:"masters"` // in the order of their turns; the first is the canary
+	Masters []Master  `json:"masters"` // in rollout order; the first is the canary
 	By      string    `json:"by"`      // the user who started it
 	WayBack bool      `json:"wayBack"` // it undoes the previous one
 	Began   time.Time `json:"began"`
@@ -44,12 +44,12 @@ type Record struct {
 	Canary  Seconds `json:"canarySeconds"`
 	Between Seconds `json:"pauseBetweenSeconds"`
 	Window  Window  `json:"window,omitempty"` // when a master may begin; empty: at any time
-	// Sums has the SHA-256 of the new programs, by name. It is empty on the way back, for which
-	// each master has kept its old programs.
+	// Sums has the SHA-256 of the new binaries, by name. It is empty in a rollback, for which
+	// each master has kept its old binaries.
 	Sums map[string]string `json:"sha256,omitempty"`
-	// Packages has the SHA-256 of the packages that contained the new programs of hactl, by name.
+	// Packages has the SHA-256 of the packages that contained the new binaries of hactl, by name.
 	Packages map[string]string `json:"packages,omitempty"`
-	// OneWay means that there is no way back once all masters have changed, because etcd then
+	// OneWay means that there is no rollback once all masters have changed, because etcd then
 	// converts its data.
 	OneWay bool `json:"oneWay,omitempty"`
 
@@ -67,9 +67,9 @@ const (
 // Master is the progress of one master.
 type Master struct {
 	Name string `json:"name"`
-	// Ready is the version whose programs are ready to run. APIServer and Controllers are the
+	// Ready is the version whose binaries are ready to run. APIServer and Controllers are the
 	// versions that run, and have been tested. A version is empty if it is unknown, because the
-	// new one failed, and so did the way back.
+	// new one failed, and so did its rollback.
 	Ready       string    `json:"ready"`
 	APIServer   string    `json:"kubeAPIServer"`
 	Controllers string    `json:"controllers"`
@@ -138,7 +138,7 @@ func NewHactl(from, to string, masters []string, runs map[string]string) Record 
 // ErrAtWork is returned while a part is in progress.
 var ErrAtWork = errors.New("a master is at work")
 
-// Back returns the record of the way back, which returns everything that runs the new version to
+// Back returns the record of the rollback, which returns everything that runs the new version to
 // the old one. by is the user who started it. The masters in down, whose API server is down, go
 // first, and the others in reverse order.
 func (r Record) Back(by string, now time.Time, down ...string) (Record, error) {
@@ -158,7 +158,7 @@ func (r Record) Back(by string, now time.Time, down ...string) (Record, error) {
 }
 
 // Broken returns those of the masters in down whose API server the upgrade may have broken. There
-// are some only on the way back, until they run the old version again.
+// are some only in a rollback, until they run the old version again.
 func (r Record) Broken(down []string) (masters []string) {
 	for _, m := range r.Masters {
 		if r.WayBack && r.Program == "" && m.APIServer != r.To && slices.Contains(down, m.Name) {
@@ -198,15 +198,15 @@ func (r Record) Down() bool { return semver.Compare(r.To, r.From) < 0 }
 // UnderWay reports whether the upgrade has not ended yet.
 func (r Record) UnderWay() bool { return r.Format != 0 && r.Ended.IsZero() }
 
-// ErrNotItsTurn is returned to a master that wants to begin a part when it is not its turn.
-var ErrNotItsTurn = errors.New("it is not this master's turn")
+// ErrNotNext is returned to a master that wants to begin a part although it is not next.
+var ErrNotNext = errors.New("this master is not next in the upgrade")
 
 // Begin records that a master begins its next part, and returns that. If the master was
 // interrupted during a part, this is the same one again.
 func (r *Record) Begin(master string, now time.Time) (Part, error) {
 	n := Decide(*r, now)
 	if n.Do != Work || n.Master != master {
-		return "", ErrNotItsTurn
+		return "", ErrNotNext
 	}
 	if r.Doing == nil {
 		r.Doing = &Doing{Master: master, Part: n.Part, Since: now}

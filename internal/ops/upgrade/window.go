@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Window is the time in which a master may begin its turn, such as "Sat 02:00-05:00", "Mon-Fri
+// Window is the time in which a master may begin a part, such as "Sat 02:00-05:00", "Mon-Fri
 // 22:00-04:00" or "03:00-05:00", in UTC. The days are those on which it opens. Empty: always.
 type Window string
 

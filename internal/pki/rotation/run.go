@@ -195,7 +195,7 @@ func waitingFor(o Order, masters []string, reports []Report) string {
 	var groups []string // at first only the reasons, in the order of the masters
 	byReason := map[string][]string{}
 	for _, m := range masters {
-		why := "no answer yet"
+		why := "no response yet"
 		i := slices.IndexFunc(reports, func(r Report) bool { return r.Master == m && r.Round == o.Round })
 		if i >= 0 {
 			why = reports[i].Why

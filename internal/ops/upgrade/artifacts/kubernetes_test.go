@@ -17,7 +17,7 @@ import (
 
 const old, young = "v1.35.4", "v1.36.1"
 
-// programs puts scripts into dir that report a version.
+// binaries puts scripts into dir that report a version.
 func programs(t *testing.T, dir, version string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {

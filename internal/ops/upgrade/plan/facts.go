@@ -11,14 +11,14 @@ import (
 )
 
 // Facts are the input for a plan. If a part of them could not be found out, there is an error
-// beside it.
+// next to it.
 type Facts struct {
 	Cluster *config.Cluster
 	Time    time.Time
 	Report  *status.Report // of the whole cluster, judged
 	// Programs are the new ones.
 	Programs binaries.Folder
-	// Refusals are the flags from the configuration that the new programs reject.
+	// Refusals are the flags from the configuration that the new binaries reject.
 	Refusals    []kube.Refusal
 	RefusalsErr error
 

@@ -26,8 +26,8 @@ import (
 type Config struct {
 	Cluster *config.Cluster
 	Layout  layout.Layout // where this machine's keys are
-	Master  string        // the master for whose flags the new programs are tested
-	From    string        // the folder of the new programs
+	Master  string        // the master for whose flags the new binaries are tested
+	From    string        // the directory of the new binaries
 	Report  func(context.Context) (*status.Report, error)
 	// Agent returns an error if a master's agent cannot take part in an upgrade.
 	Agent func(context.Context, config.Master) error

@@ -57,7 +57,7 @@ func judgeEtcd(f *Facts, v *verdict) {
 		case upgrade.Minor(to+".0") > upgrade.Minor(from+".0")+1 || semver.Major(to) != semver.Major(from):
 			v.Add(Error, "first a hactl whose etcd is one minor release later", "etcd goes one minor release at a time, and not from %s to %s", version, f.Hactl.EtcdTo)
 		default:
-			v.Add(Warning, "hactl backup save", "once all members run etcd %s, there is no way back to %s but a restore", f.Hactl.EtcdTo, version)
+			v.Add(Warning, "hactl backup save", "once all members run etcd %s, only a restore can roll back to %s", f.Hactl.EtcdTo, version)
 		}
 	}
 }

@@ -68,23 +68,23 @@ func judge(f *Facts, checks []check) []Finding {
 	return found
 }
 
-// to returns the version of the new programs, or "" if they are not a complete set.
+// to returns the version of the new binaries, or "" if they are not a complete set.
 func (f *Facts) to() string { return f.Programs.Version() }
 
 func judgePrograms(f *Facts, v *verdict) {
 	p := f.Programs
 	if len(p.Missing) > 0 {
-		v.Add(Error, "--from the folder with all of Kubernetes' programs for a master", "%s has no %s", p.Path, strings.Join(p.Missing, ", "))
+		v.Add(Error, "--from the directory with all of Kubernetes' binaries for a master", "%s has no %s", p.Path, strings.Join(p.Missing, ", "))
 	}
 	versions := map[string]bool{}
 	for _, program := range p.Programs {
 		if program.Problem != "" {
-			v.Add(Error, "programs for this kind of machine", "%s in %s does not run: %s", program.Name, p.Path, program.Problem)
+			v.Add(Error, "binaries for this architecture", "%s in %s does not run: %s", program.Name, p.Path, program.Problem)
 		}
 		versions[program.Version] = true
 	}
 	if len(versions) > 1 && len(v.Findings) == 0 {
-		v.Add(Error, "programs of one release", "the programs in %s are of several versions", p.Path)
+		v.Add(Error, "binaries of one release", "the binaries in %s are of several versions", p.Path)
 	}
 }
 
@@ -105,7 +105,7 @@ func judgeVersion(f *Facts, v *verdict) {
 		case errors.As(err, &skip):
 			v.Add(Error, "first take the cluster to "+skip.Via, "%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
 		case err != nil:
-			v.Add(Error, "programs of an official release", "%s: %v", s.Master, err)
+			v.Add(Error, "binaries of an official release", "%s: %v", s.Master, err)
 		case upgrade.Minor(to) < upgrade.Minor(s.Version):
 			v.Add(Warning, "hactl backup save; restore it if the old version cannot read what the new one wrote",
 				"%s is older than %s: Kubernetes does not promise that an older minor release reads everything", to, s.Version)
@@ -126,7 +126,7 @@ func judgeAgents(f *Facts, v *verdict) {
 		switch {
 		case s.AgentErr == nil:
 		case slices.Contains(f.Report.Lost(), s.Master):
-			v.Add(Error, "start it; "+f.Report.TakeOut(s.Master), "%s cannot take part, because nothing there answers: %v", s.Master, s.AgentErr)
+			v.Add(Error, "start it; "+f.Report.TakeOut(s.Master), "%s cannot take part, because its agent is unreachable: %v", s.Master, s.AgentErr)
 		default:
 			v.Add(Error, "install this hactl there, too, and run hactl bootstrap", "the agent of %s would not take part: %v", s.Master, s.AgentErr)
 		}
@@ -192,7 +192,7 @@ func judgeDeprecated(f *Facts, v *verdict) {
 
 func judgeFlags(f *Facts, v *verdict) {
 	if f.RefusalsErr != nil {
-		v.Add(Warning, "the same command again", "the new programs could not be asked about their flags: %v", f.RefusalsErr)
+		v.Add(Warning, "the same command again", "the new binaries could not be asked about their flags: %v", f.RefusalsErr)
 	}
 	for _, r := range f.Refusals {
 		cure := "correct apiServer in cluster.yaml first"

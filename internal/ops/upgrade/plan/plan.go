@@ -122,7 +122,7 @@ func (p *Plan) Err() error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Unhealthy, "%s should not be upgraded now", p.Cluster).
-		WithHint("follow the cures above, or insist with --ignore %s", strings.Join(p.Findings.Errors(), ","))
+		WithHint("follow the advice above, or insist with --ignore %s", strings.Join(p.Findings.Errors(), ","))
 }
 
 // describe says for people what a step does.
@@ -131,7 +131,7 @@ func describe(s Step, to string) string {
 	case upgrade.Hactl:
 		return "restarts etcd, the balancer and the agent, each when the others can spare it"
 	case upgrade.Programs:
-		return "gets the programs of " + to + ", and checks that they accept its flags"
+		return "gets the binaries of " + to + ", and checks that they accept its flags"
 	case upgrade.APIServer:
 		return "restarts kube-apiserver"
 	default:

@@ -42,7 +42,7 @@ func readyFacts(version string) Facts {
 	return f
 }
 
-// A spare gets the new programs. It has no API server whose silence would be a problem, and is not
+// A spare gets the new binaries. It has no API server whose silence would be a problem, and is not
 // the canary.
 func TestASpareTakesPart(t *testing.T) {
 	f := readyFacts("v1.36.3")
@@ -68,7 +68,7 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 		{"for another machine", func(f *Facts) {
 			f.Programs.Programs[0] = binaries.FolderProgram{Name: "kube-apiserver", Problem: "exec format error"}
 		}, "error Programs: kube-apiserver in /srv/new does not run: exec format error", ""},
-		{"of several versions", func(f *Facts) { f.Programs.Programs[1].Version = "v1.35.4" }, "error Programs: the programs in /srv/new are of several versions", ""},
+		{"of several versions", func(f *Facts) { f.Programs.Programs[1].Version = "v1.35.4" }, "error Programs: the binaries in /srv/new are of several versions", ""},
 		{"two minor releases", func(f *Facts) {
 			for i := range f.Programs.Programs {
 				f.Programs.Programs[i].Version = "v1.37.0"
@@ -85,7 +85,7 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 			f.Servers[2].AgentErr = errors.New("no route to host")
 			f.Report.Reasons = []status.Reason{{Level: status.Warning, Code: status.CodeMasterUnreachable, Object: "m3"}}
 			f.Report.Etcd.Members = []status.Member{{Name: "m3"}}
-		}, "error Agents: m3 cannot take part, because nothing there answers: no route to host", "if m3 is permanently lost: hactl etcd member remove m3, then"},
+		}, "error Agents: m3 cannot take part, because its agent is unreachable: no route to host", "if m3 is permanently lost: hactl etcd member remove m3, then"},
 		{"an agent of before", func(f *Facts) { f.Servers[2].AgentErr = errors.New("404") }, "error Agents: the agent of m3 would not take part: 404", "hactl bootstrap"},
 		{"an old kubelet", func(f *Facts) { f.Nodes[1].Kubelet = "v1.32.9" }, "error Kubelets: more than 3 minor releases older than the new API servers: kubelet of n2 (v1.32.9)", "v1.33"},
 		{"a new kubelet", func(f *Facts) { f.Nodes[0].Kubelet = "v1.37.0" }, "error Kubelets: newer than the new API servers, which Kubernetes does not support: kubelet of n1", ""},
@@ -94,7 +94,7 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 			f.Servers[1].Deprecated = append(f.Servers[1].Deprecated, Deprecated{"", "v1beta1", "gadgets", "1.36"}, Deprecated{"b.example", "v1", "old", ""})
 		}, "error DeprecatedAPIs: clients use APIs that v1.36.1 removes: v1beta1 gadgets (until 1.36)", "audit.log"},
 		{"a flag that is gone", func(f *Facts) { f.Refusals = []kube.Refusal{{Program: "kube-scheduler", Why: "unknown flag: --x"}} }, "error Flags: the new kube-scheduler does not start with this configuration: unknown flag: --x", "singletons"},
-		{"nobody asked about flags", func(f *Facts) { f.RefusalsErr = errors.New("too slow") }, "warning Flags: the new programs could not be asked", ""},
+		{"nobody asked about flags", func(f *Facts) { f.RefusalsErr = errors.New("too slow") }, "warning Flags: the new binaries could not be asked", ""},
 		{"a webhook without pods", func(f *Facts) { f.Webhooks = []Webhook{{"check.example", "checks", "default/check"}} }, "warning Webhooks: webhook check.example rejects every request", "delete checks"},
 		{"not healthy", func(f *Facts) {
 			f.Report.Reasons = append(f.Report.Reasons, status.Reason{Level: status.LevelDegraded, Object: "m3", Text: "it does not answer", Hint: "switch it on"})
@@ -173,9 +173,9 @@ warning  Backup    the newest backup is 30 hours old (an error, ignored)
 passed   Programs, Version, APIServers, Agents, Kubelets, DeprecatedAPIs, Flags, Cluster
 
 In this order, about 2m30s in all:
-  1  m3 gets the programs of v1.36.1, and checks that they accept its flags
-  2  m2 gets the programs of v1.36.1, and checks that they accept its flags
-  3  m1 gets the programs of v1.36.1, and checks that they accept its flags
+  1  m3 gets the binaries of v1.36.1, and checks that they accept its flags
+  2  m2 gets the binaries of v1.36.1, and checks that they accept its flags
+  3  m1 gets the binaries of v1.36.1, and checks that they accept its flags
   4  m3 restarts kube-apiserver
   5  m2 restarts kube-apiserver
   6  m1 restarts kube-apiserver

@@ -36,7 +36,7 @@ func ownPrograms(t *testing.T, dir, version string) {
 	}
 }
 
-// hactlHost is m2, whose programs are in a folder. It can get the new ones from m1.
+// hactlHost is m2, whose binaries are in a directory. It can get the new ones from m1.
 type hactlHost struct {
 	hactlWork
 	*memory

@@ -80,7 +80,7 @@ func (m *mortal) as(h runner) runner {
 	return h
 }
 
-// A master that is killed at any step of its turn continues when it is started again, with the same
+// A master that is killed at any step of its part continues when it is started again, with the same
 // result.
 func TestKilledAtEachStep(t *testing.T) {
 	type begun struct {

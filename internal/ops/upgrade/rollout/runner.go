@@ -54,13 +54,13 @@ func (h runner) Run(ctx context.Context) error {
 		resumed := false
 		r, err := h.Store.Change(ctx, func(r *upgrade.Record) (err error) {
 			if r.Program != h.Program {
-				return upgrade.ErrNotItsTurn
+				return upgrade.ErrNotNext
 			}
 			resumed = r.Doing != nil
 			part, err = r.Begin(h.Name, time.Now().UTC())
 			return err
 		})
-		if errors.Is(err, upgrade.ErrNotItsTurn) {
+		if errors.Is(err, upgrade.ErrNotNext) {
 			return nil
 		}
 		if err != nil {
@@ -106,7 +106,7 @@ func (h runner) journaled(part upgrade.Part, state string) {
 func (h runner) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
 	_, err := h.Store.Change(ctx, func(r *upgrade.Record) error {
 		if r.Doing == nil || r.Doing.Master != h.Name || r.Doing.Part != part {
-			return upgrade.ErrNotItsTurn
+			return upgrade.ErrNotNext
 		}
 		how(r)
 		return nil

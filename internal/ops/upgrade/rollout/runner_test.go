@@ -32,7 +32,7 @@ func (m *memory) Change(_ context.Context, change func(*upgrade.Record) error) (
 	return r, err
 }
 
-// machine is a master on which only the programs are real files. What runs has the version that its
+// machine is a master on which only the binaries are real files. What runs has the version that its
 // program had at the last restart.
 type machine struct {
 	t        *testing.T
@@ -205,7 +205,7 @@ func TestACutGoesOn(t *testing.T) {
 	}
 }
 
-// The same if only the first of a part's programs had been replaced.
+// The same if only the first of a part's binaries had been replaced.
 func TestACutBetweenTwoProgramsGoesOn(t *testing.T) {
 	m := newMachine(t)
 	m.install(binaries.Kept(m.dir, young), young)
