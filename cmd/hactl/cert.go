@@ -14,9 +14,6 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// kubeconfigNames are the users of hactl kubeconfig.
-var kubeconfigNames = cert.Kubeconfigs()
-
 func certCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "cert",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master/access"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 func kubeconfigCommand(e *env) *cli.Command {
@@ -21,7 +22,7 @@ func kubeconfigCommand(e *env) *cli.Command {
 		Flags: []cli.Flag{
 			rootFlag(),
 			&cli.StringFlag{Name: "server", EnvVars: []string{"HACTL_SERVER"}, Usage: "`URL` of the API; default: frontDoor.host, or else this master's balancer"},
-			&cli.StringFlag{Name: "user", Value: "admin", EnvVars: []string{"HACTL_USER"}, Usage: strings.Join(append(kubeconfigNames, access.DashboardUser), ", ")},
+			&cli.StringFlag{Name: "user", Value: "admin", EnvVars: []string{"HACTL_USER"}, Usage: strings.Join(append(pki.KubeconfigNames(), access.DashboardUser), ", ")},
 		},
 		Action: func(c *cli.Context) error { return kubeconfigPrint(c, e) },
 	}
@@ -44,8 +45,8 @@ func kubeconfigPrint(c *cli.Context, e *env) error {
 		}
 		return printKubeconfig(access.DashboardKubeconfig(l))
 	}
-	if !slices.Contains(kubeconfigNames, user) {
-		return exitcode.Errorf(exitcode.Usage, "there is no kubeconfig for user %q", user).WithHint("--user %s", strings.Join(append(kubeconfigNames, access.DashboardUser), ", --user "))
+	if !slices.Contains(pki.KubeconfigNames(), user) {
+		return exitcode.Errorf(exitcode.Usage, "there is no kubeconfig for user %q", user).WithHint("--user %s", strings.Join(append(pki.KubeconfigNames(), access.DashboardUser), ", --user "))
 	}
 	if server != "" {
 		if u, err := url.Parse(server); err != nil || u.Scheme != "https" || u.Host == "" {

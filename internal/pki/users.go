@@ -43,6 +43,14 @@ func (u user) leaf(name string) leaf {
 	return leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: u.name, Organization: u.org}, usages: clientOnly, rbac: slices.Contains(u.org, OrgAdmins)}
 }
 
+// KubeconfigNames returns the names of the kubeconfigs that every master has, without extension.
+func KubeconfigNames() (names []string) {
+	for _, u := range users {
+		names = append(names, u.file)
+	}
+	return names
+}
+
 // Kubeconfigs lists the kubeconfigs that every master has in directory.
 func Kubeconfigs(directory string) []string {
 	paths := make([]string, len(users))

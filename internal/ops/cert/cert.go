@@ -28,11 +28,6 @@ type Options struct {
 	Progress io.Writer // gets a line if the configuration cannot be used
 }
 
-// Kubeconfigs returns the names of the kubeconfigs that every master has, without extension.
-func Kubeconfigs() []string {
-	return []string{"admin", "super-admin", "scheduler", "controller-manager"}
-}
-
 // List returns the master's certificates, and marks those that differ from the configuration.
 func List(o Options) ([]pki.Cert, error) {
 	host, hostErr := o.host()
@@ -92,7 +87,7 @@ func (o Options) renewNamed(host *master.Host) ([]pki.Change, error) {
 		r.Leaves = &leaves
 	}
 	for _, name := range o.Names {
-		if k := strings.TrimSuffix(name, ".conf"); slices.Contains(Kubeconfigs(), k) {
+		if k := strings.TrimSuffix(name, ".conf"); slices.Contains(pki.KubeconfigNames(), k) {
 			name = o.Layout.Kubeconfig(k)
 		}
 		r.Names = append(r.Names, strings.TrimSuffix(name, ".crt"))
@@ -126,7 +121,7 @@ func (o Options) store(host *master.Host) (*pki.Store, error) {
 }
 
 func (o Options) kubeconfigPaths() (paths []string) {
-	for _, name := range Kubeconfigs() {
+	for _, name := range pki.KubeconfigNames() {
 		paths = append(paths, o.Layout.Kubeconfig(name))
 	}
 	return paths

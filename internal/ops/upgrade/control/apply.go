@@ -196,8 +196,12 @@ func Pause(ctx context.Context, o Options) error {
 		return err
 	}
 	defer s.store.Close()
+	return s.hold(ctx)
+}
+
+func (s *session) hold(ctx context.Context) error {
 	none := exitcode.Errorf(exitcode.Refused, "no upgrade is in progress").WithHint("hactl upgrade status")
-	if o.DryRun {
+	if s.DryRun {
 		r, err := s.current(ctx)
 		if err != nil {
 			return err
@@ -205,7 +209,7 @@ func Pause(ctx context.Context, o Options) error {
 		if !r.UnderWay() {
 			return none
 		}
-		fmt.Fprintf(o.Progress, "would pause the upgrade of %s to %s\n", r.Of(), plain.Text(r.To))
+		fmt.Fprintf(s.Progress, "would pause the upgrade of %s to %s\n", r.Of(), plain.Text(r.To))
 		return nil
 	}
 	r, err := s.store.Change(ctx, func(r *upgrade.Record) error {
@@ -219,9 +223,9 @@ func Pause(ctx context.Context, o Options) error {
 		return err
 	}
 	if d := r.Doing; d != nil {
-		fmt.Fprintf(o.Progress, "%s finishes its part (%s); ", d.Master, d.Part)
+		fmt.Fprintf(s.Progress, "%s finishes its part (%s); ", d.Master, d.Part)
 	}
-	fmt.Fprintln(o.Progress, "no other master starts. hactl upgrade apply continues")
+	fmt.Fprintln(s.Progress, "no other master starts. hactl upgrade apply continues")
 	return nil
 }
 

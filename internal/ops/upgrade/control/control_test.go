@@ -1,0 +1,72 @@
+package control
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+)
+
+func TestPauseResumeAndTheirDryRuns(t *testing.T) {
+	ctx := t.Context()
+	s := &session{
+		Options: Options{By: "ann", Canary: time.Minute, Progress: io.Discard},
+		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
+		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
+	}
+	// step checks the exit code of a call, and whether the upgrade is paused afterwards.
+	step := func(what string, err error, code int, paused bool) upgrade.Record {
+		t.Helper()
+		r, readErr := s.current(ctx)
+		if readErr != nil || exitcode.Of(err) != code || (Report{Upgrade: &r}).Stopped() != paused {
+			t.Fatalf("%s: %v, %v: %+v", what, err, readErr, r)
+		}
+		return r
+	}
+	step("pause without an upgrade", s.hold(ctx), exitcode.Refused, false)
+	first, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m1", "lost"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := step("begin", s.write(ctx, first), exitcode.OK, false); r.By != "ann" || r.Canary.Duration() != time.Minute {
+		t.Errorf("the options are not in the record: %+v", r)
+	}
+	step("begin another", s.write(ctx, first), exitcode.Refused, false)
+
+	s.DryRun = true
+	step("pause as a dry run", s.hold(ctx), exitcode.OK, false)
+	s.DryRun = false
+	paused := step("pause", s.hold(ctx), exitcode.OK, true)
+	s.DryRun = true
+	step("resume as a dry run", s.resume(ctx, paused), exitcode.Refused, true)
+	s.DryRun, s.Hactl = false, true
+	step("resume as an upgrade of hactl", s.resume(ctx, paused), exitcode.Refused, true)
+	s.Hactl = false
+	if r := step("resume", s.resume(ctx, paused), exitcode.OK, false); len(r.Masters) != 1 {
+		t.Errorf("it still waits for a master that the configuration has lost: %+v", r.Masters)
+	}
+}
+
+func TestWhatCanBeRolledBack(t *testing.T) {
+	ended := time.Unix(1, 0)
+	for name, c := range map[string]struct {
+		r        upgrade.Record
+		possible bool
+	}{
+		"no upgrade":                    {upgrade.Record{}, false},
+		"one in progress":               {upgrade.Record{Format: 1}, true},
+		"a finished one":                {upgrade.Record{Format: 1, Ended: ended}, true},
+		"a rollback in progress":        {upgrade.Record{Format: 1, WayBack: true}, false},
+		"a finished rollback":           {upgrade.Record{Format: 1, WayBack: true, Ended: ended}, false},
+		"before etcd converts its data": {upgrade.Record{Format: 2, OneWay: true}, true},
+		"after that":                    {upgrade.Record{Format: 2, OneWay: true, Ended: ended}, false},
+	} {
+		if err := reversible(c.r); (err == nil) != c.possible {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
