@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/lb/handover"
 )
 
 // etcdFiles are etcd's own flags for TLS files. By default they are the master's.
@@ -78,7 +78,7 @@ func startAgainWith(args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	program, err := lb.Program()
+	program, err := handover.Program()
 	if err != nil {
 		return err
 	}

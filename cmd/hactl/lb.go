@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -219,7 +218,7 @@ func lbDrainCommand(e *env, drain bool) *cli.Command {
 	if drain {
 		name, usage = "drain", "send a backend no new connections; the old ones continue"
 	}
-	flags := []cli.Flag{rootFlag(), adminFlag()}
+	flags := []cli.Flag{rootFlag(), adminFlag(), dryRunFlag()}
 	if drain {
 		flags = append(flags,
 			&cli.BoolFlag{Name: "force", Usage: "drain it even if no other backend is usable, so that new connections fail"},
@@ -238,6 +237,12 @@ func lbDrainCommand(e *env, drain bool) *cli.Command {
 			}
 			backend, do := c.Args().First(), client.Undrain
 			switch {
+			case c.Bool("dry-run"):
+				if err := client.CheckDrain(c.Context, backend, drain && !c.Bool("force")); err != nil {
+					return lbFailed(c, err)
+				}
+				fmt.Fprintf(e.stderr, "would %s %s\n", name, backend)
+				return nil
 			case drain && c.Bool("force"):
 				do = client.Drain
 			case drain:
@@ -262,14 +267,14 @@ func lbDrainCommand(e *env, drain bool) *cli.Command {
 // drainWords describes the result of drain or undrain.
 func drainWords(s lb.Status, backend string, drain bool) string {
 	if drain {
-		words := fmt.Sprintf("%s: drained, gets no new connections, %s left", backend, connections(connectionsOf(s, backend)))
+		words := fmt.Sprintf("%s: drained, gets no new connections, %s left", backend, connections(s.Connections(backend)))
 		if !s.Ready {
 			words += "; no other backend is usable"
 		}
 		return words
 	}
 	for _, b := range s.Backends {
-		if matches(b, backend) && !b.Removed && !b.Usable {
+		if b.Is(backend) && !b.Removed && !b.Usable {
 			return fmt.Sprintf("%s: no longer drained, but %s is %s: %s", backend, b.Address, stateWord(b), b.Why)
 		}
 	}
@@ -283,58 +288,22 @@ func connections(n int64) string {
 	return strconv.FormatInt(n, 10) + " connections"
 }
 
-// waitDrained returns once backend has no connections left.
+// waitDrained reports a backend's connections until it has none left.
 func waitDrained(c *cli.Context, talk io.Writer, client *lb.Client, backend string) error {
 	timeout := c.Duration("timeout")
 	ctx, cancel := context.WithTimeout(c.Context, timeout)
 	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
 	last := int64(-1)
-	for {
-		s, err := client.Status(ctx)
-		if err != nil && ctx.Err() == nil {
-			return lbFailed(c, err)
-		}
-		if err == nil {
-			left := connectionsOf(s, backend)
-			if left == 0 {
-				return nil
-			}
-			if left != last {
-				fmt.Fprintf(talk, "%s: %s left\n", backend, connections(left))
-				last = left
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return exitcode.Errorf(exitcode.TimedOut, "%s still has %s after %v", backend, connections(last), timeout).
-				WithHint("%s", lbHint(c, "undrain")+" "+plain.Word(backend))
-		case <-tick.C:
-		}
+	err := client.WaitIdle(ctx, backend, func(left int64) {
+		fmt.Fprintf(talk, "%s: %s left\n", backend, connections(left))
+		last = left
+	})
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() == nil:
+		return lbFailed(c, err)
 	}
-}
-
-func connectionsOf(s lb.Status, backend string) (n int64) {
-	for _, b := range s.Backends {
-		if matches(b, backend) {
-			n += b.Connections
-		}
-	}
-	return n
-}
-
-// matches reports whether word names the backend b.
-func matches(b lb.BackendStatus, word string) bool {
-	return b.Name == word || b.Address == word || b.Host == word || b.Host != "" && strings.HasPrefix(b.Name, word+"@")
-}
-
-// requireLoopback rejects an address for metrics and health, which are plain HTTP, if other machines
-// could reach it.
-func requireLoopback(addr string) error {
-	host, _, err := net.SplitHostPort(addr)
-	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsLoopback() {
-		return exitcode.Errorf(exitcode.Usage, "--listen-metrics %q: want a loopback IP address and a port, such as 127.0.0.1:9445", addr)
-	}
-	return nil
+	return exitcode.Errorf(exitcode.TimedOut, "%s still has %s after %v", backend, connections(last), timeout).
+		WithHint("%s", lbHint(c, "undrain")+" "+plain.Word(backend))
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/internal/lb/server"
 )
 
 // writeTestPair writes a certificate and its key.
@@ -58,30 +61,21 @@ func writeTestCA(t *testing.T, path string) {
 }
 
 // configuredLB returns the configuration with which `hactl lb run ARGS…` would run.
-func configuredLB(t *testing.T, args ...string) (*lbProcess, error) {
+func configuredLB(t *testing.T, args ...string) (o server.Options, err error) {
 	t.Helper()
-	e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, getenv: os.Getenv}
-	p := &lbProcess{}
-	cmd := lbRunCommand(e)
-	cmd.Action = func(c *cli.Context) error { return p.configure(c) }
+	cmd := lbRunCommand(&env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, getenv: os.Getenv})
+	cmd.Action = func(c *cli.Context) (err error) {
+		o, err = lbOptions(c, slog.New(slog.DiscardHandler))
+		return err
+	}
 	app := &cli.App{Commands: []*cli.Command{cmd}, Writer: io.Discard, ErrWriter: io.Discard, ExitErrHandler: func(*cli.Context, error) {}}
-	err := app.RunContext(t.Context(), append([]string{"hactl", "run"}, args...))
-	t.Cleanup(func() {
-		for _, f := range p.cfg.Listeners {
-			_ = f.Close()
-		}
-		if p.metrics != nil {
-			_ = p.metrics.Close()
-		}
-		p.close()
-	})
-	return p, err
+	err = app.RunContext(t.Context(), append([]string{"hactl", "run"}, args...))
+	return o, err
 }
 
 // Every flag of `lb run` ends up in the right field.
 func TestLBRunFlags(t *testing.T) {
 	dir := t.TempDir()
-	front := func(n string) string { return "unix:" + filepath.Join(dir, n) }
 	ca := filepath.Join(dir, "ca.crt")
 	writeTestCA(t, ca)
 	list := filepath.Join(dir, "list")
@@ -100,7 +94,7 @@ func TestLBRunFlags(t *testing.T) {
 		}
 		return got
 	}
-	for i, tc := range []struct {
+	for _, tc := range []struct {
 		args string // in addition to --listen, --backend and --check tcp, unless given here
 		get  func(lb.Config) any
 		want any
@@ -110,7 +104,6 @@ func TestLBRunFlags(t *testing.T) {
 				c.Data.ReplayAfter, c.Data.DeadAfter, c.Rebalance, c.SlowStart, c.DrainTimeout, c.ReplayPlain}
 		}, []any{500 * time.Millisecond, time.Second, 1, 2, "least-conn", 5 * time.Second,
 			300 * time.Millisecond, 5 * time.Second, 0.0, 10 * time.Second, 10 * time.Second, false}},
-		{"--listen LISTEN2", func(c lb.Config) any { return len(c.Listeners) }, 2},
 		{"--backend 10.0.0.2:1,name=b,weight=7,zone=z", backends, []lb.Backend{
 			{Name: "a", Address: "10.0.0.1:1", Weight: 1}, {Name: "b", Address: "10.0.0.2:1", Weight: 7, Zone: "z"},
 		}},
@@ -144,26 +137,28 @@ func TestLBRunFlags(t *testing.T) {
 		{"--slow-start 12s", func(c lb.Config) any { return c.SlowStart }, 12 * time.Second},
 		{"--drain-timeout 13s", func(c lb.Config) any { return c.DrainTimeout }, 13 * time.Second},
 		{"--loops 3", func(c lb.Config) any { return c.Data.Loops }, 3},
-		{"--no-io-uring", func(c lb.Config) any { return len(c.Listeners) }, 1}, // only accepted
+		{"--no-io-uring", func(c lb.Config) any { return c.Name }, ""}, // only accepted
 		{"--admin unix:/x/y.sock", func(c lb.Config) any { return c.AdminSocket }, "/x/y.sock"},
 		{"--name me", func(c lb.Config) any { return c.Name }, "me"},
 		{"--root /elsewhere", func(c lb.Config) any { return []any{c.AdminSocket, c.StateFile} }, []any{"/elsewhere/run/hactl/lb.sock", "/elsewhere/var/lib/hactl/lb/drained.json"}},
 		{"--root /elsewhere --backends-file " + list, func(c lb.Config) any { return c.StateFile }, "/elsewhere/var/lib/hactl/lb/backends.json"},
 	} {
 		t.Run(tc.args, func(t *testing.T) {
-			args := strings.Fields(strings.ReplaceAll(tc.args, "LISTEN2", front(fmt.Sprint(i, "b"))))
-			args = append(args, "--listen", front(fmt.Sprint(i)))
+			args := append(strings.Fields(tc.args), "--listen", ":1", "--listen", "unix:/front")
 			if !strings.Contains(tc.args, "--backends-file") {
 				args = append([]string{"--backend", "10.0.0.1:1,name=a"}, args...)
 			}
 			if !strings.Contains(tc.args, "--check ") {
 				args = append(args, "--check", "tcp")
 			}
-			p, err := configuredLB(t, args...)
+			o, err := configuredLB(t, args...)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := tc.get(p.cfg); !reflect.DeepEqual(got, tc.want) {
+			if !slices.Equal(o.Listen, []string{":1", "unix:/front"}) {
+				t.Errorf("listens on %q", o.Listen)
+			}
+			if got := tc.get(o.Balancer); !reflect.DeepEqual(got, tc.want) {
 				t.Errorf("got %v, want %v", got, tc.want)
 			}
 		})

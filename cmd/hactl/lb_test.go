@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -97,6 +98,15 @@ func TestLBRunStatusDrain(t *testing.T) {
 	var refused *exitcode.Error
 	if !errors.As(err, &refused) || refused.Code != exitcode.Refused || !strings.Contains(refused.Hint, "hactl lb status --root "+dir) {
 		t.Errorf("drain of the last one: %#v", err)
+	}
+	for args, code := range map[string]int{"drain a": exitcode.Refused, "drain --force a": exitcode.OK, "undrain a": exitcode.OK, "drain nobody": exitcode.Usage} {
+		_, talk, err := hactlLB(ctx, slices.Insert(strings.Fields(args), 1, "--dry-run", "--root", dir)...)
+		if exitcode.Of(err) != code || strings.HasPrefix(talk, "would ") != (err == nil) {
+			t.Errorf("%s as a dry run: %v, %q", args, err, talk)
+		}
+		if _, _, err := hactlLB(ctx, "status", "--root", dir); err != nil {
+			t.Errorf("after %s as a dry run: %v", args, err)
+		}
 	}
 	_, talk, err := hactlLB(ctx, "drain", "--force", "--root", dir, "a")
 	if want := "a: drained, gets no new connections, 1 connection left; no other backend is usable\n"; err != nil || talk != want {

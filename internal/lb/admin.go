@@ -49,7 +49,7 @@ func (b *Balancer) SetBackends(list []Backend) error {
 	if err != nil {
 		return err
 	}
-	if err := b.own.among(list); err != nil {
+	if err := b.refuseSelf(list); err != nil {
 		return err
 	}
 	if err := b.resolveNew(context.Background(), list); err != nil {

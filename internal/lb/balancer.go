@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/dataplane"
+	"github.com/hactl/hactl/internal/lb/listen"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -22,7 +24,7 @@ type Balancer struct {
 	log     *slog.Logger
 	engine  *dataplane.Engine
 	pool    *pool.Pool[*dataplane.Target]
-	own     ownAddresses
+	own     listen.Addresses
 	started time.Time
 
 	mu       sync.Mutex
@@ -73,7 +75,7 @@ func New(cfg Config) (*Balancer, error) {
 	}
 	b.ticked.Store(b.started.UnixNano()) // Alive is true before the control loop's first turn
 	b.byTarget.Store(&map[*dataplane.Target]*member{})
-	if b.own, err = addressesOf(cfg.Listeners); err != nil {
+	if b.own, err = listen.AddressesOf(cfg.Listeners); err != nil {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
 	if err := b.alone(); err != nil { // before firstList may write the list to disk
@@ -229,4 +231,23 @@ func (b *Balancer) pingWatchdog(ctx context.Context) error {
 			b.cfg.Notify("WATCHDOG=1")
 		}
 	}
+}
+
+// detach returns a file descriptor of f's socket, and closes f.
+func detach(f *os.File) (int, error) {
+	fd, err := listen.Dup(f)
+	if err != nil {
+		return -1, err
+	}
+	return fd, f.Close()
+}
+
+// refuseSelf returns an error if this balancer itself is in list.
+func (b *Balancer) refuseSelf(list []Backend) error {
+	for _, be := range list {
+		if b.own.Has(be.Address) {
+			return fmt.Errorf("backend %s: %s is this balancer's own address: connections would go in a circle", be.Name, be.Address)
+		}
+	}
+	return nil
 }

@@ -8,7 +8,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Client talks to a balancer's admin socket.
@@ -61,7 +64,52 @@ func (c *Client) Undrain(ctx context.Context, backend string) error {
 	return c.call(ctx, http.MethodPost, "/v1/undrain?backend="+url.QueryEscape(backend), nil)
 }
 
-// Suspect starts a probe of a backend at once.
+// CheckDrain changes nothing, and returns the error that Drain and Undrain would return now, or with
+// safely that of DrainSafely. It only reads the status, because an older balancer would take a request
+// for a dry run as a real one.
+func (c *Client) CheckDrain(ctx context.Context, backend string, safely bool) error {
+	s, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	found := slices.ContainsFunc(s.Unresolved, func(b UnresolvedBackend) bool { return b.Name == backend || b.Address == backend })
+	changes, others := false, false
+	for _, b := range s.Backends {
+		if b.Is(backend) {
+			found, changes = true, changes || !b.Drained && !b.Removed
+		} else {
+			others = others || b.Usable
+		}
+	}
+	switch {
+	case !found:
+		return fmt.Errorf("balancer at %s: %w", c.path, ErrNoBackend)
+	case safely && changes && !others:
+		return fmt.Errorf("balancer at %s: %w", c.path, ErrLastBackend)
+	}
+	return nil
+}
+
+// WaitIdle returns nil once a backend has no connections. Until then it calls report with their number
+// whenever that changes.
+func (c *Client) WaitIdle(ctx context.Context, backend string, report func(left int64)) error {
+	for last := int64(-1); ; {
+		s, err := c.Status(ctx)
+		left := s.Connections(backend)
+		if err != nil || left == 0 {
+			return err
+		}
+		if left != last {
+			report(left)
+			last = left
+		}
+		if !sleep.For(ctx, 200*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}
+
+// Suspect starts a probe of a backend immediately.
 func (c *Client) Suspect(ctx context.Context, backend string) error {
 	return c.call(ctx, http.MethodPost, "/v1/suspect?backend="+url.QueryEscape(backend), nil)
 }

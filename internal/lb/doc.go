@@ -11,7 +11,8 @@
 //
 // TLS connections are passed through. Package dataplane moves the bytes and knows nothing of
 // health, package pool makes the decisions, and package probe checks the backends. Balancer, in
-// this package, connects them.
+// this package, connects them. Package server runs it as a process, with sockets from packages listen
+// and handover.
 //
 // Where to read what happens to connections when an API server hangs:
 //

@@ -166,7 +166,7 @@ func (b *Balancer) keep() {
 
 func (b *Balancer) drained() []string { return slices.Sorted(maps.Keys(b.drains)) }
 
-// HandDrains hands the drains to cmd, a successor that Succeed will start. From then on this
+// HandDrains hands the drains to cmd, a successor that handover.Succeed will start. From then on this
 // balancer drains nothing and does not write the file on disk, because the successor would not
 // know of it, and the file belongs to the successor. KeepDrains ends this.
 func (b *Balancer) HandDrains(cmd *exec.Cmd) {
@@ -190,6 +190,9 @@ func (b *Balancer) KeepDrains() {
 		b.keep()
 	}
 }
+
+// envDrained passes the drained backends to a successor, as JSON.
+const envDrained = "HACTL_LB_DRAINED"
 
 // maxHanded limits the size of the drains in the environment; Linux allows 128 KiB for a
 // variable.

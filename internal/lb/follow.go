@@ -41,7 +41,7 @@ func (b *Balancer) firstList() error {
 		}
 		return errors.Join(err, kept)
 	}
-	if own := b.own.among(saved.Backends); own != nil {
+	if own := b.refuseSelf(saved.Backends); own != nil {
 		return errors.Join(err, own)
 	}
 	b.log.Warn("no list of backends; the kept one is used", "err", err, "saved", saved.Saved)
@@ -66,7 +66,7 @@ func (b *Balancer) sourceList(force bool) ([]Backend, error) {
 	if list, err = checkList(list); err != nil {
 		return nil, err
 	}
-	return list, b.own.among(list)
+	return list, b.refuseSelf(list)
 }
 
 // follow adopts the source's list if it has changed. An invalid list changes nothing and is
@@ -237,7 +237,7 @@ func (b *Balancer) expand(list []Backend) []resolvedBackend {
 		for _, a := range addrs {
 			r := resolvedBackend{Backend: be, host: be.Address, listed: be.Name}
 			r.Address = netip.AddrPortFrom(a, uint16(n)).String()
-			if b.own.has(r.Address) {
+			if b.own.Has(r.Address) {
 				b.log.Error("a backend's name leads to this balancer itself; the address is left out", "backend", be.Name, "address", r.Address)
 				continue
 			}

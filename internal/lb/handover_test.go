@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,6 +21,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/lb/handover"
+	"github.com/hactl/hactl/internal/lb/listen"
 )
 
 const successorEnv = "LB_TEST_SUCCESSOR"
@@ -68,7 +69,7 @@ func TestHandOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stdout
-	pid, err := Succeed(ctx, cmd, []*os.File{spare}, patience)
+	pid, err := handover.Succeed(ctx, cmd, []*os.File{spare}, patience)
 	_, _ = stdin.Close(), stdout.Close()
 	if err != nil {
 		said, _ := io.ReadAll(out)
@@ -114,8 +115,8 @@ func TestSuccessorOfAnOlderVersionAnswersTheWatchdog(t *testing.T) {
 	defer out.Close()
 	defer ready.Close()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSuccessor$")
-	cmd.Env = append(os.Environ(), successorEnv+"="+echoServer(t), "WATCHDOG_USEC=10000000", envWatchdogPID+"="+strconv.Itoa(os.Getpid()),
-		envDetach+"=1", envInherit+"=1", envReady+"="+strconv.Itoa(firstFD+1))
+	cmd.Env = append(os.Environ(), successorEnv+"="+echoServer(t), "WATCHDOG_USEC=10000000", "WATCHDOG_PID="+strconv.Itoa(os.Getpid()),
+		"HACTL_LB_DETACH=1", "HACTL_LB_INHERIT=1", "HACTL_LB_READY=4")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stdout
 	cmd.ExtraFiles = []*os.File{socket, says}
 	err := cmd.Run() // this process only starts the successor
@@ -129,17 +130,6 @@ func TestSuccessorOfAnOlderVersionAnswersTheWatchdog(t *testing.T) {
 	_ = in.Close()
 	if said, err := io.ReadAll(out); err != nil || !strings.Contains(string(said), "PASS") { // until the process has ended
 		t.Errorf("successor: %v\n%s", err, said)
-	}
-}
-
-// A successor of an older version does not remove the variable itself.
-func TestSuccessorHearsOfNoOthersWatchdog(t *testing.T) {
-	t.Setenv(envWatchdogPID, strconv.Itoa(os.Getpid()))
-	var out strings.Builder
-	cmd := exec.Command("sh", "-c", `echo "pid is ${WATCHDOG_PID-not there}"`)
-	cmd.Stdout = &out
-	if _, err := Succeed(t.Context(), cmd, nil, patience); err == nil || out.String() != "pid is not there\n" {
-		t.Errorf("%v, %q", err, out.String())
 	}
 }
 
@@ -237,7 +227,7 @@ func TestSuccessor(t *testing.T) {
 	if every, err := daemon.SdWatchdogEnabled(false); err != nil || every != 10*time.Second {
 		t.Errorf("the service manager's watchdog gets an answer each %v, %v; want 10s as the predecessor", every, err)
 	}
-	files, ready, err := Inherited()
+	files, ready, err := handover.Inherited()
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
 	}
@@ -259,215 +249,13 @@ func TestSuccessor(t *testing.T) {
 	}
 }
 
-func TestSuccessorThatDoesNotServe(t *testing.T) {
-	for name, tc := range map[string]struct {
-		args    []string
-		timeout time.Duration
-		want    string
-	}{
-		"ends":         {[]string{"true"}, patience, "ended before it served"},
-		"fails":        {[]string{"false"}, patience, "ended before it served (exit status 1)"},
-		"hangs":        {[]string{"cat"}, 50 * time.Millisecond, "did not serve within"},
-		"is not ready": {[]string{"sh", "-c", "echo $$ >&3; exec cat"}, 500 * time.Millisecond, "did not serve within"},
-		"not to run":   {[]string{"/nonexistent/program"}, patience, "no such file"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			cmd := exec.Command(tc.args[0])
-			r, w, _ := os.Pipe() // cat reads until it is closed
-			cmd.Stdin = r
-			defer w.Close()
-			defer r.Close()
-			if _, err := Succeed(t.Context(), cmd, nil, tc.timeout); err == nil || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("got %v, want %q", err, tc.want)
-			}
-		})
-	}
-}
-
-func TestInheritedRefusesNonsense(t *testing.T) {
-	for _, n := range []string{"x", "-1", "0", "1000"} {
-		t.Setenv(envInherit, n)
-		t.Setenv(envReady, "4")
-		if _, _, err := Inherited(); err == nil {
-			t.Errorf("%s sockets: no error", n)
-		}
-	}
-	t.Setenv(envInherit, "")
-	if f, ready, err := Inherited(); f != nil || ready != nil || err != nil {
-		t.Error("something inherited from nobody")
-	}
-}
-
-func TestListenTakesInheritedSocket(t *testing.T) {
-	f := listener(t, "127.0.0.1:0")
-	addr := addressOf(t, f)
-	other := listener(t, "127.0.0.1:0")
-	unasked := addressOf(t, other)
-	files, unused, err := Listen(t.Context(), []string{addr}, []*os.File{other, f})
-	if err != nil || len(files) != 1 || files[0] != f {
-		t.Fatalf("got %v %v, want the inherited one", files, err)
-	}
-	defer f.Close()
-	if !slices.Equal(unused, []string{unasked}) {
-		t.Errorf("unused are %q, want %s", unused, unasked)
-	}
-	if _, err := net.Dial("tcp", unasked); err == nil {
-		t.Error("the one that nobody asked for still listens")
-	}
-	if _, _, err := Listen(t.Context(), []string{addr}, nil); err == nil || !strings.Contains(err.Error(), "in use") {
-		t.Errorf("a second one on the same address: %v", err)
-	}
-	for _, bad := range []string{"nonsense", "1.2.3.4", "unix:relative", "256.0.0.1:99999", "localhost:6443", ":https", "127.0.0.1:70000"} {
-		if _, _, err := Listen(t.Context(), []string{bad}, nil); err == nil {
-			t.Errorf("%s: no error", bad)
-		}
-	}
-}
-
-// However an address is written, a successor finds the socket that its predecessor or systemd
-// has bound for it.
-func TestEveryFormOfAddressIsInherited(t *testing.T) {
-	for _, tc := range []struct{ before, after, bound string }{
-		{"0.0.0.0:PORT", "0.0.0.0:PORT", "0.0.0.0:PORT"},
-		{":PORT", ":PORT", "[::]:PORT"},
-		{"*:PORT", ":PORT", "[::]:PORT"},
-		{"[::]:PORT", "[::]:PORT", "[::]:PORT"},
-		{"127.0.0.1:PORT", "127.0.0.1:PORT", "127.0.0.1:PORT"},
-		{"[::1]:PORT", "[::1]:PORT", "[::1]:PORT"},
-		{"[::ffff:127.0.0.1]:PORT", "127.0.0.1:PORT", "127.0.0.1:PORT"},
-		{":PORT", "0.0.0.0:PORT", "[::]:PORT"}, // a socket unit with ListenStream=PORT; an older version
-		{"0.0.0.0:PORT", ":PORT", "0.0.0.0:PORT"},
-	} {
-		t.Run(tc.before+" then "+tc.after, func(t *testing.T) {
-			f := listener(t, strings.ReplaceAll(tc.before, "PORT", "0"))
-			defer f.Close()
-			bound := addressOf(t, f)
-			_, port, _ := net.SplitHostPort(bound)
-			with := func(s string) string { return strings.ReplaceAll(s, "PORT", port) }
-			if bound != with(tc.bound) {
-				t.Errorf("bound to %s, want %s", bound, with(tc.bound))
-			}
-			files, unused, err := Listen(t.Context(), []string{with(tc.after)}, []*os.File{f})
-			if len(unused) != 0 {
-				t.Errorf("unused: %q", unused)
-			}
-			if err != nil || len(files) != 1 || files[0] != f {
-				t.Errorf("got %v %v, want the inherited one", files, err)
-			}
-		})
-	}
-}
-
-// A socket that is only IPv6 (BindIPv6Only=ipv6-only in the socket unit) does not serve IPv4.
-// If that is wanted, too, there is a second socket.
-func TestIPv6AloneIsNotBoth(t *testing.T) {
-	for _, tc := range []struct {
-		listen   string
-		v4too    bool // there is also an IPv4 socket to inherit
-		families string
-		unused   int
-	}{
-		{listen: "[::]:PORT", families: "6"},
-		{listen: "[::]:PORT", v4too: true, families: "6", unused: 1},
-		{listen: "[::]:PORT 0.0.0.0:PORT", families: "64"},
-		{listen: "[::]:PORT 0.0.0.0:PORT", v4too: true, families: "64"},
-		{listen: "0.0.0.0:PORT", families: "4", unused: 1},
-		{listen: "0.0.0.0:PORT", v4too: true, families: "4", unused: 1},
-		{listen: ":PORT", families: "64"},
-		{listen: ":PORT", v4too: true, families: "64"},
-		{listen: ":PORT 0.0.0.0:PORT", families: "64"},
-		{listen: ":PORT 0.0.0.0:PORT", v4too: true, families: "64"},
-	} {
-		t.Run(fmt.Sprintf("%s v4=%v", tc.listen, tc.v4too), func(t *testing.T) {
-			six, port := ipv6Alone(t)
-			inherited := []*os.File{six}
-			if tc.v4too {
-				inherited = []*os.File{listener(t, "0.0.0.0:"+port), six}
-			}
-			files, unused, err := Listen(t.Context(), strings.Fields(strings.ReplaceAll(tc.listen, "PORT", port)), inherited)
-			if err != nil || len(unused) != tc.unused {
-				t.Errorf("unused %q, %v", unused, err)
-			}
-			families := ""
-			for _, f := range files {
-				own, err := addressesOf([]*os.File{f})
-				switch {
-				case err != nil:
-					t.Error(err)
-				case own.has("127.0.0.1:"+port) && own.has("[::1]:"+port):
-					families += "both"
-				case own.has("127.0.0.1:" + port):
-					families += "4"
-				case own.has("[::1]:" + port):
-					families += "6"
-				}
-				if is := addressOf(t, f); is == "[::]:"+port && f != six {
-					t.Errorf("%s is not the inherited one", is)
-				}
-				_ = f.Close()
-			}
-			if families != tc.families {
-				t.Errorf("sockets of IP versions %s, want %s", families, tc.families)
-			}
-		})
-	}
-}
-
-// ipv6Alone returns a socket on [::] without IPv4, and its port.
-func ipv6Alone(t *testing.T) (*os.File, string) {
-	t.Helper()
-	lc := net.ListenConfig{}
-	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(t.Context(), "tcp6", "[::]:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	f, err := ln.(*net.TCPListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	return f, port
-}
-
-func TestTakeInherited(t *testing.T) {
-	front, metrics := listener(t, "127.0.0.1:0"), listener(t, "127.0.0.1:0")
-	defer front.Close()
-	defer metrics.Close()
-	addr := addressOf(t, metrics)
-	taken, rest, err := TakeInherited(addr, []*os.File{metrics, front})
-	if err != nil || taken != metrics || len(rest) != 1 || rest[0] != front {
-		t.Errorf("got %v, %v, %v", taken, rest, err)
-	}
-	// An address that is new with the upgrade does not get the socket of another one.
-	taken, rest, err = TakeInherited("127.0.0.1:1", []*os.File{front})
-	if err != nil || taken != nil || len(rest) != 1 {
-		t.Errorf("got %v, %v, %v", taken, rest, err)
-	}
-	if _, _, err := TakeInherited("nonsense", nil); err == nil {
-		t.Error("no error")
-	}
-}
-
-func TestListenUnix(t *testing.T) {
-	path := "unix:" + t.TempDir() + "/s"
-	first := listener(t, path)
-	if _, _, err := Listen(t.Context(), []string{path}, nil); err == nil || !strings.Contains(err.Error(), "another process serves there") {
-		t.Errorf("a live socket: %v", err)
-	}
-	_ = first.Close() // the socket's file remains, as after a crash
-	second := listener(t, path)
-	_ = second.Close()
-}
-
 // --listen and --admin replace a socket, but not any other file.
 func TestOtherFilesStay(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "precious")
 	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, _, err := Listen(t.Context(), []string{"unix:" + path}, nil)
+	_, _, err := listen.Open(t.Context(), []string{"unix:" + path}, nil)
 	if !errors.Is(err, socketfile.ErrNotSocket) {
 		t.Errorf("listen: %v, want ErrNotSocket", err)
 	}
@@ -482,7 +270,7 @@ func TestOtherFilesStay(t *testing.T) {
 
 func listenerCopy(t *testing.T, f *os.File) *os.File {
 	t.Helper()
-	fd, err := dup(f)
+	fd, err := listen.Dup(f)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,10 +25,12 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/lb/handover"
+	"github.com/hactl/hactl/internal/lb/listen"
 )
 
 func TestMain(m *testing.M) {
-	if done, err := Detached(); done {
+	if done, err := handover.Detached(); done {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -257,7 +259,7 @@ func quick(ca *testCA) Check {
 
 func listener(tb testing.TB, addr string) *os.File {
 	tb.Helper()
-	files, _, err := Listen(tb.Context(), []string{addr}, nil)
+	files, _, err := listen.Open(tb.Context(), []string{addr}, nil)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -266,11 +268,11 @@ func listener(tb testing.TB, addr string) *os.File {
 
 func addressOf(tb testing.TB, f *os.File) string {
 	tb.Helper()
-	at, err := boundTo(f)
+	at, err := listen.AddressesOf([]*os.File{f})
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return at.address
+	return at.String()
 }
 
 func newRig(tb testing.TB, ca *testCA, cfg Config) *rig {
@@ -292,7 +294,7 @@ func newRig(tb testing.TB, ca *testCA, cfg Config) *rig {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	r := &rig{Balancer: b, tb: tb, addr: b.own[0].address, ca: ca}
+	r := &rig{Balancer: b, tb: tb, addr: b.own.Strings()[0], ca: ca}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- b.Run(ctx) }()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/version"
@@ -66,6 +67,21 @@ type BackendStatus struct {
 	Probe       Probe      `json:"probe"`
 }
 
+// Is reports whether name is the backend's name or address, as Drain takes it.
+func (b BackendStatus) Is(name string) bool {
+	return name != "" && (b.Name == name || b.Address == name || b.Host == name || b.Host != "" && strings.HasPrefix(b.Name, name+"@"))
+}
+
+// Connections returns the number of connections to the backends with that name or address.
+func (s Status) Connections(backend string) (n int64) {
+	for _, b := range s.Backends {
+		if b.Is(backend) {
+			n += b.Connections
+		}
+	}
+	return n
+}
+
 // Probe is a backend's last probe.
 type Probe struct {
 	At       time.Time `json:"at"`
@@ -79,7 +95,7 @@ type Probe struct {
 func (b *Balancer) Status() Status {
 	s := Status{
 		Name: b.cfg.Name, Version: version.String(), PID: os.Getpid(), Started: b.started,
-		Listen: b.own.texts(), Ready: true, Check: string(b.cfg.Check.Kind), ListFrom: "source",
+		Listen: b.own.Strings(), Ready: true, Check: string(b.cfg.Check.Kind), ListFrom: "source",
 		Counts: b.engine.Stats(), MaxConns: b.engine.MaxConns(), Moved: b.moved.Load(), Stopping: b.stopping.Load(),
 	}
 	if err := b.Ready(); err != nil {

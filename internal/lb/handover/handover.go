@@ -1,4 +1,10 @@
-package lb
+// Package handover passes a balancer's listening sockets to its successor, so that an upgrade refuses
+// no connection.
+//
+//	predecessor ──Succeed──▶ intermediate process ──Detached──▶ successor ──Inherited, ready──▶ predecessor
+//
+// The environment variables and the pipe are a format: the two processes may be of different releases.
+package handover
 
 import (
 	"bufio"
@@ -22,7 +28,6 @@ const (
 	envInherit = "HACTL_LB_INHERIT" // the number of listening sockets, from file descriptor 3 on
 	envReady   = "HACTL_LB_READY"   // a pipe, through which the successor says that it has started, and that it serves
 	envDetach  = "HACTL_LB_DETACH"  // set for the process that only starts the successor
-	envDrained = "HACTL_LB_DRAINED" // the drained backends, as JSON
 
 	envWatchdogPID = "WATCHDOG_PID" // set by systemd: the process that must ping its watchdog
 )
@@ -115,7 +120,7 @@ func Program() (string, error) {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find the own program: %w", err)
+		return "", fmt.Errorf("find this binary: %w", err)
 	}
 	return strings.TrimSuffix(self, " (deleted)"), nil
 }
@@ -130,7 +135,7 @@ func sameFile(a, b string) bool {
 func CheckProgram(path string) error {
 	fi, err := os.Stat(path)
 	if err == nil && fi.IsDir() {
-		err = fmt.Errorf("%s is a folder", path)
+		err = fmt.Errorf("%s is a directory", path)
 	}
 	if err == nil {
 		if err = unix.Access(path, unix.X_OK); err != nil {
@@ -138,7 +143,7 @@ func CheckProgram(path string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the program on disk: %w", err)
+		return fmt.Errorf("the binary on disk: %w", err)
 	}
 	return nil
 }

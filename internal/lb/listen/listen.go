@@ -1,4 +1,6 @@
-package lb
+// Package listen opens the balancer's listening sockets, or finds them among those that systemd or a
+// predecessor has passed on, however their addresses are written.
+package listen
 
 import (
 	"context"
@@ -16,15 +18,15 @@ import (
 	"github.com/hactl/hactl/internal/base/socketfile"
 )
 
-// ErrListenAddress is wrapped by the error for an invalid address to listen on.
-var ErrListenAddress = errors.New("want IP:port, :port or unix:/PATH")
+// ErrAddress is wrapped by the error for an invalid address to listen on.
+var ErrAddress = errors.New("want IP:port, :port or unix:/PATH")
 
-// Listen returns listening sockets for the addresses (IP:port, :port or unix:PATH). It uses an
+// Open returns listening sockets for the addresses (IP:port, :port or unix:PATH). It uses an
 // inherited socket if it is bound to the address, and otherwise makes a new one. 0.0.0.0:port
 // is only IPv4; :port and [::]:port are both families, except that [::]:port accepts an
-// inherited socket that is only IPv6. Without addresses Listen returns the inherited sockets.
+// inherited socket that is only IPv6. Without addresses Open returns the inherited sockets.
 // Otherwise it closes those that it does not need, and unused says where they were bound.
-func Listen(ctx context.Context, addrs []string, inherited []*os.File) (files []*os.File, unused []string, err error) {
+func Open(ctx context.Context, addrs []string, inherited []*os.File) (files []*os.File, unused []string, err error) {
 	if len(addrs) == 0 {
 		return inherited, nil, nil
 	}
@@ -62,9 +64,9 @@ func Listen(ctx context.Context, addrs []string, inherited []*os.File) (files []
 	return files, nil, nil
 }
 
-// TakeInherited separates the socket that is bound to addr from the other inherited ones. taken
+// Take separates the socket that is bound to addr from the other inherited ones. taken
 // is nil if there is none.
-func TakeInherited(addr string, inherited []*os.File) (taken *os.File, rest []*os.File, err error) {
+func Take(addr string, inherited []*os.File) (taken *os.File, rest []*os.File, err error) {
 	want, err := parseListen(addr)
 	if err != nil {
 		return nil, inherited, err
@@ -78,8 +80,8 @@ func TakeInherited(addr string, inherited []*os.File) (taken *os.File, rest []*o
 	return taken, rest, nil
 }
 
-// IPv4Alone returns those of addrs that include IPv6, although no socket in files serves it.
-func IPv4Alone(addrs []string, files []*os.File) (alone []string) {
+// IPv4Only returns those of addrs that include IPv6, although no socket in files serves it.
+func IPv4Only(addrs []string, files []*os.File) (alone []string) {
 	have, err := boundSockets(files)
 	wants, err2 := parseAll(addrs)
 	if err != nil || err2 != nil {
@@ -153,7 +155,7 @@ func parseAll(addrs []string) (all []listenAddress, err error) {
 // parseListen parses IP:port, :port, *:port or unix:/PATH. It refuses host names, because their
 // address may have changed when a successor looks for its socket.
 func parseListen(addr string) (listenAddress, error) {
-	wrong := fmt.Errorf("listen address %q: %w", addr, ErrListenAddress)
+	wrong := fmt.Errorf("listen address %q: %w", addr, ErrAddress)
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		if !strings.HasPrefix(path, "/") {
 			return listenAddress{}, wrong
@@ -259,92 +261,11 @@ func boundTo(f *os.File) (endpoint, error) {
 	return endpoint{}, fmt.Errorf("socket of an unknown family: %T", sa)
 }
 
-// detach returns a file descriptor of f's socket, and closes f.
-func detach(f *os.File) (int, error) {
-	fd, err := dup(f)
-	if err != nil {
-		return -1, err
-	}
-	return fd, f.Close()
-}
-
-func dup(f *os.File) (int, error) {
+// Dup returns another file descriptor of f's socket, which is closed on exec.
+func Dup(f *os.File) (int, error) {
 	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
 		return -1, fmt.Errorf("duplicate %s: %w", f.Name(), err)
 	}
 	return fd, nil
-}
-
-// ownAddresses are the addresses on which this balancer listens. A backend there would be a
-// loop.
-type ownAddresses []endpoint
-
-func addressesOf(files []*os.File) (own ownAddresses, err error) {
-	for _, f := range files {
-		if on, err := unix.GetsockoptInt(int(f.Fd()), unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err != nil || on == 0 {
-			return nil, fmt.Errorf("%s is not a listening stream socket", f.Name())
-		}
-		a, err := boundTo(f)
-		if err != nil {
-			return nil, err
-		}
-		own = append(own, a)
-	}
-	return own, nil
-}
-
-func (own ownAddresses) String() string { return strings.Join(own.texts(), ", ") }
-
-func (own ownAddresses) texts() (all []string) {
-	for _, at := range own {
-		all = append(all, at.String())
-	}
-	return all
-}
-
-// has reports whether connections to address would arrive at this balancer.
-func (own ownAddresses) has(address string) bool {
-	ap, err := netip.ParseAddrPort(address)
-	for _, o := range own {
-		if o.address == address {
-			return true
-		}
-		at, oerr := netip.ParseAddrPort(o.address)
-		if err == nil && oerr == nil && at.Port() == ap.Port() && at.Addr().IsUnspecified() && isLocal(ap.Addr()) {
-			if v4 := ap.Addr().Unmap().Is4(); v4 && o.v6only || !v4 && at.Addr().Is4() {
-				continue // the other family
-			}
-			return true
-		}
-	}
-	return false
-}
-
-// among returns an error if this balancer itself is in list.
-func (own ownAddresses) among(list []Backend) error {
-	for _, be := range list {
-		if own.has(be.Address) {
-			return fmt.Errorf("backend %s: %s is this balancer's own address: connections would go in a circle", be.Name, be.Address)
-		}
-	}
-	return nil
-}
-
-func isLocal(a netip.Addr) bool {
-	if a.IsLoopback() {
-		return true
-	}
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, i := range addrs {
-		if n, ok := i.(*net.IPNet); ok {
-			if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap() == a {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -1,0 +1,75 @@
+package listen
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Addresses are those to which listening sockets are bound.
+type Addresses []endpoint
+
+// AddressesOf returns an error unless all files are listening stream sockets.
+func AddressesOf(files []*os.File) (own Addresses, err error) {
+	for _, f := range files {
+		if on, err := unix.GetsockoptInt(int(f.Fd()), unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err != nil || on == 0 {
+			return nil, fmt.Errorf("%s is not a listening stream socket", f.Name())
+		}
+		a, err := boundTo(f)
+		if err != nil {
+			return nil, err
+		}
+		own = append(own, a)
+	}
+	return own, nil
+}
+
+func (own Addresses) String() string { return strings.Join(own.Strings(), ", ") }
+
+// Strings returns each address as IP:port or unix:PATH.
+func (own Addresses) Strings() (all []string) {
+	for _, at := range own {
+		all = append(all, at.String())
+	}
+	return all
+}
+
+// Has reports whether connections to address would arrive at one of the sockets.
+func (own Addresses) Has(address string) bool {
+	ap, err := netip.ParseAddrPort(address)
+	for _, o := range own {
+		if o.address == address {
+			return true
+		}
+		at, oerr := netip.ParseAddrPort(o.address)
+		if err == nil && oerr == nil && at.Port() == ap.Port() && at.Addr().IsUnspecified() && isLocal(ap.Addr()) {
+			if v4 := ap.Addr().Unmap().Is4(); v4 && o.v6only || !v4 && at.Addr().Is4() {
+				continue // the other family
+			}
+			return true
+		}
+	}
+	return false
+}
+
+func isLocal(a netip.Addr) bool {
+	if a.IsLoopback() {
+		return true
+	}
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		return false
+	}
+	for _, i := range addrs {
+		if n, ok := i.(*net.IPNet); ok {
+			if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap() == a {
+				return true
+			}
+		}
+	}
+	return false
+}

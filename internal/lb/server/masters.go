@@ -1,0 +1,48 @@
+package server
+
+import (
+	"net"
+	"os"
+	"strconv"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/lb"
+)
+
+// Masters returns the masters' API servers as a source of backends that follows cluster.yaml, and the
+// present content of that file. If it is invalid, the saved copy of the list is enough, and the cluster
+// is nil: flags must then give what would otherwise come from it.
+func Masters(l layout.Layout) (lb.Source, *config.Cluster, error) {
+	cluster, err := config.Load(l)
+	if err != nil {
+		if _, saved := os.Stat(l.BackendsFile()); saved != nil {
+			return nil, nil, err
+		}
+		cluster = nil
+	}
+	return lb.Watched([]string{l.ConfigFile(), l.ConfigDropIns()}, func() (list []lb.Backend, err error) {
+		cluster, err := config.Load(l)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range cluster.Masters {
+			list = append(list, lb.Backend{Name: m.Name, Address: cluster.APIServerAddress(m), Weight: 1})
+		}
+		return list, nil
+	}), cluster, nil
+}
+
+// OnMaster sets the addresses that o lacks to those of the named master, if cluster has it.
+func (o *Options) OnMaster(cluster *config.Cluster, name string) {
+	m, ok := cluster.MasterByName(name)
+	if !ok {
+		return
+	}
+	if len(o.Listen) == 0 {
+		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddress()
+	}
+	if o.Metrics == "" {
+		o.Metrics = net.JoinHostPort(m.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))
+	}
+}
