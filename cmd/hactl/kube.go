@@ -25,21 +25,21 @@ import (
 func kubeCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "kube",
-		Usage: "download Kubernetes' programs, and list those on this machine",
+		Usage: "download Kubernetes' binaries, and list those on this machine",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "get",
 				Usage:     "download kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, and verify them",
 				ArgsUsage: "[VERSION]",
 				Description: "VERSION defaults to that of cluster.yaml, or else to the one that this hactl was tested with. The official release comes\n" +
-					"from dl.k8s.io, and each program's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
-					"or a folder: one with the programs, the unpacked archive, or a copy of a mirror.\n\n" +
+					"from dl.k8s.io, and each binary's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
+					"or a directory: one with the binaries, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +
 					"~/.local/share/hactl/kube, for `hactl dev up`. With --root DIR they go below DIR. On a master they go to\n" +
-					"binDir/VERSION, and it keeps its version until `hactl upgrade apply`. Prints the folder.",
+					"binDir/VERSION, and it keeps its version until `hactl upgrade apply`. Prints the directory.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`FOLDER`, archive or https address; default: https://dl.k8s.io/release"},
-					&cli.StringFlag{Name: "to", TakesFile: true, Usage: "put them into `FOLDER`"},
+					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`DIR`, archive or https address; default: https://dl.k8s.io/release"},
+					&cli.StringFlag{Name: "to", TakesFile: true, Usage: "put them into `DIR`"},
 					dryRunFlag(),
 					rootFlag(),
 				},
@@ -47,7 +47,7 @@ func kubeCommand(e *env) *cli.Command {
 			},
 			{
 				Name:  "ls",
-				Usage: "list the folders that have Kubernetes' programs, with their versions and who uses them",
+				Usage: "list the directories that have Kubernetes' binaries, with their versions and who uses them",
 				Description: "With -o json: {\"folders\": [{\"folder\", \"programs\": [{\"name\", \"version\", \"problem\"}], \"missing\": [NAME],\n" +
 					"\"usedBy\": [\"bootstrap\", \"dev\"]}]}.",
 				Flags:  []cli.Flag{jsonFlag("table"), rootFlag()},
@@ -66,7 +66,7 @@ func clusterOrDefault(c *cli.Context) (cluster *config.Cluster, there bool, err 
 	return cluster, err == nil, err
 }
 
-// mastersKube is the folder of the masters' programs: kubernetes.binDir, always below --root.
+// mastersKube is the directory of the masters' binaries: kubernetes.binDir, always below --root.
 func mastersKube(c *cli.Context, cluster *config.Cluster) (string, error) {
 	dir := cluster.Kubernetes.BinDir
 	if c.String("root") == "" {
@@ -82,14 +82,14 @@ func mastersKube(c *cli.Context, cluster *config.Cluster) (string, error) {
 	return layout.Layout{Root: root}.Under(dir), nil
 }
 
-// ownKube is where users other than root keep Kubernetes' programs (XDG base directories).
+// ownKube is where users other than root keep Kubernetes' binaries (XDG base directories).
 func ownKube(getenv func(string) string) string {
 	data := cmp.Or(getenv("XDG_DATA_HOME"), filepath.Join(getenv("HOME"), ".local", "share"))
 	return filepath.Join(data, "hactl", "kube")
 }
 
-// devKube is the folder from which `dev up` takes Kubernetes' programs. It is the first one that
-// has them: the folder kube beside hactl, then the user's own, then the masters'.
+// devKube is the directory from which `dev up` takes Kubernetes' binaries. It is the first one that
+// has them: the directory kube beside hactl, then the user's own, then the masters'.
 func devKube(hactl string, getenv func(string) string) string {
 	masters := config.Default().Kubernetes
 	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version)}
@@ -160,7 +160,7 @@ func kubeGet(c *cli.Context, e *env) error {
 		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n", cluster.Kubernetes.Version, version)
 	}
 	if c.String("to") == "" && c.String("root") != "" && !o.ByVersion && o.To != cluster.Kubernetes.BinDir {
-		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this folder; hactl dev up takes it as --kube-bin")
+		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this directory; hactl dev up takes it as --kube-bin")
 	}
 	_, err = fmt.Fprintln(e.stdout, o.To)
 	return err
@@ -173,7 +173,7 @@ func sameDir(a, b string) bool {
 	return filepath.Clean(a) == filepath.Clean(b) || errA == nil && errB == nil && os.SameFile(fa, fb)
 }
 
-// kubeFolder is one folder of `kube ls -o json`: a contract.
+// kubeFolder is one directory of `kube ls -o json`: a contract.
 type kubeFolder struct {
 	binaries.Folder
 	UsedBy []string `json:"usedBy"` // bootstrap, dev
@@ -201,7 +201,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	}
 	dev := devKube(self, e.getenv)
 	folders := []string{masters, dev, filepath.Join(filepath.Dir(self), "kube"), ownKube(e.getenv)}
-	if there { // the master runs the programs that cluster.yaml names, even outside --root
+	if there { // the master runs the binaries that cluster.yaml names, even outside --root
 		folders = slices.Insert(folders, 0, cluster.Kubernetes.BinDir)
 	}
 	for _, version := range binaries.Versions(folders[0]) {
@@ -227,19 +227,19 @@ func kubeLs(c *cli.Context, e *env) error {
 		return writeJSON(e.stdout, map[string]any{"folders": found})
 	}
 	var rows plain.Rows
-	rows.Add("FOLDER", "VERSION", "USED BY", "NOTE")
+	rows.Add("DIRECTORY", "VERSION", "USED BY", "NOTE")
 	for _, f := range found {
 		rows.Add(f.Path, dash(f.Version()), dash(strings.Join(f.UsedBy, ", ")), dash(kubeNote(f)))
 	}
 	return plain.Table(e.stdout, rows)
 }
 
-// kubeNote says what is wrong with a folder.
+// kubeNote says what is wrong with a directory.
 func kubeNote(f kubeFolder) string {
 	var notes []string
 	switch {
 	case len(f.Programs) == 0:
-		return "empty; hactl kube get --to FOLDER fills it"
+		return "empty; hactl kube get --to DIR fills it"
 	case len(f.Missing) > 0:
 		notes = append(notes, "without "+strings.Join(f.Missing, ", "))
 	}

@@ -209,7 +209,7 @@ func TestLBFollowsTheMasters(t *testing.T) {
 
 	write(dropIn, masters("m3"))
 	ready("m3")
-	write(dropIn, masters("m3", "m2")) // in place, so that the folder's own time stays the same
+	write(dropIn, masters("m3", "m2")) // in place, so that the directory's own time stays the same
 	ready("m2", "m3")
 	lead("m2", "m3")
 	kept := dialFront(t, front)

@@ -18,9 +18,9 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// will is what the guard needs to release the lock after podmaster's death, so that the others
-// need not wait for the term to expire.
-type will struct {
+// cleanup is what the supervisor needs to release the lock after podmaster's death, so that the others
+// need not wait for the lease to expire.
+type cleanup struct {
 	Endpoints []string          `json:"endpoints"`
 	TLS       etcdlock.TLSFiles `json:"tls"`
 	Key       string            `json:"key"`
@@ -36,34 +36,34 @@ type will struct {
 	Run string `json:"run,omitempty"`
 }
 
-// newWill returns the will for one term. unit is nil if the work is not a unit.
-func (o *options) newWill(token int64, unit *systemd.Target) will {
-	return will{
+// newCleanup returns the cleanup record for one lease. unit is nil if the work is not a unit.
+func (o *options) newCleanup(token int64, unit *systemd.Target) cleanup {
+	return cleanup{
 		Endpoints: o.endpoints, TLS: o.tls, Key: o.key, Token: token, Receipt: o.lock.Receipt(token),
 		Claim: lease.Claim{Holder: o.whoami, Address: o.lease.Address, Priority: o.lease.Priority, TTL: o.lease.TTL},
 		Unit:  unit != nil, Target: unit, History: o.history, Run: os.Getenv("INVOCATION_ID"),
 	}
 }
 
-// will returns the will as the guard gets it at the start of the work, and also writes it to
-// willFile.
-func (o *options) will(token int64, unit *systemd.Target) json.RawMessage {
-	b, err := json.Marshal(o.newWill(token, unit))
+// cleanup returns the cleanup record as the supervisor gets it at the start of the work, and also writes it to
+// cleanupFile.
+func (o *options) cleanup(token int64, unit *systemd.Target) json.RawMessage {
+	b, err := json.Marshal(o.newCleanup(token, unit))
 	if err != nil {
 		return nil // only strings and numbers: cannot fail
 	}
-	if file := willFile(); file != "" {
+	if file := cleanupFile(); file != "" {
 		if err := atomicfile.Write(file, b, 0o600); err != nil {
-			o.log.Debug("no will is left for the unit's ExecStopPost=", "err", err)
+			o.log.Debug("cannot write the cleanup record for the unit's ExecStopPost=", "err", err)
 		}
 	}
 	return b
 }
 
-// willFile returns the path of the will for the ExecStopPost= of our unit: only that can
-// release the lock if systemd has killed podmaster and the guard together. It is empty if we do
+// cleanupFile returns the path of the cleanup record for the ExecStopPost= of our unit: only that can
+// release the lock if systemd has killed podmaster and the supervisor together. It is empty if we do
 // not run in a unit.
-func willFile() string {
+func cleanupFile() string {
 	unit := ownUnit()
 	if unit == "" || os.Getenv("INVOCATION_ID") == "" {
 		return ""
@@ -72,9 +72,9 @@ func willFile() string {
 	return filepath.Join(cmp.Or(dir, "/run/podmaster"), "will-"+unit+".json")
 }
 
-// forgetWill deletes the will. podmaster calls it when it ends normally.
-func forgetWill() {
-	if file := willFile(); file != "" {
+// forgetCleanup deletes the cleanup record. podmaster calls it when it ends normally.
+func forgetCleanup() {
+	if file := cleanupFile(); file != "" {
 		_ = os.Remove(file)
 	}
 }
@@ -112,32 +112,32 @@ func ownUnit() string {
 	return ""
 }
 
-// end ends the unit that the will names, whether or not it is still bound to ours.
-func (w will) end(ctx context.Context) error {
+// end ends the unit that the cleanup record names, whether or not it is still bound to ours.
+func (w cleanup) end(ctx context.Context) error {
 	switch {
 	case !w.Unit:
 		return nil
 	case w.Target == nil:
-		return errors.New("the will does not name its unit")
+		return errors.New("the cleanup record does not name its unit")
 	default:
 		return systemd.End(ctx, *w.Target, 0)
 	}
 }
 
 // stopped is what podmaster does as the ExecStopPost= of its own unit. It ends the units that
-// are bound to ours, at once if their own stop hangs. If podmaster was killed and left a will,
+// are bound to ours, at once if their own stop hangs. If podmaster was killed and left a cleanup record,
 // it also kills the other processes in our unit, ends the unit that podmaster ran, and releases
 // the lock.
 func stopped(ctx context.Context) error {
 	group := ownGroup()
-	raw, err := os.ReadFile(willFile())
-	var w will
+	raw, err := os.ReadFile(cleanupFile())
+	var w cleanup
 	if err == nil {
 		err = json.Unmarshal(raw, &w)
 	}
 	left := err == nil && w.Run == os.Getenv("INVOCATION_ID")
 	if !left { // podmaster ended normally
-		w = will{}
+		w = cleanup{}
 	}
 	var alone error
 	if left { // this comes first, because the command may still be working
@@ -150,30 +150,30 @@ func stopped(ctx context.Context) error {
 	if alone != nil {
 		return alone
 	}
-	// After a TTL the term has expired by itself, and systemd starts podmaster again only after
+	// After a TTL the lease has expired on its own, and systemd starts podmaster again only after
 	// this.
 	ctx, cancel := context.WithTimeout(ctx, w.Claim.TTL)
 	defer cancel()
-	if err := releaseWill(ctx, raw); err != nil {
+	if err := releaseCleanup(ctx, raw); err != nil {
 		return err
 	}
-	forgetWill()
+	forgetCleanup()
 	return nil
 }
 
-// releaseOrphan releases the lock. The guard calls it after podmaster's death, once the work is
+// releaseOrphan releases the lock. The supervisor calls it after podmaster's death, once the work is
 // dead.
 func releaseOrphan(ctx context.Context, raw json.RawMessage) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	if err := releaseWill(ctx, raw); err != nil {
+	if err := releaseCleanup(ctx, raw); err != nil {
 		log.Warn("podmaster died; the lock is left to expire", "err", err)
 		return
 	}
 	log.Warn("podmaster died; its command was killed and the lock released", "pid", strconv.Itoa(os.Getpid()))
 }
 
-func releaseWill(ctx context.Context, raw json.RawMessage) error {
-	var w will
+func releaseCleanup(ctx context.Context, raw json.RawMessage) error {
+	var w cleanup
 	if err := json.Unmarshal(raw, &w); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// A will releases only the term for which it was made, even if it has no receipt, like one of an
+// A cleanup record releases only the lease for which it was made, even if it has no receipt, like one of an
 // earlier release.
 func TestWillReleasesItsOwnTermOnly(t *testing.T) {
 	t.Parallel()
@@ -30,11 +30,11 @@ func TestWillReleasesItsOwnTermOnly(t *testing.T) {
 	}
 	release := func(token int64, receipt string) string {
 		t.Helper()
-		raw, err := json.Marshal(will{Endpoints: cluster.Endpoints(), Key: "will", Token: token, Receipt: receipt, Claim: lease.Claim{Holder: "m1", TTL: 3 * time.Second}})
+		raw, err := json.Marshal(cleanup{Endpoints: cluster.Endpoints(), Key: "will", Token: token, Receipt: receipt, Claim: lease.Claim{Holder: "m1", TTL: 3 * time.Second}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := releaseWill(t.Context(), raw); err != nil {
+		if err := releaseCleanup(t.Context(), raw); err != nil {
 			t.Fatal(err)
 		}
 		rec, err := lock.Read(t.Context())
@@ -68,31 +68,31 @@ func TestWillReleasesItsOwnTermOnly(t *testing.T) {
 	}
 }
 
-// The will itself names the unit that must end before the release, because the drop-in that
+// The cleanup record itself names the unit that must end before the release, because the drop-in that
 // binds it to ours can be deleted by anybody.
 func TestWillNamesItsUnit(t *testing.T) {
 	o := &options{key: "k", whoami: "m1", lock: &etcdlock.Lock{}}
 	target := systemd.Target{Unit: "u", Group: "/system.slice/u.service", File: "/run/podmaster/u.service"}
-	var w will
-	if err := json.Unmarshal(o.will(7, &target), &w); err != nil {
+	var w cleanup
+	if err := json.Unmarshal(o.cleanup(7, &target), &w); err != nil {
 		t.Fatal(err)
 	}
 	if !w.Unit || w.Target == nil || *w.Target != target || w.Token != 7 {
 		t.Errorf("%+v", w)
 	}
-	if err := (will{Unit: true}).end(t.Context()); err == nil {
+	if err := (cleanup{Unit: true}).end(t.Context()); err == nil {
 		t.Error("a unit that is not named counts as ended")
 	}
-	w = will{}
-	if err := json.Unmarshal(o.will(7, nil), &w); err != nil || w.Unit || w.Target != nil || w.end(t.Context()) != nil {
+	w = cleanup{}
+	if err := json.Unmarshal(o.cleanup(7, nil), &w); err != nil || w.Unit || w.Target != nil || w.end(t.Context()) != nil {
 		t.Errorf("a command: %+v, %v", w, err)
 	}
 }
 
-// Outside a systemd unit there is no file with the will. In a unit, only root can read it.
+// Outside a systemd unit there is no file with the cleanup record. In a unit, only root can read it.
 func TestWillFile(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")
-	if file := willFile(); file != "" {
+	if file := cleanupFile(); file != "" {
 		t.Errorf("without systemd: %q", file)
 	}
 	if group := ownGroup(); group != "" && !strings.HasSuffix(group, ".service") {
@@ -104,7 +104,7 @@ func TestWillFile(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "1")
 	t.Setenv("RUNTIME_DIRECTORY", t.TempDir()+":/elsewhere")
 	dir, _, _ := strings.Cut(os.Getenv("RUNTIME_DIRECTORY"), ":")
-	if file := willFile(); filepath.Dir(file) != dir {
+	if file := cleanupFile(); filepath.Dir(file) != dir {
 		t.Errorf("%q, not in %q", file, dir)
 	}
 }

@@ -17,10 +17,10 @@ func hiddenMain(args []string) (err error, done bool) {
 		return nil, false
 	}
 	switch args[1] {
-	case singleton.GuardArg:
-		return singleton.GuardMain(releaseOrphan), true
-	case singleton.UnitGuardArg:
-		return singleton.UnitGuardMain(releaseOrphan), true
+	case singleton.SupervisorArg:
+		return singleton.SupervisorMain(releaseOrphan), true
+	case singleton.UnitSupervisorArg:
+		return singleton.UnitSupervisorMain(releaseOrphan), true
 	case singleton.GateArg:
 		return singleton.GateMain(), true
 	case stoppedArg:

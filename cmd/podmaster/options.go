@@ -73,7 +73,7 @@ func parse(c *cli.Context) (*options, error) {
 		add("--etcd-servers: required")
 	}
 	o.tls = etcdlock.TLSFiles{CAFile: c.String("etcd-cafile"), CertFile: c.String("etcd-certfile"), KeyFile: c.String("etcd-keyfile")}
-	if file := c.String("history"); file != "" { // the guard may have another working directory
+	if file := c.String("history"); file != "" { // the supervisor may have another working directory
 		var err error
 		if o.history, err = filepath.Abs(file); err != nil {
 			add("--history: %w", err)
@@ -122,7 +122,7 @@ func (o *options) identity(c *cli.Context) error {
 		return fmt.Errorf("--whoami %q: no slash or space", o.whoami)
 	}
 	if strings.ContainsFunc(o.whoami, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return fmt.Errorf("--whoami %q: want printable characters only, people read it", o.whoami)
+		return fmt.Errorf("--whoami %q: want printable characters only", o.whoami)
 	}
 	o.lease.Holder, o.lease.Priority = o.whoami, c.Int("priority")
 	o.lease.Address = c.String("address")

@@ -30,7 +30,7 @@ import (
 const mainEnv = "PODMASTER_TEST_MAIN"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(mainEnv) != "" { // this process is podmaster, or its guard
+	if os.Getenv(mainEnv) != "" { // this process is podmaster, or its supervisor
 		main()
 		return
 	}
@@ -339,7 +339,7 @@ func TestLife(t *testing.T) {
 	if two.Token <= one.Token {
 		t.Errorf("token %d after %d", two.Token, one.Token)
 	}
-	// When podmaster is killed, the guard releases the lock, and the name is free at once.
+	// When podmaster is killed, the supervisor releases the lock, and the name is free at once.
 	_ = second.Process.Kill()
 	_ = second.Wait()
 	third := startCmd(t, etcd, "--key=life", "--whoami=m2", "--", "sleep", "1000")
@@ -444,7 +444,7 @@ func TestClientCertificates(t *testing.T) {
 	if two := waitHolder(t, cluster, "tls", "m1"); two.Token <= one.Token {
 		t.Errorf("token %d after %d: it was never refused", two.Token, one.Token)
 	}
-	// When podmaster is killed, its guard releases the lock with the same certificates.
+	// When podmaster is killed, its supervisor releases the lock with the same certificates.
 	_ = c.Process.Kill()
 	_ = c.Wait()
 	if info := waitHolder(t, cluster, "tls", ""); info.Ended != "podmaster died" {
@@ -555,7 +555,7 @@ func TestWaitGivesUp(t *testing.T) {
 
 // The health URL fails, with settings of the user's own: with the defaults, it would take 30 s
 // of grace and three probes. The command ignores the SIGTERM of its restart, and is killed
-// after --stop-grace, before it can end by itself.
+// after --stop-grace, before it can end on its own.
 func TestUnhealthyAndStopGrace(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
@@ -767,7 +767,7 @@ func TestTheFirstPodmastersFlags(t *testing.T) {
 		t.Error("the manifest is left behind")
 	}
 	// Without a health URL nothing confirms that the pod has stopped, so the lock stays held
-	// until the term and the lock delay are over.
+	// until the lease and the lock delay are over.
 	if info := waitHolder(t, cluster, "scheduler", "m1"); info.Last != "" {
 		t.Errorf("released: %+v", info)
 	}

@@ -44,7 +44,7 @@ func run(c *cli.Context, e *env, cluster string) error {
 	if o.droppedQuickTTL > 0 {
 		o.log.Warn("PODMASTER_QUICK_TTL does not fit the other settings, and is not used", "quick-ttl", o.droppedQuickTTL)
 	}
-	// Descendants of the command that outlive a killed guard become our children.
+	// Descendants of the command that outlive a killed supervisor become our children.
 	if err := process.BecomeSubreaper(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func run(c *cli.Context, e *env, cluster string) error {
 	}
 	defer p.close()
 	err = p.run(c.Context)
-	forgetWill()
+	forgetCleanup()
 	return explain(o, err)
 }
 
@@ -172,7 +172,7 @@ func (p *podmaster) supervise() {
 		n.Margin = p.elector.Config().StopTime * 4 / 5
 	}
 	if p.o.lease.Suspends {
-		// The guard needs until half of StopTime before the deadline to suspend the command, or to
+		// The supervisor needs until half of StopTime before the deadline to suspend the command, or to
 		// kill it if that fails.
 		n.Margin = p.elector.Config().StopTime / 4
 	}

@@ -62,20 +62,20 @@ func (p *podmaster) makeManifest(probe *singleton.Health, events singleton.Event
 
 func (p *podmaster) makeUnit(ctx context.Context, probe *singleton.Health, events singleton.Events) (err error) {
 	o := p.o
-	will := func(token int64) json.RawMessage {
+	cleanup := func(token int64) json.RawMessage {
 		target := p.unit.Target()
-		return o.will(token, &target)
+		return o.cleanup(token, &target)
 	}
 	p.unit, err = singleton.NewUnit(ctx, singleton.UnitConfig{
 		Unit: o.unit, Key: o.key, Holder: o.whoami, StopTime: p.elector.Config().StopTime, StopGrace: o.stopGrace,
 		OneShot: o.oneShot, CrashBudget: o.crashBudget, CrashWindow: o.crashWindow,
-		Health: probe, Orphan: will, Logger: o.log, Events: events,
+		Health: probe, Orphan: cleanup, Logger: o.log, Events: events,
 	})
 	if err != nil {
 		return unitError(o.unit, err)
 	}
 	if p.unit.Bound() == "" || os.Getenv("WATCHDOG_USEC") == "" {
-		o.log.Warn("podmaster runs in no systemd unit with a watchdog: only its guard ends the unit when podmaster cannot",
+		o.log.Warn("podmaster runs in no systemd unit with a watchdog: only its supervisor ends the unit when podmaster cannot",
 			"hint", "deploy/systemd/podmaster@.service")
 	}
 	p.work = p.unit
@@ -91,7 +91,7 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 	p.child, err = singleton.NewChild(singleton.ChildConfig{
 		Command: o.command, Stdin: e.stdin, Key: o.key, Holder: o.whoami, StopTime: p.elector.Config().StopTime, StopGrace: o.stopGrace,
 		Suspend: suspend, OneShot: o.oneShot, CrashBudget: o.crashBudget, CrashWindow: o.crashWindow,
-		Health: probe, Orphan: func(token int64) json.RawMessage { return o.will(token, nil) }, Logger: o.log, Events: events,
+		Health: probe, Orphan: func(token int64) json.RawMessage { return o.cleanup(token, nil) }, Logger: o.log, Events: events,
 	})
 	p.work = p.child
 	return err

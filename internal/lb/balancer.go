@@ -246,7 +246,7 @@ func detach(f *os.File) (int, error) {
 func (b *Balancer) refuseSelf(list []Backend) error {
 	for _, be := range list {
 		if b.own.Has(be.Address) {
-			return fmt.Errorf("backend %s: %s is this balancer's own address: connections would go in a circle", be.Name, be.Address)
+			return fmt.Errorf("backend %s: %s is this balancer's own address: connections would loop", be.Name, be.Address)
 		}
 	}
 	return nil

@@ -63,7 +63,7 @@ type Config struct {
 	ReplayPlain bool
 	// Rebalance is the share of all connections that may be moved each second after a backend
 	// has returned; negative: none. Default 0.01 for CheckHTTPS, and none for other checks,
-	// because not every service's clients reconnect by themselves.
+	// because not every service's clients reconnect automatically.
 	Rebalance float64
 	// SlowStart is how long a returned backend gets less than its share, because a cold API
 	// server first fills its watch caches; default 10s, negative: none.

@@ -53,17 +53,22 @@ func (m *member) stuckTooLong(now time.Time) bool {
 	return m.health.State != pool.Ready && !m.stuckSince.IsZero() && now.Sub(m.stuckSince) > stuckMost
 }
 
-// A healthy backend that answers neither a probe nor a second question is taken to hang long before
-// Check.Timeout is over, if everything else says so, too. That can be wrong: its machine may only
-// have paused for half a second. So just one backend at a time is judged early, until its probe has
-// ended. If that was answered after all, the balancer waits for Check.Timeout for a while.
+// A usable backend is declared hung before Check.Timeout is over if all of this is true:
+//
+//   - it has answered neither a probe nor a follow-up request;
+//   - it has sent its clients nothing since the probe, and nothing for half of Check.Timeout;
+//   - another backend has answered since the probe was sent.
+//
+// That can be wrong: its machine may only have paused for half a second. So only one backend at a time
+// is judged early, until its probe has ended. If the probe was answered after all, the balancer waits
+// for the full Check.Timeout during the next patientFor.
 
 const (
-	earlyQuestions = 2 // that the backend has not answered
+	earlyQuestions = 2 // requests that the backend has not answered
 	patientFor     = 10 * time.Minute
 )
 
-// doubt is what is known of a backend that answers neither a probe nor a second question.
+// doubt is what is known of a backend that answers neither a probe nor a follow-up request.
 type doubt struct {
 	sent     time.Time // the probe
 	answered time.Time // when its last probe ended
@@ -82,7 +87,7 @@ func (d doubt) hangs(now time.Time, quiet time.Duration) bool {
 	return !d.answered.After(d.sent) && !d.heard.After(d.sent) && now.Sub(since) >= quiet && d.other
 }
 
-// unanswered is called while m answers neither a probe nor a second question, with the time
+// unanswered is called while m answers neither a probe nor a follow-up request, with the time
 // since the probe. If m hangs, both count as failed, and unanswered returns true.
 func (b *Balancer) unanswered(m *member, silent time.Duration) bool {
 	b.mu.Lock()
@@ -93,7 +98,7 @@ func (b *Balancer) unanswered(m *member, silent time.Duration) bool {
 	if !m.usable(now) || !b.mayJudgeEarly(now) || !d.hangs(now, b.cfg.Check.Timeout/2) {
 		return false
 	}
-	r := probe.Result{Answer: pool.Silent, Why: "two questions unanswered for " + silent.Round(10*time.Millisecond).String(), Took: silent}
+	r := probe.Result{Answer: pool.Silent, Why: "two probes unanswered for " + silent.Round(10*time.Millisecond).String(), Took: silent}
 	for range earlyQuestions {
 		b.count(m, r, now)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/lb/probe"
 )
 
-// A backend that answers neither of two questions hangs only if nothing else speaks against it.
+// A backend that answers neither of two probes hangs only if nothing else speaks against it.
 func TestDoubt(t *testing.T) {
 	t0 := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return t0.Add(time.Duration(ms) * time.Millisecond) }
@@ -109,7 +109,7 @@ func TestEarlyJudgementCuts(t *testing.T) {
 	}
 	r.mu.Unlock()
 	eventually(t, "the connection to end", func() bool { return r.Status().Counts.Cut == 1 && r.backend("a").Connections == 0 })
-	if a := r.backend("a"); a.State != pool.Ejected || !strings.Contains(a.Why, "two questions unanswered") {
+	if a := r.backend("a"); a.State != pool.Ejected || !strings.Contains(a.Why, "two probes unanswered") {
 		t.Errorf("state: %+v", a)
 	}
 	if got := r.names(3); got["b"] != 3 {

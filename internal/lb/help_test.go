@@ -316,7 +316,7 @@ func sourceOf(servers ...*apiServer) Source {
 	return Static(list)
 }
 
-// client is one kept connection to the balancer.
+// client is one persistent connection to the balancer.
 type client struct {
 	*http.Client
 	tr   *http.Transport

@@ -85,7 +85,7 @@ func File(path string) Source {
 }
 
 // Watched returns a source that calls load again only if force is set, or if the time, size or
-// inode has changed of one of the paths, or of a file in one that is a folder.
+// inode has changed of one of the paths, or of a file in one that is a directory.
 func Watched(paths []string, load func() ([]Backend, error)) Source {
 	var (
 		mu   sync.Mutex
@@ -117,7 +117,7 @@ func stamps(paths []string) string {
 		if !fi.IsDir() {
 			continue
 		}
-		// Writing a file in place does not change its folder.
+		// Writing a file in place does not change its directory.
 		entries, err := os.ReadDir(p)
 		if err != nil {
 			fmt.Fprintf(&b, "%v;", err)

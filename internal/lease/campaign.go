@@ -10,7 +10,7 @@ import (
 )
 
 // campaign is the part of an Elector that waits for the lock, and what it remembers from one
-// term to the next. The decisions are those of rules.decide in campaign_rule.go.
+// lease to the next. The decisions are those of rules.decide in campaign_rule.go.
 type campaign struct {
 	e           *Elector
 	seen        observation
@@ -22,7 +22,7 @@ type campaign struct {
 	loggedPause bool          // the log says that the singleton is paused
 }
 
-// acquire waits until it has taken the lock, and returns the moment from which the term is
+// acquire waits until it has taken the lock, and returns the moment from which the lease is
 // valid. It fails only when ctx ends, or with ErrNotTaken.
 func (c *campaign) acquire(ctx context.Context) (Held, time.Duration, error) {
 	cfg := c.e.cfg
@@ -192,7 +192,7 @@ func (c *campaign) askDelay(ctx context.Context) (bool, error) {
 		wait = max(wait, c.slowAt+c.e.afterSlow-now)
 	}
 	if wait > 0 {
-		cfg.Logger.Debug("the lock is left to others first", "pause", wait)
+		cfg.Logger.Debug("waiting: other candidates go first", "pause", wait)
 	}
 	c.seen = c.seen.delayedUntil(now + wait)
 	return true, nil
@@ -218,7 +218,7 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 		return nil, 0, fmt.Errorf("take: %w", err)
 	}
 	if held.Token() <= c.maxToken {
-		cfg.Logger.Warn("tokens went back: the store was restored without raising its revision; whoever checks tokens refuses this term",
+		cfg.Logger.Warn("tokens went back: the store was restored without raising its revision; whoever checks tokens refuses this lease",
 			"token", held.Token(), "earlier", c.maxToken)
 	}
 	c.observe(c.seen.rec.taken(held.Token(), c.e.claim()))

@@ -39,11 +39,11 @@ func (s observation) observe(rec Record, now time.Duration) observation {
 	case rec.Forgets(old):
 		// No podmaster deletes a record, so somebody deleted it by hand or restored a
 		// backup. There may be a holder that the store no longer knows, perhaps from a
-		// term that we never saw. It stops when its next renewal is refused, or when its
+		// lease that we never saw. It stops when its next renewal is refused, or when its
 		// time runs out.
 		s.lost, s.before, s.lostAt, s.changedAt, s.freeAt = true, old, now, now, now
 		s.holderAlive, s.delayAsked = false, false
-		s.before.ValidFor = 0 // the same holder may have had a later term with its full TTL
+		s.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
 	case rec.Token != old.Token || rec.Beat != old.Beat || rec.Nonce != old.Nonce || rec.Ended != old.Ended:
 		s.changedAt, s.freeAt, s.delayAsked = now, now, false
 		s.holderAlive = !rec.free()
@@ -71,7 +71,7 @@ func decide(s observation, me self, now time.Duration) action {
 	if s.rec.Paused {
 		return action{}
 	}
-	// After a loss of data the record means nothing until every lost term must have ended.
+	// After a loss of data the record means nothing until every lost lease must have ended.
 	if over := s.lostAt + max(expiry(s.before, me), expiry(Record{Claim: me.own}, me)); s.lost && now < over {
 		return action{at: over}
 	}
@@ -104,7 +104,7 @@ func decide(s observation, me self, now time.Duration) action {
 	return action{take: true}
 }
 
-// expiry is how long a candidate waits, on its own clock, for a term that is not renewed.
+// expiry is how long a candidate waits, on its own clock, for a lease that is not renewed.
 func expiry(rec Record, me self) time.Duration {
 	ttl := rec.TTL
 	if rec.ValidFor > 0 {

@@ -100,7 +100,7 @@ func TestObserve(t *testing.T) {
 	step(Record{Rev: 19}, 71*time.Second, action{at: 74030 * time.Millisecond})
 }
 
-// After a restore the last renewal that was seen says nothing about later terms, which may have
+// After a restore the last renewal that was seen says nothing about later leases, which may have
 // had the full TTL, either of the last holder or of this candidate's configuration.
 func TestForgottenTermsHaveTheirWholeTTL(t *testing.T) {
 	for _, ttl := range []struct{ seen, own time.Duration }{{10 * time.Second, 3 * time.Second}, {3 * time.Second, 10 * time.Second}} {
@@ -131,7 +131,7 @@ func TestLeftToOthersOnce(t *testing.T) {
 		rec := ended
 		tc.edit(&rec)
 		rec.Rev = 11
-		const later = 5 * time.Second // by then the new term has expired, too
+		const later = 5 * time.Second // by then the new lease has expired, too
 		if got, want := decide(s.observe(rec, 2*time.Second), me, later), (action{take: !tc.ask, askDelay: tc.ask}); got != want {
 			t.Errorf("%s: %+v, want %+v", what, got, want)
 		}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clock measures a term. It must keep running while the machine sleeps and must not follow the
+// Clock measures a lease. It must keep running while the machine sleeps and must not follow the
 // wall clock, as CLOCK_BOOTTIME does.
 type Clock interface {
 	// Now is the time since a fixed moment, the same until the next boot.

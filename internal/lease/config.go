@@ -28,23 +28,23 @@ type Config struct {
 	Address  string // shown to people
 	Priority int    // candidates with a higher one are preferred; usually 0
 
-	// TTL is how long a term is valid after its last answered renewal was sent. Default 3s.
-	// With less, another candidate takes over sooner; with more, the term survives a longer
+	// TTL is how long a lease is valid after its last answered renewal was sent. Default 3s.
+	// With less, another candidate takes over sooner; with more, the lease survives a longer
 	// outage of the store.
 	TTL time.Duration
 	// QuickTTL replaces TTL once the store has answered quickly for a while; see
 	// holder_rule.go. It is at most TTL, and must be longer than the store needs to replace its
 	// leader, unless Suspends is set. Default 0: always TTL.
 	QuickTTL time.Duration
-	// Suspends says that the work is suspended at a term's deadline, and continues when a
-	// renewal has extended the term. So the term is given up only when no renewal was answered
+	// Suspends says that the work is suspended at a lease's deadline, and continues when a
+	// renewal has extended the lease. So the lease is given up only when no renewal was answered
 	// for a full TTL, or another candidate has the lock. Default false: the work must be dead at
 	// the deadline.
 	Suspends bool
 	// RenewEvery is the time between two renewals, each of which is a write. Default 2/15 of
 	// TTL: 400ms of 3s. A renewal is sent whether or not the last one was answered.
 	RenewEvery time.Duration
-	// StopTime is how long the work needs at most to stop. The term's context ends that much
+	// StopTime is how long the work needs at most to stop. The lease's context ends that much
 	// before the deadline. Default 500ms, or a sixth of TTL if that is less.
 	StopTime time.Duration
 	// MaxSkew is the greatest difference in speed between two machines' clocks. The default,
@@ -67,7 +67,7 @@ type Config struct {
 	// spreads several singletons over the candidates. nil: no delay.
 	Delay func(ctx context.Context, rec Record) time.Duration
 
-	// Once makes Run return ErrLost after a lost term instead of campaigning again. A term that
+	// Once makes Run return ErrLost after a lost lease instead of campaigning again. A lease that
 	// is left to expire because the end of its work was not confirmed counts as lost.
 	Once bool
 
@@ -119,7 +119,7 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	check(c.Holder != "", "holder: empty: two candidates without a name would be one")
+	check(c.Holder != "", "holder: empty: each candidate needs a unique name")
 	check(c.TTL >= time.Second, "ttl %v: at least 1s, since the store itself may need that to answer after losing its leader", c.TTL)
 	check(c.TTL <= MaxTTL, "ttl %v: at most %v, which is thirty years", c.TTL, MaxTTL)
 	check(c.RenewEvery > 0, "renew every %v: must be positive", c.RenewEvery)

@@ -24,10 +24,10 @@ const (
 // Status is what an Elector knows about itself and the lock.
 type Status struct {
 	Role     Role
-	Token    int64         // of our own term; 0: we have none
+	Token    int64         // of our own lease; 0: we have none
 	Renewed  time.Duration // Clock: when the last answered renewal was sent
 	Took     time.Duration // how long its answer took
-	Until    time.Duration // Clock: our own term's deadline
+	Until    time.Duration // Clock: our own lease's deadline
 	LoopedAt time.Duration // Clock: when the loop last made progress; it stops changing when the loop hangs
 	Loops    int           // how often it has made progress, whether or not the store answered
 	Record   Record        // as last seen
@@ -36,12 +36,12 @@ type Status struct {
 
 // Elector campaigns for a Lock, and calls lead while it holds it.
 type Elector struct {
-	cfg        Config
-	id         string
-	status     latest.Value[Status]
-	campaign   campaign // outlives a Run, because what was seen in it still counts
-	quickTerms quickTerms
-	rules      rules
+	cfg         Config
+	id          string
+	status      latest.Value[Status]
+	campaign    campaign // outlives a Run, because what was seen in it still counts
+	shortLeases shortLeases
+	rules       rules
 
 	// afterSlow is how long a silent holder's renewals get to be committed after the store was
 	// slow: two renewals. Others could take the lock earlier.
@@ -72,7 +72,7 @@ func New(cfg Config) (*Elector, error) {
 		return nil, fmt.Errorf("lease: %w", err)
 	}
 	e := &Elector{
-		cfg: cfg, id: rand.Text(), quickTerms: quickTerms{after: quickAfter, pause: quickPause},
+		cfg: cfg, id: rand.Text(), shortLeases: shortLeases{after: quickAfter, pause: quickPause},
 		rules:     rules{observe: observation.observe, decide: decide, validFrom: validFrom, validFor: validFor, announce: announce, giveUpAt: giveUpAt, stopBy: stopBy},
 		afterSlow: 2 * cfg.RenewEvery,
 	}
@@ -87,18 +87,18 @@ func (e *Elector) Config() Config { return e.cfg }
 // Status returns the current status, and a channel that is closed at the next change.
 func (e *Elector) Status() (Status, <-chan struct{}) { return e.status.Get() }
 
-// Run campaigns for the lock, and calls lead for each term that it gets. When lead's context
-// ends, lead must stop its work and return before the term's deadline. The context's cause says
+// Run campaigns for the lock, and calls lead for each lease that it gets. When lead's context
+// ends, lead must stop its work and return before the lease's deadline. The context's cause says
 // why: ErrStopped (there is no hurry, because renewals go on), ErrLost (there is no time to
 // lose), or a *Yield (somebody ordered a pause or a move). With Config.Suspends the work must
 // be suspended at the deadline, and lead has more time to return.
 //
 // What lead returns decides what happens next. After nil, Run releases the lock and returns
 // nil. After a *Yield or ErrYield it releases the lock and campaigns again. After
-// ErrUnconfirmed it lets the lock expire, which counts as a lost term. After any other error it
-// releases the lock and returns that error, unless the term was lost or ended by an order.
+// ErrUnconfirmed it lets the lock expire, which counts as a lost lease. After any other error it
+// releases the lock and returns that error, unless the lease was lost or ended by an order.
 //
-// Run returns nil if ctx ended and lead had no error of its own, ErrLost after a lost term if
+// Run returns nil if ctx ended and lead had no error of its own, ErrLost after a lost lease if
 // Config.Once is set, and ErrStuck as soon as lead misses the deadline. It must not be called
 // again before it has returned.
 func (e *Elector) Run(ctx context.Context, lead func(context.Context, *Term) error) error {

@@ -366,7 +366,7 @@ func TestUnconfirmedIsNotReleased(t *testing.T) {
 	})
 }
 
-// With Once, a term that is not released counts as lost, whatever ended it: Run does not
+// With Once, a lease that is not released counts as lost, whatever ended it: Run does not
 // campaign again.
 func TestUnconfirmedEndsRunWithOnce(t *testing.T) {
 	for name, lead := range map[string]func(context.Context) error{
@@ -393,7 +393,7 @@ func TestUnconfirmedEndsRunWithOnce(t *testing.T) {
 	}
 }
 
-// A term that is lost while lead is still starting its work counts as lost, even if lead
+// A lease that is lost while lead is still starting its work counts as lost, even if lead
 // returns a Yield.
 func TestLossIsNoHandOver(t *testing.T) {
 	inBubble(t, func(b *arena) {
@@ -415,7 +415,7 @@ func TestLossIsNoHandOver(t *testing.T) {
 	})
 }
 
-// If Run is called again after an unconfirmed end, it waits for the old term to expire.
+// If Run is called again after an unconfirmed end, it waits for the old lease to expire.
 func TestUnconfirmedIsWaitedForByTheNextRun(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		e := b.elector("m1", nil)
@@ -445,7 +445,7 @@ func TestWait(t *testing.T) {
 		wait    time.Duration
 		prepare func(*arena)
 		lock    lease.Lock
-		want    string // in the error; empty: the term begins
+		want    string // in the error; empty: the lease begins
 		after   time.Duration
 	}{
 		"free, no wait":             {0, nil, nil, "", 0},
@@ -687,7 +687,7 @@ func TestStandingCost(t *testing.T) {
 	})
 }
 
-// The record says why the last term ended, and who should take over.
+// The record says why the last lease ended, and who should take over.
 func TestWhatATermLeavesBehind(t *testing.T) {
 	wait := func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil }
 	for name, c := range map[string]struct {

@@ -3,16 +3,16 @@ package lease
 import "errors"
 
 var (
-	// ErrLost is the cause of a term's context if the term was not renewed in time, or the store
+	// ErrLost is the cause of a lease's context if the lease was not renewed in time, or the store
 	// says that it has ended. Run returns it if Config.Once is set.
 	ErrLost = errors.New("the lease is lost")
-	// ErrStuck is returned by Run when lead has not returned by the term's deadline. The caller
+	// ErrStuck is returned by Run when lead has not returned by the lease's deadline. The caller
 	// must end the process, because the work may still be running.
-	ErrStuck = errors.New("the work did not stop by the term's deadline")
+	ErrStuck = errors.New("the work did not stop by the lease's deadline")
 	// ErrYield is returned by lead when it has stopped its work and another candidate should
 	// take over. Run releases the lock and leaves it to others for a while: see
 	// Config.YieldFor. Wrap it in a *Yield to name the candidate.
-	ErrYield = errors.New("the term is handed over")
+	ErrYield = errors.New("the lease is handed over")
 	// ErrUnconfirmed is returned by lead when it cannot tell whether its work has stopped. Run
 	// then does not release the lock, so the others wait until it expires.
 	ErrUnconfirmed = errors.New("the work's stop is not confirmed")
@@ -25,7 +25,7 @@ var (
 	// ErrNotTaken is wrapped by Run's error when the lock could not be taken within
 	// Config.Wait. No work was started.
 	ErrNotTaken = errors.New("the lock was not taken in time")
-	// ErrStopped is the cause of a term's context when Run's own context ended.
+	// ErrStopped is the cause of a lease's context when Run's own context ended.
 	ErrStopped = errors.New("the elector was stopped")
 )
 
@@ -42,7 +42,7 @@ func (y *Yield) Error() string {
 	return "hand over to " + y.To + ": " + y.Reason
 }
 
-// paused ends a term because of a pause. Nobody is to take over.
+// paused ends a lease because of a pause. Nobody is to take over.
 var paused = &Yield{Reason: "paused"}
 
 // Is makes errors.Is(y, ErrYield) true.

@@ -2,9 +2,11 @@ package lease
 
 import "time"
 
-// QuickAfter makes every term of e a quick one once the store has answered quickly for that long;
+// QuickAfter makes every lease of e a short one once the store has answered quickly for that long;
 // with 0 from its beginning, however slow the store is.
-func (e *Elector) QuickAfter(after time.Duration) { e.quickTerms.after, e.quickTerms.pause = after, 0 }
+func (e *Elector) QuickAfter(after time.Duration) {
+	e.shortLeases.after, e.shortLeases.pause = after, 0
+}
 
 // TakeAtOnce makes e take the lock from a silent holder as early as it may, even if the store was
 // slow.

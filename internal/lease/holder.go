@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// holder is the part of an Elector that holds the lock, for one term. Only the goroutine of
+// holder is the part of an Elector that holds the lock, for one lease. Only the goroutine of
 // hold uses its fields.
 type holder struct {
 	e       *Elector
 	log     *slog.Logger
 	held    Held
 	term    *Term
-	began   time.Duration // the moment from which the term is valid
+	began   time.Duration // the moment from which the lease is valid
 	renewed time.Duration // the validFrom of the latest answered renewal
 	waiting int           // renewals without an answer
 	answers chan answer
@@ -25,9 +25,9 @@ type holder struct {
 	stopCause error                   // the cause with which lead's context ended; nil: it has not
 	stoppedAt time.Duration           // when it ended
 	thawedAt  time.Duration           // when a timer last fired so late that this process must have been frozen
-	quick     bool                    // renewals extend the term by QuickTTL only
+	quick     bool                    // renewals extend the lease by QuickTTL only
 	lastQuick time.Duration           // when the last renewal was sent that announced QuickTTL
-	lost      bool                    // the store says that the term is no longer ours
+	lost      bool                    // the store says that the lease is no longer ours
 	ranOut    bool                    // no renewal was answered in time
 }
 
@@ -35,11 +35,11 @@ type holder struct {
 type answer struct {
 	sent, took time.Duration
 	validFrom  time.Duration // see rules.validFrom
-	quick      bool          // the term was a quick one when it was sent
+	quick      bool          // the lease was a short one when it was sent
 	err        error
 }
 
-// hold runs lead for one term, which is valid from since on. It renews the term until lead has
+// hold runs lead for one lease, which is valid from since on. It renews the lease until lead has
 // returned, and then releases the lock. It returns ErrStuck if lead misses the deadline.
 func (e *Elector) hold(ctx context.Context, held Held, since time.Duration, lead func(context.Context, *Term) error) error {
 	clock := e.cfg.Clock
@@ -52,7 +52,7 @@ func (e *Elector) hold(ctx context.Context, held Held, since time.Duration, lead
 	e.status.Update(func(s *Status) {
 		s.Role, s.Token, s.Renewed, s.Took, s.Until = Holding, held.Token(), since, clock.Now()-since, since+e.cfg.TTL
 	})
-	h.log.Info("the term begins", "took", clock.Now()-since)
+	h.log.Info("the lease begins", "took", clock.Now()-since)
 
 	// lead's context must not end together with ctx, because its cause would be wrong then.
 	leadCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -71,7 +71,7 @@ func (e *Elector) hold(ctx context.Context, held Held, since time.Duration, lead
 	return h.end(ctx, err)
 }
 
-// renewUntil renews the term until done delivers lead's error, and ends lead's context when
+// renewUntil renews the lease until done delivers lead's error, and ends lead's context when
 // lead must stop. stuck means that the deadline passed before lead returned.
 func (h *holder) renewUntil(ctx, background context.Context, done <-chan error) (stuck bool, err error) {
 	clock, cfg := h.e.cfg.Clock, h.e.cfg
@@ -106,7 +106,7 @@ func (h *holder) renewUntil(ctx, background context.Context, done <-chan error) 
 		if now >= h.stopBy() && !h.ranOut {
 			h.ranOut = true
 			if !cfg.Suspends && h.shortened() {
-				h.e.quickTerms.forbid(now)
+				h.e.shortLeases.forbid(now)
 			}
 			h.stop(fmt.Errorf("%w: no renewal in time", ErrLost))
 		}
@@ -135,13 +135,13 @@ func (h *holder) wake(next time.Duration) time.Duration {
 	}
 }
 
-// giveUpAt is when the term is given up if no further renewal is answered.
+// giveUpAt is when the lease is given up if no further renewal is answered.
 func (h *holder) giveUpAt() time.Duration {
 	deadline, _ := h.term.Deadline()
 	return h.e.rules.giveUpAt(h.e.cfg, deadline, h.renewed)
 }
 
-// shortened reports whether the term would be valid for longer if it were not a quick one.
+// shortened reports whether the lease would be valid for longer if it were not a short one.
 func (h *holder) shortened() bool {
 	deadline, _ := h.term.Deadline()
 	return deadline < h.renewed+h.e.cfg.TTL
@@ -150,7 +150,7 @@ func (h *holder) shortened() bool {
 // stopBy is when lead is told to stop if no further renewal is answered.
 func (h *holder) stopBy() time.Duration { return h.e.rules.stopBy(h.e.cfg, h.giveUpAt()) }
 
-// stuckAt is the moment by which lead must have returned: when the term is given up, but never
+// stuckAt is the moment by which lead must have returned: when the lease is given up, but never
 // less than half of StopTime after it was told to stop. If this process was itself frozen
 // beyond that moment, the dead man's switch has killed the work already, and lead gets a whole
 // TTL to notice.
@@ -171,8 +171,8 @@ func (h *holder) renew(ctx context.Context) {
 	wasQuick := h.quick
 	if h.quick && h.waiting > 0 {
 		h.quick = false
-		h.e.quickTerms.slowAt = sent
-		h.log.Debug("the store is slow: the term gets the full TTL", "ttl", cfg.TTL)
+		h.e.shortLeases.slowAt = sent
+		h.log.Debug("the store is slow: the lease gets the full TTL", "ttl", cfg.TTL)
 	}
 	deadline, _ := h.term.Deadline()
 	ttl := rules.announce(cfg, h.quick, deadline-sent)
@@ -195,23 +195,23 @@ func (h *holder) renew(ctx context.Context) {
 
 // answered handles the outcome of a renewal.
 func (h *holder) answered(a answer) {
-	cfg, quickTerms := h.e.cfg, &h.e.quickTerms
+	cfg, shortLeases := h.e.cfg, &h.e.shortLeases
 	h.waiting--
-	quickTerms.answered(a.took, cfg.Clock.Now(), cfg, a.quick)
+	shortLeases.answered(a.took, cfg.Clock.Now(), cfg, a.quick)
 	restored := errors.Is(a.err, ErrRestored)
 	switch {
 	case h.lost:
 	case restored && !h.term.Valid(): // others may have taken the lock, and the store forgotten that
 		h.lose(fmt.Errorf("%w: %w", ErrLost, a.err))
 	case a.err == nil || restored:
-		if cfg.QuickTTL > 0 && !h.quick && quickTerms.allowed(h.began, a.sent) {
+		if cfg.QuickTTL > 0 && !h.quick && shortLeases.allowed(h.began, a.sent) {
 			h.quick = true
-			h.log.Debug("the store answers quickly: the term gets the quick TTL", "ttl", cfg.QuickTTL)
+			h.log.Debug("the store answers quickly: the lease gets the quick TTL", "ttl", cfg.QuickTTL)
 		}
 		h.renewed = max(h.renewed, a.validFrom)
 		until, _ := h.term.Deadline()
 		until = max(until, a.validFrom+h.e.rules.validFor(cfg, h.quick, a.sent, h.lastQuick))
-		// First the status: suspended work may continue as soon as the term is extended, and its
+		// First the status: suspended work may continue as soon as the lease is extended, and its
 		// supervisor must know the new deadline by then.
 		h.e.status.Update(func(s *Status) {
 			if a.sent > s.Renewed {
@@ -227,12 +227,12 @@ func (h *holder) answered(a answer) {
 	}
 }
 
-// lose ends the term because the store says that it is no longer ours.
+// lose ends the lease because the store says that it is no longer ours.
 func (h *holder) lose(err error) {
 	if !h.lost {
 		h.lost = true
 		if h.shortened() && !h.term.Valid() {
-			h.e.quickTerms.forbid(h.e.cfg.Clock.Now())
+			h.e.shortLeases.forbid(h.e.cfg.Clock.Now())
 		}
 		h.stop(err)
 	}
@@ -243,7 +243,7 @@ func (h *holder) lose(err error) {
 func (h *holder) stop(cause error) {
 	lost := errors.Is(cause, ErrLost)
 	if h.stopCause == nil {
-		h.log.Info("the term ends", "reason", cause.Error())
+		h.log.Info("the lease ends", "reason", cause.Error())
 		h.e.status.Update(func(s *Status) { s.Role = Stopping })
 	}
 	if h.stopCause == nil || lost {
@@ -279,7 +279,7 @@ func (h *holder) watch(ctx context.Context) <-chan Record {
 	return out
 }
 
-// observe checks whether the term is still ours, and obeys orders.
+// observe checks whether the lease is still ours, and obeys orders.
 func (h *holder) observe(rec Record) {
 	h.e.status.Update(func(s *Status) { s.Record = rec })
 	switch {
@@ -292,7 +292,7 @@ func (h *holder) observe(rec Record) {
 	}
 }
 
-// end releases the lock, unless the end of the work is not confirmed, and returns how the term
+// end releases the lock, unless the end of the work is not confirmed, and returns how the lease
 // ended.
 func (h *holder) end(ctx context.Context, err error) error {
 	outcome := err
@@ -301,7 +301,7 @@ func (h *holder) end(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, ErrUnconfirmed):
 		h.log.Warn("the lock is kept until it expires", "err", err)
-		// A term that is not released counts as lost.
+		// A lease that is not released counts as lost.
 		return fmt.Errorf("%w: %w", ErrLost, err)
 	case errors.Is(h.stopCause, ErrLost): // whatever lead returned: there is nothing left to hand over
 		outcome = h.stopCause
@@ -322,8 +322,8 @@ func (h *holder) end(ctx context.Context, err error) error {
 	return h.release(ctx, rel, outcome)
 }
 
-// release releases the lock and returns outcome. If the store does not answer, the term expires
-// by itself, so that is no error.
+// release releases the lock and returns outcome. If the store does not answer, the lease expires
+// on its own, so that is no error.
 func (h *holder) release(ctx context.Context, rel Release, outcome error) error {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.e.cfg.CallTimeout)
 	defer cancel()
@@ -334,8 +334,8 @@ func (h *holder) release(ctx context.Context, rel Release, outcome error) error 
 	}
 	h.e.id = rand.Text() // if a restored backup brings our claim back, we must wait until it expires
 	log := h.log.With("reason", rel.Reason, "next", rel.Next, "took", h.e.cfg.Clock.Now()-start)
-	if errors.Is(h.stopCause, ErrLost) { // Release succeeds even if the term was no longer ours
-		log.Info("the lock is given back, unless another one has it already")
+	if errors.Is(h.stopCause, ErrLost) { // Release succeeds even if the lease was no longer ours
+		log.Info("the lock is released, unless another candidate holds it already")
 	} else {
 		log.Info("the lock is released")
 	}

@@ -2,44 +2,44 @@ package lease
 
 import "time"
 
-// The holder's rules: how long a term is valid, what the others are told about that, and
+// The holder's rules: how long a lease is valid, what the others are told about that, and
 // when the work must stop.
 //
-// A term begins with the full TTL. Once the store has answered quickly for a while, the
-// term becomes a quick one: each renewal extends it by QuickTTL only, so that the others
+// A lease begins with the full TTL. Once the store has answered quickly for a while, the
+// lease becomes a short one: each renewal extends it by QuickTTL only, so that the others
 // wait for less time when the holder is gone. QuickTTL is not announced before every earlier
-// renewal has at most that much left. When the store keeps a renewal waiting, the term gets
+// renewal has at most that much left. When the store keeps a renewal waiting, the lease gets
 // the full TTL again. That is safe because a renewal that announces QuickTTL cannot replace a
 // newer one (Held.Renewal): once a renewal for the full TTL is answered, none that announces
 // less can follow it, unless it was made later.
 
 const (
-	// A term becomes a quick one when the store has answered every renewal within a tenth of
+	// A lease becomes a short one when the store has answered every renewal within a tenth of
 	// QuickTTL for as long as quickAfter. On a busy machine or a slow disk that never happens.
 	quickAfter = 10 * time.Second
-	// quickPause is how long no term becomes a quick one after a quick term was lost, or
+	// quickPause is how long no lease becomes a short one after a short lease was lost, or
 	// nearly lost. It is more than a day because disks are often slow at the same hour
 	// each night.
 	quickPause = 25 * time.Hour
 )
 
-// quickTerms decides when a term may become a quick one, from the speed of the store's
-// answers in all terms of an Elector.
-type quickTerms struct {
+// shortLeases decides when a lease may become a short one, from the speed of the store's
+// answers in all leases of an Elector.
+type shortLeases struct {
 	after, pause time.Duration // quickAfter and quickPause, except in tests of the model
 	slowAt       time.Duration // when the last slow answer came
-	paused       bool          // a quick term was lost, or nearly
+	paused       bool          // a short lease was lost, or nearly
 	pausedAt     time.Duration // when that last happened
 }
 
-// allowed reports whether a term may be a quick one from now on. began is when the term began.
-func (q *quickTerms) allowed(began, now time.Duration) bool {
+// allowed reports whether a lease may be a short one from now on. began is when the lease began.
+func (q *shortLeases) allowed(began, now time.Duration) bool {
 	return now-max(began, q.slowAt) >= q.after && (!q.paused || now-q.pausedAt >= q.pause)
 }
 
-// answered records how long the answer took that has just arrived. quick says whether the term was
-// a quick one when the renewal was sent.
-func (q *quickTerms) answered(took, now time.Duration, cfg Config, quick bool) {
+// answered records how long the answer took that has just arrived. quick says whether the lease was
+// a short one when the renewal was sent.
+func (q *shortLeases) answered(took, now time.Duration, cfg Config, quick bool) {
 	if took > cfg.QuickTTL/10 {
 		q.slowAt = now
 	}
@@ -48,14 +48,14 @@ func (q *quickTerms) answered(took, now time.Duration, cfg Config, quick bool) {
 	}
 }
 
-// forbid records that a quick term was lost now, or nearly.
-func (q *quickTerms) forbid(now time.Duration) { q.paused, q.pausedAt = true, now }
+// forbid records that a short lease was lost now, or nearly.
+func (q *shortLeases) forbid(now time.Duration) { q.paused, q.pausedAt = true, now }
 
-// validFrom returns the time from which a take or a renewal makes the term valid. That is when it
+// validFrom returns the time from which a take or a renewal makes the lease valid. That is when it
 // was sent, because the others may see it before its answer arrives.
 func validFrom(sent, _ time.Duration) time.Duration { return sent }
 
-// validFor is how long the term is valid from then on. quick is whether it is a quick one now.
+// validFor is how long the lease is valid from then on. quick is whether it is a short one now.
 // sent is when the renewal was sent, and lastQuick when the last one was that announced
 // QuickTTL: the others may have seen that one later, so this one counts for no more.
 func validFor(cfg Config, quick bool, sent, lastQuick time.Duration) time.Duration {
@@ -65,8 +65,8 @@ func validFor(cfg Config, quick bool, sent, lastQuick time.Duration) time.Durati
 	return cfg.TTL
 }
 
-// announce returns for how long a renewal tells the others that the term is valid; 0 means the
-// claim's TTL. left is the time until the term's deadline.
+// announce returns for how long a renewal tells the others that the lease is valid; 0 means the
+// claim's TTL. left is the time until the lease's deadline.
 func announce(cfg Config, quick bool, left time.Duration) time.Duration {
 	if quick && left <= cfg.QuickTTL {
 		return cfg.QuickTTL
@@ -74,7 +74,7 @@ func announce(cfg Config, quick bool, left time.Duration) time.Duration {
 	return 0
 }
 
-// giveUpAt is when a term is given up if no further renewal is answered: at its deadline. If
+// giveUpAt is when a lease is given up if no further renewal is answered: at its deadline. If
 // the work is suspended then, it is a full TTL after validFrom, that of the latest answered
 // renewal.
 func giveUpAt(cfg Config, deadline, validFrom time.Duration) time.Duration {

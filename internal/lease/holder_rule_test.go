@@ -123,7 +123,7 @@ func (h hangingHeld) Renewal(validFor time.Duration) func(context.Context) error
 	}
 }
 
-// If the store hangs for longer than a quick term is valid, the term is lost, unless the work
+// If the store hangs for longer than a short lease is valid, the lease is lost, unless the work
 // can be suspended: then its holder keeps it.
 func TestSuspendedWorkKeepsItsTerm(t *testing.T) {
 	for i := range 32 { // the store hangs from different moments between two renewals on
@@ -150,7 +150,7 @@ func TestSuspendedWorkKeepsItsTerm(t *testing.T) {
 	}
 }
 
-// A quick term that was lost because the store hung is the last quick one for a day.
+// A short lease that was lost because the store hung is the last quick one for a day.
 func TestALostQuickTermIsTheLast(t *testing.T) {
 	for i := range 16 { // the store hangs from different moments between two renewals on
 		inBubble(t, func(b *arena) {
@@ -166,7 +166,7 @@ func TestALostQuickTermIsTheLast(t *testing.T) {
 	}
 }
 
-// If the store becomes slow and stays so, the term gets the full TTL back, and is kept.
+// If the store becomes slow and stays so, the lease gets the full TTL back, and is kept.
 func TestASlowStoreGivesTheFullTTLBack(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		lock := late(&b.mem, 0)
@@ -220,7 +220,7 @@ func (h strayHeld) Renewal(validFor time.Duration) func(context.Context) error {
 	}
 }
 
-// A renewal that announces the quick TTL may arrive after the term has its full TTL again. Then it
+// A renewal that announces the quick TTL may arrive after the lease has its full TTL again. Then it
 // must have no effect, because the others would take the lock too early. The test notices a lock
 // that breaks this rule, or that decides only when it is sent what a renewal may replace.
 func TestALateQuickRenewalHasNoEffect(t *testing.T) {
@@ -272,7 +272,7 @@ func TestALateQuickRenewalHasNoEffect(t *testing.T) {
 // The others wait for a silent holder for as long as its last renewal announced.
 func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 	for name, c := range map[string]struct {
-		held, late time.Duration // how long the term has lasted, and the delay of answers
+		held, late time.Duration // how long the lease has lasted, and the delay of answers
 		want       time.Duration
 	}{
 		"a quick store":                  {held: 2 * time.Minute, late: 100 * time.Millisecond, want: quick},
@@ -311,8 +311,8 @@ func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 	}
 }
 
-// After a slow answer in a quick term, the same elector's next terms keep the full TTL for a
-// day. A slow answer in a normal term only makes that term wait before it becomes a quick one.
+// After a slow answer in a short lease, the same elector's next leases keep the full TTL for a
+// day. A slow answer in a normal lease only makes that lease wait before it becomes a short one.
 func TestASlowAnswerIsRemembered(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		lock := late(&b.mem, 600*time.Millisecond)

@@ -45,7 +45,7 @@ func (l *editedLock) Watch(ctx context.Context, after lease.Record) <-chan lease
 	return out
 }
 
-// A record that is not of this very term ends it, even while renewals succeed. The term is not
+// A record that is not of this very lease ends it, even while renewals succeed. The lease is not
 // renewed after that, because the others would wait for it.
 func TestTheRecordOfAnotherTermIsALoss(t *testing.T) {
 	for name, edit := range map[string]func(*lease.Record){

@@ -22,16 +22,20 @@ type Lock interface {
 
 // Held is a lock that this candidate has taken.
 type Held interface {
-	// Token is the term's fencing token: greater than every earlier term's.
+	// Token is the lease's fencing token: greater than every earlier lease's.
 	Token() int64
-	// Renewal returns a function that writes the next heartbeat, and for how long the term is
-	// valid from then on; 0 means the claim's TTL. The function returns ErrLost if the term has
-	// ended. With another validFor than 0 it must not replace a heartbeat that was not yet known
-	// when Renewal was called, however late it runs or arrives: then it returns ErrChanged. If
-	// the store has lost data since the lock was taken, it returns ErrRestored instead of nil.
-	// After any other error the heartbeat may or may not have been written.
+	// Renewal returns a function that writes the next heartbeat. The heartbeat announces that the
+	// lease is valid for validFor; 0 means the claim's TTL. send returns:
+	//
+	//   - nil if the heartbeat was written;
+	//   - ErrLost if the lease has ended;
+	//   - ErrChanged, and writes nothing, if validFor is not 0 and the store has a heartbeat that was
+	//     not yet known when Renewal was called. This must hold however late send runs or its request
+	//     arrives: otherwise a stale short renewal could cut a longer one that the holder relies on;
+	//   - ErrRestored, instead of nil, if the store has lost data since the lock was taken;
+	//   - any other error if it is unknown whether the heartbeat was written.
 	Renewal(validFor time.Duration) (send func(context.Context) error)
-	// Release ends the term. The work must have stopped. It returns nil even if the term was no
+	// Release ends the lease. The work must have stopped. It returns nil even if the lease was no
 	// longer ours.
 	Release(ctx context.Context, r Release) error
 }
@@ -42,13 +46,13 @@ type Claim struct {
 	Holder   string        // the candidate's name
 	Address  string        // where the candidate is, for people
 	Priority int           // the candidate's priority
-	TTL      time.Duration // how long the term is valid without a renewal
+	TTL      time.Duration // how long the lease is valid without a renewal
 	// LockDelay is how much longer than the TTL others wait if the end of the work was not
 	// confirmed: how long it may go on when nothing controls it any more.
 	LockDelay time.Duration
 }
 
-// Release is what a holder writes when it ends its term.
+// Release is what a holder writes when it ends its lease.
 type Release struct {
 	Next   string // the candidate that should take first; empty: any
 	Reason string
@@ -57,7 +61,7 @@ type Release struct {
 // Record is the state of the lock at one revision of the store.
 type Record struct {
 	Rev   int64 // the store's revision; it only grows, except by a restore
-	Token int64 // of the current term, or of the last one if Ended; 0: never taken, or the record was deleted
+	Token int64 // of the current lease, or of the last one if Ended; 0: never taken, or the record was deleted
 	Beat  int64 // changes with every renewal
 	Order int64 // changes with every order
 
@@ -67,10 +71,10 @@ type Record struct {
 	Epoch uint64 // the term of the store's own leader; it only grows, except by a restore
 	Nonce string // unique to the latest take or renewal, even across restores
 
-	ValidFor time.Duration // how long the term is valid after Beat, if that is less than the claim's TTL; else 0
+	ValidFor time.Duration // how long the lease is valid after Beat, if that is less than the claim's TTL; else 0
 
 	Ended   bool // the holder released the lock
-	Claim        // of the current or last term
+	Claim        // of the current or last lease
 	Release      // valid when Ended
 
 	Paused bool   // an order: nobody may hold the lock

@@ -294,13 +294,13 @@ func (p *party) lead(ctx context.Context, term *lease.Term) error {
 		}
 	}
 	if d, _ := term.Deadline(); p.w.fence && p.own() >= d {
-		return nil // the guard refuses to start it
+		return nil // the supervisor refuses to start it
 	}
 	p.w.judge.begin(p, term.Token())
 	returned := make(chan struct{})
 	defer close(returned)
 	if p.w.fence {
-		go p.guard(term, returned, end, suspend)
+		go p.supervisor(term, returned, end, suspend)
 	}
 	var life <-chan time.Time
 	if p.intn(4) == 0 {
@@ -347,9 +347,9 @@ func (p *party) lead(ctx context.Context, term *lease.Term) error {
 	return nil
 }
 
-// guard is the dead man's switch. It keeps running while the elector is frozen. At the deadline
-// it kills the work or, with Config.Suspends, suspends it until the term is extended.
-func (p *party) guard(term *lease.Term, returned <-chan struct{}, end func(string), suspend func(bool)) {
+// supervisor is the dead man's switch. It keeps running while the elector is frozen. At the deadline
+// it kills the work or, with Config.Suspends, suspends it until the lease is extended.
+func (p *party) supervisor(term *lease.Term, returned <-chan struct{}, end func(string), suspend func(bool)) {
 	suspended := false
 	for {
 		d, changed := term.Deadline()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A term may become a quick one 10 s after it began and after the last slow answer, but not
-// within 25 hours after a quick term was nearly lost.
+// A lease may become a short one 10 s after it began and after the last slow answer, but not
+// within 25 hours after a short lease was nearly lost.
 func TestQuickTermsAreAllowed(t *testing.T) {
 	const ms, at = time.Millisecond, 10 * time.Minute // when the answer arrives
 	for name, c := range map[string]struct {
@@ -20,7 +20,7 @@ func TestQuickTermsAreAllowed(t *testing.T) {
 		"a slow answer in a quick term":       {took: 600 * ms, quick: true, want: at + 10*time.Second},
 		"a quick term that was nearly lost":   {took: 601 * ms, quick: true, want: at + 25*time.Hour},
 	} {
-		q := quickTerms{after: quickAfter, pause: quickPause}
+		q := shortLeases{after: quickAfter, pause: quickPause}
 		q.answered(c.took, at, Config{QuickTTL: 1500 * ms}.withDefaults(), c.quick)
 		if q.allowed(c.began, c.want-1) || !q.allowed(c.began, c.want) {
 			t.Errorf("%s: not allowed from %v on", name, c.want)
@@ -28,7 +28,7 @@ func TestQuickTermsAreAllowed(t *testing.T) {
 	}
 }
 
-// An answered renewal extends the term by no more than the latest announcement that the others may
+// An answered renewal extends the lease by no more than the latest announcement that the others may
 // have seen after it.
 func TestValidFor(t *testing.T) {
 	cfg := Config{TTL: 3 * time.Second, QuickTTL: 1300 * time.Millisecond}
@@ -70,7 +70,7 @@ func TestForgets(t *testing.T) {
 	}
 }
 
-// A renewal that arrives after a later one does not shorten the term.
+// A renewal that arrives after a later one does not shorten the lease.
 func TestTheDeadlineNeverMovesBack(t *testing.T) {
 	term := newTerm(1, Boottime{}, 10*time.Second)
 	term.extend(12 * time.Second)
@@ -80,7 +80,7 @@ func TestTheDeadlineNeverMovesBack(t *testing.T) {
 	}
 }
 
-// An answer that arrives after the term was lost does not extend it: suspended work would
+// An answer that arrives after the lease was lost does not extend it: suspended work would
 // continue.
 func TestALostTermIsNotExtended(t *testing.T) {
 	for _, lost := range []bool{false, true} {

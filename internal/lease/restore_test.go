@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/leasetest"
 )
 
-// A backup is restored that contains the current holder's term, or only an earlier one. Its
+// A backup is restored that contains the current holder's lease, or only an earlier one. Its
 // revisions are used again, or raised as a good restore does. In each case somebody works soon,
 // never two at once, and orders are obeyed afterwards.
 func TestRestoredStore(t *testing.T) {
@@ -60,8 +60,8 @@ func TestRestoredStore(t *testing.T) {
 	}
 }
 
-// A restored backup brings back the claim of m1's last term, or the state before it, while m2
-// works. m1 ended that term itself, but must not take the lock before m2 has stopped.
+// A restored backup brings back the claim of m1's last lease, or the state before it, while m2
+// works. m1 ended that lease itself, but must not take the lock before m2 has stopped.
 func TestRestoredAfterOnesOwnTerm(t *testing.T) {
 	for name, before := range map[string]bool{"the claim": false, "the state before it": true} {
 		t.Run(name, func(t *testing.T) {
@@ -108,8 +108,8 @@ func (l *unreadableWhileHeld) Read(ctx context.Context) (lease.Record, error) {
 	return l.Lock.Read(ctx)
 }
 
-// A restored backup contains a quick term of m1, while m2 works with the full TTL and does not
-// reach the store. m1 notices the restore because its last term had seen later revisions, so it
+// A restored backup contains a short lease of m1, while m2 works with the full TTL and does not
+// reach the store. m1 notices the restore because its last lease had seen later revisions, so it
 // waits for the full TTL.
 func TestRestoredQuickTerm(t *testing.T) {
 	inBubble(t, func(b *arena) {
@@ -134,7 +134,7 @@ func TestRestoredQuickTerm(t *testing.T) {
 }
 
 // A restore without raised revisions is logged, because whoever checks tokens refuses the new
-// terms.
+// leases.
 func TestTokensThatWentBackAreLogged(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		var out strings.Builder
@@ -210,7 +210,7 @@ func (h islandHeld) Renewal(validFor time.Duration) func(context.Context) error 
 }
 
 // m1 is cut off, its work suspended, and m2 takes over. Then a backup is restored that contains
-// m1's term, but not m2's. m1's next renewal succeeds, and must not continue its work. The test
+// m1's lease, but not m2's. m1's next renewal succeeds, and must not continue its work. The test
 // notices each mistake.
 func TestSuspendedWorkDoesNotContinueAfterARestore(t *testing.T) {
 	const believes, unrecognized = "the holder believes the restored store", "the restored store looks like the old one"

@@ -58,7 +58,7 @@ func (x experiment) run(t *testing.T) (faults []string, story string) {
 		w.away = windows(rng, rng.IntN(3), 5*time.Second)
 		w.cfg = lease.Config{MaxSkew: 0.02, TTL: lease.DefaultTTL, StopTime: lease.DefaultStopTime}
 		alwaysQuick := x.seed/4%2 == 1
-		if alwaysQuick { // quick terms, however slow the store is
+		if alwaysQuick { // short leases, however slow the store is
 			w.cfg.QuickTTL = quick
 		}
 		suspends := x.fence && x.seed/8%2 == 1
@@ -79,7 +79,7 @@ func (x experiment) run(t *testing.T) (faults []string, story string) {
 			parties = append(parties, p)
 			cfg := w.cfg
 			cfg.Lock, cfg.Holder, cfg.Clock = link{p}, p.name, p
-			if rng.IntN(4) == 0 { // during an upgrade, some do not have quick terms yet
+			if rng.IntN(4) == 0 { // during an upgrade, some do not have short leases yet
 				cfg.QuickTTL = 0
 			} else {
 				cfg.Suspends = suspends
@@ -143,7 +143,7 @@ func (x experiment) run(t *testing.T) (faults []string, story string) {
 	return faults, story
 }
 
-// deleteOnceSeen deletes the record. It waits until each party has seen a term: a candidate
+// deleteOnceSeen deletes the record. It waits until each party has seen a lease: a candidate
 // that never saw one cannot know that the record was deleted, which is a documented limit
 // (DESIGN.md).
 func (w *world) deleteOnceSeen(ctx context.Context, after time.Duration, parties []*party) {
@@ -155,7 +155,7 @@ func (w *world) deleteOnceSeen(ctx context.Context, after time.Duration, parties
 }
 
 // restoreOnceKnown restores the lock from a backup. If that changes the store's ID, it may
-// happen at any time; else only while each party knows the latest term: see docs/guarantees.md.
+// happen at any time; else only while each party knows the latest lease: see docs/guarantees.md.
 func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []*party) {
 	age, after := time.Duration(rng.Int64N(int64(chaos/3))), time.Duration(rng.Int64N(int64(chaos/3)))
 	raise, another := rng.Int64N(2)*1000, rng.IntN(2) == 0

@@ -59,7 +59,7 @@ func TestSickStoreIsNotHammered(t *testing.T) {
 	})
 }
 
-// Only an answered renewal extends a term. Here reads and watches always succeed, and renewals
+// Only an answered renewal extends a lease. Here reads and watches always succeed, and renewals
 // never do.
 func TestReadsDoNotExtendTheTerm(t *testing.T) {
 	inBubble(t, func(b *arena) {

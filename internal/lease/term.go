@@ -6,7 +6,7 @@ import (
 	"github.com/hactl/hactl/internal/base/latest"
 )
 
-// Term is one holder's time with the lock. lead gets it.
+// Term is a lease: one holder's time with the lock. lead gets it.
 type Term struct {
 	token    int64
 	clock    Clock
@@ -28,12 +28,12 @@ func (t *Term) Token() int64 { return t.token }
 // that is closed when a renewal has extended it. It never moves back.
 func (t *Term) Deadline() (time.Duration, <-chan struct{}) { return t.deadline.Get() }
 
-// Lost is closed when time has run out or the term is no longer ours, even if lead is already
+// Lost is closed when time has run out or the lease is no longer ours, even if lead is already
 // stopping its work for another reason: what is still running must be killed now.
 func (t *Term) Lost() <-chan struct{} { return t.lost }
 
 // Valid reports whether the deadline is still ahead. Call it right before each action that
-// depends on the term.
+// depends on the lease.
 func (t *Term) Valid() bool {
 	d, _ := t.deadline.Get()
 	return t.clock.Now() < d

@@ -101,7 +101,7 @@ func main() { println("`+name+` version", version) }
 	}
 }
 
-// leftovers returns an error if a folder of the cache with the set's name contains anything
+// leftovers returns an error if a directory of the cache with the set's name contains anything
 // incomplete.
 func leftovers(cache, name string) error {
 	found, err := filepath.Glob(filepath.Join(cache, name, "*"))

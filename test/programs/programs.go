@@ -7,7 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
-// Find returns the folder with the programs of a set, such as KWOK, and their version. It
+// Find returns the directory with the programs of a set, such as KWOK, and their version. It
 // builds them if they are not in the cache.
 func Find(ctx context.Context, of func(root string) (Set, error)) (dir, version string, err error) {
 	root, err := FindRoot(".")

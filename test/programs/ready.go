@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// ready checks the programs in the folder named by env, and reports all faults at once.
+// ready checks the programs in the directory named by env, and reports all faults at once.
 func (s *Store) ready(ctx context.Context, set Set, env string) (string, error) {
 	dir, err := filepath.Abs(s.cfg.Getenv(env))
 	if err != nil {

@@ -22,7 +22,7 @@ func Releases() []Release {
 	}
 }
 
-// Programs returns the folder with the release's hactl and podmaster. It builds them from this
+// Programs returns the directory with the release's hactl and podmaster. It builds them from this
 // repository's history if they are not in the cache.
 func (r Release) Programs(ctx context.Context) (dir string, err error) {
 	store, err := New(Config{Progress: progress.Printer{W: os.Stderr, Name: "kubebin"}})
@@ -45,7 +45,7 @@ func (r Release) Programs(ctx context.Context) (dir string, err error) {
 	return store.Find(ctx, set)
 }
 
-// variable may name a folder with the release's programs.
+// variable may name a directory with the release's programs.
 func (r Release) variable() string { return "HACTL_" + strings.ToUpper(r.Name) + "_BIN" }
 
 // source writes the release's source to dir.

@@ -13,9 +13,9 @@ import (
 
 // Set is a group of programs that are built from one nested module, and cached together.
 type Set struct {
-	Name     string    // its folder in the cache, and part of HACTL_<NAME>_BIN
+	Name     string    // its directory in the cache, and part of HACTL_<NAME>_BIN
 	Module   string    // path of the nested module
-	Version  string    // v1.36.3: what the programs must report, and part of the folder's name
+	Version  string    // v1.36.3: what the programs must report, and part of the directory's name
 	Programs []Program // in building order
 	Tags     string    // build tags, separated by commas
 	LDFlags  string    // in addition to -s -w
@@ -127,7 +127,7 @@ func Peers(root string) (Set, error) {
 	}, nil
 }
 
-// S3 is the set with an S3 server that stores objects in a folder, for tests of backups.
+// S3 is the set with an S3 server that stores objects in a directory, for tests of backups.
 func S3(root string) (Set, error) {
 	module := filepath.Join(root, "test", "s3")
 	version, err := required(module, "github.com/versity/versitygw")
@@ -155,7 +155,7 @@ func FindRoot(dir string) (string, error) {
 		case err != nil && !errors.Is(err, os.ErrNotExist):
 			return "", err
 		case d == filepath.Dir(d):
-			return "", fmt.Errorf("%s is not inside hactl's repository: no folder above it has the go.mod of github.com/hactl/hactl", dir)
+			return "", fmt.Errorf("%s is not inside hactl's repository: no directory above it has the go.mod of github.com/hactl/hactl", dir)
 		}
 	}
 }

@@ -21,8 +21,8 @@ import (
 
 // Config says where programs are cached, and how they are built.
 type Config struct {
-	// Cache is the folder for all sets; default $HACTL_CACHE, else hactl in the user's cache
-	// folder. It is created when needed.
+	// Cache is the directory for all sets; default $HACTL_CACHE, else hactl in the user's cache
+	// directory. It is created when needed.
 	Cache string
 	// Go is the go command; default: go in PATH.
 	Go string
@@ -42,7 +42,7 @@ type Config struct {
 type Store struct{ cfg Config }
 
 // New returns the store that cfg describes. It returns an error if there is no default cache
-// folder.
+// directory.
 func New(cfg Config) (*Store, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
@@ -53,13 +53,13 @@ func New(cfg Config) (*Store, error) {
 	if cfg.Cache == "" {
 		user, err := os.UserCacheDir()
 		if err != nil {
-			return nil, exitcode.Errorf(exitcode.Usage, "find the cache folder: %w", err).WithHint("set HACTL_CACHE to a folder")
+			return nil, exitcode.Errorf(exitcode.Usage, "find the cache directory: %w", err).WithHint("set HACTL_CACHE to a directory")
 		}
 		cfg.Cache = filepath.Join(user, "hactl")
 	}
 	abs, err := filepath.Abs(cfg.Cache)
 	if err != nil {
-		return nil, fmt.Errorf("find the cache folder: %w", err)
+		return nil, fmt.Errorf("find the cache directory: %w", err)
 	}
 	cfg.Cache = abs
 	if cfg.Go == "" {
@@ -71,7 +71,7 @@ func New(cfg Config) (*Store, error) {
 	return &Store{cfg: cfg}, nil
 }
 
-// Find returns the folder with set's programs, and creates them if necessary:
+// Find returns the directory with set's programs, and creates them if necessary:
 //
 //   - HACTL_<SET>_BIN=DIR (HACTL_KUBE_BIN, …): the ones in DIR, after checking
 //     that all are there and say set.Version;
@@ -92,7 +92,7 @@ func (s *Store) Find(ctx context.Context, set Set) (string, error) {
 		return dir, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return "", fmt.Errorf("make the cache folder: %w", err)
+		return "", fmt.Errorf("make the cache directory: %w", err)
 	}
 	unlock, err := s.lock(ctx, set.Name+" "+set.Version)
 	if err != nil {
@@ -108,14 +108,14 @@ func (s *Store) Find(ctx context.Context, set Set) (string, error) {
 	return dir, s.install(ctx, set, dir, fill)
 }
 
-// Where returns the folder in which Find stores set's programs, whether or not it exists. Its
+// Where returns the directory in which Find stores set's programs, whether or not it exists. Its
 // last element can be used as the key of a CI cache.
 func (s *Store) Where(ctx context.Context, set Set) (string, error) {
 	dir, _, err := s.plan(ctx, set)
 	return dir, err
 }
 
-// plan returns the folder of set's programs, and the func that fills it.
+// plan returns the directory of set's programs, and the func that fills it.
 func (s *Store) plan(ctx context.Context, set Set) (dir string, fill func(ctx context.Context, set Set, dir string) error, err error) {
 	switch how := s.cfg.Getenv("KUBE"); {
 	case how == "release" && set.Released:
@@ -138,7 +138,7 @@ func (s *Store) plan(ctx context.Context, set Set) (dir string, fill func(ctx co
 	}
 }
 
-// install fills a temporary folder and renames it to dir, so that dir is always complete. The
+// install fills a temporary directory and renames it to dir, so that dir is always complete. The
 // caller holds the lock, so leftovers of a killed build can be removed.
 func (s *Store) install(ctx context.Context, set Set, dir string, fill func(context.Context, Set, string) error) error {
 	old, err := filepath.Glob(filepath.Join(s.cfg.Cache, "*", ".new-*"))
@@ -152,7 +152,7 @@ func (s *Store) install(ctx context.Context, set Set, dir string, fill func(cont
 	}
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
 	if err != nil {
-		return fmt.Errorf("make the cache folder: %w", err)
+		return fmt.Errorf("make the cache directory: %w", err)
 	}
 	defer os.RemoveAll(tmp)
 	if err := os.Chmod(tmp, 0o755); err != nil {
@@ -180,7 +180,7 @@ func (s *Store) install(ctx context.Context, set Set, dir string, fill func(cont
 	return nil
 }
 
-// manifest lists the content of a folder in the cache, so that truncated or missing files are
+// manifest lists the content of a directory in the cache, so that truncated or missing files are
 // noticed without reading 300 MB at each start.
 type manifest struct {
 	Set     string           `json:"set"`

@@ -1,4 +1,4 @@
-// Command kubebin makes sure that a set of programs exists, and prints the folder that contains
+// Command kubebin makes sure that a set of programs exists, and prints the directory that contains
 // it.
 //
 //	go run ./tools/kubebin [--link PATH] [--where] [kube|node|before|between|kwok|peers|s3]
@@ -48,8 +48,8 @@ Flags:
 func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv func(string) string) error {
 	fl := flag.NewFlagSet("kubebin", flag.ContinueOnError)
 	fl.SetOutput(io.Discard)
-	link := fl.String("link", "", "make `PATH` a symbolic link to the folder")
-	where := fl.Bool("where", false, "only print the folder, build nothing")
+	link := fl.String("link", "", "make `PATH` a symbolic link to the directory")
+	where := fl.Bool("where", false, "only print the directory, build nothing")
 	arch := fl.String("arch", "", "programs for this kind of `MACHINE`, amd64 or arm64 (default: this one's)")
 	root := fl.String("root", "", "hactl's repository (default: the one around the working directory)")
 	if err := fl.Parse(args); err != nil {

@@ -51,15 +51,15 @@ func New(cfg Config) (*Store, error) {
 	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}, nil
 }
 
-// Order says which programs Get installs, from where, and to which folder.
+// Order says which binaries Get installs, from where, and to which directory.
 type Order struct {
 	// Version is a version of Kubernetes, such as v1.36.3. Empty: that of kube-apiserver in From.
 	Version string
-	// From is a folder, an archive, or the https address of a mirror. The default is the official release.
+	// From is a directory, an archive, or the https address of a mirror. The default is the official release.
 	From string
-	// To is the folder for the programs, where they replace those of other versions.
+	// To is the directory for the binaries, where they replace those of other versions.
 	To string
-	// ByVersion puts the programs into the subdirectory of their version instead: Kept(To, version).
+	// ByVersion puts the binaries into the subdirectory of their version instead: Kept(To, version).
 	ByVersion bool
 }
 
@@ -79,7 +79,7 @@ func (o *Order) Check() error {
 	if o.Remote() {
 		if !secure(o.From) {
 			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(o.From)).
-				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a folder")
+				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a directory")
 		}
 		if strings.HasSuffix(o.From, ".tar.gz") {
 			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(o.From), officialRelease).WithHint("download it, and use --from FILE")
@@ -92,18 +92,18 @@ func (o *Order) Check() error {
 	return nil
 }
 
-// Remote reports whether the programs are downloaded.
+// Remote reports whether the binaries are downloaded.
 func (o *Order) Remote() bool { return strings.Contains(o.From, "://") }
 
-// Get installs the programs, and returns their version. It first verifies their checksums and
-// runs them. Running programs are not affected. If it returns an error, the programs in o.To are
+// Get installs the binaries, and returns their version. It first verifies their checksums and
+// runs them. Running binaries are not affected. If it returns an error, the binaries in o.To are
 // unchanged.
 func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 	if err := o.Check(); err != nil {
 		return "", err
 	}
 	if err := os.MkdirAll(o.To, 0o755); err != nil {
-		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another folder with --to")
+		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another directory with --to")
 	}
 	unlock, err := alone(o.To)
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 	}
 	tmp, err := os.MkdirTemp(o.To, ".new-")
 	if err != nil {
-		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another folder with --to")
+		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another directory with --to")
 	}
 	defer os.RemoveAll(tmp)
 	if err := s.gather(ctx, o, tmp); err != nil {
@@ -141,12 +141,12 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 	return o.Version, o.install(tmp, o.Version)
 }
 
-// install moves the verified programs of a version from tmp to their place.
+// install moves the verified binaries of a version from tmp to their place.
 func (o Order) install(tmp, version string) error {
 	to := o.To
 	if o.ByVersion {
 		if !wholeVersion.MatchString(version) {
-			return exitcode.Errorf(exitcode.Failed, "the programs report %q, which is not a version of Kubernetes", version)
+			return exitcode.Errorf(exitcode.Failed, "the binaries report %q, which is not a version of Kubernetes", version)
 		}
 		to = Kept(to, version)
 	}
@@ -165,7 +165,7 @@ func (o Order) install(tmp, version string) error {
 	return nil
 }
 
-// gather fills dir with the programs.
+// gather fills dir with the binaries.
 func (s *Store) gather(ctx context.Context, o Order, dir string) error {
 	if !o.Remote() {
 		isArchive, err := isFile(o.From)
@@ -182,17 +182,17 @@ func (s *Store) gather(ctx context.Context, o Order, dir string) error {
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("check whether %s has %s for %s/%s, or use a folder or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
+			WithHint("check whether %s has %s for %s/%s, or use a directory or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
 	case err != nil:
-		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a folder or a mirror; nothing was installed")
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a directory or a mirror; nothing was installed")
 	}
 	return nil
 }
 
-// notHere adds the usual reason why a program cannot be executed in dir.
+// notHere adds the usual reason why a binary cannot be executed in dir.
 func notHere(err error, dir string) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return exitcode.Errorf(exitcode.Failed, "%w: is the file system of %s mounted noexec?", err, dir).WithHint("use another folder with --to")
+		return exitcode.Errorf(exitcode.Failed, "%w: is the file system of %s mounted noexec?", err, dir).WithHint("use another directory with --to")
 	}
 	return err
 }
@@ -207,14 +207,14 @@ func alone(dir string) (unlock func(), err error) {
 	if err := flock.Try(f); err != nil {
 		f.Close()
 		if errors.Is(err, flock.ErrHeld) {
-			return nil, exitcode.Errorf(exitcode.Refused, "another command is putting programs into %s", dir).WithHint("run the same command again when it has ended")
+			return nil, exitcode.Errorf(exitcode.Refused, "another command is installing binaries in %s", dir).WithHint("run the same command again when it has ended")
 		}
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
 	return func() { flock.Release(f) }, nil
 }
 
-// place renames a program to its final name after syncing it to disk.
+// place renames a binary to its final name after syncing it to disk.
 func place(from, to string) error {
 	f, err := os.Open(from)
 	if err != nil {
@@ -229,11 +229,11 @@ func place(from, to string) error {
 	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
-// archivePlaces are where the programs can be in a folder: directly in it, or where an archive of
+// archivePlaces are where the binaries can be in a directory: directly in it, or where an archive of
 // Kubernetes unpacks them.
 var archivePlaces = []string{"", "kubernetes/server/bin", "server/bin"}
 
-// Unpacked returns the folder with the programs: from, or the one where an archive was unpacked
+// Unpacked returns the directory with the binaries: from, or the one where an archive was unpacked
 // in it. If there are none, it returns from.
 func Unpacked(from string) string {
 	for _, place := range archivePlaces {
@@ -245,7 +245,7 @@ func Unpacked(from string) string {
 	return from
 }
 
-// copyFrom fills dir with programs from a folder: they can be directly in it, in an unpacked
+// copyFrom fills dir with binaries from a directory: they can be directly in it, in an unpacked
 // archive, or in a mirror of Kubernetes' releases.
 func (s *Store) copyFrom(ctx context.Context, from, version, dir string) error {
 	places := slices.Clone(archivePlaces)
@@ -259,7 +259,7 @@ func (s *Store) copyFrom(ctx context.Context, from, version, dir string) error {
 		}
 	}
 	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", masterPrograms[0], from, strings.Join(places[1:], ", ")).
-		WithHint("use --from with the folder that contains Kubernetes' programs")
+		WithHint("use --from with the directory that contains Kubernetes' binaries")
 }
 
 func (s *Store) copyAll(ctx context.Context, folder, dir string) error {
@@ -276,7 +276,7 @@ func (s *Store) copyAll(ctx context.Context, folder, dir string) error {
 	return nil
 }
 
-// copyChecked copies a program. If there is a checksum beside it, it returns an error unless that
+// copyChecked copies a binary. If there is a checksum beside it, it returns an error unless that
 // matches.
 func copyChecked(from, to string) (how string, err error) {
 	in, err := os.Open(from)
@@ -317,10 +317,10 @@ func copyVerified(from string, out io.Writer, in io.Reader) (how string, err err
 			return "", err
 		}
 		if got := hexSum(h); got != want {
-			return "", fmt.Errorf("%s: its checksum is %s, but the file beside it says %s", from, got, want)
+			return "", fmt.Errorf("%s: its checksum is %s, but its checksum file says %s", from, got, want)
 		}
-		return "checksum right", nil
+		return "checksum verified", nil
 	}
 	_, err = io.Copy(out, in)
-	return "no checksum is beside it", err
+	return "no checksum file", err
 }

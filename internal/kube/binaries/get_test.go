@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// release returns the files of a release server with the programs of one version.
+// release returns the files of a release server with the binaries of one version.
 func release(version, program string) map[string]http.HandlerFunc {
 	files := map[string]http.HandlerFunc{}
 	for _, name := range masterPrograms {
@@ -24,7 +24,7 @@ func release(version, program string) map[string]http.HandlerFunc {
 	return files
 }
 
-// folder fills a folder with the programs.
+// directory fills a directory with the binaries.
 func folder(t *testing.T, dir, program string) string {
 	t.Helper()
 	for _, name := range masterPrograms {
@@ -41,7 +41,7 @@ func TestGetDownloads(t *testing.T) {
 	if err != nil || version != "v1.2.3" {
 		t.Fatalf("got %q, %v", version, err)
 	}
-	if err := out.wants("hactl: downloading Kubernetes v1.2.3 from "+srv.URL+": kube-apiserver, ", "hactl: kubectl (4 of 4): downloaded, checksum right"); err != nil {
+	if err := out.wants("hactl: downloading Kubernetes v1.2.3 from "+srv.URL+": kube-apiserver, ", "hactl: kubectl (4 of 4): downloaded, checksum verified"); err != nil {
 		t.Error(err)
 	}
 	f := Look(t.Context(), to)
@@ -51,7 +51,7 @@ func TestGetDownloads(t *testing.T) {
 	only(t, to)
 }
 
-// only expects the folder to contain nothing but the programs.
+// only expects the directory to contain nothing but the binaries.
 func only(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -73,14 +73,14 @@ func TestGetCopies(t *testing.T) {
 			t.Errorf("%s: got %q, %v", place, version, err)
 			continue
 		}
-		if err := out.wants("kube-apiserver: copied from "+dir+", no checksum is beside it", "kubectl: copied from "+dir+", checksum right"); err != nil {
+		if err := out.wants("kube-apiserver: copied from "+dir+", no checksum file", "kubectl: copied from "+dir+", checksum verified"); err != nil {
 			t.Error(err)
 		}
 		only(t, to)
 	}
 }
 
-// Whatever fails, the existing programs stay, all with the same version, and no other files are
+// Whatever fails, the existing binaries stay, all with the same version, and no other files are
 // left beside them.
 func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 	good := script("Kubernetes v1.2.3")
@@ -118,7 +118,7 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 			dir := folder(t, t.TempDir(), good)
 			write(t, filepath.Join(dir, "kubectl.sha512"), sum512("other"), 0o644)
 			return Order{From: dir}, Config{}
-		}, "the file beside it says", exitcode.Failed},
+		}, "its checksum file says", exitcode.Failed},
 		"an empty folder": {func(t *testing.T) (Order, Config) {
 			return Order{From: t.TempDir()}, Config{}
 		}, "no kube-apiserver in ", exitcode.Usage},

@@ -8,21 +8,21 @@ import (
 	"path/filepath"
 )
 
-// Folder describes Kubernetes' programs in a folder.
+// Folder describes Kubernetes' binaries in a directory.
 type Folder struct {
 	Path     string          `json:"folder"`
 	Programs []FolderProgram `json:"programs"` // those that exist
 	Missing  []string        `json:"missing"`
 }
 
-// FolderProgram is one of the programs in a Folder.
+// FolderProgram is one of the binaries in a Folder.
 type FolderProgram struct {
 	Name    string `json:"name"`
 	Version string `json:"version"` // as it reports it; empty: see problem
 	Problem string `json:"problem"`
 }
 
-// Version returns the version that all programs of a complete folder have; empty if there is
+// Version returns the version that all binaries of a complete directory have; empty if there is
 // none.
 func (f Folder) Version() string {
 	if len(f.Missing) > 0 || len(f.Programs) == 0 {
@@ -36,7 +36,7 @@ func (f Folder) Version() string {
 	return f.Programs[0].Version
 }
 
-// Look asks the programs in dir for their versions.
+// Look asks the binaries in dir for their versions.
 func Look(ctx context.Context, dir string) Folder {
 	f := Folder{Path: dir, Programs: []FolderProgram{}, Missing: []string{}}
 	for _, name := range masterPrograms {

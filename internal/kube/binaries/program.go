@@ -28,7 +28,7 @@ func Component(name string) Program {
 	return Program{name, []string{"--version"}}
 }
 
-// versionTimeout is how long a program may take to print its version. Loading 100 MB from a slow
+// versionTimeout is how long a binary may take to print its version. Loading 100 MB from a slow
 // disk takes a few seconds.
 const versionTimeout = 30 * time.Second
 
@@ -62,7 +62,7 @@ func (p Program) version(ctx context.Context, path string) (string, error) {
 	return "", fmt.Errorf("says %q, which is not a version", said)
 }
 
-// ask returns the first line of the version that the program at path prints.
+// ask returns the first line of the version that the binary at path prints.
 func (p Program) ask(ctx context.Context, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()

@@ -54,7 +54,7 @@ func (s *Store) Download(ctx context.Context, o Order, names []string) error {
 			task.Abort()
 			return fmt.Errorf("download %s %s: %w", name, o.Version, err)
 		}
-		task.Done("%s: downloaded, checksum right", what)
+		task.Done("%s: downloaded, checksum verified", what)
 	}
 	return nil
 }

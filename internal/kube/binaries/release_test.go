@@ -91,7 +91,7 @@ func TestDownload(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := out.wants("downloading Kubernetes v0.1.2 from "+srv.URL+"/base: first, second", "second (2 of 2): downloaded, checksum right"); err != nil {
+			if err := out.wants("downloading Kubernetes v0.1.2 from "+srv.URL+"/base: first, second", "second (2 of 2): downloaded, checksum verified"); err != nil {
 				t.Error(err)
 			}
 			if data, err := os.ReadFile(filepath.Join(dir, "second")); err != nil || string(data) != program {

@@ -22,7 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// Names returns the names of a master's programs.
+// Names returns the names of a master's binaries.
 func Names() []string { return slices.Clone(masterPrograms) }
 
 const (

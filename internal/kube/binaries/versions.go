@@ -15,15 +15,15 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
-// A folder of programs can store complete sets of them by version, and link to one of them:
+// A directory of binaries can store complete sets of them by version, and link to one of them:
 //
 //	kube/kube-apiserver ──▶ kube/v1.36.3/kube-apiserver
 //	kube/v1.36.1/…
 
-// Kept returns where dir stores the programs of a version.
+// Kept returns where dir stores the binaries of a version.
 func Kept(dir, version string) string { return filepath.Join(dir, version) }
 
-// Sums returns the SHA-256 of a master's programs in dir, by name.
+// Sums returns the SHA-256 of a master's binaries in dir, by name.
 func Sums(dir string) (map[string]string, error) {
 	sums := map[string]string{}
 	for _, name := range masterPrograms {
@@ -41,7 +41,7 @@ func Sums(dir string) (map[string]string, error) {
 	return sums, nil
 }
 
-// Use links the named programs in dir to those of a stored version. Running programs continue,
+// Use links the named binaries in dir to those of a stored version. Running binaries continue,
 // and change at their next start.
 func Use(dir, version string, names ...string) error {
 	for _, name := range names {
@@ -68,7 +68,7 @@ func Use(dir, version string, names ...string) error {
 	return atomicfile.SyncDir(dir)
 }
 
-// Uses reports whether one of the named programs in dir is linked to a stored version.
+// Uses reports whether one of the named binaries in dir is linked to a stored version.
 func Uses(dir, version string, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		to, err := os.Readlink(filepath.Join(dir, name))
@@ -76,12 +76,12 @@ func Uses(dir, version string, names ...string) bool {
 	})
 }
 
-// linkedVersions returns the stored versions to which programs in dir link.
+// linkedVersions returns the stored versions to which binaries in dir link.
 func linkedVersions(dir string) []string {
 	return slices.DeleteFunc(versionsNamed(dir), func(version string) bool { return !Uses(dir, version, masterPrograms...) })
 }
 
-// Versions returns the versions whose programs dir stores.
+// Versions returns the versions whose binaries dir stores.
 func Versions(dir string) []string {
 	return slices.DeleteFunc(versionsNamed(dir), func(version string) bool {
 		_, err := os.Stat(filepath.Join(Kept(dir, version), masterPrograms[0]))
@@ -89,7 +89,7 @@ func Versions(dir string) []string {
 	})
 }
 
-// versionsNamed returns the versions after which folders in dir are named, even if they are
+// versionsNamed returns the versions after which directories in dir are named, even if they are
 // incomplete.
 func versionsNamed(dir string) []string {
 	versions := []string{}
@@ -112,7 +112,7 @@ func Forget(dir, oldest string) error {
 			continue
 		}
 		if err := os.RemoveAll(Kept(dir, version)); err != nil {
-			return fmt.Errorf("remove old programs: %w", err)
+			return fmt.Errorf("remove old binaries: %w", err)
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
 	return cfg
 }
 
-var errOnlyAlive = errors.New("lives, but does not say in time whether it is ready")
+var errOnlyAlive = errors.New("is alive, but its readiness check timed out")
 
 // twice returns the result of ready. If that takes more than half of the time, it also calls
 // alive. If only alive answers, it ends ready shortly before the time is over, and returns Red.
@@ -173,9 +173,9 @@ func (cfg HTTPSConfig) reason(code int, body string) string {
 	case code == http.StatusForbidden && !known:
 		// An API server also answers this in its first second, before it has loaded its RBAC
 		// rules.
-		return ": it is starting, or lets only some ask " + cfg.Path + " (--check-cert-file and --check-key-file, or --check-token-file)"
+		return ": it is starting, or forbids anonymous requests for " + cfg.Path + " (--check-cert-file and --check-key-file, or --check-token-file)"
 	case code == http.StatusForbidden:
-		return ": the certificate or token of the checks may not ask " + cfg.Path
+		return ": the certificate or token of the checks may not request " + cfg.Path
 	}
 	return failing(body)
 }

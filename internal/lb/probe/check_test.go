@@ -70,7 +70,7 @@ func TestHTTPS(t *testing.T) {
 			if r.URL.Path == "/readyz" {
 				<-r.Context().Done()
 			}
-		}, nil, pool.Red, "lives, but"},
+		}, nil, pool.Red, "is alive, but"},
 		"wrong name":  {ok, func(c *HTTPSConfig) { c.Name = "kubernetes" }, pool.Red, "certificate"},
 		"wrong CA":    {ok, func(c *HTTPSConfig) { c.Roots = func() *x509.CertPool { return other } }, pool.Red, "certificate"},
 		"redirects":   {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/x", http.StatusFound) }, nil, pool.Red, "says 302"},

@@ -6,7 +6,7 @@
 //	                       waiting/WHO       a candidate; on an etcd lease, so it disappears with its process
 //
 // The token is the revision of the transaction that took the lock. It is also the modification
-// revision of the key term until the term ends, so one comparison protects everything:
+// revision of the key term until the lease ends, so one comparison protects everything:
 //
 //	take     if term, beat and order are as seen   → put term, put beat
 //	renew    if mod_revision(term) = token          → put beat

@@ -61,7 +61,7 @@ func TestHistoryIsLinearizable(t *testing.T) {
 	}
 }
 
-// client takes the lock without waiting for the last term to expire: this test is not about
+// client takes the lock without waiting for the last lease to expire: this test is not about
 // time. The recorder writes down the answers.
 func client(name string, l lease.Lock) {
 	for range 25 {

@@ -71,7 +71,7 @@ type termValue struct {
 }
 
 type endValue struct {
-	Token  int64     `json:"token"` // of the term that ended
+	Token  int64     `json:"token"` // of the lease that ended
 	At     time.Time `json:"at"`
 	Next   string    `json:"next,omitempty"`
 	Reason string    `json:"reason,omitempty"`
@@ -80,7 +80,7 @@ type endValue struct {
 type beatValue struct {
 	Seq int64     `json:"seq"`
 	At  time.Time `json:"at"`
-	// ValidMillis is how long the term is valid from this renewal on, if that is less than
+	// ValidMillis is how long the lease is valid from this renewal on, if that is less than
 	// ttlMillis. Older podmasters do not know this field and wait for ttlMillis.
 	ValidMillis int64 `json:"standsMillis,omitempty"`
 }
@@ -121,7 +121,7 @@ func apply(rec *lease.Record, key string, kv *mvccpb.KeyValue, deleted bool) err
 	return nil
 }
 
-// validFor returns how long the term is valid according to the value of the key beat, or 0 if that
+// validFor returns how long the lease is valid according to the value of the key beat, or 0 if that
 // does not say.
 func validFor(beat []byte) time.Duration {
 	var v beatValue
@@ -137,10 +137,10 @@ const maxMillis = int64(lease.MaxTTL / time.Millisecond)
 func applyTerm(rec *lease.Record, kv *mvccpb.KeyValue) error {
 	var v termValue
 	if err := json.Unmarshal(kv.Value, &v); err != nil {
-		return fmt.Errorf("term at revision %d: %w", kv.ModRevision, err)
+		return fmt.Errorf("lease at revision %d: %w", kv.ModRevision, err)
 	}
 	if v.TTLMillis <= 0 || v.TTLMillis > maxMillis || v.DelayMillis < 0 || v.DelayMillis > maxMillis {
-		return fmt.Errorf("term at revision %d: ttlMillis %d, delayMillis %d", kv.ModRevision, v.TTLMillis, v.DelayMillis)
+		return fmt.Errorf("lease at revision %d: ttlMillis %d, delayMillis %d", kv.ModRevision, v.TTLMillis, v.DelayMillis)
 	}
 	rec.Token = kv.ModRevision
 	rec.Claim = lease.Claim{

@@ -22,18 +22,18 @@ type Info struct {
 	Name       string        `json:"name"`
 	Holder     string        `json:"holder"`               // empty: nobody holds it
 	Address    string        `json:"address"`              // the holder's
-	Token      int64         `json:"token"`                // of the current or last term
-	Since      time.Time     `json:"since"`                // when the term began, or ended
-	TTL        time.Duration `json:"ttl"`                  // of the current or last term, in nanoseconds
+	Token      int64         `json:"token"`                // of the current or last lease
+	Since      time.Time     `json:"since"`                // when the lease began, or ended
+	TTL        time.Duration `json:"ttl"`                  // of the current or last lease, in nanoseconds
 	Beat       int64         `json:"beat"`                 // changes with every renewal, so if it does not, the holder is dead
 	Renewed    time.Time     `json:"renewed"`              // when the holder sent its last renewal
 	Paused     bool          `json:"paused"`               // by `hactl singleton pause`
 	MoveTo     string        `json:"moveTo"`               // to whom a hand-over was ordered that has not happened yet
 	Last       string        `json:"last,omitempty"`       // the last holder, if nobody holds it now
-	Ended      string        `json:"ended,omitempty"`      // why that term ended
+	Ended      string        `json:"ended,omitempty"`      // why that lease ended
 	Waiting    []Candidate   `json:"waiting"`              // all candidates but the holder
 	Unreadable string        `json:"unreadable,omitempty"` // why parts of this record are missing
-	Delay      time.Duration `json:"-"`                    // lease.Claim.LockDelay of the current term
+	Delay      time.Duration `json:"-"`                    // lease.Claim.LockDelay of the current lease
 	Rev        int64         `json:"-"`                    // the revision of the last take, renewal or release; comparable between singletons
 }
 
@@ -122,7 +122,7 @@ func split(full string) (name, key string, ok bool) {
 	return "", "", false
 }
 
-// waitingFor returns the singleton whose candidates are listed in folder, if there is one.
+// waitingFor returns the singleton whose candidates are listed in directory, if there is one.
 func waitingFor(folder string) (singleton string, ok bool) {
 	singleton, ok = strings.CutSuffix(folder, "/"+keyWaiting)
 	if ok {

@@ -21,7 +21,7 @@ type Lock struct {
 	c      *Client
 	name   string
 	prefix string
-	last   atomic.Pointer[held] // the last term that was taken through this Lock
+	last   atomic.Pointer[held] // the last lease that was taken through this Lock
 }
 
 var _ lease.Lock = (*Lock)(nil)
@@ -108,7 +108,7 @@ func (l *Lock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (leas
 	if resp.Succeeded {
 		h := l.held(resp.Header.GetRevision(), v, storeOf(resp))
 		if storeOf(resp).Forgets(lease.Record{Rev: seen.Rev, Store: seen.Store, Epoch: seen.Epoch}) {
-			// etcd was restored while the request was on its way. There may have been terms
+			// etcd was restored while the request was on its way. There may have been leases
 			// that the backup does not contain.
 			_ = h.Release(ctx, lease.Release{Reason: "etcd was restored"}) // else it expires
 			return nil, lease.ErrChanged
@@ -138,9 +138,9 @@ func (l *Lock) held(token int64, v termValue, from lease.Record) *held {
 	return h
 }
 
-// Receipt returns what another process needs, besides the token, to release a term with Resume.
-// The token is not enough, because a restored etcd may use it again for another term. The receipt
-// is empty if this Lock did not take the term.
+// Receipt returns what another process needs, besides the token, to release a lease with Resume.
+// The token is not enough, because a restored etcd may use it again for another lease. The receipt
+// is empty if this Lock did not take the lease.
 func (l *Lock) Receipt(token int64) string {
 	if h := l.last.Load(); h != nil && h.token == token {
 		return string(mustJSON(h.value))
@@ -148,7 +148,7 @@ func (l *Lock) Receipt(token int64) string {
 	return ""
 }
 
-// Resume returns a term that another process of this machine took, so that it can be released
+// Resume returns a lease that another process of this machine took, so that it can be released
 // once its work has stopped. If the receipt is empty, as from an earlier release of podmaster, only
 // the token is compared, and the claim is c.
 func (l *Lock) Resume(token int64, receipt string, c lease.Claim) (lease.Held, error) {
@@ -159,7 +159,7 @@ func (l *Lock) Resume(token int64, receipt string, c lease.Claim) (lease.Held, e
 	}
 	var v termValue
 	if err := json.Unmarshal([]byte(receipt), &v); err != nil {
-		return nil, fmt.Errorf("the receipt of term %d: %w", token, err)
+		return nil, fmt.Errorf("the receipt of lease %d: %w", token, err)
 	}
 	return l.held(token, v, lease.Record{}), nil
 }
@@ -169,14 +169,14 @@ type held struct {
 	token int64
 	value termValue
 	from  lease.Record            // etcd when the lock was taken; see storeOf
-	valid []*etcdserverpb.Compare // succeed only during this very term, even after a restore
+	valid []*etcdserverpb.Compare // succeed only during this very lease, even after a restore
 	seq   atomic.Int64
-	last  atomic.Pointer[mvccpb.KeyValue] // this term's last known heartbeat
+	last  atomic.Pointer[mvccpb.KeyValue] // this lease's last known heartbeat
 }
 
 func (h *held) Token() int64 { return h.token }
 
-// Renewal makes a transaction that writes the next heartbeat, and succeeds only during this term.
+// Renewal makes a transaction that writes the next heartbeat, and succeeds only during this lease.
 func (h *held) Renewal(validFor time.Duration) func(context.Context) error {
 	v := mustJSON(beatValue{Seq: h.seq.Add(1), At: time.Now().UTC(), ValidMillis: validFor.Milliseconds()})
 	req := &etcdserverpb.TxnRequest{
@@ -213,7 +213,7 @@ func (h *held) write(ctx context.Context, req *etcdserverpb.TxnRequest, v []byte
 		}
 	}
 	if !ours {
-		return fmt.Errorf("%w: etcd has another term", lease.ErrLost)
+		return fmt.Errorf("%w: etcd has another lease", lease.ErrLost)
 	}
 	h.last.Store(beat)
 	if bytes.Equal(beat.Value, v) {
@@ -230,7 +230,7 @@ func (h *held) unlessRestored(resp *etcdserverpb.TxnResponse) error {
 	return nil
 }
 
-// Release marks the term as ended. If it names the next holder, it deletes the order to move.
+// Release marks the lease as ended. If it names the next holder, it deletes the order to move.
 func (h *held) Release(ctx context.Context, r lease.Release) error {
 	v := h.value
 	v.Ended = &endValue{Token: h.token, At: time.Now().UTC(), Next: r.Next, Reason: r.Reason}

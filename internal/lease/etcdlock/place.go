@@ -18,7 +18,7 @@ import (
 var ErrNotOurs = errors.New("these keys are not for singletons")
 
 // Usable returns an error if no podmaster may use the name. Besides the names that Prefix
-// refuses, these are paths in hactl's own folder, and in the usual folder of Kubernetes, where
+// refuses, these are paths in hactl's own directory, and in the usual directory of Kubernetes, where
 // one foreign key makes every list of a kind of objects fail.
 func Usable(name string) error {
 	prefix, err := Prefix(name)
@@ -28,9 +28,9 @@ func Usable(name string) error {
 	in := func(folder string) bool { return strings.HasPrefix(prefix, folder) }
 	switch {
 	case in("/registry/"):
-		return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in /registry; give a name without a slash, or a folder elsewhere", name, ErrNotOurs)
+		return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in /registry; give a name without a slash, or another path", name, ErrNotOurs)
 	case in(layout.KeyRoot) && !in(Root):
-		return fmt.Errorf("key %q: %w: hactl keeps its own in /hactl; give a name without a slash, or a folder elsewhere", name, ErrNotOurs)
+		return fmt.Errorf("key %q: %w: hactl keeps its own in /hactl; give a name without a slash, or another path", name, ErrNotOurs)
 	}
 	if other, ok := waitingFor(prefix); ok {
 		return fmt.Errorf("key %q: %w: whoever waits for the singleton %s is listed there; choose a key that does not end in \"waiting\"", name, ErrNotOurs, nameOf(other))
@@ -38,8 +38,8 @@ func Usable(name string) error {
 	return nil
 }
 
-// CheckPlace returns ErrNotOurs if the singleton's keys would lie in the folder of an API server,
-// whatever its --etcd-prefix is. It recognises such a folder by the namespace kube-system.
+// CheckPlace returns ErrNotOurs if the singleton's keys would lie below the prefix of an API server,
+// whatever its --etcd-prefix is. It recognises such a prefix by the namespace kube-system.
 func (l *Lock) CheckPlace(ctx context.Context) error {
 	if strings.HasPrefix(l.prefix, Root) {
 		return nil

@@ -16,7 +16,7 @@ var ErrInUse = errors.New("it is in use")
 // Remove deletes a singleton's record if it is still as seen and there are no candidates.
 //
 // A candidate that never saw the record takes the empty lock at once. So the caller must be
-// sure that no work is left: either the term was released, or it was not renewed for as long as
+// sure that no work is left: either the lease was released, or it was not renewed for as long as
 // a candidate would have waited.
 func (l *Lock) Remove(ctx context.Context, seen lease.Record) error {
 	nobody := &etcdserverpb.Compare{ // true if the range contains no key

@@ -68,7 +68,7 @@ func TestRestoredEtcd(t *testing.T) {
 	if err := first.Release(t.Context(), lease.Release{}); err != nil {
 		t.Error(err)
 	}
-	left, err := l.Resume(first.Token(), receipt, lease.Claim{}) // as the guard does after the holder's death
+	left, err := l.Resume(first.Token(), receipt, lease.Claim{}) // as the supervisor does after the holder's death
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ const (
 	Unknown Answer = ""        // no answer, or an error that leaves open whether the call takes effect
 	OK      Answer = "ok"      // the call took effect
 	Changed Answer = "changed" // a take or a renewal: the record was no longer as seen
-	Lost    Answer = "lost"    // a renewal: the term has ended
+	Lost    Answer = "lost"    // a renewal: the lease has ended
 )
 
 // State is the part of a lease.Record that is recorded.

@@ -17,7 +17,7 @@ type Memory struct {
 	mu       sync.Mutex
 	rev      int64
 	rec      lease.Record
-	claim    int64 // the nonce of the take that began the term
+	claim    int64 // the nonce of the take that began the lease
 	nonces   int64 // how many nonces were used; a restore does not reset it
 	restores int
 	changed  latest.Change
@@ -30,8 +30,8 @@ type Broken string
 
 // The rules that a Memory can break.
 const (
-	ReleaseAnybody Broken = "a release ends another's term"
-	TokenReused    Broken = "every term has the same token"
+	ReleaseAnybody Broken = "a release ends another's lease"
+	TokenReused    Broken = "every lease has the same token"
 	QuickReplaces  Broken = "a late quick renewal replaces a newer one"
 )
 
@@ -172,10 +172,10 @@ type held struct {
 	store uint64 // the store's ID when the lock was taken
 	token int64
 	claim int64
-	beat  int64 // the latest heartbeat of this term whose writing was answered; m.mu protects it
+	beat  int64 // the latest heartbeat of this lease whose writing was answered; m.mu protects it
 }
 
-// ours reports whether the term has not ended. The caller holds m.mu.
+// ours reports whether the lease has not ended. The caller holds m.mu.
 func (h *held) ours() bool { return h.m.rec.Token == h.token && h.m.claim == h.claim }
 
 func (h *held) Token() int64 { return h.token }

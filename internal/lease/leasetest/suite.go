@@ -104,7 +104,7 @@ func renewAndLose(t *testing.T, l lease.Lock, o Orders) {
 	}
 	o.Delete()
 	if err := held.Renewal(0)(t.Context()); !errors.Is(err, lease.ErrLost) {
-		t.Fatalf("renewal of a deleted term: %v", err)
+		t.Fatalf("renewal of a deleted lease: %v", err)
 	}
 	if rec := read(t, l); rec.Token != 0 {
 		t.Fatalf("a refused renewal wrote %+v", rec)
@@ -134,7 +134,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 		t.Fatal(err)
 	}
 	if rec := read(t, l); rec.Ended || rec.Token != second.Token() {
-		t.Fatalf("the first holder's late release ended the second's term: %+v", rec)
+		t.Fatalf("the first holder's late release ended the second's lease: %+v", rec)
 	}
 }
 
@@ -146,7 +146,7 @@ func takeOver(t *testing.T, l lease.Lock, _ Orders) {
 	}
 	second := take(t, l, claimB) // how long to wait first is up to the caller
 	if rec := read(t, l); rec.ValidFor != 0 {
-		t.Fatalf("the next term begins with the validity that the previous one announced: %+v", rec)
+		t.Fatalf("the next lease begins with the validity that the previous one announced: %+v", rec)
 	}
 	if second.Token() <= first.Token() {
 		t.Fatalf("token %d after %d", second.Token(), first.Token())

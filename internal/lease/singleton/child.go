@@ -37,17 +37,17 @@ type ChildConfig struct {
 
 	Key, Holder string // for the command's environment
 	// StopTime is that of the lease. When the lease is lost, the command gets SIGTERM at once,
-	// and SIGKILL after a quarter of StopTime; the guard kills after half of it.
+	// and SIGKILL after a quarter of StopTime; the supervisor kills after half of it.
 	StopTime time.Duration
-	// Suspend makes the guard suspend the command (SIGSTOP) when no renewal was answered in
+	// Suspend makes the supervisor suspend the command (SIGSTOP) when no renewal was answered in
 	// time, instead of killing it. It continues after the next renewal. If podmaster hangs, the
-	// guard kills it after Suspend. Set lease.Config.Suspends, too. Default 0: the command is
+	// supervisor kills it after Suspend. Set lease.Config.Suspends, too. Default 0: the command is
 	// killed.
 	Suspend time.Duration
 	// StopGrace is the time between SIGTERM and SIGKILL if the lease is not lost, because
 	// renewals go on meanwhile. Default 10s.
 	StopGrace time.Duration
-	// OneShot ends the term when the command exits, whatever its status.
+	// OneShot ends the lease when the command exits, whatever its status.
 	OneShot bool
 	// CrashBudget is how often the command is restarted within CrashWindow. When it ends once
 	// more, the lock is handed over. Defaults 5 and 1m.
@@ -55,10 +55,10 @@ type ChildConfig struct {
 	CrashWindow time.Duration
 	Health      *Health // nil: the command counts as healthy while it runs
 
-	// Guard is a command line that calls GuardMain. Default: this program with the argument
-	// GuardArg.
-	Guard []string
-	// Orphan returns the data that the guard passes to GuardMain's orphan if podmaster dies.
+	// Supervisor is a command line that calls SupervisorMain. Default: this binary with the argument
+	// SupervisorArg.
+	Supervisor []string
+	// Orphan returns the data that the supervisor passes to SupervisorMain's orphan if podmaster dies.
 	Orphan func(token int64) json.RawMessage
 
 	Clock  lease.Clock
@@ -66,32 +66,32 @@ type ChildConfig struct {
 	Events Events
 }
 
-// GuardArg is the argument that makes cmd/podmaster a guard.
-const GuardArg = "__guard"
+// SupervisorArg is the argument that makes cmd/podmaster a supervisor.
+const SupervisorArg = "__guard"
 
-// UnitGuardArg is the argument that makes cmd/podmaster the guard of a unit.
-const UnitGuardArg = "__guard-unit"
+// UnitSupervisorArg is the argument that makes cmd/podmaster the supervisor of a unit.
+const UnitSupervisorArg = "__guard-unit"
 
-func defaultGuard() []string { return []string{"/proc/self/exe", GuardArg} }
+func defaultSupervisor() []string { return []string{"/proc/self/exe", SupervisorArg} }
 
 // Events are called when something happens to the work. Every field may be nil.
 type Events struct {
 	Started func(pid int)
 	Ended   func(how string)
 	Health  func(err error)
-	// Failed gets the status with which the work has exited by itself, unless that is 0 or it runs only once.
+	// Failed gets the status with which the work has exited on its own, unless that is 0 or it runs only once.
 	Failed func(code int)
 	// Suspended gets true when the command is suspended, and false before it may continue.
 	Suspended func(bool)
 }
 
-// Child runs a command under a guard. Its method Lead is for lease.Elector.Run.
+// Child runs a command under a supervisor. Its method Lead is for lease.Elector.Run.
 type Child struct {
 	cfg       ChildConfig
 	suspended atomic.Bool // the command is
 
 	mu      sync.Mutex
-	running *guarded // nil: the command does not run
+	running *supervised // nil: the command does not run
 }
 
 // NewChild returns an error if the command cannot be found.
@@ -116,8 +116,8 @@ func NewChild(cfg ChildConfig) (*Child, error) {
 	if cfg.CrashWindow == 0 {
 		cfg.CrashWindow = DefaultCrashWindow
 	}
-	if cfg.Guard == nil {
-		cfg.Guard = defaultGuard()
+	if cfg.Supervisor == nil {
+		cfg.Supervisor = defaultSupervisor()
 	}
 	if cfg.Clock == nil {
 		cfg.Clock = lease.Boottime{}
@@ -134,7 +134,7 @@ func (c *Child) Signal(sig syscall.Signal) {
 	g := c.running
 	c.mu.Unlock()
 	if g != nil {
-		_ = g.send(guardOrder{Signal: sig})
+		_ = g.send(supervisorOrder{Signal: sig})
 	}
 }
 
@@ -148,13 +148,13 @@ func (c *Child) PID() int {
 	return c.running.pid
 }
 
-// Lead runs the command for one term: see lease.Elector.Run.
+// Lead runs the command for one lease: see lease.Elector.Run.
 func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
 	p := policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
 	return p.lead(ctx, term, "the command", c.runOnce)
 }
 
-// margin is how long before the term's deadline the guard acts.
+// margin is how long before the lease's deadline the supervisor acts.
 func (c *Child) margin() time.Duration {
 	if c.cfg.Suspend > 0 {
 		return c.cfg.StopTime // if it cannot be suspended, half of that is left to kill it
@@ -169,7 +169,7 @@ func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	margin := c.margin()
 	command := c.command(term)
 	command.Slack, command.Suspend = margin-c.cfg.StopTime/16, c.cfg.Suspend
-	job := guardJob{Command: &command, Deadline: deadline - margin}
+	job := supervisorJob{Command: &command, Deadline: deadline - margin}
 	if command.Foreground {
 		defer func() {
 			if err := takeTerminal(c.cfg.Stdin); err != nil {
@@ -180,7 +180,7 @@ func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	if c.cfg.Orphan != nil {
 		job.Orphan = c.cfg.Orphan(term.Token())
 	}
-	g, err := startGuarded(ctx, c.cfg.Guard, job, c.cfg.Stdin)
+	g, err := startSupervised(ctx, c.cfg.Supervisor, job, c.cfg.Stdin)
 	if err != nil {
 		if errors.Is(err, lease.ErrUnconfirmed) {
 			return ending{}, err
@@ -231,7 +231,7 @@ func call[T any](f func(T), v T) {
 	}
 }
 
-func (c *Child) setRunning(g *guarded) {
+func (c *Child) setRunning(g *supervised) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.running = g
@@ -239,7 +239,7 @@ func (c *Child) setRunning(g *guarded) {
 
 // command returns the command with its environment, without the variables that are meant for
 // podmaster alone, such as those of the notify socket and the watchdog.
-func (c *Child) command(term *lease.Term) guardCommand {
+func (c *Child) command(term *lease.Term) supervisedCommand {
 	var env []string
 	for _, kv := range os.Environ() {
 		switch name, _, _ := strings.Cut(kv, "="); name {
@@ -251,11 +251,11 @@ func (c *Child) command(term *lease.Term) guardCommand {
 	}
 	env = append(env, c.cfg.Env...)
 	env = append(env, "PODMASTER_TOKEN="+strconv.FormatInt(term.Token(), 10), "PODMASTER_KEY="+c.cfg.Key, "PODMASTER_HOLDER="+c.cfg.Holder)
-	return guardCommand{Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin)}
+	return supervisedCommand{Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin)}
 }
 
 // await waits until the command has ended, and stops it if it is unhealthy or ctx ends.
-func (c *Child) await(ctx context.Context, term *lease.Term, g *guarded, sick <-chan error) (ending, error) {
+func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick <-chan error) (ending, error) {
 	why, grace, lost := "", c.cfg.StopGrace, term.Lost()
 	select {
 	case r, ok := <-g.ended:
@@ -270,7 +270,7 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *guarded, sick <-
 			why, grace, lost = "lease lost", c.cfg.StopTime/4, nil
 		}
 	}
-	_ = g.send(guardOrder{Stop: true})
+	_ = g.send(supervisorOrder{Stop: true})
 	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {
@@ -285,18 +285,18 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *guarded, sick <-
 	return end, g.kill()
 }
 
-// ended cleans up after the guard has reported the command's end. If ok is false, the guard was
+// ended cleans up after the supervisor has reported the command's end. If ok is false, the supervisor was
 // killed and reported nothing.
-func (c *Child) ended(g *guarded, r guardReport, ok bool) (ending, error) {
-	if !ok { // the command died with the guard, and its descendants are ours now
-		return ending{Exit: process.Exit{Code: -1}, why: "the guard was killed"}, g.kill()
+func (c *Child) ended(g *supervised, r supervisorReport, ok bool) (ending, error) {
+	if !ok { // the command died with the supervisor, and its descendants are ours now
+		return ending{Exit: process.Exit{Code: -1}, why: "the supervisor was killed"}, g.kill()
 	}
 	if err := g.finish(c.cfg.StopTime); err != nil {
 		return ending{}, err
 	}
 	end := ending{Exit: process.Exit{Code: r.Code, Signal: r.Signal}}
 	if r.Expired {
-		end.why = "killed at the term's deadline"
+		end.why = "killed at the lease's deadline"
 	}
 	return end, nil
 }

@@ -25,8 +25,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == GuardArg {
-		err := GuardMain(func(_ context.Context, raw json.RawMessage) {
+	if len(os.Args) == 2 && os.Args[1] == SupervisorArg {
+		err := SupervisorMain(func(_ context.Context, raw json.RawMessage) {
 			var file string
 			if json.Unmarshal(raw, &file) == nil {
 				_ = os.WriteFile(file, []byte("orphaned"), 0o600)
@@ -75,7 +75,7 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	}
 	cfg := ChildConfig{
 		Command: []string{"sh", "-c", script}, Env: []string{"OUT=" + s.out}, Key: "k", Holder: "m1",
-		Guard: []string{os.Args[0], GuardArg}, StopGrace: 10 * time.Second,
+		Supervisor: []string{os.Args[0], SupervisorArg}, StopGrace: 10 * time.Second,
 		Events: Events{Ended: func(how string) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -118,7 +118,7 @@ func (s *childTest) lines(n int) []string {
 }
 
 // pid returns the first line of output, a PID. It also waits until podmaster knows of the
-// start, because the command may be quicker than its guard's report.
+// start, because the command may be quicker than its supervisor's report.
 func (s *childTest) pid() int {
 	s.t.Helper()
 	pid := atoi(s.t, s.lines(1)[0])
@@ -259,7 +259,7 @@ func TestSuspendedCommand(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	clock := lease.Boottime{}
 	deadline := clock.Now() + 5*time.Second
-	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{Deadline: deadline, Command: &guardCommand{
+	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Deadline: deadline, Command: &supervisedCommand{
 		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01; done`},
 		Env: []string{"OUT=" + out, "PATH=" + os.Getenv("PATH")}, Slack: time.Minute, Suspend: time.Minute,
 	}}, nil)
@@ -273,7 +273,7 @@ func TestSuspendedCommand(t *testing.T) {
 		}
 		return string(b)
 	}
-	order := func(o guardOrder) {
+	order := func(o supervisorOrder) {
 		t.Helper()
 		if err := g.send(o); err != nil {
 			t.Error(err)
@@ -305,7 +305,7 @@ func TestSuspendedCommand(t *testing.T) {
 		return nil
 	})
 	testwait.For(t, "it to be suspended again", time.Minute, func() error {
-		order(guardOrder{Deadline: deadline})
+		order(supervisorOrder{Deadline: deadline})
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", g.pid))
 		if err == nil && !strings.Contains(string(stat), ") T ") {
 			err = errors.New("it runs")
@@ -313,19 +313,19 @@ func TestSuspendedCommand(t *testing.T) {
 		return err
 	})
 	deadline += time.Millisecond
-	order(guardOrder{Deadline: deadline})
+	order(supervisorOrder{Deadline: deadline})
 	before := suspended()
 	deadline += time.Millisecond
-	order(guardOrder{Deadline: deadline})
+	order(supervisorOrder{Deadline: deadline})
 	if now := suspended(); now != before {
 		t.Errorf("a deadline that had passed made it continue: %q", strings.TrimPrefix(now, before))
 	}
 	deadline = clock.Now() + 5*time.Second
-	order(guardOrder{Deadline: deadline})
+	order(supervisorOrder{Deadline: deadline})
 	if now := suspended(); now == before {
 		t.Error("a later deadline did not make it continue")
 	}
-	order(guardOrder{Stop: true})
+	order(supervisorOrder{Stop: true})
 	if r, ok := <-g.ended; !ok || r.Signal != syscall.SIGKILL || strings.Contains(text(), "bye") {
 		t.Errorf("ended: %+v, %v; it wrote %q", r, ok, text())
 	}
@@ -336,9 +336,9 @@ func TestSuspendedCommand(t *testing.T) {
 
 // A suspended command is killed if podmaster hangs.
 func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
-	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{
+	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{
 		Deadline: lease.Boottime{}.Now() + 5*time.Second,
-		Command:  &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
+		Command:  &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
 	}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -364,16 +364,16 @@ func TestKilledGuardTakesTheChildAlong(t *testing.T) {
 	s := newChildTest(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & echo $PPID >>$OUT; `+forever, nil)
 	s.run()
 	first := s.lines(2)
-	var guard, daemon int
+	var supervisor, daemon int
 	for _, line := range first {
 		pid := atoi(t, line)
-		if cmd, _ := os.ReadFile("/proc/" + line + "/cmdline"); strings.Contains(string(cmd), GuardArg) {
-			guard = pid
+		if cmd, _ := os.ReadFile("/proc/" + line + "/cmdline"); strings.Contains(string(cmd), SupervisorArg) {
+			supervisor = pid
 		} else {
 			daemon = pid
 		}
 	}
-	if err := syscall.Kill(guard, syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(supervisor, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	awaitDeath(t, daemon)
@@ -437,19 +437,19 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 }
 
 func TestOrphanedGuardKillsTheCommandAndCallsOrphan(t *testing.T) {
-	// The end of the pipe tells the guard that podmaster has died.
+	// The end of the pipe tells the supervisor that podmaster has died.
 	file := filepath.Join(t.TempDir(), "will")
-	will, err := json.Marshal(file)
+	cleanup, err := json.Marshal(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}
-	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{Command: start, Orphan: will, Deadline: lease.Boottime{}.Now() + time.Hour}, nil)
+	start := &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}
+	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Command: start, Orphan: cleanup, Deadline: lease.Boottime{}.Now() + time.Hour}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	g.close()
-	g.guard.Wait()
+	g.supervisor.Wait()
 	awaitDeath(t, g.pid)
 	if got, err := os.ReadFile(file); err != nil || string(got) != "orphaned" {
 		t.Errorf("the will: %q, %v", got, err)
@@ -457,18 +457,18 @@ func TestOrphanedGuardKillsTheCommandAndCallsOrphan(t *testing.T) {
 }
 
 func TestGuardKeepsTheDeadline(t *testing.T) {
-	job := guardJob{Command: &guardCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}}
+	job := supervisorJob{Command: &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}}
 	clock := lease.Boottime{}
 	var (
-		g        *guarded
+		g        *supervised
 		deadline time.Duration
 		err      = errors.New("ended before")
 	)
-	// On a busy machine the guard itself may take longer to start.
+	// On a busy machine the supervisor itself may take longer to start.
 	for d := 300 * time.Millisecond; err != nil && strings.Contains(err.Error(), "ended before") && d < time.Minute; d *= 2 {
 		deadline = clock.Now() + d
 		job.Deadline = deadline
-		g, err = startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil)
+		g, err = startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -485,29 +485,29 @@ func TestGuardKeepsTheDeadline(t *testing.T) {
 	}
 	// After the deadline it starts nothing.
 	job.Deadline = 1
-	if _, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil); err == nil || !strings.Contains(err.Error(), "ended before") {
+	if _, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil); err == nil || !strings.Contains(err.Error(), "ended before") {
 		t.Errorf("a start after the deadline: %v", err)
 	}
 }
 
-// If the guard is stopped and podmaster does nothing either, the kernel kills the guard soon
+// If the supervisor is stopped and podmaster does nothing either, the kernel kills the supervisor soon
 // after the deadline, and the command with it. With each mistake, the command lives on.
 func TestStoppedGuardDiesAtTheDeadline(t *testing.T) {
 	for name, c := range map[string]struct {
 		suspend time.Duration
-		mistake func(*guardJob)
+		mistake func(*supervisorJob)
 	}{
 		"a command":                          {},
 		"a command that was suspended":       {suspend: time.Minute},
-		"the guard knows a later deadline":   {mistake: func(j *guardJob) { j.Deadline += time.Hour }},
-		"the kernel does not kill the guard": {mistake: func(j *guardJob) { j.Command.Slack = 0 }},
+		"the guard knows a later deadline":   {mistake: func(j *supervisorJob) { j.Deadline += time.Hour }},
+		"the kernel does not kill the guard": {mistake: func(j *supervisorJob) { j.Command.Slack = 0 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			patience := 5 * time.Second
 			if c.mistake != nil {
 				patience = time.Second
 			}
-			for !stopGuard(t, c.suspend, patience, c.mistake) {
+			for !stopSupervisor(t, c.suspend, patience, c.mistake) {
 				if patience *= 2; patience > 2*time.Minute {
 					t.Fatal("the guard always ends before it is stopped")
 				}
@@ -516,19 +516,19 @@ func TestStoppedGuardDiesAtTheDeadline(t *testing.T) {
 	}
 }
 
-// stopGuard stops a guard whose deadline is after patience, and checks when the command dies: with a
-// mistake, it must not. It returns false if the machine was so busy that the guard ended before that.
-func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guardJob)) bool {
+// stopSupervisor stops a supervisor whose deadline is after patience, and checks when the command dies: with a
+// mistake, it must not. It returns false if the machine was so busy that the supervisor ended before that.
+func stopSupervisor(t *testing.T, suspend, patience time.Duration, mistake func(*supervisorJob)) bool {
 	t.Helper()
 	slack := patience / 10
 	file := filepath.Join(t.TempDir(), "pid")
-	script := "sleep 1000 & echo $! >" + file + "; wait" // the work is not a child of the guard
+	script := "sleep 1000 & echo $! >" + file + "; wait" // the work is not a child of the supervisor
 	deadline := lease.Boottime{}.Now() + patience
-	job := guardJob{Command: &guardCommand{Path: "sh", Args: []string{"-c", script}, Env: os.Environ(), Slack: slack, Suspend: suspend}, Deadline: deadline}
+	job := supervisorJob{Command: &supervisedCommand{Path: "sh", Args: []string{"-c", script}, Env: os.Environ(), Slack: slack, Suspend: suspend}, Deadline: deadline}
 	if mistake != nil {
 		mistake(&job)
 	}
-	g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, job, nil)
+	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil)
 	if err != nil {
 		if !strings.Contains(err.Error(), "ended before") {
 			t.Fatal(err)
@@ -566,7 +566,7 @@ func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guar
 			return false
 		}
 		deadline = lease.Boottime{}.Now() + patience
-		if err := g.send(guardOrder{Deadline: deadline}); err != nil {
+		if err := g.send(supervisorOrder{Deadline: deadline}); err != nil {
 			t.Fatal(err)
 		}
 		testwait.For(t, "the command to continue", time.Minute+patience, func() error {
@@ -577,7 +577,7 @@ func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guar
 			return nil
 		})
 	}
-	if gone() || g.guard.Signal(syscall.SIGSTOP) != nil {
+	if gone() || g.supervisor.Signal(syscall.SIGSTOP) != nil {
 		return false
 	}
 	if mistake != nil {
@@ -585,13 +585,13 @@ func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guar
 		defer stop()
 		select {
 		case <-late:
-		case <-g.guard.Done():
+		case <-g.supervisor.Done():
 			t.Error("no test notices this mistake")
 		}
 		return true
 	}
 	select {
-	case <-g.guard.Done():
+	case <-g.supervisor.Done():
 	case <-time.After(time.Minute + patience):
 		t.Error("the stopped guard lives on")
 		return true
@@ -599,7 +599,7 @@ func stopGuard(t *testing.T, suspend, patience time.Duration, mistake func(*guar
 	if _, ok := <-g.ended; ok {
 		return false // it has ended the command before it was stopped
 	}
-	end := g.guard.Wait()
+	end := g.supervisor.Wait()
 	if now := (lease.Boottime{}).Now(); end.Signal != syscall.SIGKILL || now < deadline+slack {
 		t.Errorf("ended by %v, %v after the deadline", end, now-deadline)
 	}

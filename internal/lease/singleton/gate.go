@@ -24,10 +24,10 @@ import (
 // GateArg is the argument that makes cmd/podmaster the process of a gate.
 const GateArg = "__gate"
 
-// Gate forwards TCP connections from an address to a target, but only during a term. A separate
-// process forwards them, a new one for each term (GateMain). The kernel kills it a margin
-// before the term's deadline, in whatever state it is, so that no byte passes late, not even
-// one that was read in time. Between terms the gate resets new connections.
+// Gate forwards TCP connections from an address to a target, but only during a lease. A separate
+// process forwards them, a new one for each lease (GateMain). The kernel kills it a margin
+// before the lease's deadline, in whatever state it is, so that no byte passes late, not even
+// one that was read in time. Between leases the gate resets new connections.
 type Gate struct {
 	target string
 	margin time.Duration
@@ -52,8 +52,8 @@ const (
 	gateListenerFD = 4
 )
 
-// NewGate listens at once, so that an address in use is an error before any term, and refuses
-// connections until Open. The gate shuts a margin before the term's deadline, because on a busy
+// NewGate listens at once, so that an address in use is an error before any lease, and refuses
+// connections until Open. The gate shuts a margin before the lease's deadline, because on a busy
 // machine the kernel needs a moment to end a process. The caller must Close it.
 func NewGate(listen, target string, margin time.Duration, log *slog.Logger) (*Gate, error) {
 	if _, _, err := net.SplitHostPort(target); err != nil {
@@ -92,7 +92,7 @@ func (g *Gate) Open(term *lease.Term) {
 	g.exchange(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			g.forward(ctx, term)
-			// If the work is only suspended, the term may be extended after its deadline. The
+			// If the work is only suspended, the lease may be extended after its deadline. The
 			// first connection after that is still reset.
 			g.refuseUntil(ctx, func() bool {
 				at, _ := g.shutsAt(term)
@@ -152,14 +152,14 @@ func reset(c *net.TCPConn) {
 	_ = c.Close()
 }
 
-// shutsAt returns when the gate shuts unless the term is renewed, and a channel that is closed when
+// shutsAt returns when the gate shuts unless the lease is renewed, and a channel that is closed when
 // it is renewed.
 func (g *Gate) shutsAt(term *lease.Term) (at time.Duration, renewed <-chan struct{}) {
 	deadline, renewed := term.Deadline()
 	return deadline - g.margin, renewed
 }
 
-// forward keeps a forwarding process running until ctx or the term ends.
+// forward keeps a forwarding process running until ctx or the lease ends.
 func (g *Gate) forward(ctx context.Context, term *lease.Term) {
 	pause := backoff.Backoff{Base: 50 * time.Millisecond, Max: 2 * time.Second}
 	over := func() bool {
@@ -171,7 +171,7 @@ func (g *Gate) forward(ctx context.Context, term *lease.Term) {
 		if over() {
 			return
 		}
-		g.log.Warn("the gate's process ended during the term, and is started again", "err", err)
+		g.log.Warn("the gate's process ended during the lease, and is started again", "err", err)
 		sleep.For(ctx, pause.Next())
 	}
 }

@@ -59,7 +59,7 @@ func echoServer(t *testing.T) string {
 
 const gateMargin = 100 * time.Millisecond
 
-// mustBeOver fails the test if the gate may still be open in this term.
+// mustBeOver fails the test if the gate may still be open in this lease.
 func mustBeOver(t *testing.T, term *lease.Term) {
 	t.Helper()
 	if d, _ := term.Deadline(); (lease.Boottime{}).Now() < d-gateMargin {
@@ -82,7 +82,7 @@ func openGate(t *testing.T) *Gate {
 	return g
 }
 
-// during calls f in a term of ttl that is never renewed, and waits until f has returned.
+// during calls f in a lease of ttl that is never renewed, and waits until f has returned.
 func during(t *testing.T, ttl time.Duration, f func(term *lease.Term)) {
 	t.Helper()
 	e, err := lease.New(lease.Config{Lock: frozenLock{&leasetest.Memory{}}, Holder: "m1", TTL: ttl, Once: true})
@@ -138,7 +138,7 @@ func TestGate(t *testing.T) {
 			return
 		}
 		defer conn.Close()
-		// The work ignores the end of its term, but the gate resets the connection at the
+		// The work ignores the end of its lease, but the gate resets the connection at the
 		// deadline.
 		mustReset(t, conn)
 		mustBeOver(t, term)
@@ -174,7 +174,7 @@ func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
 	})
 }
 
-// With a later deadline, the gate forwards bytes after the term. The test above notices that.
+// With a later deadline, the gate forwards bytes after the lease. The test above notices that.
 func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
 	g := openGate(t)
 	g.margin = -time.Hour
@@ -197,8 +197,8 @@ func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
 	})
 }
 
-// If a gate's process is killed during the term, its connections are reset and it is started
-// again. It is not killed together with the work of a guard that has died.
+// If a gate's process is killed during the lease, its connections are reset and it is started
+// again. It is not killed together with the work of a supervisor that has died.
 func TestGateComesBack(t *testing.T) {
 	g := openGate(t)
 	during(t, time.Minute, func(term *lease.Term) {
@@ -260,7 +260,7 @@ func TestGateThatCannotStart(t *testing.T) {
 	})
 }
 
-// Data that the target has not read yet is dropped at the end of the term, even if both sides
+// Data that the target has not read yet is dropped at the end of the lease, even if both sides
 // have already closed the connection.
 func TestGateTakesBackWhatIsUnderWay(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

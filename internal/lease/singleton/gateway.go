@@ -22,7 +22,7 @@ import (
 // gateBuffer is how much is forwarded at most after each check of the clock.
 const gateBuffer = 32 << 10
 
-// GateMain runs the process of a Gate for one term. cmd/podmaster calls it at once if it was
+// GateMain runs the process of a Gate for one lease. cmd/podmaster calls it at once if it was
 // started with GateArg. It returns when podmaster closes the pipe. At the deadline the kernel
 // kills the process, and resets all its connections.
 func GateMain() error {
@@ -35,11 +35,11 @@ func GateMain() error {
 	if err := orders.Decode(&first); err != nil {
 		return fmt.Errorf("gate: first order: %w", err)
 	}
-	fuse, err := process.NewFuse()
+	killTimer, err := process.NewFuse()
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
-	w := &gateway{target: first.Target, fuse: fuse}
+	w := &gateway{target: first.Target, killTimer: killTimer}
 	if err := w.setDeadline(first.Deadline); err != nil {
 		return err
 	}
@@ -56,18 +56,18 @@ func GateMain() error {
 
 // gateway is the state of GateMain.
 type gateway struct {
-	target   string
-	fuse     *process.Fuse
-	deadline atomic.Int64 // CLOCK_BOOTTIME, ns
+	target    string
+	killTimer *process.Fuse
+	deadline  atomic.Int64 // CLOCK_BOOTTIME, ns
 
 	mu         sync.Mutex
 	complained time.Time // when complain last wrote something
 }
 
-// setDeadline moves the fuse before the deadline itself, so that nothing is forwarded without a
-// fuse.
+// setDeadline moves the kill timer before the deadline itself, so that nothing is forwarded without a
+// kill timer.
 func (w *gateway) setDeadline(deadline time.Duration) error {
-	if err := w.fuse.Light(deadline); err != nil {
+	if err := w.killTimer.Light(deadline); err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
 	w.deadline.Store(int64(deadline))
@@ -125,7 +125,7 @@ func (w *gateway) forward(in *net.TCPConn) {
 	both.Go(func() { w.copy(in, out) })
 	both.Wait()
 	// Both sides have ended. Keep the linger time until the target has acknowledged everything:
-	// if the term ends first, the rest must still be dropped.
+	// if the lease ends first, the rest must still be dropped.
 	awaitAcknowledged(out)
 	_ = in.SetLinger(-1)
 	_ = in.Close()
@@ -165,8 +165,8 @@ func (w *gateway) complain(what string) {
 	}
 }
 
-// copy copies from src to dst during the term, and then resets both. It checks the clock before
-// each write, because the fuse only acts a moment after the deadline. The fuse is for a process
+// copy copies from src to dst during the lease, and then resets both. It checks the clock before
+// each write, because the kill timer only acts a moment after the deadline. The kill timer is for a process
 // that is stopped between the check and the write.
 func (w *gateway) copy(dst, src *net.TCPConn) {
 	buf := make([]byte, gateBuffer)

@@ -29,7 +29,7 @@ const (
 )
 
 // ManifestConfig is a file that exists while the lock is held: a static pod's manifest in
-// kubelet's folder.
+// kubelet's directory.
 type ManifestConfig struct {
 	Source, Dest string
 	// Every is how often Dest is compared with Source, and written again if they differ.
@@ -41,23 +41,23 @@ type ManifestConfig struct {
 	Stopped func(ctx context.Context) error
 	// StopGrace is how long the pod may take to stop if the lease is not lost, because renewals
 	// go on meanwhile. Default 40s: a pod has 30s to stop unless its manifest says otherwise.
-	StopGrace time.Duration
-	Health    *Health       // of the pod; if it is unhealthy, the lock is handed over. nil: no probes
-	StopTime  time.Duration // the lease's
-	Guard     []string      // see ChildConfig
-	// Systemd starts the guard in its own unit, so that it survives if our unit is frozen or
-	// killed. nil: the guard is a child process.
-	Systemd   *systemd.Manager
-	UnitGuard []string // with Systemd: see UnitConfig.Guard
-	Logger    *slog.Logger
-	Events    Events
+	StopGrace  time.Duration
+	Health     *Health       // of the pod; if it is unhealthy, the lock is handed over. nil: no probes
+	StopTime   time.Duration // the lease's
+	Supervisor []string      // see ChildConfig
+	// Systemd starts the supervisor in its own unit, so that it survives if our unit is frozen or
+	// killed. nil: the supervisor is a child process.
+	Systemd        *systemd.Manager
+	UnitSupervisor []string // with Systemd: see UnitConfig.Supervisor
+	Logger         *slog.Logger
+	Events         Events
 }
 
 // Manifest installs and removes a file. Its method Lead is for lease.Elector.Run.
 type Manifest struct{ cfg ManifestConfig }
 
 // NewManifest returns an error if the source cannot be read, or if no file can be written to the
-// folder of the destination.
+// directory of the destination.
 func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 	if cfg.Source == "" || cfg.Dest == "" {
 		return nil, errors.New("manifest: give both the source and the destination file")
@@ -84,15 +84,15 @@ func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 	setDefault(&cfg.Every, DefaultManifestEvery)
 	setDefault(&cfg.StopGrace, 40*time.Second)
 	setDefault(&cfg.StopTime, lease.DefaultStopTime)
-	if cfg.Guard == nil {
-		cfg.Guard = defaultGuard()
+	if cfg.Supervisor == nil {
+		cfg.Supervisor = defaultSupervisor()
 	}
-	if cfg.UnitGuard == nil && cfg.Systemd != nil {
+	if cfg.UnitSupervisor == nil && cfg.Systemd != nil {
 		self, err := systemd.Executable()
 		if err != nil {
 			return nil, err
 		}
-		cfg.UnitGuard = []string{self, UnitGuardArg}
+		cfg.UnitSupervisor = []string{self, UnitSupervisorArg}
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = logging.Discard()
@@ -128,12 +128,12 @@ func writable(dir string) error {
 // held. It returns lease.ErrUnconfirmed if the pod may still be running.
 func (m *Manifest) Clean(ctx context.Context) error { return m.remove(ctx) }
 
-// Lead installs the file for one term; see lease.Elector.Run. A guard removes it at the term's
+// Lead installs the file for one lease; see lease.Elector.Run. A supervisor removes it at the lease's
 // deadline, or when podmaster dies.
 func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 	margin := m.cfg.StopTime / 2
 	deadline, _ := term.Deadline()
-	g, err := m.startGuard(ctx, deadline-margin)
+	g, err := m.startSupervisor(ctx, deadline-margin)
 	if err != nil {
 		return errors.Join(&lease.Yield{Reason: err.Error()}, err)
 	}
@@ -142,10 +142,10 @@ func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 	go g.follow(background, term, margin, nil)
 	why := m.keepInstalled(ctx, background, term, g)
 	err = m.stop(ctx, term)
-	// The guard removes the file once more and exits. If it hangs in its own unit, it may
-	// remove the file of a later term, which is then written again.
+	// The supervisor removes the file once more and exits. If it hangs in its own unit, it may
+	// remove the file of a later lease, which is then written again.
 	if err := g.finish(m.cfg.StopTime / 4); err != nil {
-		m.cfg.Logger.Warn("the guard of the manifest does not exit", "err", err)
+		m.cfg.Logger.Warn("the supervisor of the manifest does not exit", "err", err)
 	}
 	call(m.cfg.Events.Ended, why.Error())
 	if err != nil || errors.Is(why, errStopped) {
@@ -154,27 +154,27 @@ func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 	return why
 }
 
-// startGuard starts the guard, in its own unit if possible.
-func (m *Manifest) startGuard(ctx context.Context, deadline time.Duration) (*guarded, error) {
-	job := guardJob{File: guardFile(m.cfg.Dest), Deadline: deadline}
+// startSupervisor starts the supervisor, in its own unit if possible.
+func (m *Manifest) startSupervisor(ctx context.Context, deadline time.Duration) (*supervised, error) {
+	job := supervisorJob{File: supervisedFile(m.cfg.Dest), Deadline: deadline}
 	if m.cfg.Systemd != nil {
-		g, err := armGuard(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+		g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
 			return nil, m.cfg.Systemd.StartHelper(ctx, systemd.Helper{
-				Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's guard of " + m.cfg.Dest,
-				Exec: m.cfg.UnitGuard, Stdin: orders, Stdout: reports,
+				Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + m.cfg.Dest,
+				Exec: m.cfg.UnitSupervisor, Stdin: orders, Stdout: reports,
 			})
 		})
 		if err == nil || ctx.Err() != nil {
 			return g, err
 		}
-		m.cfg.Logger.Warn("the manifest's guard has no unit of its own: what freezes podmaster's freezes it too", "err", err)
+		m.cfg.Logger.Warn("the manifest's supervisor has no unit of its own: what freezes podmaster's freezes it too", "err", err)
 	}
-	return startGuarded(ctx, m.cfg.Guard, job, nil)
+	return startSupervised(ctx, m.cfg.Supervisor, job, nil)
 }
 
 // keepInstalled installs the file and keeps it up to date until there is a reason to stop, which it
 // returns. background lasts longer than ctx, for the probes.
-func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Term, g *guarded) error {
+func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Term, g *supervised) error {
 	install := func() error {
 		deadline, _ := term.Deadline()
 		return m.install(deadline - m.cfg.StopTime/2)
@@ -200,7 +200,7 @@ func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Te
 		case err := <-sick:
 			return &lease.Yield{Reason: "unhealthy: " + err.Error()}
 		case <-g.ended:
-			return &lease.Yield{Reason: "the guard ended and took the manifest away"}
+			return &lease.Yield{Reason: "the supervisor ended and took the manifest away"}
 		case <-ctx.Done():
 			return errStopped
 		}
@@ -210,7 +210,7 @@ func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Te
 var errStopped = errors.New("stopped")
 
 // stop removes the file and waits until the pod has stopped: for StopGrace, but only for a quarter
-// of StopTime once the term is lost, because the elector needs an answer then.
+// of StopTime once the lease is lost, because the elector needs an answer then.
 func (m *Manifest) stop(ctx context.Context, term *lease.Term) error {
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.cfg.StopGrace)
 	defer cancel()
@@ -227,7 +227,7 @@ func (m *Manifest) stop(ctx context.Context, term *lease.Term) error {
 }
 
 // install copies the source to the destination if they differ, but not after until: a process
-// that was frozen must not write the file after its term. It writes a temporary file and
+// that was frozen must not write the file after its lease. It writes a temporary file and
 // renames it. The mode is 0600, because a manifest may contain secrets.
 func (m *Manifest) install(until time.Duration) error {
 	want, err := os.ReadFile(m.cfg.Source)
@@ -242,7 +242,7 @@ func (m *Manifest) install(until time.Duration) error {
 		return fmt.Errorf("read installed manifest: %w", err)
 	}
 	if (lease.Boottime{}).Now() >= until {
-		return errors.New("install manifest: the term has ended")
+		return errors.New("install manifest: the lease has ended")
 	}
 	if err := atomicfile.Write(m.cfg.Dest, want, 0o600); err != nil {
 		return fmt.Errorf("install manifest: %w", err)

@@ -38,7 +38,7 @@ func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	s := &manifestTest{t: t, src: filepath.Join(dir, "src.yaml"), dst: filepath.Join(dir, "dst.yaml"), res: make(chan error, 1)}
 	s.write("one")
 	cfg := ManifestConfig{
-		Source: s.src, Dest: s.dst, Every: 10 * time.Millisecond, Guard: []string{os.Args[0], GuardArg},
+		Source: s.src, Dest: s.dst, Every: 10 * time.Millisecond, Supervisor: []string{os.Args[0], SupervisorArg},
 		Stopped: func(context.Context) error {
 			if s.slow.Load() {
 				return errors.New("the pod still runs")
@@ -112,7 +112,7 @@ func TestManifestComesAndGoes(t *testing.T) {
 	}
 }
 
-// If the destination cannot be read, that is an error: it is not overwritten, and the term
+// If the destination cannot be read, that is an error: it is not overwritten, and the lease
 // continues.
 func TestUnreadableManifestIsAnError(t *testing.T) {
 	var said logBuffer
@@ -196,18 +196,18 @@ func TestUnconfirmedManifestIsNotReleased(t *testing.T) {
 func TestManifestGoesWithALostTerm(t *testing.T) {
 	s := newManifestTest(t, nil)
 	s.want("one")
-	s.mem.Pause() // ends the term, and prevents the next one
+	s.mem.Pause() // ends the lease, and prevents the next one
 	s.want("")
 }
 
 // The manifest is removed even if podmaster hangs or dies.
 func TestGuardRemovesTheManifest(t *testing.T) {
 	dst := filepath.Join(t.TempDir(), "dst.yaml")
-	for name, end := range map[string]func(*guarded){
-		"podmaster died": func(g *guarded) { g.close() },
-		"deadline":       func(*guarded) {},
-		"guard asked to stop by signal": func(g *guarded) {
-			_ = g.guard.Signal(syscall.SIGTERM) // must have no effect
+	for name, end := range map[string]func(*supervised){
+		"podmaster died": func(g *supervised) { g.close() },
+		"deadline":       func(*supervised) {},
+		"guard asked to stop by signal": func(g *supervised) {
+			_ = g.supervisor.Signal(syscall.SIGTERM) // must have no effect
 			g.close()
 		},
 	} {
@@ -220,7 +220,7 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 				wait = 200 * time.Millisecond
 			}
 			deadline := lease.Boottime{}.Now() + wait
-			g, err := startGuarded(t.Context(), []string{os.Args[0], GuardArg}, guardJob{File: guardFile(dst), Deadline: deadline}, nil)
+			g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{File: supervisedFile(dst), Deadline: deadline}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -230,7 +230,7 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 				t.Fatalf("removed too early: %v", err)
 			}
 			end(g)
-			g.guard.Wait()
+			g.supervisor.Wait()
 			g.close()
 			if _, err := os.Stat(dst); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("still there: %v", err)
@@ -239,7 +239,7 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 	}
 }
 
-// A process that was frozen beyond the term's end must not write the file again.
+// A process that was frozen beyond the lease's end must not write the file again.
 func TestManifestIsNotInstalledLate(t *testing.T) {
 	dir := t.TempDir()
 	src, dst := filepath.Join(dir, "src"), filepath.Join(dir, "dst")
@@ -262,7 +262,7 @@ func TestManifestIsNotInstalledLate(t *testing.T) {
 	}
 }
 
-// After a power cut, kubelet does not start the old pod again only if the folder is empty at boot.
+// After a power cut, kubelet does not start the old pod again only if the directory is empty at boot.
 func TestVolatile(t *testing.T) {
 	for dir, want := range map[string]bool{"/dev/shm": true, "/proc": false, "/none": false} {
 		if got := volatile(dir); got != want {

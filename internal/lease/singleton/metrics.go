@@ -38,7 +38,7 @@ func NewMetrics(reg prometheus.Registerer, e *lease.Elector) *Metrics {
 	}
 	reg.MustRegister(m.starts, m.ends, m.unhealthy,
 		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return is(s.Role == lease.Holding || s.Role == lease.Stopping) }),
-		gauge("token", "Fencing token of the own term; 0 without one.", func(s lease.Status) float64 { return float64(s.Token) }),
+		gauge("token", "Fencing token of the own lease; 0 without one.", func(s lease.Status) float64 { return float64(s.Token) }),
 		gauge("store_up", "1 when the store's last answer was a good one.", func(s lease.Status) float64 { return is(s.Loops > 0 && s.Err == nil) }),
 		gauge("renewal_seconds", "How long the last answered renewal took.", func(s lease.Status) float64 { return s.Took.Seconds() }),
 		gauge("renewed_age_seconds", "Since the last answered renewal was sent; 0 when not holding.", func(s lease.Status) float64 {

@@ -13,8 +13,8 @@ import (
 // Notifier reports podmaster's state to its supervisor (systemd, or that of hactl).
 //
 // While podmaster holds the lock, the supervisor's watchdog is a second dead man's switch,
-// besides the guard: only answered renewals ping it, and each ping sets its timeout to what is
-// left of the term, less Margin. While podmaster waits, the watchdog is pinged as long as the
+// besides the supervisor: only answered renewals ping it, and each ping sets its timeout to what is
+// left of the lease, less Margin. While podmaster waits, the watchdog is pinged as long as the
 // campaign's loop makes progress, even if the store does not answer, because killing podmaster
 // would not help then. While the work is suspended, it is pinged, too.
 type Notifier struct {
@@ -84,7 +84,7 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// Suspended records whether the work is suspended. If it is not, the watchdog has the term's
+// Suspended records whether the work is suspended. If it is not, the watchdog has the lease's
 // deadline when Suspended returns.
 func (n *Notifier) Suspended(yes bool) {
 	if n.Send == nil {
@@ -130,7 +130,7 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 	holding := s.Role == lease.Holding || s.Role == lease.Stopping
 	switch {
 	case holding && n.suspended:
-		n.pinged = 0 // the next ping has the term's deadline again
+		n.pinged = 0 // the next ping has the lease's deadline again
 		out = append(out, fmt.Sprintf("WATCHDOG_USEC=%d", n.Watchdog.Microseconds()), "WATCHDOG=1")
 	case holding:
 		margin := n.Margin

@@ -39,7 +39,7 @@ func TestStatusLineOfFailingWork(t *testing.T) {
 	}
 }
 
-// While holding, only answered renewals ping the watchdog, each for what is left of the term.
+// While holding, only answered renewals ping the watchdog, each for what is left of the lease.
 func TestWatchdogWhileHolding(t *testing.T) {
 	n := notifier(t)
 	s := lease.Status{Role: lease.Holding, Token: 7, Loops: 3, Renewed: 100 * time.Second, Until: 103 * time.Second}

@@ -14,7 +14,7 @@ import (
 )
 
 // policy decides what to do when the work has ended: restart it after a pause, or hand the lock
-// over if it has ended too often. With oneShot, the term ends.
+// over if it has ended too often. With oneShot, the lease ends.
 type policy struct {
 	oneShot bool
 	budget  int
@@ -41,7 +41,7 @@ func (e ending) String() string {
 // OK reports whether the work ended by itself and successfully.
 func (e ending) OK() bool { return e.why == "" && e.Exit.OK() }
 
-// lead calls runOnce again and again during one term. If one-shot work ends because podmaster was
+// lead calls runOnce again and again during one lease. If one-shot work ends because podmaster was
 // stopped, lead returns how it ended, because the caller must know whether the work was finished.
 func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce func(context.Context, *lease.Term) (ending, error)) error {
 	crashes := budget{limit: p.budget, window: p.window}
@@ -70,14 +70,14 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 			pause.Reset()
 		}
 		if crashes.spend(now) {
-			log.Warn("the crash budget is used up: the term is handed over", "work", what, "how", end.String(), "ends", crashes.used(), "within", p.window)
+			log.Warn("the crash budget is used up: the lease is handed over", "work", what, "how", end.String(), "ends", crashes.used(), "within", p.window)
 			return &lease.Yield{Reason: fmt.Sprintf("crashed: %d ends within %v, the last one: %s", crashes.used(), p.window, end)}
 		}
 		wait := pause.Next()
 		if term.Valid() {
 			log.Warn("the work ended and is restarted", "work", what, "how", end.String(), "pause", wait)
 		} else { // after a freeze beyond the deadline, this may run before the elector has noticed
-			log.Warn("the work ended with its term", "work", what, "how", end.String())
+			log.Warn("the work ended with its lease", "work", what, "how", end.String())
 		}
 		if !sleep.For(ctx, wait) || !p.awaitTerm(ctx, term) {
 			return nil
@@ -85,7 +85,7 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 	}
 }
 
-// awaitTerm waits until the work may start. If it can be suspended, the term continues for a while
+// awaitTerm waits until the work may start. If it can be suspended, the lease continues for a while
 // after its deadline, and the next renewal extends it. awaitTerm returns false if ctx ends first.
 func (p policy) awaitTerm(ctx context.Context, term *lease.Term) bool {
 	for {

@@ -16,7 +16,7 @@ const (
 	// preferRounds is how many times in a row a better candidate must be listed before the
 	// holder hands over to it.
 	preferRounds = 3
-	// DefaultPreferAfter is how old a term must be before the lock is handed to a candidate
+	// DefaultPreferAfter is how old a lease must be before the lock is handed to a candidate
 	// with a higher priority. Without it, a singleton that a person has moved would go back at
 	// once, and one that the preferred host cannot run would go back and forth.
 	DefaultPreferAfter = 5 * time.Minute
@@ -26,8 +26,8 @@ const (
 type preference struct {
 	key, me  string
 	priority int
-	after    time.Duration // how old a term must be
-	token    int64         // of our own current term
+	after    time.Duration // how old a lease must be
+	token    int64         // of our own current lease
 	since    time.Duration // when that token was first seen
 	better   string        // the better candidate in the last list
 	rounds   int           // for how many lists in a row
@@ -35,7 +35,7 @@ type preference struct {
 
 // handOverTo is called with each list, and with this candidate's own token (0: none). It returns
 // the candidate to hand over to, if any: one with a higher priority that was in the last
-// preferRounds lists, once the term is old enough.
+// preferRounds lists, once the lease is old enough.
 func (p *preference) handOverTo(infos []etcdlock.Info, token int64, now time.Duration) string {
 	if token != p.token {
 		p.token, p.since = token, now

@@ -51,7 +51,7 @@ func TestPreference(t *testing.T) {
 }
 
 // A singleton that a person has moved, or that the preferred host could not run, does not go
-// back while its term is young, or while the holder's own term is unknown.
+// back while its lease is young, or while the holder's own lease is unknown.
 func TestPreferenceLeavesAYoungTermAlone(t *testing.T) {
 	list := []etcdlock.Info{{Name: "k", Holder: "m1", Waiting: []etcdlock.Candidate{{Name: "m2", Priority: 9}}}}
 	p := preference{key: "k", me: "m1", after: 5 * time.Minute}
@@ -61,12 +61,12 @@ func TestPreferenceLeavesAYoungTermAlone(t *testing.T) {
 			t.Errorf("token %d at %v: %q, want %q", token, now, got, want)
 		}
 	}
-	const day = 24 * time.Hour // the clock began before the term
+	const day = 24 * time.Hour // the clock began before the lease
 	for s := range 60 {
 		at(7, day+time.Duration(s)*preferEvery, "")
 	}
 	at(7, day+5*time.Minute, "m2")
-	// The singleton was moved away and back, so this is a new term.
+	// The singleton was moved away and back, so this is a new lease.
 	for s := range 60 {
 		at(9, 2*day+time.Duration(s)*preferEvery, "")
 	}

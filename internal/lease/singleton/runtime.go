@@ -18,7 +18,7 @@ import (
 // Work is what runs while the lock is held: a command, a systemd unit, or a static pod's
 // manifest.
 type Work interface {
-	// Lead runs the work for one term; see lease.Elector.Run.
+	// Lead runs the work for one lease; see lease.Elector.Run.
 	Lead(ctx context.Context, term *lease.Term) error
 }
 
@@ -39,7 +39,7 @@ type Config struct {
 	Notifier  *Notifier // nil: none
 	Gate      *Gate     // nil: none; the caller closes it
 	Spread    *Spread   // the one whose Delay the elector uses; nil: the elector has none
-	// PreferAfter is how old a term must be before the lock is handed to a candidate with a
+	// PreferAfter is how old a lease must be before the lock is handed to a candidate with a
 	// higher priority. 0: no minimum. See DefaultPreferAfter.
 	PreferAfter time.Duration
 	// StartTimeout is how long etcd may take to give its first answer. Default 10s.
@@ -126,7 +126,7 @@ func (r *Runtime) clean(ctx context.Context) error {
 	defer cancel()
 	err := w.Clean(ctx)
 	if errors.Is(err, lease.ErrUnconfirmed) {
-		// That is safe: its term has not been released, so this candidate waits until it
+		// That is safe: its lease has not been released, so this candidate waits until it
 		// expires.
 		r.cfg.Logger.Warn("what an earlier podmaster started here may still run", "err", err)
 		return nil
@@ -170,7 +170,7 @@ func (r *Runtime) check(ctx context.Context) error {
 }
 
 // runCompanions runs the parts that run beside the elector, until ctx ends. None of them may end a
-// term.
+// lease.
 func (r *Runtime) runCompanions(ctx context.Context, presence *etcdlock.Presence) {
 	parts := []func(){func() {
 		if err := presence.Run(ctx); err != nil {

@@ -38,7 +38,7 @@ type contest struct {
 	electors map[string][2]*lease.Elector // by candidate
 }
 
-// newContest runs the electors once all candidates are listed. The holder's terms last for ttl
+// newContest runs the electors once all candidates are listed. The holder's leases last for ttl
 // and are not renewed, so with a short ttl it counts as dead.
 func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others []string, ttl time.Duration) *contest {
 	t.Helper()
@@ -91,7 +91,7 @@ func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others
 	return c
 }
 
-// awaitSeen waits until every candidate has seen both terms.
+// awaitSeen waits until every candidate has seen both leases.
 func (c *contest) awaitSeen() {
 	c.t.Helper()
 	testwait.For(c.t, "all to have seen the holder", time.Minute, func() error {

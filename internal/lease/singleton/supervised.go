@@ -16,50 +16,50 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 )
 
-// guarded is podmaster's side of a guard and what it guards.
-type guarded struct {
-	guard  *process.Process // nil: it runs in its own unit
-	gone   <-chan struct{}  // closed when the guard has ended
-	orders *os.File
-	mu     sync.Mutex // for writing to orders
-	ended  chan guardReport
-	pid    int
+// supervised is podmaster's side of a supervisor and what it supervises.
+type supervised struct {
+	supervisor *process.Process // nil: it runs in its own unit
+	gone       <-chan struct{}  // closed when the supervisor has ended
+	orders     *os.File
+	mu         sync.Mutex // for writing to orders
+	ended      chan supervisorReport
+	pid        int
 
-	suspended chan time.Duration // the latest guardReport.Suspended
+	suspended chan time.Duration // the latest supervisorReport.Suspended
 }
 
-// startGuarded starts a guard as a child process and gives it its job. If the command cannot be
+// startSupervised starts a supervisor as a child process and gives it its job. If the command cannot be
 // started, it returns the command's error.
-func startGuarded(ctx context.Context, self []string, job guardJob, stdin *os.File) (*guarded, error) {
-	tetherR, tetherW, err := os.Pipe() // see tether
+func startSupervised(ctx context.Context, self []string, job supervisorJob, stdin *os.File) (*supervised, error) {
+	deathR, deathW, err := os.Pipe() // see killWithParent
 	if err != nil {
 		return nil, err
 	}
-	g, err := armGuard(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+	g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
 		return process.Start(process.Config{
 			Path: self[0], Args: self[1:], Env: os.Environ(),
 			Stdin: stdin, Stdout: os.Stdout, Stderr: os.Stderr,
-			ExtraFiles: []*os.File{orders, reports, tetherR, tetherW},
-			// When podmaster dies, the guard must not die, too, but act. It notices the end of
+			ExtraFiles: []*os.File{orders, reports, deathR, deathW},
+			// When podmaster dies, the supervisor must not die, too, but act. It notices the end of
 			// the pipe, and SIGCONT wakes it if it was stopped.
 			DeathSignal: syscall.SIGCONT,
 			KeepGroup:   true,
 		})
 	})
-	_ = tetherW.Close()
+	_ = deathW.Close()
 	if err != nil {
-		return nil, errors.Join(err, tetherR.Close())
+		return nil, errors.Join(err, deathR.Close())
 	}
 	go func() {
 		<-g.gone
-		_ = tetherR.Close()
+		_ = deathR.Close()
 	}()
 	return g, nil
 }
 
-// armGuard calls start to start a guard, and gives it its job. start returns nil if the guard
+// armSupervisor calls start to start a supervisor, and gives it its job. start returns nil if the supervisor
 // is not a child process.
-func armGuard(ctx context.Context, job guardJob, start func(orders, reports *os.File) (*process.Process, error)) (*guarded, error) {
+func armSupervisor(ctx context.Context, job supervisorJob, start func(orders, reports *os.File) (*process.Process, error)) (*supervised, error) {
 	ordersR, ordersW, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -74,12 +74,12 @@ func armGuard(ctx context.Context, job guardJob, start func(orders, reports *os.
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("guard: %w", err), ordersW.Close(), reportsR.Close())
 	}
-	g := &guarded{guard: p, orders: ordersW, ended: make(chan guardReport, 1), suspended: make(chan time.Duration, 1)}
+	g := &supervised{supervisor: p, orders: ordersW, ended: make(chan supervisorReport, 1), suspended: make(chan time.Duration, 1)}
 	silent := make(chan struct{})
 	if g.gone = silent; p != nil {
 		g.gone = p.Done()
 	}
-	started := make(chan guardReport, 1)
+	started := make(chan supervisorReport, 1)
 	go func() {
 		defer close(silent)
 		g.read(reportsR, started)
@@ -91,7 +91,7 @@ func armGuard(ctx context.Context, job guardJob, start func(orders, reports *os.
 	case r, ok := <-started:
 		switch {
 		case !ok:
-			return nil, errors.Join(errors.New("the guard ended before the command started"), g.kill())
+			return nil, errors.Join(errors.New("the supervisor ended before the command started"), g.kill())
 		case r.Err != "":
 			return nil, errors.Join(errors.New(r.Err), g.kill())
 		}
@@ -101,11 +101,11 @@ func armGuard(ctx context.Context, job guardJob, start func(orders, reports *os.
 		}
 		return g, nil
 	case <-ctx.Done():
-		return nil, errors.Join(errors.New("the term ended while the command was started"), g.kill())
+		return nil, errors.Join(errors.New("the lease ended while the command was started"), g.kill())
 	}
 }
 
-// hangUp stops the reading of reports when the guard has died. The pipe does not end by itself,
+// hangUp stops the reading of reports when the supervisor has died. The pipe does not end on its own,
 // because systemd also has its writing end.
 func hangUp(reports *os.File, pid int) {
 	fd, err := unix.PidfdOpen(pid, 0)
@@ -121,15 +121,15 @@ func hangUp(reports *os.File, pid int) {
 	_ = reports.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // reports that were already sent are still read
 }
 
-// read passes the guard's reports on: the first one to started, the last one to g.ended, and the
+// read passes the supervisor's reports on: the first one to started, the last one to g.ended, and the
 // others to g.suspended.
-func (g *guarded) read(reports *os.File, started chan<- guardReport) {
+func (g *supervised) read(reports *os.File, started chan<- supervisorReport) {
 	defer reports.Close()
 	defer close(g.ended)
 	defer close(started)
 	dec := json.NewDecoder(reports)
 	for {
-		var r guardReport
+		var r supervisorReport
 		if err := dec.Decode(&r); err != nil {
 			return
 		}
@@ -147,20 +147,20 @@ func (g *guarded) read(reports *os.File, started chan<- guardReport) {
 		}
 		select {
 		case started <- r:
-		default: // the guard reports only one start
+		default: // the supervisor reports only one start
 		}
 	}
 }
 
-// send sends the guard its job or an order.
-func (g *guarded) send(message any) error {
+// send sends the supervisor its job or an order.
+func (g *supervised) send(message any) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
-	// A stopped guard does not read, but the pipe has room for some thousand orders.
+	// A stopped supervisor does not read, but the pipe has room for some thousand orders.
 	_ = g.orders.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	if _, err := g.orders.Write(b); err != nil {
 		return fmt.Errorf("guard: %w", err)
@@ -168,12 +168,12 @@ func (g *guarded) send(message any) error {
 	return nil
 }
 
-// confirmEvery is how often a guard that has suspended its command hears from podmaster.
+// confirmEvery is how often a supervisor that has suspended its command hears from podmaster.
 const confirmEvery = 200 * time.Millisecond
 
-// follow sends the guard every new deadline, less margin, until ctx ends. It calls tell with true
-// when the guard has suspended the command, and with false before the guard may continue it.
-func (g *guarded) follow(ctx context.Context, term *lease.Term, margin time.Duration, tell func(suspended bool)) {
+// follow sends the supervisor every new deadline, less margin, until ctx ends. It calls tell with true
+// when the supervisor has suspended the command, and with false before the supervisor may continue it.
+func (g *supervised) follow(ctx context.Context, term *lease.Term, margin time.Duration, tell func(suspended bool)) {
 	suspended := false
 	set := func(now bool) {
 		if now != suspended {
@@ -184,8 +184,8 @@ func (g *guarded) follow(ctx context.Context, term *lease.Term, margin time.Dura
 	defer set(false)
 	end, moved := term.Deadline()
 	for {
-		if err := g.send(guardOrder{Deadline: end - margin}); err != nil {
-			return // the guard has ended, or it is stuck and keeps its last deadline
+		if err := g.send(supervisorOrder{Deadline: end - margin}); err != nil {
+			return // the supervisor has ended, or it is stuck and keeps its last deadline
 		}
 		var confirm <-chan time.Time
 		if suspended {
@@ -198,7 +198,7 @@ func (g *guarded) follow(ctx context.Context, term *lease.Term, margin time.Dura
 				set(false)
 			}
 		case since := <-g.suspended:
-			if since == end-margin { // otherwise the guard has a later deadline to read
+			if since == end-margin { // otherwise the supervisor has a later deadline to read
 				set(true)
 			}
 		case <-confirm:
@@ -212,11 +212,11 @@ func (g *guarded) follow(ctx context.Context, term *lease.Term, margin time.Dura
 // the kernel holds one in an uninterruptible sleep.
 const killPatience = 10 * time.Second
 
-// kill kills the guard, the command and all their descendants, whatever state they are in. It
+// kill kills the supervisor, the command and all their descendants, whatever state they are in. It
 // returns lease.ErrUnconfirmed if any of them is left.
-func (g *guarded) kill() error {
+func (g *supervised) kill() error {
 	defer g.close()
-	if g.guard == nil { // it is not our child, but acts when the pipe ends
+	if g.supervisor == nil { // it is not our child, but acts when the pipe ends
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killPatience)
@@ -224,14 +224,14 @@ func (g *guarded) kill() error {
 	if err := process.KillDescendants(ctx); err != nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 	}
-	g.guard.Wait()
-	process.ReapOrphans(g.guard)
+	g.supervisor.Wait()
+	process.ReapOrphans(g.supervisor)
 	return nil
 }
 
-// finish waits for the end of a guard that has nothing left to guard, and kills it if that
+// finish waits for the end of a supervisor that has nothing left to supervise, and kills it if that
 // takes too long.
-func (g *guarded) finish(patience time.Duration) error {
+func (g *supervised) finish(patience time.Duration) error {
 	g.close()
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -243,7 +243,7 @@ func (g *guarded) finish(patience time.Duration) error {
 	}
 }
 
-func (g *guarded) close() {
+func (g *supervised) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_ = g.orders.Close()

@@ -16,86 +16,86 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 )
 
-// The guard's file descriptors, besides the standard ones, which the command gets. Nothing is
-// sent through the pipe of the last two; see tether.
+// The supervisor's file descriptors, besides the standard ones, which the command gets. Nothing is
+// sent through the pipe of the last two; see killWithParent.
 const (
-	guardOrdersFD  = 3
-	guardReportsFD = 4
-	guardTetherR   = 5
-	guardTetherW   = 6
+	supervisorOrdersFD  = 3
+	supervisorReportsFD = 4
+	parentDeathR        = 5
+	parentDeathW        = 6
 )
 
-// guardJob is the first message that podmaster sends to a guard: what to guard (one of the
+// supervisorJob is the first message that podmaster sends to a supervisor: what to supervise (one of the
 // first three fields), and until when.
-type guardJob struct {
-	Command *guardCommand   `json:"command,omitempty"`
-	File    guardFile       `json:"file,omitempty"`
-	Unit    *guardUnit      `json:"unit,omitempty"`
-	Orphan  json.RawMessage `json:"orphan,omitempty"` // for GuardMain's orphan
+type supervisorJob struct {
+	Command *supervisedCommand `json:"command,omitempty"`
+	File    supervisedFile     `json:"file,omitempty"`
+	Unit    *supervisedUnit    `json:"unit,omitempty"`
+	Orphan  json.RawMessage    `json:"orphan,omitempty"` // for SupervisorMain's orphan
 	// Deadline is the moment by which the work must be dead, on CLOCK_BOOTTIME.
 	Deadline time.Duration `json:"deadline"`
 }
 
-// guardOrder is each further message from podmaster. The messages are JSON values, one after
+// supervisorOrder is each further message from podmaster. The messages are JSON values, one after
 // another.
-type guardOrder struct {
+type supervisorOrder struct {
 	Deadline time.Duration  `json:"deadline,omitempty"` // replaces an earlier deadline
 	Signal   syscall.Signal `json:"signal,omitempty"`   // send this to the command's process group
 	Stop     bool           `json:"stop,omitempty"`     // send SIGTERM
 	Disarm   bool           `json:"disarm,omitempty"`   // the unit has ended: exit without doing anything
 }
 
-// guardReport is a message from the guard to podmaster.
-type guardReport struct {
-	PID     int            `json:"pid,omitempty"`     // the work may run: the command's process, or the guard's own if it guards no command
-	Err     string         `json:"err,omitempty"`     // why the guard could not start the work
+// supervisorReport is a message from the supervisor to podmaster.
+type supervisorReport struct {
+	PID     int            `json:"pid,omitempty"`     // the work may run: the command's process, or the supervisor's own if it supervises no command
+	Err     string         `json:"err,omitempty"`     // why the supervisor could not start the work
 	Ended   bool           `json:"ended,omitempty"`   // the work is dead
 	Code    int            `json:"code,omitempty"`    // the command's exit status; -1: a signal
 	Signal  syscall.Signal `json:"signal,omitempty"`  // the signal that ended it
-	Expired bool           `json:"expired,omitempty"` // the guard ended it at the deadline
+	Expired bool           `json:"expired,omitempty"` // the supervisor ended it at the deadline
 
 	Suspended time.Duration `json:"suspended,omitempty"` // the command is suspended because this deadline has passed
 }
 
-// GuardMain runs a guard process. cmd/podmaster calls it at once if it was started with
-// GuardArg. If podmaster dies, the guard calls orphan once the work is dead, with the data from
+// SupervisorMain runs a supervisor process. cmd/podmaster calls it at once if it was started with
+// SupervisorArg. If podmaster dies, the supervisor calls orphan once the work is dead, with the data from
 // ChildConfig.Orphan. orphan may be nil.
-func GuardMain(orphan func(context.Context, json.RawMessage)) error {
-	for fd := guardOrdersFD; fd <= guardTetherW; fd++ {
+func SupervisorMain(orphan func(context.Context, json.RawMessage)) error {
+	for fd := supervisorOrdersFD; fd <= parentDeathW; fd++ {
 		unix.CloseOnExec(fd)
 	}
-	return guardMain(os.NewFile(guardOrdersFD, "orders"), os.NewFile(guardReportsFD, "reports"), orphan)
+	return supervisorMain(os.NewFile(supervisorOrdersFD, "orders"), os.NewFile(supervisorReportsFD, "reports"), orphan)
 }
 
-// UnitGuardMain runs a guard in its own systemd unit. There it inherits only the standard file
+// UnitSupervisorMain runs a supervisor in its own systemd unit. There it inherits only the standard file
 // descriptors, so it talks to podmaster through them.
-func UnitGuardMain(orphan func(context.Context, json.RawMessage)) error {
-	return guardMain(os.Stdin, os.Stdout, orphan)
+func UnitSupervisorMain(orphan func(context.Context, json.RawMessage)) error {
+	return supervisorMain(os.Stdin, os.Stdout, orphan)
 }
 
-func guardMain(orders, reports *os.File, orphan func(context.Context, json.RawMessage)) error {
+func supervisorMain(orders, reports *os.File, orphan func(context.Context, json.RawMessage)) error {
 	if err := process.BecomeSubreaper(); err != nil {
 		return err
 	}
 	// Catch these signals instead of ignoring them, because the command would inherit that.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
-	g := &guard{clock: lease.Boottime{}, reports: json.NewEncoder(reports), orphan: orphan}
+	g := &supervisor{clock: lease.Boottime{}, reports: json.NewEncoder(reports), orphan: orphan}
 	return g.run(json.NewDecoder(orders))
 }
 
-// guard kills the work at the deadline, or when podmaster dies.
-type guard struct {
+// supervisor kills the work at the deadline, or when podmaster dies.
+type supervisor struct {
 	clock   lease.Clock
 	reports *json.Encoder
 	orphan  func(context.Context, json.RawMessage)
 
-	job     guardJob
+	job     supervisorJob
 	work    killable
 	command *runningCommand // the work, if it is a command; nil: it is not
 }
 
-// killable is the work that a guard guards: see guard_command.go, guard_file.go and
-// guard_unit.go.
+// killable is the work that a supervisor supervises: see supervisor_command.go, supervisor_file.go and
+// supervisor_unit.go.
 type killable interface {
 	// kill ends the work, and returns nil once it is dead.
 	kill() error
@@ -105,22 +105,22 @@ type killable interface {
 // holds a process.
 const killWithin = time.Minute
 
-func (g *guard) run(orders *json.Decoder) error {
+func (g *supervisor) run(orders *json.Decoder) error {
 	if err := orders.Decode(&g.job); err != nil {
 		return err // podmaster has died before anything began
 	}
 	pid, err := g.begin()
 	if err != nil {
-		return errors.Join(err, g.reports.Encode(guardReport{Err: err.Error()}))
+		return errors.Join(err, g.reports.Encode(supervisorReport{Err: err.Error()}))
 	}
-	if err := g.reports.Encode(guardReport{PID: pid}); err != nil {
+	if err := g.reports.Encode(supervisorReport{PID: pid}); err != nil {
 		return errors.Join(err, g.orphaned())
 	}
-	incoming := make(chan guardOrder)
+	incoming := make(chan supervisorOrder)
 	go func() {
 		defer close(incoming)
 		for {
-			var o guardOrder
+			var o supervisorOrder
 			if err := orders.Decode(&o); err != nil {
 				return
 			}
@@ -164,22 +164,22 @@ func (g *guard) run(orders *json.Decoder) error {
 			continue
 		}
 		if deadline != reported {
-			if err := g.reports.Encode(guardReport{Suspended: deadline}); err != nil {
+			if err := g.reports.Encode(supervisorReport{Suspended: deadline}); err != nil {
 				return errors.Join(err, g.orphaned())
 			}
 			reported = deadline
 		}
-		// Each order shows that podmaster does not hang, and starts this time again. The fuse
-		// follows, in case somebody freezes the guard and then continues all processes.
+		// Each order shows that podmaster does not hang, and starts this time again. The kill timer
+		// follows, in case somebody freezes the supervisor and then continues all processes.
 		until := g.clock.Now() + g.job.Command.Suspend
 		stopTimer()
 		fired, stopTimer = g.clock.At(until)
-		g.command.moveFuse(until)
+		g.command.moveKillTimer(until)
 	}
 }
 
 // begin starts the work, or allows it to start, unless the deadline has passed.
-func (g *guard) begin() (pid int, err error) {
+func (g *supervisor) begin() (pid int, err error) {
 	switch j := g.job; {
 	case j.Command != nil:
 		if g.command, err = j.Command.start(g.clock, j.Deadline); err != nil {
@@ -197,11 +197,11 @@ func (g *guard) begin() (pid int, err error) {
 }
 
 // end kills what is left of the work, and reports how the command ended.
-func (g *guard) end(expired bool) error {
+func (g *supervisor) end(expired bool) error {
 	if err := g.work.kill(); err != nil {
 		return fmt.Errorf("guard: %w", err) // without a report of the end podmaster does not release the lock
 	}
-	r := guardReport{Ended: true, Expired: expired}
+	r := supervisorReport{Ended: true, Expired: expired}
 	if g.command != nil {
 		e := g.command.Wait()
 		r.Code, r.Signal = e.Code, e.Signal
@@ -210,7 +210,7 @@ func (g *guard) end(expired bool) error {
 }
 
 // orphaned kills the work after podmaster has died, and calls orphan.
-func (g *guard) orphaned() error {
+func (g *supervisor) orphaned() error {
 	if err := g.work.kill(); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}

@@ -14,27 +14,27 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 )
 
-// guardCommand is a command that a guard starts.
-type guardCommand struct {
+// supervisedCommand is a command that a supervisor starts.
+type supervisedCommand struct {
 	Path string   `json:"path"`
 	Args []string `json:"args"`
 	Env  []string `json:"env"`
 	Dir  string   `json:"dir,omitempty"`
 	// Foreground makes the command's process group the foreground of the terminal at stdin.
 	Foreground bool `json:"foreground,omitempty"`
-	// Slack is how long after the deadline the kernel kills the guard, and with it the command,
-	// if the guard has not acted, because it is stopped or starved. 0: never.
+	// Slack is how long after the deadline the kernel kills the supervisor, and with it the command,
+	// if the supervisor has not acted, because it is stopped or starved. 0: never.
 	Slack time.Duration `json:"slack,omitempty"`
 	// Suspend is how long the command is suspended at the deadline, and again after each order,
 	// until a later deadline arrives. Then it is killed. 0: it is killed at the deadline.
 	Suspend time.Duration `json:"suspend,omitempty"`
 }
 
-// runningCommand is a command that the guard has started.
+// runningCommand is a command that the supervisor has started.
 type runningCommand struct {
 	*process.Process
-	slack time.Duration
-	fuse  *process.Fuse // nil: none
+	slack     time.Duration
+	killTimer *process.Fuse // nil: none
 
 	suspends bool   // at the deadline it is suspended, not killed
 	resume   func() // continues it; nil: it is not suspended
@@ -42,19 +42,19 @@ type runningCommand struct {
 }
 
 // start starts the command, unless the deadline has passed.
-func (c guardCommand) start(clock lease.Clock, deadline time.Duration) (*runningCommand, error) {
+func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*runningCommand, error) {
 	r := &runningCommand{slack: c.Slack, suspends: c.Suspend > 0}
 	if c.Slack > 0 {
-		fuse, err := process.NewFuse()
+		killTimer, err := process.NewFuse()
 		if err != nil {
 			return nil, fmt.Errorf("guard: %w", err)
 		}
-		r.fuse = fuse
-		r.moveFuse(deadline)
+		r.killTimer = killTimer
+		r.moveKillTimer(deadline)
 	}
 	// Check the clock as late as possible before the fork.
 	if clock.Now() >= deadline {
-		return nil, errors.New("the term had ended before the command could start")
+		return nil, errors.New("the lease had ended before the command could start")
 	}
 	p, err := process.Start(process.Config{
 		Path: c.Path, Args: c.Args, Env: c.Env, Dir: c.Dir,
@@ -64,7 +64,7 @@ func (c guardCommand) start(clock lease.Clock, deadline time.Duration) (*running
 		return nil, err
 	}
 	r.Process = p
-	if err := tether(p.PID()); err != nil {
+	if err := killWithParent(p.PID()); err != nil {
 		return nil, errors.Join(err, r.kill())
 	}
 	if c.Foreground {
@@ -73,26 +73,26 @@ func (c guardCommand) start(clock lease.Clock, deadline time.Duration) (*running
 	return r, nil
 }
 
-// tether makes the kernel send SIGKILL to the command's whole process group when the guard
+// killWithParent makes the kernel send SIGKILL to the command's whole process group when the supervisor
 // dies. The parent-death signal would reach only the command itself, not the processes that it
-// started. It works through a pipe: only the guard has the writing end, and when that closes,
+// started. It works through a pipe: only the supervisor has the writing end, and when that closes,
 // the kernel signals the owner of the reading end, which podmaster also keeps open.
-func tether(group int) error {
-	switch _, err := unix.FcntlInt(guardTetherR, unix.F_SETOWN, -group); {
+func killWithParent(group int) error {
+	switch _, err := unix.FcntlInt(parentDeathR, unix.F_SETOWN, -group); {
 	case errors.Is(err, unix.ESRCH):
 		return nil // the command has ended already
 	case err != nil:
-		return fmt.Errorf("tether: own: %w", err)
+		return fmt.Errorf("parent-death pipe: set owner: %w", err)
 	}
-	if _, err := unix.FcntlInt(guardTetherR, unix.F_SETSIG, int(unix.SIGKILL)); err != nil {
-		return fmt.Errorf("tether: signal: %w", err)
+	if _, err := unix.FcntlInt(parentDeathR, unix.F_SETSIG, int(unix.SIGKILL)); err != nil {
+		return fmt.Errorf("parent-death pipe: set signal: %w", err)
 	}
-	flags, err := unix.FcntlInt(guardTetherR, unix.F_GETFL, 0)
+	flags, err := unix.FcntlInt(parentDeathR, unix.F_GETFL, 0)
 	if err == nil {
-		_, err = unix.FcntlInt(guardTetherR, unix.F_SETFL, flags|unix.O_ASYNC)
+		_, err = unix.FcntlInt(parentDeathR, unix.F_SETFL, flags|unix.O_ASYNC)
 	}
 	if err != nil {
-		return fmt.Errorf("tether: %w", err)
+		return fmt.Errorf("parent-death pipe: %w", err)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func tether(group int) error {
 // obey sends the command the signals of an order. If the command is suspended, it stays so,
 // whatever signals it gets. obey returns false if the command must be killed instead, because it is
 // to stop while it is suspended and may not execute anything.
-func (r *runningCommand) obey(o guardOrder) bool {
+func (r *runningCommand) obey(o supervisorOrder) bool {
 	if o.Signal != 0 {
 		_ = r.SignalGroup(o.Signal) // fails only if the command has ended, and then Done is closed
 	}
@@ -119,15 +119,15 @@ func (r *runningCommand) obey(o guardOrder) bool {
 // that deadline has passed, too.
 func (r *runningCommand) extend(clock lease.Clock, deadline time.Duration) {
 	if r.resume == nil {
-		r.moveFuse(deadline)
+		r.moveKillTimer(deadline)
 		return
 	}
 	if clock.Now() >= deadline {
 		return
 	}
-	// Move the fuse first, and then check the clock again: if this process is stopped after the
+	// Move the kill timer first, and then check the clock again: if this process is stopped after the
 	// check, the kernel kills it, and the command with it.
-	r.moveFuse(deadline)
+	r.moveKillTimer(deadline)
 	if clock.Now() < deadline {
 		r.resume()
 		r.resume = nil
@@ -157,19 +157,19 @@ func (r *runningCommand) stopAll() bool {
 	return true
 }
 
-// moveFuse makes the kernel kill the guard if it has not acted soon after the deadline. Moving an
-// existing fuse cannot fail.
-func (r *runningCommand) moveFuse(deadline time.Duration) {
-	if r.fuse != nil {
-		_ = r.fuse.Light(deadline + r.slack)
+// moveKillTimer makes the kernel kill the supervisor if it has not acted soon after the deadline. Moving an
+// existing kill timer cannot fail.
+func (r *runningCommand) moveKillTimer(deadline time.Duration) {
+	if r.killTimer != nil {
+		_ = r.killTimer.Light(deadline + r.slack)
 	}
 }
 
-// kill kills the command and its descendants, which are also those of the guard.
+// kill kills the command and its descendants, which are also those of the supervisor.
 func (r *runningCommand) kill() error {
 	_ = r.Kill()
-	if r.fuse != nil {
-		_ = r.fuse.Light(0) // put it out: the guard is acting, which may take longer
+	if r.killTimer != nil {
+		_ = r.killTimer.Light(0) // disarm it: the supervisor is acting, which may take longer
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killWithin)
 	defer cancel()

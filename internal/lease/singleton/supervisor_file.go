@@ -6,11 +6,11 @@ import (
 	"os"
 )
 
-// guardFile is the path of a file that exists while the lock is held: a manifest, whose pod
+// supervisedFile is the path of a file that exists while the lock is held: a manifest, whose pod
 // kubelet runs.
-type guardFile string
+type supervisedFile string
 
-func (f guardFile) kill() error {
+func (f supervisedFile) kill() error {
 	if err := os.Remove(string(f)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -32,7 +32,7 @@ func turn(infos []etcdlock.Info, key, me string) int {
 			if n := slices.IndexFunc(waiting, func(c etcdlock.Candidate) bool { return c.Name == me }); n >= 0 {
 				return n
 			}
-			return len(waiting) // the record still names us as the holder, from a dead term: all the others come first
+			return len(waiting) // the record still names us as the holder, from a dead lease: all the others come first
 		}
 		if len(waiting) > 0 {
 			held[waiting[0].Name]++

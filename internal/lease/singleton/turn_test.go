@@ -206,7 +206,7 @@ func TestBeatsOfARestoredEtcdAreHeard(t *testing.T) {
 		rev  int64
 		want bool
 	}{{1000, true}, {1010, true}, {990, false}, {1010, false}, {100, false}, {105, true}, {110, true}} {
-		now := time.Duration(i+1) * time.Minute // more than a term between two lists
+		now := time.Duration(i+1) * time.Minute // more than a lease between two lists
 		if got := b.alive(etcdlock.Info{Name: "x", Beat: c.rev, TTL: time.Second}, now); got != c.want {
 			t.Errorf("list %d, revision %d: alive %v, want %v", i, c.rev, got, c.want)
 		}

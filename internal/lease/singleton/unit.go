@@ -19,7 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// unitPatience is how long a unit's stop commands may take at a term's deadline, before the
+// unitPatience is how long a unit's stop commands may take at a lease's deadline, before the
 // whole unit is killed.
 const unitPatience = 100 * time.Millisecond
 
@@ -36,17 +36,17 @@ type UnitConfig struct {
 	CrashWindow time.Duration
 	Health      *Health
 
-	Guard  []string // a command line that calls UnitGuardMain; default: this program with the argument UnitGuardArg
-	Orphan func(token int64) json.RawMessage
-	Clock  lease.Clock
-	Logger *slog.Logger
-	Events Events
+	Supervisor []string // a command line that calls UnitSupervisorMain; default: this binary with the argument UnitSupervisorArg
+	Orphan     func(token int64) json.RawMessage
+	Clock      lease.Clock
+	Logger     *slog.Logger
+	Events     Events
 }
 
 // Unit starts and stops a systemd unit. Its method Lead is for lease.Elector.Run.
 //
-// Three things end the unit if this process cannot: the guard, which runs in its own unit, at
-// the term's deadline or when this process dies; systemd, which stops units that are bound to
+// Three things end the unit if this process cannot: the supervisor, which runs in its own unit, at
+// the lease's deadline or when this process dies; systemd, which stops units that are bound to
 // ours when ours ends, at the latest by its watchdog; and the ExecStopPost= of our unit, which
 // kills the unit if that stop hangs.
 type Unit struct {
@@ -62,12 +62,12 @@ func NewUnit(ctx context.Context, cfg UnitConfig) (*Unit, error) {
 	setDefault(&cfg.StopTime, lease.DefaultStopTime)
 	setDefault(&cfg.CrashBudget, DefaultCrashBudget)
 	setDefault(&cfg.CrashWindow, DefaultCrashWindow)
-	if cfg.Guard == nil {
+	if cfg.Supervisor == nil {
 		self, err := systemd.Executable()
 		if err != nil {
 			return nil, err
 		}
-		cfg.Guard = []string{self, UnitGuardArg}
+		cfg.Supervisor = []string{self, UnitSupervisorArg}
 	}
 	if cfg.Clock == nil {
 		cfg.Clock = lease.Boottime{}
@@ -89,7 +89,7 @@ func (u *Unit) Close() { u.bound.Close() }
 func (u *Unit) Target() systemd.Target { return u.bound.Target() }
 
 // Bound returns our own unit, to which the unit is bound. If this process runs in no unit, it
-// is empty, and the guard is the only dead man's switch.
+// is empty, and the supervisor is the only dead man's switch.
 func (u *Unit) Bound() string { return u.bound.Own() }
 
 // PID is the unit's main process; 0: none.
@@ -111,27 +111,27 @@ func (u *Unit) Clean(ctx context.Context) error {
 	return u.stop(ctx, u.cfg.StopGrace, nil)
 }
 
-// Lead runs the unit for one term: see lease.Elector.Run.
+// Lead runs the unit for one lease: see lease.Elector.Run.
 func (u *Unit) Lead(ctx context.Context, term *lease.Term) error {
 	p := policy{oneShot: u.cfg.OneShot, budget: u.cfg.CrashBudget, window: u.cfg.CrashWindow, clock: u.cfg.Clock, log: u.cfg.Logger, failed: u.cfg.Events.Failed}
 	return p.lead(ctx, term, "the unit", u.runOnce)
 }
 
-// runOnce runs the unit under a guard until it ends. It returns when all its processes are dead, or
+// runOnce runs the unit under a supervisor until it ends. It returns when all its processes are dead, or
 // lease.ErrUnconfirmed if that is not certain.
 func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	deadline, _ := term.Deadline()
 	margin := u.cfg.StopTime / 2
-	job := guardJob{Deadline: deadline - margin, Unit: &guardUnit{Target: u.bound.Target(), Env: []string{
+	job := supervisorJob{Deadline: deadline - margin, Unit: &supervisedUnit{Target: u.bound.Target(), Env: []string{
 		"PODMASTER_TOKEN=" + strconv.FormatInt(term.Token(), 10), "PODMASTER_KEY=" + u.cfg.Key, "PODMASTER_HOLDER=" + u.cfg.Holder,
 	}}}
 	if u.cfg.Orphan != nil {
 		job.Orphan = u.cfg.Orphan(term.Token())
 	}
-	g, err := armGuard(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+	g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
 		return nil, u.bound.StartHelper(ctx, systemd.Helper{
-			Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's guard of " + u.cfg.Unit,
-			Exec: u.cfg.Guard, Stdin: orders, Stdout: reports,
+			Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + u.cfg.Unit,
+			Exec: u.cfg.Supervisor, Stdin: orders, Stdout: reports,
 		})
 	})
 	if err != nil {
@@ -151,15 +151,15 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 		grace = u.cfg.StopTime / 4
 	}
 	if err := u.stop(ctx, grace, term.Lost()); err != nil {
-		g.close() // the guard keeps trying, and does not release the lock either
+		g.close() // the supervisor keeps trying, and does not release the lock either
 		return ending{}, fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 	}
-	_ = g.send(guardOrder{Disarm: true})
+	_ = g.send(supervisorOrder{Disarm: true})
 	return end, g.finish(u.cfg.StopTime)
 }
 
 // run starts the unit and waits until it has ended, or must end. background lasts longer than ctx.
-func (u *Unit) run(ctx, background context.Context, g *guarded) ending {
+func (u *Unit) run(ctx, background context.Context, g *supervised) ending {
 	failed := func(why string) ending { return ending{Exit: process.Exit{Code: -1}, why: why} }
 	starting, cancel := context.WithCancel(background)
 	defer cancel()
@@ -172,7 +172,7 @@ func (u *Unit) run(ctx, background context.Context, g *guarded) ending {
 		}
 	case <-g.ended:
 		cancel()
-		return failed("the guard ended, and the unit with it: " + fmt.Sprint(<-started))
+		return failed("the supervisor ended, and the unit with it: " + fmt.Sprint(<-started))
 	case <-ctx.Done():
 		cancel()
 		// Wait for the start to return, so that the unit cannot start after the stop.
@@ -190,8 +190,8 @@ func (u *Unit) run(ctx, background context.Context, g *guarded) ending {
 // unitEvery is how often systemd is asked for the unit's state if it reports no change.
 const unitEvery = 2 * time.Second
 
-// await returns when the unit has ended by itself, or must end.
-func (u *Unit) await(ctx, background context.Context, g *guarded, changed <-chan struct{}) ending {
+// await returns when the unit has ended on its own, or must end.
+func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-chan struct{}) ending {
 	sick := make(chan error, 1)
 	if u.cfg.Health != nil {
 		go u.cfg.Health.watch(background, sick, u.cfg.Events.Health, nil)
@@ -225,19 +225,19 @@ func (u *Unit) await(ctx, background context.Context, g *guarded, changed <-chan
 		case err := <-sick:
 			return ending{Exit: process.Exit{Code: -1}, why: "unhealthy: " + err.Error()}
 		case <-g.ended:
-			return ending{Exit: process.Exit{Code: -1}, why: "the guard ended, and the unit with it"}
+			return ending{Exit: process.Exit{Code: -1}, why: "the supervisor ended, and the unit with it"}
 		case <-ctx.Done():
 			return ending{Exit: process.Exit{Code: -1}, why: "stopped"}
 		}
 	}
 }
 
-// stop lets systemd stop the unit, and kills it after grace, or earlier if the term is lost. It
+// stop lets systemd stop the unit, and kills it after grace, or earlier if the lease is lost. It
 // returns nil when all its processes are dead.
 func (u *Unit) stop(ctx context.Context, grace time.Duration, lost <-chan struct{}) error {
 	polite, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 	defer cancel()
-	if grace > u.cfg.StopTime { // otherwise grace is short because the term is already lost
+	if grace > u.cfg.StopTime { // otherwise grace is short because the lease is already lost
 		go func() {
 			select {
 			case <-lost:

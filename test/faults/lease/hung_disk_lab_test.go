@@ -37,9 +37,9 @@ func TestAProgramOnAHungDiskIsNotReleased(t *testing.T) {
 
 	started := make(chan int, 1)
 	child, err := singleton.NewChild(singleton.ChildConfig{
-		Command:   []string{"sh", "-c", "while :; do echo x >>" + filepath.Join(dir, "mnt/file") + "; sleep 0.01; done"},
-		Guard:     []string{filepath.Join(dir, "podmaster"), singleton.GuardArg},
-		StopGrace: 100 * time.Millisecond, Events: singleton.Events{Started: func(pid int) { started <- pid }},
+		Command:    []string{"sh", "-c", "while :; do echo x >>" + filepath.Join(dir, "mnt/file") + "; sleep 0.01; done"},
+		Supervisor: []string{filepath.Join(dir, "podmaster"), singleton.SupervisorArg},
+		StopGrace:  100 * time.Millisecond, Events: singleton.Events{Started: func(pid int) { started <- pid }},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ func unitFaults() []labFault {
 			w.sh(h, "systemctl freeze 'podmaster-guard-*' && systemctl freeze "+podmaster)
 		}, mend: func(w *labWorld, h *labHost) { w.sh(h, "systemctl kill -s KILL 'podmaster-guard-*'; true") }},
 		// Without the drop-in, the unit is no longer bound to podmaster's. Only podmaster's will (see
-		// cmd/podmaster/will.go) still names it.
+		// cmd/podmaster/cleanup.go) still names it.
 		{name: "the drop-in is deleted, podmaster and guard are killed at once", renews: true, hit: func(w *labWorld, h *labHost) {
 			w.sh(h, "rm -r /run/systemd/system/work.service.d && systemctl daemon-reload && kill -KILL $(systemctl show -P MainPID 'podmaster-guard-*' "+podmaster+")")
 		}},

@@ -67,7 +67,7 @@ func settle(all []history.Op) (ops, unsettled []history.Op) {
 		switch {
 		case o.Kind == history.Read && !answered, o.Answer == history.Changed:
 		case o.Kind == history.Take && !answered:
-			// It took effect if somebody has seen its term.
+			// It took effect if somebody has seen its lease.
 			if token, by := effect(o, all, taken); token != 0 {
 				taken[token] = true
 				o.Answer, o.Token, o.Return = history.OK, token, by
@@ -86,7 +86,7 @@ func settle(all []history.Op) (ops, unsettled []history.Op) {
 	return ops, unsettled
 }
 
-// effect returns the token of a take that was not answered, if somebody has seen a term with
+// effect returns the token of a take that was not answered, if somebody has seen a lease with
 // its claim that no other take began. by is when it was first seen.
 func effect(take history.Op, all []history.Op, taken map[int64]bool) (token int64, by time.Duration) {
 	by = never
@@ -102,8 +102,8 @@ func effect(take history.Op, all []history.Op, taken map[int64]bool) (token int6
 	return token, by
 }
 
-// gone returns the moment after which a renewal or release of a term can no longer take effect:
-// when a later term began.
+// gone returns the moment after which a renewal or release of a lease can no longer take effect:
+// when a later lease began.
 func gone(o history.Op, all []history.Op) time.Duration {
 	at := never
 	for _, t := range all {
@@ -151,7 +151,7 @@ func show(o history.Op) string {
 	return fmt.Sprintf("%v–%s %s", o.Call, end, describe(o))
 }
 
-// Early lists the takes that came before the last term was released or had expired. A term is
+// Early lists the takes that came before the last lease was released or had expired. A lease is
 // valid for at most ttl from the sending of its last answered renewal, or for as long as that
 // announced, if that is less. All times must be of one clock.
 func Early(all []history.Op, ttl time.Duration) []string {

@@ -20,7 +20,7 @@ type state struct {
 	newest int64 // the greatest token ever taken
 }
 
-// current reports whether the term with that token has not ended.
+// current reports whether the lease with that token has not ended.
 func (s state) current(token int64) bool { return s.exact && s.token == token && !s.ended }
 
 // matches reports whether a read in state s could have returned r.
@@ -65,7 +65,7 @@ func step(s state, o history.Op) (bool, state) {
 	case history.Renew:
 		return renew(s, o)
 	case history.Release:
-		// A release succeeds even if the term had already ended.
+		// A release succeeds even if the lease had already ended.
 		if s.known && s.current(o.Token) {
 			s.ended, s.exact = true, false
 		}
