@@ -137,12 +137,7 @@ func kubeGet(c *cli.Context, e *env) error {
 			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From), o.To)
 		return nil
 	}
-	store, err := binaries.New(binaries.Config{
-		Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv),
-	})
-	if err != nil {
-		return err
-	}
+	store := binaries.New(binaries.Config{Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv)})
 	version, err := store.Get(c.Context, o)
 	if err != nil {
 		return err

@@ -28,10 +28,7 @@ func (s *Store) download(ctx context.Context, set Set, dir string) error {
 	}
 	o.To = dir
 	out := s.cfg.Progress
-	mirror, err := binaries.New(binaries.Config{Arch: s.cfg.Arch, Stderr: out.W, Name: out.Name, Terminal: out.Terminal, HTTP: s.cfg.HTTP})
-	if err != nil {
-		return err
-	}
+	mirror := binaries.New(binaries.Config{Arch: s.cfg.Arch, Stderr: out.W, Name: out.Name, Terminal: out.Terminal, HTTP: s.cfg.HTTP})
 	switch err := mirror.Download(ctx, o, names(set)); {
 	case err == nil:
 		return nil

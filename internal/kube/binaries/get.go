@@ -26,8 +26,6 @@ import (
 
 // Config configures a Store. Its zero value is usable.
 type Config struct {
-	Cache  string
-	Getenv func(string) string
 	// Arch is the architecture of the binaries, by Go's name; default: this machine's.
 	Arch string
 	// Stderr receives progress and messages, after Name; default: none.
@@ -46,9 +44,9 @@ type Store struct {
 }
 
 // New returns the store that cfg describes.
-func New(cfg Config) (*Store, error) {
+func New(cfg Config) *Store {
 	cfg.Arch, cfg.HTTP = cmp.Or(cfg.Arch, runtime.GOARCH), cmp.Or(cfg.HTTP, http.DefaultClient)
-	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}, nil
+	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}
 }
 
 // Order says which binaries Get installs, from where, and to which directory.

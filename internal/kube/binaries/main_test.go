@@ -42,11 +42,7 @@ func newStore(t *testing.T, cfg Config) (*Store, *screen) {
 	t.Helper()
 	out := &screen{}
 	cfg.Stderr = out
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s, out
+	return New(cfg), out
 }
 
 func write(t *testing.T, path, content string, perm os.FileMode) {

@@ -114,7 +114,7 @@ func TestOpenAnArchive(t *testing.T) {
 	only(t, first)
 	firstDone()
 	write(t, file+".sha256", sum256("another archive"), 0o600)
-	if _, _, err := Open(t.Context(), file, scratch); err == nil || !strings.Contains(err.Error(), "the file beside it says") {
+	if _, _, err := Open(t.Context(), file, scratch); err == nil || !strings.Contains(err.Error(), "its checksum file says") {
 		t.Errorf("with a wrong checksum: %v", err)
 	}
 	if left, err := os.ReadDir(scratch); err != nil || len(left) > 0 {

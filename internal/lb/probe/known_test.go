@@ -42,7 +42,7 @@ func TestServersThatWantToKnowWhoAsks(t *testing.T) {
 		"certificate":     {func() *tls.Certificate { return &s.TLS.Certificates[0] }, nil, pool.OK, "says 200"},
 		"token":           {nil, token("good"), pool.OK, "says 200"},
 		"unknown token":   {nil, token("old"), pool.Red, "says 401: it rejected the health check's credentials"},
-		"token may not":   {nil, token("known"), pool.Red, "may not ask /readyz"},
+		"token may not":   {nil, token("known"), pool.Red, "may not request /readyz"},
 		"no certificates": {func() *tls.Certificate { return &tls.Certificate{} }, nil, pool.Red, "says 401"},
 	} {
 		t.Run(name, func(t *testing.T) {

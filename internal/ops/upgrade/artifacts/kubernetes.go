@@ -22,9 +22,8 @@ type KubeStore struct {
 }
 
 // NewKubeStore returns the store in dir, which is kubernetes.binDir. It reports copies to progress.
-func NewKubeStore(dir string, others Peers, progress io.Writer) (KubeStore, error) {
-	store, err := binaries.New(binaries.Config{Name: "hactl", Cache: dir, Stderr: progress})
-	return KubeStore{dir, store, others}, err
+func NewKubeStore(dir string, others Peers, progress io.Writer) KubeStore {
+	return KubeStore{dir, binaries.New(binaries.Config{Name: "hactl", Stderr: progress}), others}
 }
 
 // Keep copies the binaries of a version from a directory into the store, and returns their SHA-256,

@@ -34,10 +34,7 @@ func kubeStore(t *testing.T, others map[string]string) KubeStore {
 	t.Helper()
 	l := KubeStore{Dir: t.TempDir(), Others: map[string]func(context.Context, string) (io.ReadCloser, error){}}
 	programs(t, l.Dir, old)
-	var err error
-	if l.Store, err = binaries.New(binaries.Config{Cache: l.Dir}); err != nil {
-		t.Fatal(err)
-	}
+	l.Store = binaries.New(binaries.Config{})
 	for name, dir := range others {
 		mux := http.NewServeMux()
 		for pattern, h := range Handlers(dir, HactlStore{}) {

@@ -80,10 +80,7 @@ func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
 	if err := s.confirm(r); err != nil {
 		return false, err
 	}
-	store, err := artifacts.NewKubeStore(s.cluster.Kubernetes.BinDir, nil, s.Progress)
-	if err != nil {
-		return false, err
-	}
+	store := artifacts.NewKubeStore(s.cluster.Kubernetes.BinDir, nil, s.Progress)
 	if r.Sums, err = store.Keep(ctx, r.To, dir); err != nil {
 		return false, err
 	}

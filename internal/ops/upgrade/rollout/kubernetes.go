@@ -41,9 +41,9 @@ type kubernetesWork struct {
 	Prove func(context.Context, upgrade.Record, upgrade.Part) error
 }
 
-func (m *host) kubernetes() (work, error) {
-	store, err := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
-	return kubernetesWork{Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Restart: m.restart, Prove: m.prove}, err
+func (m *host) kubernetes() work {
+	store := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
+	return kubernetesWork{Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Restart: m.restart, Prove: m.prove}
 }
 
 // Gather implements work. It also deletes binaries that are older than both versions.

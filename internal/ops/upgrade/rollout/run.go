@@ -72,7 +72,7 @@ func Run(ctx context.Context, o Options) error {
 	if r.Program == upgrade.ProgramHactl {
 		loop.Work, err = m.hactl(ctx)
 	} else {
-		loop.Work, err = m.kubernetes()
+		loop.Work = m.kubernetes()
 	}
 	if err != nil {
 		return err
