@@ -99,7 +99,7 @@ func (f *Folder) save() error {
 	return atomicfile.Write(infoFile(f.Dir), append(data, '\n'), 0o644)
 }
 
-func infoFile(dir string) string { return filepath.Join(dir, "dev.json") }
+func infoFile(dir string) string { return filepath.Join(dir, layout.DevInfoName) }
 
 // Kubeconfig is the path of the admin kubeconfig, which uses the front door.
 func (f *Folder) Kubeconfig() string { return filepath.Join(f.Dir, "kubeconfig") }

@@ -82,7 +82,7 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 	unlock, err := etcddata.Lock(m.cfg.StateDir)
 	if err != nil {
-		return inUse(err, m.cfg.Name)
+		return m.inUse(err)
 	}
 	defer unlock()
 	plan, err := m.prepare()
@@ -90,11 +90,11 @@ func (m *Member) Run(ctx context.Context) error {
 		err = m.mayContinue(ctx, plan)
 	}
 	if err != nil {
-		return inUse(err, m.cfg.Name)
+		return m.inUse(err)
 	}
 	leave, err := m.awaitVote(ctx, plan)
 	if err != nil {
-		return inUse(err, m.cfg.Name)
+		return m.inUse(err)
 	}
 	defer leave()
 	if ctx.Err() != nil {
@@ -108,7 +108,7 @@ func (m *Member) Run(ctx context.Context) error {
 	for (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner)) && !errors.Is(err, ErrCloseTimeout) {
 		m.cfg.Logger.Info("etcd member restarts", "member", m.cfg.Name, "why", err)
 		if plan, err = m.prepare(); err != nil {
-			return inUse(err, m.cfg.Name)
+			return m.inUse(err)
 		}
 		err = m.run(ctx, plan)
 	}
@@ -142,14 +142,14 @@ func (m *Member) run(ctx context.Context, plan startPlan) error {
 
 // inUse adds the member's name to err and, if another process has the member's lock, how to
 // free it.
-func inUse(err error, name string) error {
+func (m *Member) inUse(err error) error {
 	var coded *exitcode.Error
 	if errors.As(err, &coded) {
 		return err
 	}
-	err = fmt.Errorf("etcd member %s: %w", name, err)
+	err = fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)
 	if errors.Is(err, etcddata.ErrInUse) {
-		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("stop the other process first: systemctl stop hactl-etcd, or hactl dev stop %s", name)
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("stop the other process first: %s", m.cfg.Commands.StopEtcd(m.cfg.Name))
 	}
 	return err
 }

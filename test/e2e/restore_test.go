@@ -49,7 +49,7 @@ spec:
 func TestBadDays(t *testing.T) {
 	old, c := newCluster(t, "127.0.27.0"), newCluster(t, "127.0.28.0")
 	key, file := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "prod.age")
-	old.up(t, "--masters", "1")
+	old.foundsStock(t)
 	programs, kubeconfig := kwokPrograms(t), filepath.Join(t.TempDir(), "kubeconfig")
 	text, err := os.ReadFile(old.Kubeconfig())
 	if err == nil {

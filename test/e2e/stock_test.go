@@ -47,6 +47,18 @@ func patiently(t *testing.T) context.Context {
 	return ctx
 }
 
+// foundsStock creates a cluster of one master without the additions to etcd.
+func (c *cluster) foundsStock(t *testing.T) {
+	dropIn := filepath.Join(t.TempDir(), "stock.yaml")
+	if err := os.WriteFile(dropIn, []byte("etcd: {stock: true}\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c.up(t, "--masters", "1", "--drop-in", dropIn)
+	if log := c.must(t, "dev", "logs", "m1", "etcd", "-n", "0").stdout; !strings.Contains(log, fmt.Sprint(config.Additions())) {
+		t.Errorf("m1 has not started without the additions:\n%s", log)
+	}
+}
+
 // runsStock turns all additions to etcd off in a running cluster, which then loses its leader and is
 // defragmented.
 func (c *cluster) runsStock(t *testing.T) {

@@ -91,7 +91,7 @@ func (a *Admin) Replace(ctx context.Context, cfg etcdconf.Config) (Replacement, 
 	if err != nil {
 		if errors.Is(err, etcddata.ErrInUse) {
 			return Replacement{}, exitcode.Errorf(exitcode.Refused, "replace %s: it runs: %w", cfg.Name, err).
-				WithHint("stop it first, if its data is really to be given up: systemctl stop hactl-etcd, or hactl dev stop %s", cfg.Name)
+				WithHint("stop it first, if its data is really to be given up: %s", cfg.Commands.StopEtcd(cfg.Name))
 		}
 		return Replacement{}, err
 	}

@@ -42,6 +42,8 @@ type Config struct {
 	DataDir  string // etcd's own directory; created if it is missing
 	StateDir string // the directory for the intent and the lock, outside DataDir; must exist
 
+	Commands layout.Commands // for hints
+
 	// ClientURL and PeerURL are where the member listens, and where others reach it:
 	// https://IP:PORT, or http:// for loopback addresses only.
 	ClientURL, PeerURL string
@@ -112,7 +114,7 @@ func FromConfig(c *config.Cluster, l layout.Layout, name string) (Config, error)
 		}
 	}
 	return Config{
-		Name: m.Name, Cluster: c.Name, DataDir: l.EtcdData(), StateDir: l.State(),
+		Name: m.Name, Cluster: c.Name, DataDir: l.EtcdData(), StateDir: l.State(), Commands: l.Commands(),
 		ClientURL: m.EtcdClientURL(), PeerURL: m.EtcdPeerURL(),
 		MetricsURL:   fmt.Sprintf("http://%s", net.JoinHostPort(m.MetricsAddress(), fmt.Sprint(config.EtcdMetricsPort))),
 		LocalAddress: c.EtcdLocalAddress(m),

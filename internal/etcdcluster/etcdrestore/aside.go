@@ -50,7 +50,7 @@ func (a Aside) Replaced() bool { return strings.Contains(filepath.Base(a.Dir), e
 func CheckStopped(cfg etcdconf.Config, command string) error {
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
-		return stillRuns(command, cfg.Name, err)
+		return stillRuns(command, cfg, err)
 	}
 	unlock()
 	return nil

@@ -62,7 +62,7 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 	fail := func(err error) (*Replay, error) { return nil, fmt.Errorf("replay the log of %s: %w", cfg.Name, err) }
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
-		return nil, stillRuns("recover", cfg.Name, err)
+		return nil, stillRuns("recover", cfg, err)
 	}
 	defer unlock() // the rest uses only the copy
 	// Log only what ends the process, because etcd logs even the closing of a server as an

@@ -124,7 +124,7 @@ func (p *Prepared) Discard() error {
 func (p *Prepared) Begin() (Restored, error) {
 	unlock, err := etcddata.Lock(p.cfg.StateDir)
 	if err != nil {
-		return p.Restored, stillRuns("restore", p.cfg.Name, err)
+		return p.Restored, stillRuns("restore", p.cfg, err)
 	}
 	defer unlock()
 	return p.begin()
@@ -153,7 +153,7 @@ func Restore(cfg etcdconf.Config, src Source) (Restored, error) {
 	}
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
-		return Restored{}, stillRuns("restore", cfg.Name, err)
+		return Restored{}, stillRuns("restore", cfg, err)
 	}
 	defer unlock()
 	p, err := Prepare(cfg, src)
@@ -164,12 +164,12 @@ func Restore(cfg etcdconf.Config, src Source) (Restored, error) {
 }
 
 // stillRuns adds what to do to the error for a locked state directory.
-func stillRuns(command, name string, err error) error {
+func stillRuns(command string, cfg etcdconf.Config, err error) error {
 	if !errors.Is(err, etcddata.ErrInUse) {
 		return err
 	}
-	return exitcode.Errorf(exitcode.Refused, "%s %s: its member runs: %w", command, name, err).
-		WithHint("stop it first: systemctl stop hactl-etcd, or hactl dev stop %s", name)
+	return exitcode.Errorf(exitcode.Refused, "%s %s: its member runs: %w", command, cfg.Name, err).
+		WithHint("stop it first: %s", cfg.Commands.StopEtcd(cfg.Name))
 }
 
 // stagingDir creates an empty directory on the same disk as dir: beside it, or in it if a disk is
@@ -221,7 +221,7 @@ func exchange(cfg etcdconf.Config, in etcddata.Intent, staging string) (aside st
 func MoveDataAside(cfg etcdconf.Config) (string, error) {
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
-		return "", stillRuns("put the data aside", cfg.Name, err)
+		return "", stillRuns("put the data aside", cfg, err)
 	}
 	defer unlock()
 	return moveDataAside(cfg)
@@ -250,7 +250,7 @@ func moveDataAside(cfg etcdconf.Config) (string, error) {
 func PutBack(cfg etcdconf.Config, aside string) (string, error) {
 	unlock, err := etcddata.Lock(cfg.StateDir)
 	if err != nil {
-		return "", stillRuns("put back", cfg.Name, err)
+		return "", stillRuns("put back", cfg, err)
 	}
 	defer unlock()
 	old, err := ReadAside(aside)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
@@ -42,7 +43,7 @@ type Finding struct {
 // Assess decides whether recovery is the only way, and from which master's data. lost are the
 // masters that the user says are lost for good. An error says what to do instead; the Finding
 // then still contains what is known.
-func Assess(ms []Master, lost []string) (Finding, error) {
+func Assess(ms []Master, lost []string, commands layout.Commands) (Finding, error) {
 	f := Finding{Left: []string{}, Lost: []string{}}
 	for _, name := range lost {
 		i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == name })
@@ -50,12 +51,12 @@ func Assess(ms []Master, lost []string) (Finding, error) {
 		case i < 0:
 			return f, exitcode.Errorf(exitcode.Usage, "--lost %s: there is no such master", name).WithHint("--lost with one of %s", strings.Join(names(ms), ", "))
 		case ms[i].Answers && hasData(ms[i]):
-			return f, refused("%s answers and has its data: it is not lost", name).WithHint("hactl recover, without --lost %s", name)
+			return f, refused("%s answers and has its data: it is not lost", name).WithHint("%s, without --lost %s", commands.Recover(), name)
 		}
 	}
 	for _, m := range ms {
 		if m.Leader != "" {
-			return f, refused("%s follows a leader: the cluster has a quorum, so there is nothing to recover", m.Name).WithHint("hactl status")
+			return f, refused("%s follows a leader: the cluster has a quorum, so there is nothing to recover", m.Name).WithHint("%s", commands.Status())
 		}
 	}
 	left := slices.DeleteFunc(slices.Clone(ms), func(m Master) bool {
@@ -63,7 +64,7 @@ func Assess(ms []Master, lost []string) (Finding, error) {
 	})
 	if i := slices.IndexFunc(ms, func(m Master) bool { return m.Differs && !slices.Contains(lost, m.Name) }); len(left) == 0 && i >= 0 {
 		return f, refused("the data of %s is damaged (%s), and no other master that answers has any", ms[i].Name, ms[i].Why).
-			WithHint("hactl restore, from a backup: hactl backup ls; or accept the damage, on %s: hactl recover --use-damaged", ms[i].Name)
+			WithHint("hactl restore, from a backup: hactl backup ls; or accept the damage, on %s: %s --use-damaged", ms[i].Name, commands.Recover())
 	}
 	if len(left) == 0 {
 		return f, refused("no master that answers has any data").WithHint("hactl restore, from a backup: hactl backup ls")
@@ -93,8 +94,8 @@ func Assess(ms []Master, lost []string) (Finding, error) {
 			silent = append(silent, m.Name)
 		}
 	}
-	gone := "hactl recover --lost " + strings.Join(append(slices.Clone(lost), silent...), ",")
-	if err := quorumPossible(newest.Voters, left, silent, len(f.Lost), gone); err != nil {
+	gone := commands.Recover() + " --lost " + strings.Join(append(slices.Clone(lost), silent...), ",")
+	if err := quorumPossible(newest.Voters, left, silent, len(f.Lost), gone, commands); err != nil {
 		return f, err
 	}
 	if len(silent) > 0 {
@@ -103,14 +104,15 @@ func Assess(ms []Master, lost []string) (Finding, error) {
 	}
 	if i := slices.IndexFunc(left, func(m Master) bool { return m.Error != "" }); i >= 0 {
 		return f, refused("%s has data, but its agent does not say how recent they are (%s)", left[i].Name, left[i].Error).
-			WithHint("on %s: systemctl restart hactl-agent, then run the same command again here; or run hactl recover there, which reads its own files", left[i].Name)
+			WithHint("on %s: %s, then run the same command again here; or run %s there, which reads its own files",
+				left[i].Name, commands.RestartAgent(left[i].Name), commands.Recover())
 	}
 	return f, nil
 }
 
 // quorumPossible refuses while enough voters have data, or may have them. gone is the command for
 // the case that the silent ones never come back.
-func quorumPossible(voters []string, left []Master, silent []string, lost int, gone string) error {
+func quorumPossible(voters []string, left []Master, silent []string, lost int, gone string, commands layout.Commands) error {
 	all := len(voters)
 	if len(voters) == 0 { // nobody could read a log, so every master counts as a voter
 		all = len(left) + len(silent) + lost
@@ -126,7 +128,7 @@ func quorumPossible(voters []string, left []Master, silent []string, lost int, g
 	switch {
 	case there >= quorum:
 		return refused("%s have their data: %d of %d voters are a quorum", strings.Join(down, ", "), there, all).
-			WithHint("start etcd on each of them: systemctl start hactl-etcd; hactl status")
+			WithHint("start etcd on each of them: %s; %s", commands.StartEtcd("MASTER"), commands.Status())
 	case there+len(silent) >= quorum:
 		return refused("%s may come back with their data, and with %d more of %d voters nothing would be lost", strings.Join(silent, ", "), quorum-there, all).
 			WithHint("start what can be started; if they are lost for good: %s", gone)

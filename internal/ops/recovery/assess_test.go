@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
@@ -144,7 +145,7 @@ func (c assessment) differs(mistake func(*assessment)) string {
 	c.masters = slices.Clone(c.masters)
 	mistake(&c)
 	lost := strings.FieldsFunc(c.lost, func(r rune) bool { return r == ',' })
-	f, err := Assess(c.masters, lost)
+	f, err := Assess(c.masters, lost, layout.Commands{})
 	if c.err == "" {
 		if err != nil || f.Newest != c.newest {
 			return fmt.Sprintf("got %s, %s; want %s", f.Newest, errText(err), c.newest)

@@ -27,9 +27,9 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 		if i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == r.Self && m.Differs }); i >= 0 {
 			ms[i].State = etcddata.DataWhole
 		}
-		return Assess(ms, r.Lost)
+		return Assess(ms, r.Lost, r.Layout.Commands())
 	}
-	f, err := Assess(ms, r.Lost)
+	f, err := Assess(ms, r.Lost, r.Layout.Commands())
 	if err != nil || len(f.Left) < 2 {
 		return f, err
 	}

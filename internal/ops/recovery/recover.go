@@ -375,8 +375,8 @@ func Elsewhere(cfg Config, f Finding) error {
 	if len(cfg.Lost) > 0 {
 		lost = " --lost " + strings.Join(cfg.Lost, ",")
 	}
-	if at, here := cfg.Locals[f.Newest]; here && at.Root != "" {
-		return e.WithHint("hactl recover%s --root %s", lost, at.Root)
+	if at, here := cfg.Locals[f.Newest]; here {
+		return e.WithHint("hactl recover%s%s", lost, at.RootFlag())
 	}
 	return e.WithHint("on %s: hactl recover%s", f.Newest, lost)
 }

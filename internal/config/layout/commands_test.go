@@ -1,0 +1,23 @@
+package layout
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestCommandsNameTheDevDirectory(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, DevInfoName), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for root, want := range map[string]string{
+		"":                       "systemctl stop hactl-etcd",
+		t.TempDir():              "systemctl stop hactl-etcd",
+		filepath.Join(dir, "m2"): "hactl dev stop m2 --dir " + dir,
+	} {
+		if got := (Layout{Root: root}).Commands().StopEtcd("m2"); got != want {
+			t.Errorf("root %q: %s, want %s", root, got, want)
+		}
+	}
+}
