@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/status"
@@ -71,10 +72,8 @@ func (f *Folder) bootstrapConfig(name string, cfg Config) bootstrap.Config {
 // the CA, which a new cluster has yet to create.
 func (f *Folder) boot(ctx context.Context, host string, cfg Config) error {
 	for host == FrontDoorHost && !exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	if err := f.startHost(ctx, host, cfg.Programs.Hactl); err != nil {

@@ -173,4 +173,4 @@ func (d session) writePage(all []*drill.Report, name string) error {
 // Past returns the results of the last drills that were run from the master with this layout.
 func Past(l layout.Layout) ([]*drill.Report, error) { return drill.Kept(ledger(l)) }
 
-func ledger(l layout.Layout) string { return filepath.Join(l.State(), "drills.json") }
+func ledger(l layout.Layout) string { return filepath.Join(l.State(), layout.DrillsName) }

@@ -13,12 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 )
 
 // LockFile, in the state directory, is locked while a member runs. etcd has its own locks, but
 // waits for one of them without saying so.
-const LockFile = "etcd.lock"
+const LockFile = layout.EtcdLockName
 
 // Lock takes the lock, or returns ErrInUse with the process that has it. unlock releases
 // the lock, and so does the end of the process.

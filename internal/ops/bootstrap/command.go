@@ -10,9 +10,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
@@ -149,5 +149,5 @@ func (c *command) etcdClient() (*clientv3.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return clientv3.New(clientv3.Config{Endpoints: c.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: zap.NewNop(), DialTimeout: 2 * time.Second})
+	return etcdclient.New(etcdclient.Config{Endpoints: c.cluster.EtcdClientURLs(), TLS: tlsConfig})
 }

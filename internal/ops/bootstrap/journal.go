@@ -68,7 +68,9 @@ func (r Record) InterruptedAt() string {
 }
 
 // JournalFile is the path of a machine's journal.
-func JournalFile(l layout.Layout) string { return filepath.Join(l.State(), "bootstrap.json") }
+func JournalFile(l layout.Layout) string {
+	return filepath.Join(l.State(), layout.BootstrapJournalName)
+}
 
 // ReadJournal returns the machine's journal, or fs.ErrNotExist if it has none.
 func ReadJournal(l layout.Layout) (Record, error) {

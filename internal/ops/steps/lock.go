@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,10 +9,12 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // LockFile, in the state directory, is locked by the command that is changing the machine.
-const LockFile = "bootstrap.lock"
+const LockFile = layout.CommandLockName
 
 // ErrLocked is returned by Lock while another command changes this machine.
 var ErrLocked = errors.New("another hactl bootstrap, join, leave, reset, restore or recover runs on this machine")
@@ -26,16 +29,13 @@ func Lock(stateDir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	for limit := time.Now().Add(lockWait); syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(lockWait / 20) {
-		if time.Now().After(limit) {
-			_ = f.Close()
-			return nil, exitcode.Errorf(exitcode.Refused, "%w", ErrLocked).
-				WithHint("wait for it, or end it: it can be run again")
-		}
-	}
-	return func() {
-		// Closing is not enough: a child that is being started shares f, and the lock, for a moment.
-		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+	ctx, cancel := context.WithTimeout(context.Background(), lockWait)
+	defer cancel()
+	// A starved process may sleep through all of lockWait, so it tries once more.
+	if flock.Poll(ctx, f, lockWait/20, nil) != nil && flock.Try(f) != nil {
 		_ = f.Close()
-	}, nil
+		return nil, exitcode.Errorf(exitcode.Refused, "%w", ErrLocked).
+			WithHint("wait for it, or end it: it can be run again")
+	}
+	return func() { flock.Release(f) }, nil
 }

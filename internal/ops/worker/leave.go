@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -94,9 +95,7 @@ func (r *run) remove(ctx context.Context) (string, error) {
 		if kept := n.Restrictions(); len(kept) > 0 {
 			return "only an administrator may delete the node, because it has the " + strings.Join(kept, ", ") + "; " + byHand, nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return "the masters have not deleted the node yet; " + byHand, nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -85,7 +86,7 @@ type Record struct {
 
 const recordVersion = 1
 
-func recordFile(l layout.Layout) string { return filepath.Join(l.State(), "worker.json") }
+func recordFile(l layout.Layout) string { return filepath.Join(l.State(), layout.WorkerJournalName) }
 
 // Read returns this machine's record, or fs.ErrNotExist, wrapped, if it is not a worker.
 func Read(l layout.Layout) (Record, error) {
@@ -168,9 +169,7 @@ func (r *run) until(ctx context.Context, hint string, f func(context.Context) (w
 			return err
 		}
 		r.SayWaiting(waits)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return context.Cause(ctx)
 			}
