@@ -34,7 +34,7 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 		}, "etcd/peer.crt", "remove that directory"},
 		{"CA certificate empty", func(t *testing.T, s *Store) { put(t, s.file("ca.crt"), "") }, "ca.crt cannot be used", "copy"},
 		{"CA key cut", func(t *testing.T, s *Store) { put(t, s.file("ca.key"), read(t, s.file("ca.key"))[:80]) }, "ca.key cannot be used", "copy"},
-		{"CA key of another", func(t *testing.T, s *Store) { copyFile(t, s.file("etcd/ca.key"), s.file("ca.key")) }, "does not fit the key", "ca.crt"},
+		{"CA key of another", func(t *testing.T, s *Store) { copyFile(t, s.file("etcd/ca.key"), s.file("ca.key")) }, "does not match its private key", "ca.crt"},
 		{"a leaf as CA", func(t *testing.T, s *Store) {
 			copyFile(t, s.file("apiserver.crt"), s.file("ca.crt"))
 			copyFile(t, s.file("apiserver.key"), s.file("ca.key"))

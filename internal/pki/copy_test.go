@@ -103,7 +103,7 @@ func TestWriteCAsRefuses(t *testing.T) {
 		{"a file less", func(s CASet) { delete(s, "etcd/ca.key") }, "no etcd/ca.key"},
 		{"an empty file", func(s CASet) { s["sa.pub"] = nil }, "no sa.pub"},
 		{"a file more", func(s CASet) { s["../../etc/passwd"] = []byte("x") }, "do not belong"},
-		{"keys swapped", func(s CASet) { s["ca.key"], s["etcd/ca.key"] = s["etcd/ca.key"], s["ca.key"] }, "does not fit"},
+		{"keys swapped", func(s CASet) { s["ca.key"], s["etcd/ca.key"] = s["etcd/ca.key"], s["ca.key"] }, "does not match its private key"},
 		{"no certificate", func(s CASet) { s["ca.crt"] = []byte("x") }, "CA set's ca: it contains no PEM certificate"},
 		{"no key", func(s CASet) { s["ca.key"] = []byte("x") }, "CA set's ca: it contains no PEM private key"},
 		{"no service account key", func(s CASet) { s["sa.key"] = []byte("x") }, "sa.key: it contains no PEM private key"},
