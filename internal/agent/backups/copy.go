@@ -1,0 +1,52 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"sync/atomic"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/ledger"
+)
+
+// copying is the state of this master's copies of backups that only masters' own disks have.
+type copying struct {
+	wanted bool // there are other masters
+	runs   atomic.Bool
+	last   atomic.Pointer[copyAttempt]
+}
+
+type copyAttempt struct {
+	newest string // the cluster's newest backup at the time
+	at     time.Time
+	failed bool
+}
+
+// copyDue reports whether to fetch backups from the other masters: once for each new one.
+func copyDue(s ledger.State, last *copyAttempt, now time.Time) bool {
+	if len(s.OnlyOnOwnDisks()) == 0 {
+		return false
+	}
+	return last == nil || last.newest != s.Newest().Newest || last.failed && now.Sub(last.at) >= copyRetryAfter
+}
+
+// copyRetryAfter is the pause after a failed copy. The usual cause is a master that restarts.
+const copyRetryAfter = 3 * backupCheckEvery
+
+// copyIfDue fetches backups in the background, so that a slow master does not delay new ones.
+func (b *backups) copyIfDue(ctx context.Context, s ledger.State) {
+	last, began := b.copies.last.Load(), time.Now()
+	if !b.copies.wanted || !copyDue(s, last, began) || !b.copies.runs.CompareAndSwap(false, true) {
+		return
+	}
+	b.tests.Go(func() {
+		defer b.copies.runs.Store(false)
+		out, err := b.run(ctx, b.args("copy", "--name", b.name)...)
+		b.copies.last.Store(&copyAttempt{newest: s.Newest().Newest, at: began, failed: err != nil})
+		var result struct{ Copied []string }
+		_ = json.Unmarshal(out, &result) // it only decides whether there is an event
+		if newTrouble := err != nil && (last == nil || !last.failed); ctx.Err() == nil && (newTrouble || err == nil && len(result.Copied) > 0) {
+			b.recordResult("copy", began, err)
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package backups
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// recordTroubles records one event in the cluster when the backups begin to be late, to fail, or
+// not to be restorable, and one when that ends. Only the leader's agent does it, because the
+// masters' clocks may differ.
+func (b *backups) recordTroubles(ctx context.Context, s ledger.State) error {
+	if _, news := troubleNews(s, b.plan, time.Now()); len(news) == 0 || !b.leads(ctx) {
+		return nil
+	}
+	var news []event.Event
+	err := b.ledger.Update(ctx, func(s *ledger.State) { s.Troubles, news = troubleNews(*s, b.plan, time.Now()) })
+	if err != nil {
+		return err
+	}
+	for _, e := range news {
+		b.record(e)
+	}
+	return nil
+}
+
+// troubleNews returns what hactl status reports about the backups now, and the events about what
+// has changed since s.Troubles.
+func troubleNews(s ledger.State, plan config.Backup, now time.Time) (troubles []ledger.Trouble, news []event.Event) {
+	if len(plan.To) > 0 {
+		for _, r := range status.BackupTroubles(collect.BackupsOf(plan, s), now) {
+			t := ledger.Trouble{Code: r.Code, Object: r.Object}
+			troubles = append(troubles, t)
+			if !slices.Contains(s.Troubles, t) {
+				news = append(news, event.Event{Source: sourceBackup, Unit: "backup", Action: "warn", Reason: r.Code, Detail: r.Text})
+			}
+		}
+	}
+	for _, t := range s.Troubles {
+		if !slices.Contains(troubles, t) {
+			news = append(news, event.Event{Source: sourceBackup, Unit: "backup", Action: "end", Reason: t.Code, Detail: t.Object, Result: "ok"})
+		}
+	}
+	return troubles, news
+}

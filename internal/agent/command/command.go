@@ -1,0 +1,62 @@
+package command
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// commandLimit is how long a hactl command may run.
+const commandLimit = 2 * time.Hour
+
+// runHactl returns a function that runs a hactl command at the lowest priority and returns its
+// output. Under systemd the command gets its own unit, because the agent's may write only few
+// folders, and is the last to be killed when memory runs out. properties are the unit's further
+// properties.
+func (a *Agent) runHactl(properties func(self string, args []string) ([]string, error)) func(ctx context.Context, args ...string) ([]byte, error) {
+	ownUnit := a.cfg.Layout.Root == "" && os.Getenv("INVOCATION_ID") != ""
+	return func(ctx context.Context, args ...string) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, commandLimit)
+		defer cancel()
+		self, err := os.Executable()
+		if err != nil {
+			return nil, err
+		}
+		if !ownUnit {
+			return output(exec.CommandContext(ctx, "nice", append([]string{"-n", "19", self}, args...)...))
+		}
+		more, err := properties(self, args)
+		if err != nil {
+			return nil, err
+		}
+		return output(exec.CommandContext(ctx, "systemd-run", slices.Concat([]string{
+			"--quiet", "--collect", "--wait", "--pipe", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
+			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(commandLimit.Seconds())),
+		}, more, []string{self}, args)...))
+	}
+}
+
+// errorsAsJSON makes hactl print its error in the form that exitcode.Parse reads.
+const errorsAsJSON = exitcode.FormatEnv + "=json"
+
+// output runs a command. Its error is an *exitcode.Error, or an *exec.ExitError if it ended without
+// a word, as it does when it is killed.
+func output(cmd *exec.Cmd) ([]byte, error) {
+	cmd.Env = append(cmd.Environ(), errorsAsJSON)
+	cmd.WaitDelay = 10 * time.Second
+	out, err := cmd.Output()
+	var ended *exec.ExitError
+	if errors.As(err, &ended) && len(ended.Stderr) > 0 {
+		return out, exitcode.Parse(ended.ExitCode(), ended.Stderr)
+	}
+	return out, err
+}

@@ -1,0 +1,62 @@
+package etcdconn
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+)
+
+// A watched record is read when it was written, when a change may have been missed, and now and
+// then.
+func TestNews(t *testing.T) {
+	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	client := etcd.Client()
+	n := &news{client: client, prefix: "/folder/"}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(ctx) }()
+	defer func() {
+		cancel()
+		<-ended
+	}()
+	now := time.Now()
+	changed := func(what string) {
+		t.Helper()
+		testwait.For(t, what, time.Minute, func() error {
+			if !n.changed.Load() {
+				return errors.New("nothing was heard")
+			}
+			return nil
+		})
+		if !n.due(now) {
+			t.Errorf("%s is not read", what)
+		}
+	}
+	changed("what was written before the watch")
+	if n.due(now) {
+		t.Error("read though nothing was written")
+	}
+	if _, err := client.Put(ctx, "/folder/a", "b"); err != nil {
+		t.Fatal(err)
+	}
+	changed("what was written")
+	if _, err := client.Put(ctx, "/other", "b"); err != nil {
+		t.Fatal(err)
+	}
+	if n.due(now) {
+		t.Error("read for what was written elsewhere")
+	}
+	if now = now.Add(newsMaxSilence); !n.due(now) {
+		t.Error("no news is believed for ever")
+	}
+	if n.readAgain(); !n.due(now) {
+		t.Error("who could not read does not try again")
+	}
+	if n = nil; !n.due(now) {
+		t.Error("without a watch it is not read")
+	}
+}

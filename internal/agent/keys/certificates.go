@@ -1,0 +1,118 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/watchdog"
+)
+
+// certificatesEvery is the pause between two checks of this master's certificates. They are valid
+// for months, but a corrected clock or a lost file can require new ones at any time.
+const certificatesEvery = time.Minute
+
+const sourceCertificates = "certificates"
+
+// notRenewed is the watchdog's reason for a master whose certificates cannot be renewed.
+const notRenewed watchdog.Reason = "certificates not renewed"
+
+// certificates renews this master's certificates long before they expire. All programs pick up
+// the new files.
+type certificates struct {
+	issue  func() ([]pki.Change, error) // issues what is due
+	show   func() ([]pki.Change, error) // also issues what clients see, once they trust the new CA
+	every  time.Duration
+	record func(event.Event)
+	log    *slog.Logger
+	issued prometheus.Counter
+
+	checking sync.Mutex // one check at a time
+	mu       sync.Mutex
+	err      error // from the last check
+}
+
+func newCertificates(host *master.Host, record func(event.Event), log *slog.Logger, registry prometheus.Registerer) *certificates {
+	c := &certificates{
+		issue: func() ([]pki.Change, error) {
+			if host.Moves() {
+				return nil, nil // bootstrap issues them for the new address
+			}
+			return host.EnsureCertificates(false)
+		},
+		show:   host.ShowNewCA,
+		every:  certificatesEvery,
+		record: record, log: log,
+		issued: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hactl_certificates_issued_total", Help: "Certificates, keys and kubeconfigs of this master that the agent wrote.",
+		}),
+	}
+	registry.MustRegister(c.issued, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "hactl_certificates_failing", Help: "1 while certificates that are due cannot be issued.",
+	}, func() float64 {
+		if c.check(context.Background()) != nil {
+			return 1
+		}
+		return 0
+	}))
+	return c
+}
+
+// ensure issues what is due. Failures are left to the next check, and reported by check: the
+// existing certificates may be valid for weeks.
+func (c *certificates) ensure() { c.issueWith(c.issue) }
+
+func (c *certificates) issueWith(issue func() ([]pki.Change, error)) {
+	c.checking.Lock()
+	defer c.checking.Unlock()
+	changes, err := issue()
+	for _, ch := range changes {
+		c.issued.Inc()
+		c.log.Info("certificate issued", "file", ch.File, "reason", ch.Why)
+		c.record(event.Event{
+			Source: sourceCertificates, Unit: "certificates", Action: "issue", Reason: "due", Detail: ch.File + ": " + ch.Why, Result: "ok",
+		})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil && (c.err == nil || c.err.Error() != err.Error()) {
+		c.log.Error("certificates could not be renewed", "err", err)
+	}
+	c.err = err
+}
+
+// run checks until ctx ends.
+func (c *certificates) run(ctx context.Context) error {
+	tick := time.NewTicker(c.every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+			c.ensure()
+		}
+	}
+}
+
+// check returns an error while certificates that are due cannot be issued.
+func (c *certificates) check(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err == nil {
+		return nil
+	}
+	text := "certificates that are due cannot be issued: " + c.err.Error()
+	if coded := (*exitcode.Error)(nil); errors.As(c.err, &coded) && coded.Hint != "" {
+		text += "; " + coded.Hint // whoever reads it cannot ask for more
+	}
+	return errors.New(text)
+}

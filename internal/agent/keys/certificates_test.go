@@ -1,0 +1,169 @@
+package keys
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// newIssuer returns the certificates of m1 in a separate folder.
+func newIssuer(t *testing.T, l layout.Layout) (*certificates, *pki.Store, *[]event.Event) {
+	t.Helper()
+	c := config.Default()
+	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
+	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.EnsureCAs(); err != nil {
+		t.Fatal(err)
+	}
+	host, err := master.New(c, "m1", l, master.Programs{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var events []event.Event
+	return newCertificates(host, func(e event.Event) { events = append(events, e) }, logging.Discard(), prometheus.NewRegistry()), store, &events
+}
+
+func worst(t *testing.T, s *pki.Store) (status string, left time.Duration) {
+	t.Helper()
+	certs, err := s.Certs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	status, left = pki.StatusOK, 1<<62
+	for _, c := range certs {
+		if c.Status != pki.StatusOK {
+			status = c.Status
+		}
+		left = min(left, c.Left(time.Now()))
+	}
+	return status, left
+}
+
+// In three years without a restart, no certificate gets close to its expiry.
+func TestARunningMasterRenewsItsCertificates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, store, events := newIssuer(t, layout.Layout{Root: t.TempDir()})
+		c.ensure()
+		first := len(*events)
+		c.every = 24 * time.Hour
+		go func() { _ = c.run(t.Context()) }()
+		for range 3 * 12 {
+			time.Sleep(30 * 24 * time.Hour)
+			synctest.Wait()
+			if status, left := worst(t, store); status != pki.StatusOK || left < 59*24*time.Hour {
+				t.Fatalf("%s: %s, %s left", time.Now(), status, left)
+			}
+		}
+		if n := len(*events); first == 0 || n <= first {
+			t.Errorf("%d events at the start, %d in the end", first, n)
+		}
+	})
+}
+
+// The machine was off for two years.
+func TestExpiredCertificatesAreIssuedAtTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, store, _ := newIssuer(t, layout.Layout{Root: t.TempDir()})
+		c.ensure()
+		time.Sleep(2 * 365 * 24 * time.Hour)
+		if status, _ := worst(t, store); status != pki.StatusExpired {
+			t.Fatalf("they are %s", status)
+		}
+		c.ensure()
+		if status, _ := worst(t, store); status != pki.StatusOK {
+			t.Errorf("they are %s", status)
+		}
+	})
+}
+
+// A master that cannot renew certificates reports it while they are still valid.
+func TestCertificatesThatCannotBeRenewedAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, store, _ := newIssuer(t, layout.Layout{Root: t.TempDir()})
+		c.ensure()
+		if err := c.check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		issue := c.issue
+		time.Sleep(306 * 24 * time.Hour)
+		c.issue = func() ([]pki.Change, error) {
+			return nil, exitcode.Errorf(exitcode.Refused, "ca.key is missing").WithHint("copy it")
+		}
+		c.ensure()
+		if status, _ := worst(t, store); status != pki.StatusOK || !strings.HasSuffix(fmt.Sprint(c.check(t.Context())), "ca.key is missing; copy it") {
+			t.Errorf("they are %s, and told is %v", status, c.check(t.Context()))
+		}
+		c.issue = issue
+		c.ensure()
+		if err := c.check(t.Context()); err != nil {
+			t.Errorf("it works again: %v", err)
+		}
+	})
+}
+
+// An agent issues missing certificates before it needs them.
+func TestAnAgentMakesItsOwnCertificates(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	c := config.Default()
+	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "127.0.0.1"}}
+	if _, err := master.EnsureSecrets(l, c); err != nil {
+		t.Fatal(err)
+	}
+	a, err := New(Config{Cluster: c, Name: "m1", Layout: l})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = a.etcd.close() })
+	if _, err := os.Stat(filepath.Join(l.PKI(), "apiserver.crt")); err != nil {
+		t.Error(err)
+	}
+}
+
+// A master's address has changed, but its agent still runs with the old one.
+func TestCertificatesForANewAddressStay(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	c, _, events := newIssuer(t, l)
+	c.ensure()
+	moved := config.Default()
+	moved.Name, moved.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.2"}}
+	text, err := config.Marshal(moved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(filepath.Dir(l.ConfigFile()), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := atomicfile.Write(l.ConfigFile(), text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	host, err := master.New(moved, "m1", l, master.Programs{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if changes, err := host.EnsureCertificates(false); err != nil || len(changes) == 0 {
+		t.Fatalf("%v, %v: want certificates for the new address", changes, err)
+	}
+	before := len(*events)
+	c.ensure()
+	if again := (*events)[before:]; len(again) > 0 {
+		t.Errorf("issued for the old address again: %v", again)
+	}
+}

@@ -1,0 +1,78 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// podmasters are units that run a shell each.
+type podmasters struct {
+	units.Manager
+	units     []units.State
+	restarted []string
+}
+
+func (p *podmasters) Units(context.Context) ([]units.State, error) { return p.units, nil }
+
+func (p *podmasters) Restart(_ context.Context, unit string, _ bool) error {
+	p.restarted = append(p.restarted, unit)
+	return nil
+}
+
+// After a file has changed, only programs that started before it are restarted: not those of the
+// masters that stand by.
+func TestSingletonsThatReadOldFiles(t *testing.T) {
+	m := &podmasters{units: []units.State{{Name: "podmaster@stopped"}}}
+	for name, script := range map[string]string{"holder": "sleep 60; :", "standby": "read x <&0", "other": "sleep 60; :"} {
+		in, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		defer in.Close()
+		p, err := process.Start(process.Config{Path: "/bin/sh", Args: []string{"-c", script}, Stdin: in})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = p.Kill(); p.Wait() }()
+		m.units = append(m.units, units.State{Name: "podmaster@" + name, MainPID: p.PID()})
+		if name == "standby" {
+			continue
+		}
+		testwait.For(t, "the program of "+name, 30*time.Second, func() error {
+			began, err := process.ChildStarted(p.PID())
+			if err == nil && began.IsZero() {
+				err = errors.New("it does not run")
+			}
+			return err
+		})
+	}
+	a := &Agent{cfg: Config{Manager: m, Layout: layout.Layout{Root: t.TempDir()}}}
+	file := filepath.Join(a.cfg.Layout.PKI(), "ca.crt")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		changed time.Duration // ago
+		want    []string
+	}{{time.Hour, nil}, {0, []string{"podmaster@holder"}}} {
+		at := time.Now().Add(-c.changed)
+		if err := os.Chtimes(file, at, at); err != nil {
+			t.Fatal(err)
+		}
+		m.restarted = nil
+		if err := a.restartSingletons(t.Context(), []string{"ca.crt"}, "stopped", "standby", "holder"); err != nil || !slices.Equal(m.restarted, c.want) {
+			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)
+		}
+	}
+}

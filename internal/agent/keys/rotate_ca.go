@@ -1,0 +1,88 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// errRestartAgent is returned while this agent itself still uses the old CA: it exits, and its
+// supervisor starts it again.
+var errRestartAgent = errors.New("hactl-agent starts again")
+
+// applyEtcdCA returns an error while a program of this master uses older CAs of etcd than the file
+// has, or a certificate of the old CA.
+func (a *Agent) applyEtcdCA(ctx context.Context, _ rotation.Order) error {
+	const file = "etcd/ca.crt"
+	if err := a.renewCertificates(ctx); err != nil {
+		return err
+	}
+	units := []string{master.Etcd, master.APIServer}
+	for _, name := range a.singletons() { // podmaster itself is a client of etcd
+		units = append(units, master.Podmaster+name)
+	}
+	if err := a.restartOutdated(ctx, []string{file}, units...); err != nil {
+		return err
+	}
+	return a.checkStartedAfter(file)
+}
+
+func (a *Agent) singletons() (names []string) {
+	for _, s := range a.cfg.Cluster.Singletons {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+// checkStartedAfter returns errRestartAgent if this agent started before the file changed.
+func (a *Agent) checkStartedAfter(file string) error {
+	changed, err := a.lastChange([]string{file})
+	if err != nil {
+		return err
+	}
+	if began, err := process.Started(os.Getpid()); err != nil || !began.After(changed) {
+		return errors.Join(errRestartAgent, err)
+	}
+	return nil
+}
+
+// applyFrontProxyCA is applyEtcdCA for the CA that authenticates our API servers to extension API
+// servers.
+func (a *Agent) applyFrontProxyCA(ctx context.Context, _ rotation.Order) error {
+	const file = "front-proxy-ca.crt"
+	if err := a.renewCertificates(ctx); err != nil {
+		return err
+	}
+	if err := a.restartOutdated(ctx, []string{file}, master.APIServer); err != nil || a.isSpare { // a spare has no API server
+		return err
+	}
+	text, err := os.ReadFile(filepath.Join(a.cfg.Layout.PKI(), file))
+	if err != nil {
+		return err
+	}
+	k, err := pki.ReadKubeconfig(a.cfg.Layout.Kubeconfig("super-admin"))
+	if err != nil {
+		return err
+	}
+	client, err := k.HTTPClient()
+	if err != nil {
+		return err
+	}
+	defer client.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	return kube.PublishFrontProxyCA(ctx, client, "https://"+a.cfg.Cluster.APIServerAddress(a.self), text)
+}
+
+func (a *Agent) renewCertificates(ctx context.Context) error {
+	a.certificates.ensure()
+	return a.certificates.check(ctx)
+}

@@ -1,0 +1,98 @@
+package keys
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/rotation"
+)
+
+// applyKubernetesCA returns an error while a program of this master uses other Kubernetes CAs than
+// its files have. It also makes the CAs for pods and nodes be published: the controller manager
+// publishes the former when it starts, and this agent the latter.
+func (a *Agent) applyKubernetesCA(ctx context.Context, o rotation.Order) error {
+	const file = "ca.crt"
+	if o.Stage == rotation.Serve {
+		a.certificates.issueWith(a.certificates.show)
+	} else {
+		a.certificates.ensure()
+	}
+	if err := a.certificates.check(ctx); err != nil {
+		return err
+	}
+	singletons := []string{config.KubeControllerManager}
+	if o.Stage != rotation.Trust {
+		// Clients only check for new certificates of their own every few minutes. No server uses the new
+		// CA before the next stage, so until then they need not know it.
+		singletons = a.singletons()
+	}
+	if err := a.restartSingletons(ctx, []string{file, pki.SignerFile}, singletons...); err != nil {
+		return err
+	}
+	if err := a.restartOutdated(ctx, []string{file}, master.APIServer); err != nil {
+		return err
+	}
+	if err := a.checkStartedAfter(file); err != nil || a.isSpare { // a spare has no API server
+		return err
+	}
+	if err := a.showsItsCertificate(ctx); err != nil {
+		return err
+	}
+	return a.newNodes().publish(ctx)
+}
+
+// showsItsCertificate returns an error while this master's API server uses another certificate
+// than its file has. The API server checks when the file changes, or a minute later.
+func (a *Agent) showsItsCertificate(ctx context.Context) error {
+	text, err := os.ReadFile(filepath.Join(a.cfg.Layout.PKI(), "apiserver.crt"))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	conn, err := (&tls.Dialer{Config: a.probes.tls}).DialContext(ctx, "tcp", a.cfg.Cluster.APIServerAddress(a.self))
+	if err != nil {
+		return fmt.Errorf("kube-apiserver: %w", err)
+	}
+	defer conn.Close()
+	shown := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	if block, _ := pem.Decode(text); block == nil || !bytes.Equal(block.Bytes, shown.Raw) {
+		return errors.New("kube-apiserver does not use its new certificate yet")
+	}
+	return nil
+}
+
+// checkSigner returns an error if this master's controller manager was configured by an older
+// release, so that it signs with ca.crt: it would not start while that file contains two CAs.
+func (a *Agent) checkSigner(ctx context.Context) error {
+	units, err := a.cfg.Manager.Units(ctx)
+	if err != nil {
+		return err
+	}
+	for _, u := range units {
+		if u.Name != master.Podmaster+config.KubeControllerManager || u.MainPID == 0 {
+			continue
+		}
+		args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", u.MainPID))
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(bytes.Split(args, []byte{0}), func(arg []byte) bool {
+			return string(arg) == "--cluster-signing-cert-file="+filepath.Join(a.cfg.Layout.PKI(), "ca.crt")
+		}) {
+			return errors.New("kube-controller-manager was configured by an older hactl: run hactl bootstrap on this master")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package keys
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/pki/rotation"
+)
+
+// If somebody starts a key rotation and forgets it, the master on which it was started reports
+// that.
+func TestUnfinishedRotations(t *testing.T) {
+	now := time.Now()
+	for _, c := range []struct {
+		name string
+		rotation.Order
+		told int
+	}{
+		{"begun yesterday", rotation.Order{Stage: rotation.Issue, By: "m1", At: now.Add(-25 * time.Hour)}, 0},
+		{"begun two days ago", rotation.Order{Stage: rotation.Issue, By: "m1", At: now.Add(-48 * time.Hour)}, 1},
+		{"pausing for two days", rotation.Order{Stage: rotation.Trust, By: "m1", At: now.Add(-48 * time.Hour), Pause: 48 * time.Hour}, 0},
+		{"on another master", rotation.Order{Stage: rotation.Issue, By: "m2", At: now.Add(-48 * time.Hour)}, 0},
+		{"done", rotation.Order{Stage: rotation.Done, By: "m1", At: now.Add(-48 * time.Hour)}, 0},
+	} {
+		var l orders
+		if got := l.unfinished("m1", now); len(got) != 0 {
+			t.Errorf("%s: before there was one: %v", c.name, got)
+		}
+		l.add("secrets", c.Order)
+		if got := l.unfinished("m1", now); len(got) != c.told {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}

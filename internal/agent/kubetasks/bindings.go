@@ -1,0 +1,50 @@
+package kubetasks
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/backoff"
+)
+
+// bindingsEvery is the pause between two checks of the role bindings that the cluster needs.
+// After the first one, they only change if somebody deletes them or restores a backup.
+const bindingsEvery = 5 * time.Minute
+
+// binder maintains the cluster's role bindings. Every master does that; none leads.
+type binder struct {
+	bind   func(context.Context) (changes []string, err error)
+	logger *slog.Logger
+}
+
+// Run checks until ctx ends, more often while it fails, as before the first API server serves.
+func (b binder) Run(ctx context.Context) error {
+	again := backoff.Backoff{Base: time.Second, Max: time.Minute}
+	last := ""
+	for {
+		changes, err := b.bind(ctx)
+		for _, c := range changes {
+			b.logger.Info("created or updated a role binding", "change", c)
+		}
+		pause := bindingsEvery
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			again.Reset()
+			last = ""
+		default:
+			pause = again.Next()
+			if text := err.Error(); text != last {
+				b.logger.Warn("the role bindings of nodes and administrators could not be checked", "err", err)
+				last = text
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}

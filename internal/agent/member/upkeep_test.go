@@ -1,0 +1,197 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// keepers returns those of all members, and their recorded events. Their configuration also has a
+// spare, which has no member.
+func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*keeper, events *[]event.Event) {
+	t.Helper()
+	events = &[]event.Event{}
+	endpoints := append(c.Endpoints(), "http://"+etcdtest.Address(t)+":2379")
+	for _, m := range c.Members {
+		ks = append(ks, &keeper{
+			admin:  etcdadmin.New(etcdadmin.Config{Endpoints: endpoints}),
+			client: c.Client(), self: m.Endpoint(), share: 50, data: t.TempDir(),
+			metrics: func(context.Context) (map[string]float64, error) {
+				return map[string]float64{etcdadmin.DetourMetric: 0}, nil
+			},
+			record: func(e event.Event) { *events = append(*events, e) },
+			logger: logging.Discard(),
+			growth: growth{file: filepath.Join(t.TempDir(), "growth.json")},
+			disk:   diskPace{others: func() []upkeep.Disk { return nil }, gossiped: new(atomic.Int64)},
+		})
+	}
+	return ks, events
+}
+
+// fill writes until etcd is out of space.
+func fill(t *testing.T, cl *clientv3.Client, key func(i int) string) {
+	t.Helper()
+	for i := 0; ; i++ {
+		_, err := cl.Put(t.Context(), key(i), strings.Repeat("x", 1<<17))
+		if errors.Is(err, rpctypes.ErrNoSpace) {
+			return
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// fillWithData fills a database until at least so many of its bytes are in use. A full one can have
+// many free pages, depending on how its writes were batched.
+func fillWithData(t *testing.T, cl *clientv3.Client, least int64) {
+	t.Helper()
+	ctx, endpoint := t.Context(), cl.Endpoints()[0]
+	for round := 0; ; round++ {
+		fill(t, cl, func(i int) string { return fmt.Sprintf("/registry/events/default/%d-%d", round, i) })
+		s, err := cl.Status(ctx, endpoint)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.DbSizeInUse >= least {
+			return
+		}
+		if _, err = cl.Defragment(ctx, endpoint); err == nil {
+			_, err = cl.AlarmDisarm(ctx, &clientv3.AlarmMember{})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// If history fills a database, the agents free the space: they compact the history, defragment
+// the followers and then the leader, and clear the alarm.
+func TestAgentsFreeSpace(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 3, etcdtest.Options{Quota: 8 << 20})
+	cl := c.Client()
+	fill(t, cl, func(int) string { return "/registry/leases/kube-system/x" })
+	ks, events := keepers(t, c)
+	testwait.For(t, "space again", 5*time.Minute, func() error {
+		for _, k := range ks {
+			if err := k.check(t.Context()); err != nil {
+				return err
+			}
+		}
+		_, err := cl.Put(t.Context(), "/registry/leases/kube-system/x", "small")
+		return err
+	})
+	var did []string
+	for _, e := range *events {
+		did = append(did, e.Action)
+		if e.Result != "ok" {
+			t.Errorf("%+v", e)
+		}
+	}
+	// A follower whose file has enough free pages is defragmented even before the history is
+	// dropped.
+	compact := slices.Index(did, "compact")
+	if compact < 0 || !slices.Contains(did[compact:], "defragment") || did[len(did)-1] != "disarm" {
+		t.Fatalf("they did %q", did)
+	}
+	if cause := (*events)[compact].Detail; !strings.Contains(cause, "old revisions, most of them of leases") {
+		t.Errorf("the cause is %q", cause)
+	}
+}
+
+// If etcd is full again soon, the agent does not wait before it drops the history again.
+func TestSpaceIsFreedAgain(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 1, etcdtest.Options{Quota: 8 << 20})
+	cl := c.Client()
+	ks, events := keepers(t, c)
+	for range 2 {
+		fill(t, cl, func(int) string { return "/registry/leases/kube-system/x" })
+		testwait.For(t, "space again", 5*time.Minute, func() error {
+			if err := ks[0].check(t.Context()); err != nil {
+				return err
+			}
+			_, err := cl.Put(t.Context(), "/registry/leases/kube-system/x", "small")
+			return err
+		})
+	}
+	if n := len(slices.DeleteFunc(slices.Clone(*events), func(e event.Event) bool { return e.Action != "compact" })); n != 2 {
+		t.Errorf("the history was dropped %d times: %+v", n, *events)
+	}
+}
+
+// If the data themselves fill a database, it stays full. Members are not defragmented repeatedly
+// in vain, and the status shows what takes up the space.
+func TestFullOfData(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 1, etcdtest.Options{Quota: 28 << 20})
+	fillWithData(t, c.Client(), 26<<20)
+	ks, events := keepers(t, c)
+	for range 3 {
+		if err := ks[0].check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(*events) != 1 || (*events)[0].Action != "compact" {
+		t.Errorf("it did %+v", *events)
+	}
+	n := ks[0].growth.reported.Load()
+	if n == nil || n.Code != status.CodeEtcdUsage || !strings.Contains(n.Text, "mostly events (") {
+		t.Errorf("status is told %+v", n)
+	}
+}
+
+// Members measure their disks, and leadership moves away from one that is permanently slow.
+func TestLeadershipLeavesASlowDisk(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 3, etcdtest.Options{})
+	ks, events := keepers(t, c)
+	leader := c.Leader()
+	best := c.Follower()
+	own := ks[slices.Index(c.Members, leader)]
+	own.disk.others = func() (disks []upkeep.Disk) {
+		for _, m := range c.Members {
+			disks = append(disks, upkeep.Disk{Member: m.Name, Sync: map[bool]time.Duration{true: 4 * time.Millisecond, false: 64 * time.Millisecond}[m == best]})
+		}
+		return disks
+	}
+	count := 0.0
+	own.metrics = func(context.Context) (map[string]float64, error) {
+		count += 100
+		return map[string]float64{syncCount: count, syncSum: count * 0.2}, nil
+	}
+	own.disk.leads = time.Now().Add(-time.Hour)
+	looks := 0
+	for ; len(*events) == 0 && looks < 20; looks++ {
+		if err := own.check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if looks < 5 || len(*events) != 1 || (*events)[0].Action != "move-leader" || (*events)[0].Result != "ok" {
+		t.Errorf("after %d looks: %+v", looks, *events)
+	}
+	if now := c.Leader(); now != best {
+		t.Errorf("%s leads, and %s has the best disk", now.Name, best.Name)
+	}
+	if told := own.disk.gossiped.Load(); told != 256 {
+		t.Errorf("the others hear of %d ms", told)
+	}
+}

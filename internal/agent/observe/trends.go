@@ -1,0 +1,93 @@
+package observe
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/status/trend"
+	"github.com/hactl/hactl/internal/watchdog"
+)
+
+// Metrics of an etcd member: the size of its database, how long its commits have taken in total,
+// and how many there were.
+const (
+	sizeNow     = "etcd_mvcc_db_total_size_in_bytes"
+	commitSum   = "etcd_disk_backend_commit_duration_seconds_sum"
+	commitCount = "etcd_disk_backend_commit_duration_seconds_count"
+)
+
+// trends records this master's figures, in a file that survives the agent.
+type trends struct {
+	file     string
+	member   func(context.Context) (map[string]float64, error) // the metrics above, and those of syncs
+	balancer func(context.Context) (lb.Status, error)
+	logger   *slog.Logger
+
+	samples []trend.Sample
+	before  map[string]float64 // the member's metrics at the last sample
+}
+
+func (a *Agent) newTrends() *trends {
+	return &trends{
+		file: a.cfg.Layout.TrendsFile(), logger: a.cfg.Logger,
+		member: func(ctx context.Context) (map[string]float64, error) {
+			return watchdog.Gauges(ctx, a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics"), sizeNow, syncSum, syncCount, commitSum, commitCount)
+		},
+		balancer: lb.NewClient(a.cfg.Layout.LBAdminSocket()).Status,
+	}
+}
+
+// Run records until ctx ends.
+func (t *trends) Run(ctx context.Context) error {
+	var err error
+	if t.samples, err = trend.Read(t.file); err != nil {
+		t.logger.Warn("the recorded figures are lost", "err", err)
+	}
+	t.sample(ctx, time.Now()) // the first averages begin here
+	return runEvery(ctx, trend.Every, func(ctx context.Context) error {
+		t.samples = trend.Keep(t.samples, t.sample(ctx, time.Now()))
+		return trend.Write(t.file, t.samples)
+	}, func(why string) { t.logger.Warn("figures cannot be recorded", "err", why) })
+}
+
+// sample asks for the figures. Those of a program that does not answer are missing.
+func (t *trends) sample(ctx context.Context, now time.Time) trend.Sample {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	s := trend.Sample{Time: now.Round(0).UTC()}
+	member, err := t.member(ctx)
+	if err == nil {
+		s.Size = int64(member[sizeNow])
+		s.Sync = average(t.before, member, syncSum, syncCount)
+		s.Commit = average(t.before, member, commitSum, commitCount)
+	}
+	t.before = member
+	balancer, err := t.balancer(ctx)
+	if err != nil {
+		return s
+	}
+	s.Backends = map[string]trend.Backend{}
+	for _, b := range balancer.Backends {
+		if b.Removed {
+			continue
+		}
+		k := trend.Backend{Connections: b.Connections}
+		if b.Probe.Answer == "ok" {
+			k.Probe = b.Probe.TookMS / 1000
+		}
+		s.Backends[b.Name] = k
+	}
+	return s
+}
+
+// average returns the average of a histogram since before. It returns 0 if that is unknown, because
+// nothing was counted, or because before is nil or from another process.
+func average(before, now map[string]float64, sum, count string) float64 {
+	if n := now[count] - before[count]; before != nil && n > 0 && now[sum] >= before[sum] {
+		return (now[sum] - before[sum]) / n
+	}
+	return 0
+}

@@ -1,0 +1,206 @@
+package observe
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/watchdog"
+)
+
+// Sources of this package's events.
+const (
+	sourceWatchdog   = "watchdog"
+	sourceSupervisor = "supervisor"
+	sourceRendezvous = "rendezvous"
+)
+
+// decided turns a watchdog decision into an event.
+func decided(d watchdog.Decision) event.Event {
+	e := event.Event{
+		Time: d.At, Source: sourceWatchdog, Unit: d.Unit, Action: string(d.Action.Kind), Reason: string(d.Action.Reason), Detail: d.Action.Detail,
+	}
+	if e.Unit == "" {
+		e.Unit = "*"
+	}
+	switch {
+	case d.Done:
+		e.Took, e.Result = d.Took.Seconds(), "ok"
+		if d.Error != "" {
+			e.Result = d.Error
+		}
+	case d.Action.Kind == watchdog.Restart:
+		e.Result = "begun"
+		fallthrough
+	default:
+		if d.Error != "" && d.Error != e.Detail {
+			if e.Detail != "" {
+				e.Detail += ": "
+			}
+			e.Detail += d.Error
+		}
+	}
+	return e
+}
+
+// followUnits records when a process has ended and when its unit is active again, both of which
+// are the supervisor's doing. It asks a supervisor that sends signals after each of them, and any
+// other once a second.
+func (a *Agent) followUnits(ctx context.Context) error {
+	signals, _ := a.cfg.Manager.(interface{ Changed() <-chan struct{} })
+	pause := time.Second
+	if signals != nil {
+		pause = 10 * time.Second
+	}
+	var known map[string]units.State
+	limit := eventLimit{}
+	for {
+		var changed <-chan struct{}
+		if signals != nil {
+			changed = signals.Changed() // before asking, so that nothing is missed in between
+		}
+		asked, cancel := context.WithTimeout(ctx, 5*time.Second)
+		states, err := a.cfg.Manager.Units(asked)
+		cancel()
+		if err == nil {
+			var events []event.Event
+			known, events = unitEvents(known, states)
+			for _, e := range limit.filter(events, time.Now()) {
+				a.events.Record(e)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-beat.After(pause):
+		}
+	}
+}
+
+// A unit that ends ten times a second would push all other events out of the file within minutes.
+// So only the first events of each unit within a window are kept, and the last one, once the unit
+// has been quiet for a while.
+const (
+	maxEvents   = 20
+	limitWindow = 10 * time.Minute
+	quietTime   = 10 * time.Second
+)
+
+// eventLimit limits the number of events for each unit. Create it with make.
+type eventLimit map[string]*unitLimit
+
+// unitLimit is the state of one unit.
+type unitLimit struct {
+	began   time.Time // start of the window
+	passed  int       // events kept within it
+	left    int       // events dropped since the last one that was kept
+	held    event.Event
+	heldAt  time.Time // when held, the last dropped event, came
+	waiting bool      // held will be written once the unit is quiet
+}
+
+// filter returns the events that are kept, all of which happened at the time now, and held events
+// of units that are quiet. It only changes t.
+func (t eventLimit) filter(events []event.Event, now time.Time) []event.Event {
+	var out []event.Event
+	for _, e := range events {
+		k := t[e.Unit]
+		if k == nil || now.Sub(k.began) >= limitWindow {
+			left := 0
+			if k != nil {
+				left = k.left
+			}
+			k = &unitLimit{began: now, left: left}
+			t[e.Unit] = k
+		}
+		e.Time = now
+		if k.passed++; k.passed > maxEvents {
+			k.left, k.held, k.heldAt, k.waiting = k.left+1, e, now, true
+			continue
+		}
+		out = append(out, k.withDropped(e, k.left))
+		k.left, k.waiting = 0, false
+	}
+	for _, unit := range slices.Sorted(maps.Keys(t)) {
+		if k := t[unit]; k.waiting && now.Sub(k.heldAt) >= quietTime {
+			out = append(out, k.withDropped(k.held, k.left-1))
+			k.left, k.waiting = 0, false
+		}
+	}
+	return out
+}
+
+// withDropped returns e with the number of events that were dropped before it.
+func (k *unitLimit) withDropped(e event.Event, left int) event.Event {
+	if left > 0 {
+		e.Detail += fmt.Sprintf("; %d earlier events were dropped", left)
+	}
+	return e
+}
+
+// unitEvents returns the events that explain the differences between the known states and the new
+// ones. known is nil at first.
+func unitEvents(known map[string]units.State, states []units.State) (map[string]units.State, []event.Event) {
+	now := make(map[string]units.State, len(states))
+	var events []event.Event
+	for _, s := range states {
+		now[s.Name] = s
+		before, seen := known[s.Name]
+		if !seen {
+			if duty, which := dutyOf(s); duty != "" { // it may have had this role for long
+				events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: duty, Reason: "as found", Detail: which, Result: "ok"})
+			}
+			continue
+		}
+		if before.MainPID != 0 && before.MainPID != s.MainPID {
+			events = append(events, event.Event{
+				Source: sourceSupervisor, Unit: s.Name, Action: "ended", Reason: orUnknown(s.LastExit), Detail: "pid " + strconv.Itoa(before.MainPID),
+			})
+		}
+		active := s.Active == units.Active
+		if active && (before.Active != units.Active || before.MainPID != s.MainPID) {
+			events = append(events, event.Event{
+				Source: sourceSupervisor, Unit: s.Name, Action: "active", Reason: "serves",
+				Detail: fmt.Sprintf("pid %d, restarts %d", s.MainPID, s.Restarts), Result: "ok",
+			})
+		}
+		had, old := dutyOf(before)
+		switch duty, which := dutyOf(s); {
+		case which == old:
+		case duty != "":
+			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: duty, Reason: "elected", Detail: which, Result: "ok"})
+		case had != "" && before.MainPID == s.MainPID:
+			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: "yields", Reason: orUnknown(s.Status), Detail: old})
+		}
+	}
+	return now, events
+}
+
+// dutyOf returns a unit's current role in the cluster, from its own status line: an etcd member
+// "leads" in "term 5", a podmaster "holds" its singleton with "token 4001".
+func dutyOf(s units.State) (duty, which string) {
+	parts := strings.Split(s.Status, ", ")
+	switch {
+	case s.Name == master.Etcd && len(parts) == 3 && parts[0] == "leader": // leader, 3 members, term 5
+		return "leads", parts[2]
+	case strings.HasPrefix(s.Name, "podmaster@") && len(parts) >= 2 && parts[0] == "holding": // holding, token 4001, pid 77
+		return "holds", parts[1]
+	}
+	return "", ""
+}
+
+func orUnknown(s string) string {
+	if s == "" {
+		return "not known why"
+	}
+	return s
+}

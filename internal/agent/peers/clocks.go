@@ -1,0 +1,131 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
+)
+
+// clocks compares this master's clock with the others'.
+type clocks struct {
+	mu  sync.Mutex
+	off map[string]time.Duration // by master: the certain part of its clock's lead over ours
+}
+
+// The pause between two questions to a master for its time, and their timeout.
+const (
+	clockEvery   = 10 * time.Second
+	clockTimeout = time.Second
+)
+
+// compareClocks repeatedly asks the other masters for their time. A master that does not answer
+// is left out.
+func (a *Agent) compareClocks(ctx context.Context) error {
+	others := map[string]*api.Client{} // keeps their connections
+	defer func() {
+		for _, c := range others {
+			c.Close()
+		}
+	}()
+	for {
+		var wg sync.WaitGroup
+		for _, m := range a.cfg.Cluster.Masters {
+			if m.Name == a.self.Name {
+				continue
+			}
+			c, err := others[m.Name], error(nil)
+			if c == nil {
+				if c, err = a.agentOf(m); err != nil {
+					a.clocks.set(m.Name, 0, err)
+					continue
+				}
+				others[m.Name] = c
+			}
+			wg.Go(func() {
+				d, err := clockOf(ctx, c)
+				a.clocks.set(m.Name, d, err)
+			})
+		}
+		wg.Wait()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-beat.After(clockEvery):
+		}
+	}
+}
+
+// agentOf returns a client for another master's agent.
+func (a *Agent) agentOf(m config.Master) (*api.Client, error) {
+	conf, err := api.ClientTLS(a.cfg.Layout, m.Name)
+	if err != nil {
+		return nil, err
+	}
+	return api.NewClient(api.ClientConfig{Address: a.cfg.Cluster.AgentAddress(m), TLS: conf})
+}
+
+// clockOf returns how far another master's clock is ahead of ours.
+func clockOf(ctx context.Context, c *api.Client) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
+	defer cancel()
+	if _, err := c.Time(ctx); err != nil { // opens the connection, which would take longest and distort the result
+		return 0, err
+	}
+	sent := time.Now()
+	t, err := c.Time(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return collect.Skew(t, sent, time.Since(sent)), nil
+}
+
+func (c *clocks) set(name string, d time.Duration, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.off == nil {
+		c.off = map[string]time.Duration{}
+	}
+	if err != nil {
+		delete(c.off, name)
+		return
+	}
+	c.off[name] = d
+}
+
+// answers reports whether the master's agent answered the last question for its time.
+func (c *clocks) answers(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, known := c.off[name]
+	return known
+}
+
+// check returns an error if a master's clock differs by more than status.SkewLimit.
+func (c *clocks) check(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var far []string
+	for name, d := range c.off {
+		side := "ahead of"
+		if d < 0 {
+			side = "behind"
+		}
+		if d.Abs() > status.SkewLimit {
+			far = append(far, fmt.Sprintf("%s is %v %s this master's clock", name, d.Abs().Round(10*time.Millisecond), side))
+		}
+	}
+	if far == nil {
+		return nil
+	}
+	slices.Sort(far)
+	return fmt.Errorf("%s", strings.Join(far, ", "))
+}

@@ -1,0 +1,348 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/token"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// recheckEvery is the mean pause between two checks of the token file, its expiry, and the
+// configuration.
+const recheckEvery = 2 * time.Second
+
+// askTimeout limits the question whether the token is valid.
+const askTimeout = 3 * time.Second
+
+// rendezvousHost keeps this master's rendezvous open while there is a valid token, so that new
+// machines always find somebody. It also updates the token file according to the order in etcd.
+type rendezvousHost struct {
+	layout     layout.Layout
+	cluster    *config.Cluster // at the start: for ports and the path of the token file
+	self       config.Master
+	machine    string
+	orders     *token.Store
+	logger     *slog.Logger
+	registerer prometheus.Registerer
+	now        func() time.Time
+
+	record func(event.Event)
+
+	news    chan struct{} // has an element when an order has come
+	foreign string        // the machines with another cluster's keys that were reported last
+
+	mu     sync.Mutex
+	order  *token.Order // the last one; nil: none has come
+	closed string       // why the rendezvous is closed; empty: it is open
+	known  bool         // closed is valid
+	stamp  string       // identifies the versions of the files from which last was made
+	last   rendezvous.Card
+}
+
+// status reports whether the rendezvous is open; nil: not known yet.
+func (m *rendezvousHost) status() *status.Rendezvous {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.known {
+		return nil
+	}
+	return &status.Rendezvous{Open: m.closed == "", Why: m.closed}
+}
+
+func (a *Agent) newRendezvousHost() (*rendezvousHost, error) {
+	key, err := gossipKey(a.cfg.Layout)
+	if err != nil {
+		return nil, err
+	}
+	m := &rendezvousHost{
+		layout: a.cfg.Layout, cluster: a.cfg.Cluster, self: a.self,
+		logger: a.cfg.Logger, registerer: a.registry, now: time.Now, news: make(chan struct{}, 1), record: a.events.Record,
+	}
+	if m.machine, err = rendezvous.MachineID(a.cfg.Layout); err != nil {
+		return nil, err
+	}
+	m.orders, err = token.New(a.etcd.cluster, key, a.cfg.Cluster.Name)
+	return m, err
+}
+
+// Run keeps the rendezvous open whenever possible, until ctx ends.
+func (m *rendezvousHost) Run(ctx context.Context) error {
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	watch.Go(func() { m.orders.Watch(ctx, m.receive, m.logWatchErrors()) })
+	for ctx.Err() == nil {
+		text, err := m.token()
+		if err == nil {
+			err = m.open(ctx, text)
+		}
+		if err != nil { // without an error the token has changed: open again at once
+			m.setClosed(err)
+			m.wait(ctx)
+		}
+	}
+	return nil
+}
+
+// receive handles an order from etcd.
+func (m *rendezvousHost) receive(o token.Order) {
+	m.mu.Lock()
+	same := m.order != nil && *m.order == o
+	m.order = &o
+	m.mu.Unlock()
+	if !same {
+		m.logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
+	}
+	select {
+	case m.news <- struct{}{}:
+	default:
+	}
+}
+
+// logWatchErrors returns a function that logs errors of the watch, once for each change.
+func (m *rendezvousHost) logWatchErrors() func(error) {
+	last := ""
+	return func(err error) {
+		if text := err.Error(); text != last {
+			last = text
+			m.logger.Warn("cannot read the current token from etcd", "err", err)
+		}
+	}
+}
+
+// setClosed records why the rendezvous cannot be open, and logs each reason once; nil: it is
+// open.
+func (m *rendezvousHost) setClosed(err error) {
+	why := ""
+	if err != nil {
+		why = err.Error()
+	}
+	m.mu.Lock()
+	news := why != m.closed
+	m.closed, m.known = why, true
+	m.mu.Unlock()
+	switch {
+	case !news || why == "":
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrNotGood):
+		m.logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
+	default:
+		m.logger.Warn("the rendezvous is closed: no machine can join", "err", err)
+	}
+}
+
+func (m *rendezvousHost) wait(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-m.news:
+	case <-beat.After(recheckEvery):
+	}
+}
+
+func (m *rendezvousHost) file() string { return m.layout.Under(m.cluster.Token.File) }
+
+// token updates the file according to the last order, and returns the token if it is valid now.
+func (m *rendezvousHost) token() (string, error) {
+	m.mu.Lock()
+	order := m.order
+	m.mu.Unlock()
+	if order != nil {
+		if err := m.apply(*order); err != nil {
+			return "", err
+		}
+	}
+	text, err := pki.ReadToken(m.file())
+	if err != nil {
+		return "", err
+	}
+	return text, pki.TokenValid(text, m.now())
+}
+
+func (m *rendezvousHost) apply(o token.Order) error {
+	have, err := os.ReadFile(m.file())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if o.Revoked() {
+		if len(have) > 0 {
+			if err := pki.WriteToken(m.file(), ""); err != nil {
+				return fmt.Errorf("remove the revoked token: %w", err)
+			}
+			m.logger.Info("the token was revoked: emptied its file", "file", m.file())
+		}
+		return fmt.Errorf("%w: revoked on %s", token.ErrNotGood, o.By)
+	}
+	if strings.TrimSpace(string(have)) == o.Token {
+		return nil
+	}
+	if err := pki.WriteToken(m.file(), o.Token); err != nil {
+		return fmt.Errorf("write the new token: %w", err)
+	}
+	m.logger.Info("the token was rotated: updated its file", "file", m.file())
+	return nil
+}
+
+// open runs the rendezvous with a token while that is valid. It returns the reason if it cannot.
+func (m *rendezvousHost) open(ctx context.Context, text string) error {
+	key, err := rendezvous.Key(text, m.cluster.Name)
+	if err != nil {
+		return err
+	}
+	node, err := rendezvous.New(m.config(ctx, key, text))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- node.Run(ctx) }()
+	card := m.card()
+	for {
+		select {
+		case err := <-done: // too early: the port is taken
+			return err
+		case <-m.news:
+		case <-beat.After(recheckEvery):
+		}
+		now, err := m.token()
+		if ctx.Err() != nil || err != nil || now != text {
+			cancel()
+			return errors.Join(<-done, err)
+		}
+		m.setClosed(nil)
+		seen, _ := node.Cards()
+		m.reportForeign(seen, card)
+		if now := m.card(); now != card {
+			card = now
+			node.Refresh()
+		}
+	}
+}
+
+// reportForeign reports, once, machines that have this cluster's token and name but another
+// cluster's keys: two clusters were created, and their masters would compete for addresses.
+func (m *rendezvousHost) reportForeign(seen []rendezvous.Seen, ours rendezvous.Card) {
+	var names []string
+	for _, s := range seen {
+		same := s.CA == ours.CA || s.Cluster != "" && s.Cluster == ours.Cluster // while a CA is being replaced, the masters of one cluster differ
+		if s.Alive && s.CA != "" && ours.CA != "" && !same {
+			names = append(names, s.Name+" at "+s.Address)
+		}
+	}
+	slices.Sort(names)
+	text := strings.Join(names, ", ")
+	if text == m.foreign {
+		return
+	}
+	m.foreign = text
+	if text != "" {
+		m.logger.Warn("found machines of another cluster with the same name", "machines", text)
+		m.record(event.Event{Source: sourceRendezvous, Unit: "*", Action: "found-foreign", Reason: "machines with the keys of another cluster of this name: " + text,
+			Detail: "hactl status there tells which cluster is to be kept; hactl reset on the other's masters"})
+	}
+}
+
+func (m *rendezvousHost) config(ctx context.Context, key []byte, text string) rendezvous.Config {
+	c := rendezvous.Config{
+		Name: m.self.Name, Cluster: m.cluster.Name, Bind: m.cluster.RendezvousAddress(m.self), Key: key, Settled: true,
+		Card: m.card, Config: m.text, Secrets: func() (rendezvous.Secrets, error) { return m.secrets(ctx, text) },
+		Logger: m.logger, Registerer: m.registerer,
+	}
+	for _, o := range m.cluster.Masters {
+		c.Seeds = append(c.Seeds, m.cluster.RendezvousAddress(o))
+	}
+	return c
+}
+
+// text returns the configuration as it is on disk now: it changes while the agent runs when
+// masters are added or removed.
+func (m *rendezvousHost) text() ([]byte, error) {
+	c, err := config.Load(m.layout)
+	if err != nil {
+		return nil, err
+	}
+	return config.Marshal(c)
+}
+
+// card is what this master says about itself. The files from which it is made, including keys,
+// are only read again when one of them has changed.
+func (m *rendezvousHost) card() rendezvous.Card {
+	keys := m.layout.PKI()
+	stamp := atomicfile.Stamp(m.layout.ConfigFile(), m.layout.ConfigDropIns(), keys, filepath.Join(keys, "etcd"), filepath.Join(keys, "hactl"),
+		m.layout.Kubernetes(), etcddata.IntentFile(m.layout.State()))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if stamp != m.stamp {
+		m.stamp, m.last = stamp, m.readCard()
+	}
+	return m.last
+}
+
+func (m *rendezvousHost) readCard() rendezvous.Card {
+	c := rendezvous.Card{
+		Name: m.self.Name, Address: m.self.Address, Machine: m.machine, Release: version.Release,
+		Kubernetes: m.cluster.Kubernetes.Version, Phase: rendezvous.Member, Serving: true,
+	}
+	if now, err := config.Load(m.layout); err == nil {
+		c.Kubernetes = now.Kubernetes.Version
+	}
+	if text, err := m.text(); err == nil {
+		c.Config = rendezvous.HashConfig(text)
+	}
+	if s, err := master.ReadSecrets(m.layout, m.cluster); err == nil {
+		c.CA = s.Fingerprint()
+	}
+	in, err := etcddata.ReadIntent(m.layout.State())
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && m.cluster.HasSpares():
+		c.Phase = rendezvous.HasSecrets // a spare is not a member
+	case err != nil:
+	case in.State == etcddata.Removed:
+		c.Phase = rendezvous.Removed
+		fallthrough
+	default:
+		c.Cluster = in.ClusterID
+	}
+	return c
+}
+
+// secrets returns the shared secrets if etcd confirms now that the token is valid: a master that
+// was off or cut off during a rotation must not give them to somebody with the old token. Without
+// a quorum of etcd, a new machine could not join anyway.
+func (m *rendezvousHost) secrets(ctx context.Context, text string) (rendezvous.Secrets, error) {
+	if m.card().Phase == rendezvous.Removed {
+		return nil, nil // its secrets may be another cluster's by now
+	}
+	if err := pki.TokenValid(text, m.now()); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if err := m.orders.Good(ctx, text); err != nil {
+		if errors.Is(err, token.ErrNotGood) {
+			return nil, err
+		}
+		return nil, fmt.Errorf("only etcd knows whether the token is still valid, and it does not answer: %w", err)
+	}
+	return master.ReadSecrets(m.layout, m.cluster)
+}

@@ -1,0 +1,44 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/watchdog"
+)
+
+// If a member answers no reads, but reports that it is at work, the watchdog does not restart it.
+func TestAMemberAtWorkIsNotHung(t *testing.T) {
+	for _, gauge := range slices.Sorted(maps.Keys(etcdadmin.WorkGauges())) {
+		self := config.Master{Name: "m1", Address: etcdtest.Address(t)}
+		listener, err := net.Listen("tcp", net.JoinHostPort(self.MetricsAddress(), strconv.Itoa(config.EtcdMetricsPort)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		mux.HandleFunc("/livez", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		mux.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, gauge+" 1\n") })
+		server := &http.Server{Handler: mux}
+		go func() { _ = server.Serve(listener) }()
+		t.Cleanup(func() { _ = server.Close() })
+
+		a := &Agent{self: self, probes: &probes{etcd: http.DefaultClient}}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		var working *watchdog.Working
+		if err := a.etcdProbe()(ctx); !errors.As(err, &working) {
+			t.Errorf("%s: %v, want that it is at work", gauge, err)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
+)
+
+const (
+	// outsideEvery is the pause between two questions.
+	outsideEvery = 2 * time.Second
+	// memberEvery is the same while this machine's member follows a leader.
+	memberEvery = 10 * time.Second
+	// stopWait is how long one unit may take to stop.
+	stopWait = time.Minute
+)
+
+// outsider stops this machine's units while it is not a member of the cluster, such as a master
+// that was replaced while it was off. Its API server has no etcd, and its balancer an old list of
+// masters: clients are better off without them. Only a linearizable answer from the same cluster
+// counts. The agent keeps running, to report the reason; if the machine becomes a member again,
+// its units are started again.
+type outsider struct {
+	layout  layout.Layout
+	units   []string // a master's units in the order of starting
+	client  *clientv3.Client
+	manager units.Manager
+	record  func(event.Event)
+	local   func(netip.Addr) bool // reports whether an address is this machine's
+	follows func() bool           // reports whether its member follows a leader; nil: unknown
+
+	decide  func(*outsideHistory, outsideSight, time.Time) outsideAction
+	history outsideHistory
+	asked   time.Time
+	out     bool
+}
+
+// step reports whether this machine is outside the cluster, and stops or starts its units
+// accordingly.
+func (o *outsider) step(ctx context.Context, now time.Time) bool {
+	every := outsideEvery
+	if o.history.member && o.follows != nil && o.follows() {
+		every = memberEvery
+	}
+	if now.Sub(o.asked) < every {
+		return o.out
+	}
+	o.asked = now
+	in, err := etcddata.ReadIntent(o.layout.State())
+	if err != nil || in.MemberID == "" {
+		return o.out
+	}
+	asked, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	list, err := o.client.MemberList(asked)
+	if err != nil {
+		return o.out // nobody has answered
+	}
+	known := collect.ReadOutside(o.layout)
+	sight := outsideSight{
+		foreign: fmt.Sprintf("%x", list.Header.GetClusterId()) != in.ClusterID,
+		removed: in.State == etcddata.Removed,
+		stopped: o.out || known.Why != "",
+	}
+	var names []string
+	why := fmt.Sprintf("member %s was removed", in.MemberID)
+	for _, m := range list.Members {
+		names = append(names, m.Name)
+		if fmt.Sprintf("%x", m.ID) != in.MemberID {
+			continue
+		}
+		sight.listed = true
+		if at := etcdlock.Elsewhere(asked, m.PeerURLs, o.local); at != "" {
+			sight.copied = true
+			why = fmt.Sprintf("member %s answers at %s: this machine has a copy of its disk", in.MemberID, at)
+		}
+	}
+	switch o.decide(&o.history, sight, now) {
+	case stopUnits:
+		o.out = true
+		slices.Sort(names)
+		known.Why = fmt.Sprintf("%s; the members are %s", why, strings.Join(names, ", "))
+		o.stopRunning(ctx, known)
+	case startUnits:
+		o.out = !o.startStopped(ctx, known)
+	case keepUnits:
+	}
+	return o.out
+}
+
+// stopRunning stops the running units, singletons first.
+func (o *outsider) stopRunning(ctx context.Context, known collect.Outside) {
+	states, err := o.manager.Units(ctx)
+	if err != nil {
+		return // try again at the next check
+	}
+	var running []string
+	for _, unit := range slices.Backward(o.units) {
+		at := slices.IndexFunc(states, func(s units.State) bool { return s.Name == unit })
+		if unit != master.Agent && at >= 0 && states[at].Active != units.Inactive {
+			running = append(running, unit)
+		}
+	}
+	for _, unit := range running {
+		if !slices.Contains(known.Stopped, unit) {
+			known.Stopped = append(known.Stopped, unit)
+		}
+	}
+	// Save first: units that are stopped must be started again, whatever happens.
+	if text, err := json.Marshal(known); err != nil || atomicfile.Write(collect.OutsideFile(o.layout), text, 0o600) != nil {
+		return
+	}
+	for _, unit := range running {
+		o.do(ctx, "stop", unit, "this machine is not a member of the cluster", o.stop)
+	}
+}
+
+// stop stops a unit, and first the socket that would start it again.
+func (o *outsider) stop(ctx context.Context, unit string) error {
+	if m, ok := o.manager.(interface {
+		StopSocket(ctx context.Context, unit string) error
+	}); ok && unit == master.Balancer {
+		if err := m.StopSocket(ctx, unit); err != nil {
+			return err
+		}
+	}
+	return o.manager.Stop(ctx, unit)
+}
+
+// startStopped starts the stopped units, and reports whether all of them run.
+func (o *outsider) startStopped(ctx context.Context, known collect.Outside) bool {
+	for _, unit := range o.units {
+		if slices.Contains(known.Stopped, unit) && !o.do(ctx, "start", unit, "this machine is a member again", o.manager.Start) {
+			return false
+		}
+	}
+	err := os.Remove(collect.OutsideFile(o.layout))
+	return err == nil || errors.Is(err, fs.ErrNotExist)
+}
+
+func (o *outsider) do(ctx context.Context, what, unit, why string, f func(context.Context, string) error) bool {
+	ctx, cancel := context.WithTimeout(ctx, stopWait)
+	defer cancel()
+	err := f(ctx, unit)
+	o.record(event.Event{Source: sourceWatchdog, Unit: unit, Action: what, Reason: why, Result: result(err)})
+	return err == nil
+}

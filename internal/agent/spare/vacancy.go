@@ -1,0 +1,187 @@
+package spare
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// vacancy is everything that decides whether this spare replaces a lost master.
+type vacancy struct {
+	now     time.Time
+	after   time.Duration // etcd.replaceAfter; 0: only users decide
+	every   time.Duration // etcd.backup.every
+	places  int           // the number of members that the cluster should have
+	masters []string      // all but this machine
+	self    etcddata.Peer // the member that this machine would become
+	config  string        // the hash of its configuration
+
+	members []etcdadmin.MemberStatus // as seen from this machine
+	missing api.Witnesses
+	backups ledger.State
+	busy    bool   // a restart or another change is in progress, according to the restart lock
+	unfit   string // why this machine cannot be a master; empty: it can
+}
+
+// opening is a place that is free, or belongs to a lost master.
+type opening struct {
+	lost    string        // the lost master; empty: none is
+	gone    time.Duration // how long all healthy voters have not seen that master
+	due     bool          // that is long enough
+	against string        // why the place cannot be taken now
+}
+
+// ready reports whether the spare should replace the master now.
+func (o opening) ready() bool { return o.due && o.against == "" }
+
+// decide finds the place that has been without its master for longest, and the reason against
+// taking it.
+func (v vacancy) decide() opening {
+	o := v.lost()
+	if o.lost == "" {
+		o = v.free()
+	}
+	if o.lost == "" || o.against != "" || v.after == 0 || o.gone < v.after {
+		return o
+	}
+	o.due, o.against = true, v.against(o.lost)
+	return o
+}
+
+// open reports whether a place may be or become free: a member does not answer, or there are too
+// few.
+func (v vacancy) open() bool {
+	answer := 0
+	for _, m := range v.members {
+		if m.IDText != "" && !m.Unlisted && m.Reachable {
+			answer++
+		}
+	}
+	return answer < v.places
+}
+
+// lost returns the place of the voter that has been lost for longest.
+func (v vacancy) lost() (o opening) {
+	for _, m := range v.members {
+		if m.IDText == "" || m.Unlisted || m.Name == "" || m.Role == etcdadmin.Learner || m.Reachable {
+			continue
+		}
+		switch gone, err := v.missing.LostFor(m.Name, v.members); {
+		case err != nil && o.lost == "":
+			o = opening{lost: m.Name, against: err.Error()}
+		case err == nil && gone > o.gone:
+			o = opening{lost: m.Name, gone: gone}
+		}
+	}
+	return o
+}
+
+// free returns a place without a member, for instance because another spare died while it was
+// joining. Nobody knows whose place it was, so the time counts from the last master that was
+// lost.
+func (v vacancy) free() (o opening) {
+	var members []string
+	for _, m := range v.members {
+		if m.IDText != "" && !m.Unlisted {
+			members = append(members, m.Name)
+		}
+	}
+	if len(members) >= v.places {
+		return o
+	}
+	for _, name := range v.masters {
+		if slices.Contains(members, name) {
+			continue
+		}
+		switch gone, err := v.missing.LostFor(name, v.members); {
+		case err != nil:
+			return opening{lost: name, against: err.Error()}
+		case gone > 0 && (o.lost == "" || gone < o.gone):
+			o = opening{lost: name, gone: gone}
+		}
+	}
+	return o
+}
+
+// against says why the lost master must not be replaced now; empty: it can be.
+func (v vacancy) against(lost string) string {
+	if why := v.quorum(lost); why != "" {
+		return why
+	}
+	if why := v.proof(lost); why != "" {
+		return why
+	}
+	for _, m := range v.members {
+		if told, answers := v.missing[m.Name]; answers && told.Config != v.config {
+			return fmt.Sprintf("%s has a different configuration from this machine", m.Name)
+		}
+	}
+	if v.busy {
+		return "a restart or another change of etcd's members is in progress"
+	}
+	return v.unfit
+}
+
+// quorum says why the other members have no healthy quorum, or would not accept a new member now.
+func (v vacancy) quorum(lost string) string {
+	rest := v.members
+	if i := slices.IndexFunc(rest, func(m etcdadmin.MemberStatus) bool { return m.Name == lost && m.IDText != "" && !m.Unlisted }); i >= 0 {
+		s := etcdadmin.Step{Kind: etcdadmin.Remove, Peer: etcddata.Peer{Name: lost}, ID: rest[i].IDText}
+		if err := etcdadmin.Guard(rest, s); err != nil {
+			return reason(err)
+		}
+		rest = slices.Delete(slices.Clone(rest), i, i+1)
+	}
+	if err := etcdadmin.Guard(rest, etcdadmin.Step{Kind: etcdadmin.AddLearner, Peer: v.self}); err != nil {
+		return reason(err)
+	}
+	return ""
+}
+
+func reason(err error) string {
+	var refused *etcdadmin.RefusedError
+	if errors.As(err, &refused) {
+		return refused.Why
+	}
+	return err.Error()
+}
+
+// proof says what is wrong with the last backup that was restored as a test.
+func (v vacancy) proof(lost string) string {
+	made, there := proven(v.backups, lost)
+	switch {
+	case v.backups.Proven == "":
+		return "no backup has been restored as a test"
+	case !there:
+		return "the last backup that was restored as a test is not available without " + lost
+	case !fresh(made, v.every, v.now):
+		return fmt.Sprintf("the last backup that was restored as a test is from %s, which is not within the last %s", made.Format(time.RFC3339), about(2*v.every))
+	}
+	return ""
+}
+
+// proven returns when the last successfully test-restored backup was made, and whether it is
+// available without the master called lost. A place that does not work now may be a share on that
+// master.
+func proven(s ledger.State, lost string) (made time.Time, there bool) {
+	e, ok := backup.ParseName(s.Proven, 0)
+	return e.Made, ok && slices.ContainsFunc(s.Places, func(p ledger.Place) bool {
+		if p.OwnDisk { // every master's folder only has that master's backups
+			return p.Master != lost && p.Newest == s.Proven
+		}
+		return p.Failed == nil && !p.Made.Before(e.Made)
+	})
+}
+
+// fresh reports whether a backup is younger than twice the time between two backups.
+func fresh(made time.Time, every time.Duration, now time.Time) bool {
+	return now.Sub(made).Abs() <= 2*every+status.BackupSlack
+}

@@ -1,0 +1,113 @@
+package upgrades
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+)
+
+// Only the master whose turn it is starts its part.
+func TestUpgradeStartsOnTheNextMaster(t *testing.T) {
+	begun, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	paused := begun
+	paused.Paused = &upgrade.Pause{By: "somebody"}
+	for _, c := range []struct {
+		what, self string
+		record     upgrade.Record
+		err        error
+		starts     bool
+	}{
+		{"the first", "m2", begun, nil, true},
+		{"not yet", "m1", begun, nil, false},
+		{"paused", "m2", paused, nil, false},
+		{"no upgrade", "m2", upgrade.Record{}, upgrade.ErrNone, false},
+		{"etcd is silent", "m2", begun, errors.New("silent"), false},
+	} {
+		starts := false
+		u := upgrader{
+			name: c.self, logger: logging.Discard(),
+			read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
+			start: func(context.Context) error { starts = true; return nil },
+		}
+		err := u.check(t.Context())
+		if silent := c.err != nil && !errors.Is(c.err, upgrade.ErrNone); starts != c.starts || (err != nil) != silent {
+			t.Errorf("%s: starts %v, %v", c.what, starts, err)
+		}
+	}
+}
+
+// The cluster's status mentions an upgrade once.
+func TestUpgradeIsReported(t *testing.T) {
+	now := time.Now()
+	begun, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	waits, failed, ended := begun, begun, begun
+	waits.Masters = slices.Clone(begun.Masters)
+	for i := range waits.Masters {
+		waits.Masters[i].Ready = "v1.36.1"
+	}
+	waits.Masters[0].APIServer, waits.Masters[0].Changed, waits.Canary = "v1.36.1", now, upgrade.In(time.Minute)
+	failed.Failed = &upgrade.Failure{Master: "m1", Part: upgrade.APIServer, Why: "exit status 1"}
+	ended.Ended = now
+	for _, c := range []struct {
+		what, self string
+		record     upgrade.Record
+		err        error
+		want       string
+	}{
+		{"at work", "m2", begun, nil, "Kubernetes becomes v1.36.1: m2 is at work"},
+		{"by one master", "m1", begun, nil, ""},
+		{"waits", "m2", waits, nil, "Kubernetes becomes v1.36.1: m1 waits until "},
+		{"failed", "m2", failed, nil, "the upgrade of Kubernetes to v1.36.1 has stopped: kube-apiserver of m1: exit status 1"},
+		{"ended", "m2", ended, nil, ""},
+		{"none", "m2", upgrade.Record{}, upgrade.ErrNone, ""},
+	} {
+		u := upgrader{
+			name: c.self, logger: logging.Discard(),
+			read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
+			start: func(context.Context) error { return nil },
+		}
+		if err := u.check(t.Context()); err != nil {
+			t.Error(err)
+		}
+		text := ""
+		for _, n := range u.underWay(now) {
+			text += n.Text
+		}
+		if c.want == "" && text != "" || !strings.HasPrefix(text, c.want) {
+			t.Errorf("%s: %q, want %q", c.what, text, c.want)
+		}
+	}
+}
+
+// A master of hactl dev that was created from a real cluster's backup starts nothing on the
+// machine.
+func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
+	dir := t.TempDir()
+	called := filepath.Join(dir, "called")
+	for _, program := range []string{"systemctl", "systemd-run"} {
+		if err := os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\n: > "+called+"\nexit 1\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir)
+	a := &Agent{cfg: Config{Layout: layout.Layout{Root: dir}}}
+	err := a.startUpgrade(t.Context())
+	if _, missing := os.Stat(called); err == nil || missing == nil {
+		t.Errorf("%v; systemd was asked: %v", err, missing == nil)
+	}
+}
