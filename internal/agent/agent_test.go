@@ -2,40 +2,72 @@ package agent
 
 import (
 	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/watchdog"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/master"
 )
 
-func TestHeldMeansWantedButNotAllowed(t *testing.T) {
-	for reason, want := range map[watchdog.Reason]bool{
-		watchdog.BudgetUsed: true, watchdog.Refused: true, watchdog.Paused: true,
-		watchdog.Dependency: false, watchdog.BackingOff: false, watchdog.Busy: false, watchdog.Blind: false,
-	} {
-		if got := held(watchdog.Action{Kind: watchdog.Hold, Reason: reason}); got != want {
-			t.Errorf("held(%s) = %v, want %v", reason, got, want)
-		}
+// newAgent returns the agent of a single master, or of its spare, that has only the shared keys.
+func newAgent(t *testing.T, isSpare bool) *Agent {
+	t.Helper()
+	l, c := layout.Layout{Root: t.TempDir()}, config.Default()
+	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
+	if isSpare {
+		c.Masters = append(c.Masters, config.Master{Name: "m2", Address: etcdtest.Address(t), Spare: true})
 	}
-	if held(watchdog.Action{Kind: watchdog.Restart, Reason: watchdog.NoAnswer}) {
-		t.Error("a restart is not held")
+	if _, err := master.EnsureSecrets(l, c); err != nil {
+		t.Fatal(err)
+	}
+	a, err := New(Config{Cluster: c, Name: c.Masters[len(c.Masters)-1].Name, Layout: l})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = a.etcd.Close() })
+	return a
+}
+
+// An agent issues missing certificates before it needs them.
+func TestAnAgentMakesItsOwnCertificates(t *testing.T) {
+	if _, err := os.Stat(filepath.Join(newAgent(t, false).cfg.Layout.PKI(), "apiserver.crt")); err != nil {
+		t.Error(err)
 	}
 }
 
-func TestWatchdogTurns(t *testing.T) {
-	a := &Agent{cfg: Config{Cluster: config.Default()}}
-	if err := a.watchdogTurns(t.Context()); err != nil {
-		t.Errorf("before the first round: %v", err)
+// Masters and spares run the watchdog, no part but gossip can take it down, and the status has all
+// its inputs.
+func TestWiring(t *testing.T) {
+	for _, isSpare := range []bool{false, true} {
+		a, names := newAgent(t, isSpare), map[string]bool{}
+		for _, p := range a.list() {
+			if names[p.Name] || p.Essential != (p.Name == "gossip") {
+				t.Errorf("%s: listed before: %v, essential: %v", p.Name, names[p.Name], p.Essential)
+			}
+			names[p.Name] = true
+		}
+		if !names["watchdog"] || names["standby"] != isSpare || names["rebuild-member"] == isSpare {
+			t.Errorf("spare: %v; parts: %v", isSpare, names)
+		}
+		if n, err := a.node().Gather(t.Context()); err != nil || n.Watchdog == nil || (n.OwnEtcd.Spare != nil) != isSpare {
+			t.Errorf("spare: %v; status: %+v, %v", isSpare, n, err)
+		}
 	}
-	long := time.Now().Add(-time.Minute)
-	a.asked.Store(&long)
-	if err := a.watchdogTurns(t.Context()); !errors.Is(err, errNotTurning) {
-		t.Errorf("no round for a minute: %v, want errNotTurning", err)
+}
+
+func TestATakenPortEndsTheAgent(t *testing.T) {
+	a := newAgent(t, false)
+	other, err := net.Listen("tcp", a.cfg.Cluster.AgentAddress(a.self))
+	if err != nil {
+		t.Fatal(err)
 	}
-	now := time.Now()
-	a.asked.Store(&now)
-	if err := a.watchdogTurns(t.Context()); err != nil {
-		t.Errorf("a round just now: %v", err)
+	defer other.Close()
+	if err := a.Run(t.Context()); !errors.Is(err, syscall.EADDRINUSE) {
+		t.Errorf("Run = %v", err)
 	}
 }

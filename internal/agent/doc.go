@@ -1,15 +1,29 @@
-// Package agent runs, on every master, the parts that involve the whole master or the other
-// masters: gossip, the watchdog, and the API for this master's status.
+// Package agent is the daemon of each master. This package only creates its parts and connects them;
+// parts.go lists them. Each part declares its inputs as fields, and they are grouped by subject:
 //
-//	gossip ──suspects──▶ the balancer, which probes at once (this is only a hint)
-//	watchdog ──restarts──▶ the supervisor (systemd, or hactl's own in dev)
-//	rendezvous ──card, configuration, secrets──▶ new machines that hold the token
-//	API ◀── hactl status, on this machine and from the other masters
+//	repair      the watchdog, quarantine and reboot
+//	member      the etcd member: learners, rebuilds, upkeep, the stand-in
+//	spare       replacing a lost master with a spare
+//	keys        certificates, and rotations of shared keys
+//	backups     scheduled backups and test restores
+//	upgrades    starts this master's part of an upgrade
+//	kubetasks   role bindings, nodes, kubelets' certificates, the API server's cache
+//	peers       gossip, clocks, ports, the rendezvous for new machines
+//	observe     events and trends
+//	report      what the API shows: status, dashboard, metrics
+//	lifecycle   the agent's own process
 //
-// They start in this order and stop in reverse, so that nothing is asked after it has stopped,
-// and the watchdog stops before gossip. If the agent dies, nothing else is affected: it forwards
-// no traffic and holds no lock.
+// They share etcdconn (connections to etcd), probe (health checks), command (runs hactl) and supervise.
 //
-// On a spare, which has no etcd member and serves nothing, the agent waits for a lost master, and
-// makes this machine replace it.
+// A part that fails is restarted alone, and reported in the log, a metric, an event and hactl status.
+// The agent exits, for its supervisor to start it again, only if it cannot read its keys at the
+// start or serve one of its ports (API, metrics, gossip), if its configuration or a CA has changed,
+// or if a spare has become a master.
+//
+// Clients' traffic does not pass through the agent, with one exception: while this master's etcd
+// member is down, the stand-in forwards the API server's requests to the other members. The agent
+// takes the cluster's restart lock for restarts and etcd's upkeep; if it dies, the lock stays taken
+// until its lease expires.
+//
+// On a spare, which has no etcd member and serves nothing, the parts for those do not run.
 package agent

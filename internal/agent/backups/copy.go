@@ -11,9 +11,8 @@ import (
 
 // copying is the state of this master's copies of backups that only masters' own disks have.
 type copying struct {
-	wanted bool // there are other masters
-	runs   atomic.Bool
-	last   atomic.Pointer[copyAttempt]
+	runs atomic.Bool
+	last atomic.Pointer[copyAttempt]
 }
 
 type copyAttempt struct {
@@ -31,17 +30,17 @@ func copyDue(s ledger.State, last *copyAttempt, now time.Time) bool {
 }
 
 // copyRetryAfter is the pause after a failed copy. The usual cause is a master that restarts.
-const copyRetryAfter = 3 * backupCheckEvery
+const copyRetryAfter = 3 * checkEvery
 
 // copyIfDue fetches backups in the background, so that a slow master does not delay new ones.
-func (b *backups) copyIfDue(ctx context.Context, s ledger.State) {
+func (b *Scheduler) copyIfDue(ctx context.Context, s ledger.State) {
 	last, began := b.copies.last.Load(), time.Now()
-	if !b.copies.wanted || !copyDue(s, last, began) || !b.copies.runs.CompareAndSwap(false, true) {
+	if !b.Copy || !copyDue(s, last, began) || !b.copies.runs.CompareAndSwap(false, true) {
 		return
 	}
-	b.tests.Go(func() {
+	b.background.Go(func() {
 		defer b.copies.runs.Store(false)
-		out, err := b.run(ctx, b.args("copy", "--name", b.name)...)
+		out, err := b.Hactl(ctx, b.args("copy", "--name", b.Name)...)
 		b.copies.last.Store(&copyAttempt{newest: s.Newest().Newest, at: began, failed: err != nil})
 		var result struct{ Copied []string }
 		_ = json.Unmarshal(out, &result) // it only decides whether there is an event

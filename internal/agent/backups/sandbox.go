@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/hactl/hactl/internal/agent/command"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -15,22 +16,27 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// backupProperties are the properties of the unit that runs a backup command. It ends with the
+// Command returns what runs the backup commands of a Scheduler.
+func Command(c *config.Cluster, l layout.Layout) command.Func {
+	return command.Hactl(l, func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
+}
+
+// properties are the properties of the unit that runs a backup command. It ends with the
 // agent.
-func backupProperties(c *config.Cluster, l layout.Layout, self, command string) ([]string, error) {
-	box, named := backupSandbox(command, c, l)
+func properties(c *config.Cluster, l layout.Layout, self, command string) ([]string, error) {
+	box, named := sandbox(command, c, l)
 	confined, err := systemd.Confined(box, append([]string{self}, named...)...)
 	return append(confined, "--property=PartOf=hactl-agent.service"), err
 }
 
-// backupSandbox returns the sandbox of a backup command, and the configured paths that it can
+// sandbox returns the sandbox of a backup command, and the configured paths that it can
 // access, including the targets of symbolic links. The command that makes a backup can read the
-// shared keys, which are part of it; the one that restores as a test can only read the recovery
+// shared keys, which are part of it; the one that does a test restore can only read the recovery
 // key, and run kube-apiserver; the one that copies only talks to etcd and the other agents.
 //
-// All run as the host's root, so that they can write into other users' folders: a backup folder
-// may belong to anybody.
-func backupSandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbox, []string) {
+// All run as the host's root, so that they can write into other users' directories: a backup
+// directory may belong to anybody.
+func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbox, []string) {
 	own := filepath.Dir(filepath.Join(l.PKI(), pki.RecoveryKeyFile))
 	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", Shares: true, Nice: 19, OOMScoreAdjust: 500}
 	needs := []string{own}

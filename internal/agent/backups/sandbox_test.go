@@ -18,11 +18,11 @@ func TestBackupUnits(t *testing.T) {
 	const ours, theirs = "--property=InaccessiblePaths=", "/etc/kubernetes/pki/"
 	unit := func(command string) []string {
 		t.Helper()
-		properties, err := backupProperties(c, layout.Layout{}, "/usr/local/bin/hactl", command)
+		list, err := properties(c, layout.Layout{}, "/usr/local/bin/hactl", command)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return properties
+		return list
 	}
 	for command, sees := range map[string]map[string]bool{
 		"save": {
@@ -105,7 +105,7 @@ func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 		}
 		c := config.Default()
 		test.change(c)
-		args, err := backupProperties(c, layout.Layout{}, "/usr/local/bin/hactl", "save")
+		args, err := properties(c, layout.Layout{}, "/usr/local/bin/hactl", "save")
 		if err != nil || !slices.Contains(args, test.has) || slices.Contains(args, test.lacks) {
 			t.Errorf("%s: %q, %v", name, args, err)
 		}

@@ -27,77 +27,12 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-func TestWhenABackupIsDue(t *testing.T) {
-	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
-	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	broken := &ledger.Failure{Since: ago(time.Hour)}
-	plan := config.Default().Etcd.Backup
-	for name, c := range map[string]struct {
-		state ledger.State
-		want  bool
-	}{
-		"never made":                {ledger.State{}, true},
-		"made just now":             {ledger.State{Tried: ago(time.Minute)}, false},
-		"an hour ago":               {ledger.State{Tried: ago(time.Hour)}, true},
-		"failed just now":           {ledger.State{Tried: ago(time.Minute), Failed: broken}, false},
-		"failed a while ago":        {ledger.State{Tried: ago(11 * time.Minute), Failed: broken}, true},
-		"one place failed":          {ledger.State{Tried: ago(11 * time.Minute), Places: []ledger.Place{{}, {Failed: broken}}}, false},
-		"all places failed":         {ledger.State{Tried: ago(11 * time.Minute), Places: []ledger.Place{{Failed: broken}, {Failed: broken}}}, true},
-		"by a clock a little ahead": {ledger.State{Tried: ago(-time.Minute)}, false},
-		"by a clock a year ahead":   {ledger.State{Tried: ago(-8760 * time.Hour)}, true},
-	} {
-		if got := saveDue(c.state, plan, now); got != c.want {
-			t.Errorf("%s: due %v", name, got)
-		}
-	}
-	if saveDue(ledger.State{}, config.Backup{Every: time.Hour}, now) {
-		t.Error("due without a place to store it")
-	}
-	made := []ledger.Place{{Made: ago(time.Hour)}}
-	never := plan
-	never.Rehearse = config.RehearseNever
-	for name, c := range map[string]struct {
-		state ledger.State
-		plan  config.Backup
-		want  bool
-	}{
-		"no backup":       {ledger.State{}, plan, false},
-		"first backup":    {ledger.State{Places: made}, plan, true},
-		"an hour ago":     {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Hour)}}, plan, false},
-		"a day ago":       {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(24 * time.Hour)}}, plan, true},
-		"failed just now": {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Minute), Error: "damaged"}}, plan, false},
-		"failed before":   {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Hour), Error: "damaged"}}, plan, true},
-		"another since":   {ledger.State{Places: []ledger.Place{{Made: ago(time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(11 * time.Minute), Error: "gone"}}, plan, true},
-		"made meanwhile":  {ledger.State{Places: []ledger.Place{{Made: ago(12 * time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(26 * time.Minute), Took: 900, Error: "gone"}}, plan, true},
-		"took long":       {ledger.State{Places: []ledger.Place{{Made: ago(12 * time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(16 * time.Minute), Took: 900, Error: "gone"}}, plan, false},
-		"not asked for":   {ledger.State{Places: made}, never, false},
-		"a year from now": {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(-8760 * time.Hour)}}, plan, true},
-	} {
-		if got := rehearsalDue(c.state, c.plan, now); got != c.want {
-			t.Errorf("rehearsal, %s: due %v", name, got)
-		}
-	}
-}
-
-func TestLastLineOfACommand(t *testing.T) {
-	var printed strings.Builder
-	exitcode.PrintJSON(&printed, exitcode.Errorf(exitcode.Refused, "no room\nin two lines").WithHint("another disk"))
-	_, err := output(exec.Command("sh", "-c", `[ "$HACTL_ERROR_FORMAT" = json ] && printf 'working\n%s' "$0" >&2; exit 3`, printed.String()))
-	var coded *exitcode.Error
-	if !errors.As(err, &coded) || coded.Code != exitcode.Refused || coded.Hint != "another disk" || err.Error() != "no room\nin two lines" {
-		t.Errorf("%q became %q, %+v", printed.String(), err, coded)
-	}
-	if _, err := output(exec.Command("sh", "-c", "echo Failed to connect to bus >&2; exit 1")); err == nil || err.Error() != "Failed to connect to bus" {
-		t.Error(err)
-	}
-}
-
 // A backup that another master makes is no failure. Only the reason says so, not the message.
 func TestABusyBackupIsNoFailure(t *testing.T) {
 	busy := exitcode.Errorf(exitcode.Refused, "%w", ledger.ErrBusy)
 	for err, want := range map[error]int{busy.WithReason(exitcode.BackupBusy): 0, busy: 1} {
 		events := 0
-		b := &backups{run: func(context.Context, ...string) ([]byte, error) { return nil, err }, record: func(event.Event) { events++ }}
+		b := &Scheduler{Hactl: func(context.Context, ...string) ([]byte, error) { return nil, err }, Record: func(event.Event) { events++ }}
 		if b.save(t.Context(), time.Time{}); events != want {
 			t.Errorf("reason %q: %d events, want %d", exitcode.ReasonOf(err), events, want)
 		}
@@ -112,8 +47,8 @@ func TestBackupMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	registry := prometheus.NewRegistry()
-	b := &backups{ledger: book, layout: layout.Layout{Root: t.TempDir()}, plan: config.Backup{To: []string{"dir:///b", "s3://b", "s3://c"}}, self: client, record: func(event.Event) {}, log: logging.Discard(), metrics: registry, lost: func(context.Context) []string { return nil }}
-	b.plan.Every, b.plan.Rehearse = time.Hour, config.RehearseNever
+	b := &Scheduler{Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Plan: config.Backup{To: []string{"dir:///b", "s3://b", "s3://c"}}, Self: client, Record: func(event.Event) {}, Logger: logging.Discard(), Metrics: registry, Lost: func(context.Context) []string { return nil }}
+	b.Plan.Every, b.Plan.Rehearse = time.Hour, config.RehearseNever
 	if families, err := registry.Gather(); err != nil || len(families) > 0 {
 		t.Errorf("before anybody was asked: %v, %v", families, err)
 	}
@@ -159,33 +94,33 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	var ran []string
 	damaged := errors.New("the backup is damaged")
 	var told []event.Event
-	b := &backups{
-		ledger: book, layout: layout.Layout{Root: t.TempDir()}, plan: config.Default().Etcd.Backup, name: "m1", self: client,
-		run: func(_ context.Context, args ...string) ([]byte, error) {
+	b := &Scheduler{
+		Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Plan: config.Default().Etcd.Backup, Name: "m1", Self: client,
+		Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 			ran = append(ran, args[1])
 			if args[1] == "verify" {
 				return []byte(`{"backup": "s3://b/prod/new", "restored": {"keys": 7, "apiServer": "v1.36.3"}}`), damaged
 			}
 			return []byte(`{"places": [{"place": "dir:///b"}, {"place": "s3://b", "error": "s3://b: away", "hint": "look"}]}`), nil
 		},
-		record: func(e event.Event) { told = append(told, e) }, log: logging.Discard(), metrics: prometheus.NewRegistry(),
-		lost: func(context.Context) []string { return nil },
+		Record: func(e event.Event) { told = append(told, e) }, Logger: logging.Discard(), Metrics: prometheus.NewRegistry(),
+		Lost: func(context.Context) []string { return nil },
 	}
 	check := func(change func(*ledger.State)) {
 		t.Helper()
 		if err := errors.Join(book.Update(t.Context(), change), b.check(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		b.tests.Wait()
+		b.background.Wait()
 	}
-	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.plan.Every - time.Second) })
+	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - time.Second) })
 	if len(ran) != 0 {
 		t.Errorf("the leader's agent did not wait: %v", ran)
 	}
-	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.plan.Every - backupHeadStart - time.Second) })
+	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - headStart - time.Second) })
 	check(func(s *ledger.State) {
 		s.Tried = time.Now()
-		s.Places = []ledger.Place{{URL: b.plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
+		s.Places = []ledger.Place{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
 	})
 	if len(ran) != 2 || ran[0] != "save" || ran[1] != "verify" || len(told) != 2 || !strings.Contains(told[0].Result, "s3://b: away") || told[1].Result != "the backup is damaged" {
 		t.Errorf("ran %v, told %+v", ran, told)
@@ -209,10 +144,10 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	if want := []string{"warn backup-broken", "end backup-broken"}; !slices.Equal(changes, want) {
 		t.Errorf("events %v, want %v, each once", changes, want)
 	}
-	if err := atomicfile.MkdirWrite(collect.OutsideFile(b.layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700); err != nil {
+	if err := atomicfile.MkdirWrite(collect.OutsideFile(b.Layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	left, old := filepath.Join(b.layout.Rehearsal(), ".hactl-rehearsal-1"), time.Now().Add(-time.Hour)
+	left, old := filepath.Join(b.Layout.Rehearsal(), ".hactl-rehearsal-1"), time.Now().Add(-time.Hour)
 	if err := errors.Join(os.MkdirAll(left, 0o700), os.Chtimes(left, old, old)); err != nil {
 		t.Fatal(err)
 	}
@@ -262,9 +197,9 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		"a place is away":                  {second, second, errors.New("no such backup\ns3://b: away"), "s3://b: away"},
 		"killed, for lack of memory":       {own, own, nil, ""},
 	} {
-		b := &backups{
-			ledger: book, record: func(event.Event) {},
-			run: func(_ context.Context, args ...string) ([]byte, error) {
+		b := &Scheduler{
+			Ledger: book, Record: func(event.Event) {},
+			Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 				if c.none == nil && !slices.Contains(args, "--scratch") {
 					return nil, &exec.ExitError{}
 				}
@@ -280,7 +215,7 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		err := book.Update(t.Context(), func(s *ledger.State) {
 			s.Places = []ledger.Place{{Newest: "prod-" + c.noted + "-20261218T120000Z-r9.tar.zst.age", Made: time.Now(), Revision: 9}}
 		})
-		if err := errors.Join(err, b.rehearse(t.Context())); err != nil {
+		if err := errors.Join(err, b.testRestore(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		s, err := book.State(t.Context())

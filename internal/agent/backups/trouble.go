@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
@@ -15,17 +16,17 @@ import (
 // recordTroubles records one event in the cluster when the backups begin to be late, to fail, or
 // not to be restorable, and one when that ends. Only the leader's agent does it, because the
 // masters' clocks may differ.
-func (b *backups) recordTroubles(ctx context.Context, s ledger.State) error {
-	if _, news := troubleNews(s, b.plan, time.Now()); len(news) == 0 || !b.leads(ctx) {
+func (b *Scheduler) recordTroubles(ctx context.Context, s ledger.State) error {
+	if _, news := troubleNews(s, b.Plan, time.Now()); len(news) == 0 || !etcdconn.Leads(ctx, b.Self) {
 		return nil
 	}
 	var news []event.Event
-	err := b.ledger.Update(ctx, func(s *ledger.State) { s.Troubles, news = troubleNews(*s, b.plan, time.Now()) })
+	err := b.Ledger.Update(ctx, func(s *ledger.State) { s.Troubles, news = troubleNews(*s, b.Plan, time.Now()) })
 	if err != nil {
 		return err
 	}
 	for _, e := range news {
-		b.record(e)
+		b.Record(e)
 	}
 	return nil
 }

@@ -12,20 +12,25 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// commandLimit is how long a hactl command may run.
-const commandLimit = 2 * time.Hour
+// limit is how long a hactl command may run.
+const limit = 2 * time.Hour
 
-// runHactl returns a function that runs a hactl command at the lowest priority and returns its
+// Func runs hactl with arguments and returns its stdout. Its error is an *exitcode.Error if the
+// command has said why it failed.
+type Func func(ctx context.Context, args ...string) ([]byte, error)
+
+// Hactl returns a function that runs a hactl command at the lowest priority and returns its
 // output. Under systemd the command gets its own unit, because the agent's may write only few
-// folders, and is the last to be killed when memory runs out. properties are the unit's further
+// directories, and is the last to be killed when memory runs out. properties are the unit's further
 // properties.
-func (a *Agent) runHactl(properties func(self string, args []string) ([]string, error)) func(ctx context.Context, args ...string) ([]byte, error) {
-	ownUnit := a.cfg.Layout.Root == "" && os.Getenv("INVOCATION_ID") != ""
+func Hactl(l layout.Layout, properties func(self string, args []string) ([]string, error)) Func {
+	ownUnit := l.Root == "" && os.Getenv("INVOCATION_ID") != ""
 	return func(ctx context.Context, args ...string) ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, commandLimit)
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		self, err := os.Executable()
 		if err != nil {
@@ -40,7 +45,7 @@ func (a *Agent) runHactl(properties func(self string, args []string) ([]string, 
 		}
 		return output(exec.CommandContext(ctx, "systemd-run", slices.Concat([]string{
 			"--quiet", "--collect", "--wait", "--pipe", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
-			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(commandLimit.Seconds())),
+			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(limit.Seconds())),
 		}, more, []string{self}, args)...))
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestNews(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	client := etcd.Client()
-	n := &news{client: client, prefix: "/folder/"}
+	n := &Changes{Client: client, Prefix: "/folder/"}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
@@ -32,12 +32,12 @@ func TestNews(t *testing.T) {
 			}
 			return nil
 		})
-		if !n.due(now) {
+		if !n.Due(now) {
 			t.Errorf("%s is not read", what)
 		}
 	}
 	changed("what was written before the watch")
-	if n.due(now) {
+	if n.Due(now) {
 		t.Error("read though nothing was written")
 	}
 	if _, err := client.Put(ctx, "/folder/a", "b"); err != nil {
@@ -47,16 +47,16 @@ func TestNews(t *testing.T) {
 	if _, err := client.Put(ctx, "/other", "b"); err != nil {
 		t.Fatal(err)
 	}
-	if n.due(now) {
+	if n.Due(now) {
 		t.Error("read for what was written elsewhere")
 	}
-	if now = now.Add(newsMaxSilence); !n.due(now) {
+	if now = now.Add(maxSilence); !n.Due(now) {
 		t.Error("no news is believed for ever")
 	}
-	if n.readAgain(); !n.due(now) {
+	if n.ReadAgain(); !n.Due(now) {
 		t.Error("who could not read does not try again")
 	}
-	if n = nil; !n.due(now) {
+	if n = nil; !n.Due(now) {
 		t.Error("without a watch it is not read")
 	}
 }

@@ -24,21 +24,25 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// etcdAccess has a separate connection to each member: one that hangs must not affect the others'
+// Timeout is how long a single request to etcd may take.
+const Timeout = 2 * time.Second
+
+// Conn has a separate connection to each member: one that hangs must not affect the others'
 // results. Only members of this machine's generation answer.
-type etcdAccess struct {
+type Conn struct {
 	members []*clientv3.Client // one for each member
 	own     int                // the index of this master's among them
-	// cluster uses any voter but our own, if there are others: etcd's client sends a member that
+	// Cluster uses any voter but our own, if there are others: etcd's client sends a member that
 	// hangs its share of the requests for ten seconds, and ours may have to be restarted meanwhile.
-	// It begins with the masters of the configuration; followVoters corrects that.
-	cluster *clientv3.Client
-	tls     *tls.Config
+	// It begins with the masters of the configuration; FollowVoters corrects that.
+	Cluster *clientv3.Client
+	TLS     *tls.Config
 	voters  atomic.Int32 // how many there are, at most; 0: unknown
 	learner atomic.Bool  // this master's member knew of one at its last answer
 }
 
-func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, error) {
+// Dial prepares the connections without waiting for them. own is this master's index in cluster.Masters.
+func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 	dir := filepath.Join(l.PKI(), "etcd")
 	tlsConfig, err := pki.ClientTLS(pki.Files{
 		Cert: filepath.Join(dir, "healthcheck-client.crt"),
@@ -55,7 +59,7 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 			DialOptions: append(etcddata.Pin(l.State()).DialOptions(),
 				grpc.WithStaticConnWindowSize(etcdconf.Window), grpc.WithStaticStreamWindowSize(etcdconf.Window),
 				grpc.WithIdleTimeout(0),
-				// By itself, gRPC would wait for up to two minutes before it tries a member again.
+				// By default, gRPC would wait for up to two minutes before it tries a member again.
 				grpc.WithConnectParams(grpc.ConnectParams{
 					Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second},
 					MinConnectTimeout: 20 * time.Second,
@@ -63,21 +67,27 @@ func newEtcdAccess(c *config.Cluster, own int, l layout.Layout) (*etcdAccess, er
 			),
 		})
 	}
-	a := &etcdAccess{own: own, tls: tlsConfig}
-	for _, m := range c.Masters {
+	c := &Conn{own: own, TLS: tlsConfig}
+	for _, m := range cluster.Masters {
 		cl, err := dial(m.EtcdClientURL())
 		if err != nil {
-			return nil, errors.Join(err, a.close())
+			return nil, errors.Join(err, c.Close())
 		}
-		a.members = append(a.members, cl)
+		c.members = append(c.members, cl)
 	}
-	if a.cluster, err = dial(elsewhere(c.EtcdClientURLs(), own)...); err != nil {
-		return nil, errors.Join(err, a.close())
+	if c.Cluster, err = dial(elsewhere(cluster.EtcdClientURLs(), own)...); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
-	// Otherwise the first call reads the endpoints, without a lock, while followVoters may change them.
-	a.cluster.ActiveConnection().Connect()
-	return a, nil
+	// Otherwise the first call reads the endpoints, without a lock, while FollowVoters may change them.
+	c.Cluster.ActiveConnection().Connect()
+	return c, nil
 }
+
+// Own returns the connection to this master's member.
+func (c *Conn) Own() *clientv3.Client { return c.members[c.own] }
+
+// HasLearner reports whether this master's member knew of a learner when it last answered.
+func (c *Conn) HasLearner() bool { return c.learner.Load() }
 
 // elsewhere returns the endpoints without our own one, unless it is the only one.
 func elsewhere(endpoints []string, own int) []string {
@@ -87,24 +97,24 @@ func elsewhere(endpoints []string, own int) []string {
 	return slices.Concat(endpoints[:own], endpoints[own+1:])
 }
 
-// votersEvery is the pause between two looks at etcd's voters.
+// votersEvery is the pause between two checks of etcd's voters.
 const votersEvery = 2 * time.Second
 
-// followVoters keeps the cluster client pointed at the voters, until ctx ends. Not all masters of the
+// FollowVoters keeps the cluster client pointed at the voters, until ctx ends. Not all masters of the
 // configuration vote: this one may be alone, before the others have joined or after a recovery.
-func (a *etcdAccess) followVoters(ctx context.Context) error {
+func (c *Conn) FollowVoters(ctx context.Context) error {
 	var last *clientv3.MemberListResponse
 	for {
 		asked, cancel := context.WithTimeout(ctx, votersEvery)
-		list, err := a.members[a.own].MemberList(asked, clientv3.WithSerializable())
+		list, err := c.Own().MemberList(asked, clientv3.WithSerializable())
 		cancel()
 		switch {
 		case err == nil:
 			last = list
-			a.learner.Store(slices.ContainsFunc(list.Members, (*etcdserverpb.Member).GetIsLearner))
-			a.use(slices.DeleteFunc(slices.Clone(list.Members), (*etcdserverpb.Member).GetIsLearner), list.Header.GetMemberId())
+			c.learner.Store(slices.ContainsFunc(list.Members, (*etcdserverpb.Member).GetIsLearner))
+			c.use(slices.DeleteFunc(slices.Clone(list.Members), (*etcdserverpb.Member).GetIsLearner), list.Header.GetMemberId())
 		case last != nil: // a learner may have become a voter since
-			a.use(last.Members, last.Header.GetMemberId())
+			c.use(last.Members, last.Header.GetMemberId())
 		}
 		select {
 		case <-ctx.Done():
@@ -115,16 +125,16 @@ func (a *etcdAccess) followVoters(ctx context.Context) error {
 }
 
 // use records who votes. own is the ID of this master's member.
-func (a *etcdAccess) use(voters []*etcdserverpb.Member, own uint64) {
-	a.voters.Store(int32(len(voters)))
-	if want := othersOf(voters, own); len(want) > 0 && !slices.Equal(want, a.cluster.Endpoints()) {
-		a.cluster.SetEndpoints(want...)
+func (c *Conn) use(voters []*etcdserverpb.Member, own uint64) {
+	c.voters.Store(int32(len(voters)))
+	if want := othersOf(voters, own); len(want) > 0 && !slices.Equal(want, c.Cluster.Endpoints()) {
+		c.Cluster.SetEndpoints(want...)
 	}
 }
 
-// present returns how many of the configured masters there really are: no more than etcd has voters.
-func (a *etcdAccess) present(configured int) int {
-	if n := int(a.voters.Load()); n > 0 {
+// Present returns how many of the configured masters there really are: no more than etcd has voters.
+func (c *Conn) Present(configured int) int {
+	if n := int(c.voters.Load()); n > 0 {
 		return min(n, configured)
 	}
 	return configured
@@ -143,15 +153,32 @@ func othersOf(voters []*etcdserverpb.Member, own uint64) []string {
 	return endpoints
 }
 
-// statusOf asks one member for its status over the client's open connection. The client's own
+// Status asks one member for its status over the client's open connection. The client's own
 // Status method opens a new one each time, which costs ten times as much.
-func statusOf(ctx context.Context, member *clientv3.Client) (*etcdserverpb.StatusResponse, error) {
+func Status(ctx context.Context, member *clientv3.Client) (*etcdserverpb.StatusResponse, error) {
 	return etcdserverpb.NewMaintenanceClient(member.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
 }
 
-func (a *etcdAccess) close() error {
+// Leads reports whether the member responds and is the leader.
+func Leads(ctx context.Context, member *clientv3.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	st, err := Status(ctx, member)
+	return err == nil && st.Header != nil && st.Leader == st.Header.MemberId
+}
+
+// HasLeader reports whether the member responds and knows a leader.
+func HasLeader(ctx context.Context, member *clientv3.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	st, err := Status(ctx, member)
+	return err == nil && st.Leader != 0
+}
+
+// Close closes all connections.
+func (c *Conn) Close() error {
 	var errs []error
-	for _, c := range append(a.members, a.cluster) {
+	for _, c := range append(c.members, c.Cluster) {
 		if c != nil {
 			errs = append(errs, c.Close())
 		}
@@ -159,28 +186,25 @@ func (a *etcdAccess) close() error {
 	return errors.Join(errs...)
 }
 
-// probeKey is the key that probes read. It need not exist.
-const probeKey = "/hactl/probe"
-
 // ownFirst is how long this master's member may take to answer before the others are asked as
 // well.
 const ownFirst = 100 * time.Millisecond
 
-// quorum returns nil if a linearizable read works through any member. Every read costs all
+// Quorum returns nil if a linearizable read works through any member. Every read costs all
 // members something, so the others are only asked if our own does not answer.
-func (a *etcdAccess) quorum(ctx context.Context) error {
+func (c *Conn) Quorum(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan error, len(a.members))
+	answers := make(chan error, len(c.members))
 	ask := func(m *clientv3.Client) {
-		_, err := m.Get(ctx, probeKey, clientv3.WithCountOnly())
+		_, err := m.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
 		answers <- err
 	}
-	go ask(a.members[a.own])
+	go ask(c.Own())
 	late := time.NewTimer(ownFirst)
 	defer late.Stop()
 	var errs []error
-	for others := false; len(errs) < len(a.members); {
+	for others := false; len(errs) < len(c.members); {
 		select {
 		case err := <-answers:
 			if err == nil {
@@ -193,8 +217,8 @@ func (a *etcdAccess) quorum(ctx context.Context) error {
 			continue
 		}
 		others = true
-		for i, m := range a.members {
-			if i != a.own {
+		for i, m := range c.members {
+			if i != c.own {
 				go ask(m)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
@@ -48,7 +49,7 @@ func TestQuorumIsAskedOfTheOwnMemberFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := &etcdAccess{own: 1}
+				a := &Conn{own: 1}
 				var stores []*store
 				for _, answer := range c.members {
 					s := &store{answer: answer}
@@ -59,7 +60,7 @@ func TestQuorumIsAskedOfTheOwnMemberFirst(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				began := time.Now()
-				if err := a.quorum(ctx); (err == nil) != c.quorum {
+				if err := a.Quorum(ctx); (err == nil) != c.quorum {
 					t.Errorf("quorum: %v", err)
 				}
 				if took := time.Since(began); took != c.took {
@@ -100,33 +101,32 @@ func TestOthersOf(t *testing.T) {
 // needs etcd all the same: to give them the keys, and for backups.
 func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	etcd, absent := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
-	a := &etcdAccess{members: []*clientv3.Client{etcd.Client()}, cluster: absent.Client()}
-	a.cluster.ActiveConnection().Connect()
+	a := &Conn{members: []*clientv3.Client{etcd.Client()}, Cluster: absent.Client()}
+	a.Cluster.ActiveConnection().Connect()
 	absent.Members[0].Stop()
 	if _, err := etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}); err != nil {
 		t.Fatal(err)
 	}
-	if n := a.present(3); n != 3 {
+	if n := a.Present(3); n != 3 {
 		t.Errorf("%d of 3 masters are present while nothing is known", n)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	wg.Go(func() { _ = a.followVoters(ctx) })
-	if _, err := a.cluster.Get(ctx, probeKey); err != nil {
+	wg.Go(func() { _ = a.FollowVoters(ctx) })
+	if _, err := a.Cluster.Get(ctx, layout.KeyProbe); err != nil {
 		t.Fatal(err)
 	}
-	if n := a.present(3); n != 1 {
+	if n := a.Present(3); n != 1 {
 		t.Errorf("%d of 3 masters are present, want 1", n)
 	}
-	l := &learners{self: etcd.Client(), exist: a.learner.Load}
-	if mine, err := l.isMine(ctx); !mine {
-		t.Errorf("nobody looks after the learner: %v", err)
+	if known, leads := a.HasLearner(), Leads(t.Context(), a.Own()); !known || !leads {
+		t.Errorf("nobody would promote the learner: it is known: %v, our member leads: %v", known, leads)
 	}
 	etcd.Members[0].Stop()
 	testwait.For(t, "the learner to count, of which nothing is known any more", time.Minute, func() error {
-		if n := a.present(3); n != 2 {
+		if n := a.Present(3); n != 2 {
 			return fmt.Errorf("%d masters are present", n)
 		}
 		return nil

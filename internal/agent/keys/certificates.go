@@ -13,21 +13,15 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // certificatesEvery is the pause between two checks of this master's certificates. They are valid
 // for months, but a corrected clock or a lost file can require new ones at any time.
 const certificatesEvery = time.Minute
 
-const sourceCertificates = "certificates"
-
-// notRenewed is the watchdog's reason for a master whose certificates cannot be renewed.
-const notRenewed watchdog.Reason = "certificates not renewed"
-
-// certificates renews this master's certificates long before they expire. All programs pick up
+// Certificates renews this master's certificates long before they expire. All processes pick up
 // the new files.
-type certificates struct {
+type Certificates struct {
 	issue  func() ([]pki.Change, error) // issues what is due
 	show   func() ([]pki.Change, error) // also issues what clients see, once they trust the new CA
 	every  time.Duration
@@ -40,8 +34,9 @@ type certificates struct {
 	err      error // from the last check
 }
 
-func newCertificates(host *master.Host, record func(event.Event), log *slog.Logger, registry prometheus.Registerer) *certificates {
-	c := &certificates{
+// NewCertificates returns the Certificates of host, and registers their metrics.
+func NewCertificates(host *master.Host, record func(event.Event), log *slog.Logger, registry prometheus.Registerer) *Certificates {
+	c := &Certificates{
 		issue: func() ([]pki.Change, error) {
 			if host.Moves() {
 				return nil, nil // bootstrap issues them for the new address
@@ -58,7 +53,7 @@ func newCertificates(host *master.Host, record func(event.Event), log *slog.Logg
 	registry.MustRegister(c.issued, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "hactl_certificates_failing", Help: "1 while certificates that are due cannot be issued.",
 	}, func() float64 {
-		if c.check(context.Background()) != nil {
+		if c.Check(context.Background()) != nil {
 			return 1
 		}
 		return 0
@@ -66,11 +61,11 @@ func newCertificates(host *master.Host, record func(event.Event), log *slog.Logg
 	return c
 }
 
-// ensure issues what is due. Failures are left to the next check, and reported by check: the
+// Ensure issues what is due. Failures are left to the next check, and reported by Check: the
 // existing certificates may be valid for weeks.
-func (c *certificates) ensure() { c.issueWith(c.issue) }
+func (c *Certificates) Ensure() { c.issueWith(c.issue) }
 
-func (c *certificates) issueWith(issue func() ([]pki.Change, error)) {
+func (c *Certificates) issueWith(issue func() ([]pki.Change, error)) {
 	c.checking.Lock()
 	defer c.checking.Unlock()
 	changes, err := issue()
@@ -78,7 +73,7 @@ func (c *certificates) issueWith(issue func() ([]pki.Change, error)) {
 		c.issued.Inc()
 		c.log.Info("certificate issued", "file", ch.File, "reason", ch.Why)
 		c.record(event.Event{
-			Source: sourceCertificates, Unit: "certificates", Action: "issue", Reason: "due", Detail: ch.File + ": " + ch.Why, Result: "ok",
+			Source: event.SourceCertificates, Unit: "certificates", Action: "issue", Reason: "due", Detail: ch.File + ": " + ch.Why, Result: "ok",
 		})
 	}
 	c.mu.Lock()
@@ -89,8 +84,8 @@ func (c *certificates) issueWith(issue func() ([]pki.Change, error)) {
 	c.err = err
 }
 
-// run checks until ctx ends.
-func (c *certificates) run(ctx context.Context) error {
+// Run checks until ctx ends.
+func (c *Certificates) Run(ctx context.Context) error {
 	tick := time.NewTicker(c.every)
 	defer tick.Stop()
 	for {
@@ -98,13 +93,13 @@ func (c *certificates) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			c.ensure()
+			c.Ensure()
 		}
 	}
 }
 
-// check returns an error while certificates that are due cannot be issued.
-func (c *certificates) check(context.Context) error {
+// Check returns an error while certificates that are due cannot be issued.
+func (c *Certificates) Check(context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {

@@ -22,7 +22,7 @@ import (
 )
 
 // newIssuer returns the certificates of m1 in a separate folder.
-func newIssuer(t *testing.T, l layout.Layout) (*certificates, *pki.Store, *[]event.Event) {
+func newIssuer(t *testing.T, l layout.Layout) (*Certificates, *pki.Store, *[]event.Event) {
 	t.Helper()
 	c := config.Default()
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
@@ -38,7 +38,7 @@ func newIssuer(t *testing.T, l layout.Layout) (*certificates, *pki.Store, *[]eve
 		t.Fatal(err)
 	}
 	var events []event.Event
-	return newCertificates(host, func(e event.Event) { events = append(events, e) }, logging.Discard(), prometheus.NewRegistry()), store, &events
+	return NewCertificates(host, func(e event.Event) { events = append(events, e) }, logging.Discard(), prometheus.NewRegistry()), store, &events
 }
 
 func worst(t *testing.T, s *pki.Store) (status string, left time.Duration) {
@@ -61,10 +61,10 @@ func worst(t *testing.T, s *pki.Store) (status string, left time.Duration) {
 func TestARunningMasterRenewsItsCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store, events := newIssuer(t, layout.Layout{Root: t.TempDir()})
-		c.ensure()
+		c.Ensure()
 		first := len(*events)
 		c.every = 24 * time.Hour
-		go func() { _ = c.run(t.Context()) }()
+		go func() { _ = c.Run(t.Context()) }()
 		for range 3 * 12 {
 			time.Sleep(30 * 24 * time.Hour)
 			synctest.Wait()
@@ -82,12 +82,12 @@ func TestARunningMasterRenewsItsCertificates(t *testing.T) {
 func TestExpiredCertificatesAreIssuedAtTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store, _ := newIssuer(t, layout.Layout{Root: t.TempDir()})
-		c.ensure()
+		c.Ensure()
 		time.Sleep(2 * 365 * 24 * time.Hour)
 		if status, _ := worst(t, store); status != pki.StatusExpired {
 			t.Fatalf("they are %s", status)
 		}
-		c.ensure()
+		c.Ensure()
 		if status, _ := worst(t, store); status != pki.StatusOK {
 			t.Errorf("they are %s", status)
 		}
@@ -98,8 +98,8 @@ func TestExpiredCertificatesAreIssuedAtTheStart(t *testing.T) {
 func TestCertificatesThatCannotBeRenewedAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store, _ := newIssuer(t, layout.Layout{Root: t.TempDir()})
-		c.ensure()
-		if err := c.check(t.Context()); err != nil {
+		c.Ensure()
+		if err := c.Check(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		issue := c.issue
@@ -107,41 +107,23 @@ func TestCertificatesThatCannotBeRenewedAreReported(t *testing.T) {
 		c.issue = func() ([]pki.Change, error) {
 			return nil, exitcode.Errorf(exitcode.Refused, "ca.key is missing").WithHint("copy it")
 		}
-		c.ensure()
-		if status, _ := worst(t, store); status != pki.StatusOK || !strings.HasSuffix(fmt.Sprint(c.check(t.Context())), "ca.key is missing; copy it") {
-			t.Errorf("they are %s, and told is %v", status, c.check(t.Context()))
+		c.Ensure()
+		if status, _ := worst(t, store); status != pki.StatusOK || !strings.HasSuffix(fmt.Sprint(c.Check(t.Context())), "ca.key is missing; copy it") {
+			t.Errorf("they are %s, and told is %v", status, c.Check(t.Context()))
 		}
 		c.issue = issue
-		c.ensure()
-		if err := c.check(t.Context()); err != nil {
+		c.Ensure()
+		if err := c.Check(t.Context()); err != nil {
 			t.Errorf("it works again: %v", err)
 		}
 	})
-}
-
-// An agent issues missing certificates before it needs them.
-func TestAnAgentMakesItsOwnCertificates(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	c := config.Default()
-	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "127.0.0.1"}}
-	if _, err := master.EnsureSecrets(l, c); err != nil {
-		t.Fatal(err)
-	}
-	a, err := New(Config{Cluster: c, Name: "m1", Layout: l})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = a.etcd.close() })
-	if _, err := os.Stat(filepath.Join(l.PKI(), "apiserver.crt")); err != nil {
-		t.Error(err)
-	}
 }
 
 // A master's address has changed, but its agent still runs with the old one.
 func TestCertificatesForANewAddressStay(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	c, _, events := newIssuer(t, l)
-	c.ensure()
+	c.Ensure()
 	moved := config.Default()
 	moved.Name, moved.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.2"}}
 	text, err := config.Marshal(moved)
@@ -162,7 +144,7 @@ func TestCertificatesForANewAddressStay(t *testing.T) {
 		t.Fatalf("%v, %v: want certificates for the new address", changes, err)
 	}
 	before := len(*events)
-	c.ensure()
+	c.Ensure()
 	if again := (*events)[before:]; len(again) > 0 {
 		t.Errorf("issued for the old address again: %v", again)
 	}

@@ -23,15 +23,15 @@ import (
 const restartTime = 5 * time.Minute
 
 // restartOutdated restarts, one after the other, those units that started before one of the
-// files in the PKI directory changed: their programs only read these files when they start. No
+// files in the PKI directory changed: they only read these files when they start. No
 // other master restarts anything at the same time, and the cluster keeps its quorum and a ready
 // API server unless it is too small for that.
-func (a *Agent) restartOutdated(ctx context.Context, files []string, all ...string) error {
-	changed, err := a.lastChange(files)
+func (r *Rotations) restartOutdated(ctx context.Context, files []string, all ...string) error {
+	changed, err := r.lastChange(files)
 	if err != nil {
 		return err
 	}
-	states, err := a.cfg.Manager.Units(ctx)
+	states, err := r.Manager.Units(ctx)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (a *Agent) restartOutdated(ctx context.Context, files []string, all ...stri
 		if err == nil && began.After(changed) {
 			continue
 		}
-		if err := a.restartInTurn(ctx, unit, changed); err != nil {
+		if err := r.restartUnit(ctx, unit, changed); err != nil {
 			return err
 		}
 	}
@@ -52,14 +52,14 @@ func (a *Agent) restartOutdated(ctx context.Context, files []string, all ...stri
 }
 
 // restartSingletons makes the programs of singletons read the files again. Only their holder runs one:
-// where it stands by, the program will read them when it starts. So another master takes over at once,
+// where it stands by, the program will read them when it starts. So another master takes over immediately,
 // and no lock is needed; and since a singleton serves no clients, an overloaded machine need not wait.
-func (a *Agent) restartSingletons(ctx context.Context, files []string, names ...string) error {
-	changed, err := a.lastChange(files)
+func (r *Rotations) restartSingletons(ctx context.Context, files []string, names ...string) error {
+	changed, err := r.lastChange(files)
 	if err != nil {
 		return err
 	}
-	states, err := a.cfg.Manager.Units(ctx)
+	states, err := r.Manager.Units(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (a *Agent) restartSingletons(ctx context.Context, files []string, names ...
 		if began, err := process.ChildStarted(s.MainPID); err == nil && (began.IsZero() || began.After(changed)) {
 			continue
 		}
-		if err := a.cfg.Manager.Restart(ctx, s.Name, false); err != nil {
+		if err := r.Manager.Restart(ctx, s.Name, false); err != nil {
 			return fmt.Errorf("restart %s: %w", s.Name, err)
 		}
 	}
@@ -82,9 +82,9 @@ func (a *Agent) restartSingletons(ctx context.Context, files []string, names ...
 }
 
 // lastChange is when the last of the files was written.
-func (a *Agent) lastChange(files []string) (last time.Time, err error) {
+func (r *Rotations) lastChange(files []string) (last time.Time, err error) {
 	for _, name := range files {
-		file := filepath.Join(a.cfg.Layout.PKI(), filepath.FromSlash(name))
+		file := filepath.Join(r.Layout.PKI(), filepath.FromSlash(name))
 		fi, err := os.Stat(file)
 		if err != nil {
 			return last, err
@@ -106,18 +106,9 @@ func (a *Agent) lastChange(files []string) (last time.Time, err error) {
 // lockWait is how long to wait for another master's restart before the user is told.
 const lockWait = 5 * time.Second
 
-// restartProbes returns how this agent finds out whether the cluster can do without one of its units.
-func (a *Agent) restartProbes() *restart.Probes {
-	return &restart.Probes{
-		Endpoints: a.cfg.Cluster.EtcdClientURLs(), Own: a.index(), TLS: a.etcd.tls, Quorum: a.etcd.quorum,
-		OtherAPIServer: func(ctx context.Context) error { return a.probes.others(ctx, a.probes.ready) },
-		Lone:           func() bool { return a.etcd.present(len(a.cfg.Cluster.Masters)) == 1 },
-	}
-}
-
-// restartInTurn restarts a unit. since is when the restart became due.
-func (a *Agent) restartInTurn(ctx context.Context, unit string, since time.Time) error {
-	lock, err := restart.TryFor(ctx, a.etcd.cluster, lockWait)
+// restartUnit restarts a unit. since is when the restart became due.
+func (r *Rotations) restartUnit(ctx context.Context, unit string, since time.Time) error {
+	lock, err := restart.TryFor(ctx, r.Etcd, lockWait)
 	if err != nil {
 		return fmt.Errorf("%s has to be restarted: %w", unit, err)
 	}
@@ -125,15 +116,15 @@ func (a *Agent) restartInTurn(ctx context.Context, unit string, since time.Time)
 	if pressure.Postpone(ctx, since) != nil {
 		return fmt.Errorf("%s has to be restarted, once this machine is less busy or a minute has passed", unit)
 	}
-	if err := a.restartProbes().May(ctx, restart.PartOf(unit), restart.Planned); err != nil {
+	if err := r.Safety.May(ctx, restart.PartOf(unit), restart.Planned); err != nil {
 		return fmt.Errorf("%s has to be restarted: %w", unit, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, restartTime)
 	defer cancel()
-	if err := a.cfg.Manager.Restart(ctx, unit, false); err != nil {
+	if err := r.Manager.Restart(ctx, unit, false); err != nil {
 		return fmt.Errorf("restart %s: %w", unit, err)
 	}
-	for unit == master.APIServer && a.probes.apiServerReady(ctx) != nil { // the next master waits for this one
+	for unit == master.APIServer && r.Probes.APIServerReady(ctx) != nil { // the next master waits for this one
 		if !sleep.For(ctx, 200*time.Millisecond) {
 			return errors.New("kube-apiserver is not ready after its restart")
 		}

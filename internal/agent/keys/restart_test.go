@@ -57,8 +57,8 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			return err
 		})
 	}
-	a := &Agent{cfg: Config{Manager: m, Layout: layout.Layout{Root: t.TempDir()}}}
-	file := filepath.Join(a.cfg.Layout.PKI(), "ca.crt")
+	r := &Rotations{Manager: m, Layout: layout.Layout{Root: t.TempDir()}}
+	file := filepath.Join(r.Layout.PKI(), "ca.crt")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.restarted = nil
-		if err := a.restartSingletons(t.Context(), []string{"ca.crt"}, "stopped", "standby", "holder"); err != nil || !slices.Equal(m.restarted, c.want) {
+		if err := r.restartSingletons(t.Context(), []string{"ca.crt"}, "stopped", "standby", "holder"); err != nil || !slices.Equal(m.restarted, c.want) {
 			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)
 		}
 	}

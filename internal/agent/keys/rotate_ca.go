@@ -18,33 +18,33 @@ import (
 // supervisor starts it again.
 var errRestartAgent = errors.New("hactl-agent starts again")
 
-// applyEtcdCA returns an error while a program of this master uses older CAs of etcd than the file
+// applyEtcdCA returns an error while a process of this master uses older CAs of etcd than the file
 // has, or a certificate of the old CA.
-func (a *Agent) applyEtcdCA(ctx context.Context, _ rotation.Order) error {
+func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Order) error {
 	const file = "etcd/ca.crt"
-	if err := a.renewCertificates(ctx); err != nil {
+	if err := r.renewCertificates(ctx); err != nil {
 		return err
 	}
 	units := []string{master.Etcd, master.APIServer}
-	for _, name := range a.singletons() { // podmaster itself is a client of etcd
+	for _, name := range r.singletons() { // podmaster itself is a client of etcd
 		units = append(units, master.Podmaster+name)
 	}
-	if err := a.restartOutdated(ctx, []string{file}, units...); err != nil {
+	if err := r.restartOutdated(ctx, []string{file}, units...); err != nil {
 		return err
 	}
-	return a.checkStartedAfter(file)
+	return r.checkStartedAfter(file)
 }
 
-func (a *Agent) singletons() (names []string) {
-	for _, s := range a.cfg.Cluster.Singletons {
+func (r *Rotations) singletons() (names []string) {
+	for _, s := range r.Cluster.Singletons {
 		names = append(names, s.Name)
 	}
 	return names
 }
 
 // checkStartedAfter returns errRestartAgent if this agent started before the file changed.
-func (a *Agent) checkStartedAfter(file string) error {
-	changed, err := a.lastChange([]string{file})
+func (r *Rotations) checkStartedAfter(file string) error {
+	changed, err := r.lastChange([]string{file})
 	if err != nil {
 		return err
 	}
@@ -56,19 +56,19 @@ func (a *Agent) checkStartedAfter(file string) error {
 
 // applyFrontProxyCA is applyEtcdCA for the CA that authenticates our API servers to extension API
 // servers.
-func (a *Agent) applyFrontProxyCA(ctx context.Context, _ rotation.Order) error {
+func (r *Rotations) applyFrontProxyCA(ctx context.Context, _ rotation.Order) error {
 	const file = "front-proxy-ca.crt"
-	if err := a.renewCertificates(ctx); err != nil {
+	if err := r.renewCertificates(ctx); err != nil {
 		return err
 	}
-	if err := a.restartOutdated(ctx, []string{file}, master.APIServer); err != nil || a.isSpare { // a spare has no API server
+	if err := r.restartOutdated(ctx, []string{file}, master.APIServer); err != nil || r.IsSpare {
 		return err
 	}
-	text, err := os.ReadFile(filepath.Join(a.cfg.Layout.PKI(), file))
+	text, err := os.ReadFile(filepath.Join(r.Layout.PKI(), file))
 	if err != nil {
 		return err
 	}
-	k, err := pki.ReadKubeconfig(a.cfg.Layout.Kubeconfig("super-admin"))
+	k, err := pki.ReadKubeconfig(r.Layout.Kubeconfig("super-admin"))
 	if err != nil {
 		return err
 	}
@@ -79,10 +79,10 @@ func (a *Agent) applyFrontProxyCA(ctx context.Context, _ rotation.Order) error {
 	defer client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return kube.PublishFrontProxyCA(ctx, client, "https://"+a.cfg.Cluster.APIServerAddress(a.self), text)
+	return kube.PublishFrontProxyCA(ctx, client, "https://"+r.Cluster.APIServerAddress(r.Self), text)
 }
 
-func (a *Agent) renewCertificates(ctx context.Context) error {
-	a.certificates.ensure()
-	return a.certificates.check(ctx)
+func (r *Rotations) renewCertificates(ctx context.Context) error {
+	r.Certificates.Ensure()
+	return r.Certificates.Check(ctx)
 }

@@ -18,50 +18,50 @@ import (
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
-// applyKubernetesCA returns an error while a program of this master uses other Kubernetes CAs than
+// applyKubernetesCA returns an error while a process of this master uses other Kubernetes CAs than
 // its files have. It also makes the CAs for pods and nodes be published: the controller manager
 // publishes the former when it starts, and this agent the latter.
-func (a *Agent) applyKubernetesCA(ctx context.Context, o rotation.Order) error {
+func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Order) error {
 	const file = "ca.crt"
 	if o.Stage == rotation.Serve {
-		a.certificates.issueWith(a.certificates.show)
+		r.Certificates.issueWith(r.Certificates.show)
 	} else {
-		a.certificates.ensure()
+		r.Certificates.Ensure()
 	}
-	if err := a.certificates.check(ctx); err != nil {
+	if err := r.Certificates.Check(ctx); err != nil {
 		return err
 	}
 	singletons := []string{config.KubeControllerManager}
 	if o.Stage != rotation.Trust {
 		// Clients only check for new certificates of their own every few minutes. No server uses the new
 		// CA before the next stage, so until then they need not know it.
-		singletons = a.singletons()
+		singletons = r.singletons()
 	}
-	if err := a.restartSingletons(ctx, []string{file, pki.SignerFile}, singletons...); err != nil {
+	if err := r.restartSingletons(ctx, []string{file, pki.SignerFile}, singletons...); err != nil {
 		return err
 	}
-	if err := a.restartOutdated(ctx, []string{file}, master.APIServer); err != nil {
+	if err := r.restartOutdated(ctx, []string{file}, master.APIServer); err != nil {
 		return err
 	}
-	if err := a.checkStartedAfter(file); err != nil || a.isSpare { // a spare has no API server
+	if err := r.checkStartedAfter(file); err != nil || r.IsSpare {
 		return err
 	}
-	if err := a.showsItsCertificate(ctx); err != nil {
+	if err := r.showsItsCertificate(ctx); err != nil {
 		return err
 	}
-	return a.newNodes().publish(ctx)
+	return r.Publish(ctx)
 }
 
 // showsItsCertificate returns an error while this master's API server uses another certificate
 // than its file has. The API server checks when the file changes, or a minute later.
-func (a *Agent) showsItsCertificate(ctx context.Context) error {
-	text, err := os.ReadFile(filepath.Join(a.cfg.Layout.PKI(), "apiserver.crt"))
+func (r *Rotations) showsItsCertificate(ctx context.Context) error {
+	text, err := os.ReadFile(filepath.Join(r.Layout.PKI(), "apiserver.crt"))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: a.probes.tls}).DialContext(ctx, "tcp", a.cfg.Cluster.APIServerAddress(a.self))
+	conn, err := (&tls.Dialer{Config: r.Probes.TLS}).DialContext(ctx, "tcp", r.Cluster.APIServerAddress(r.Self))
 	if err != nil {
 		return fmt.Errorf("kube-apiserver: %w", err)
 	}
@@ -75,8 +75,8 @@ func (a *Agent) showsItsCertificate(ctx context.Context) error {
 
 // checkSigner returns an error if this master's controller manager was configured by an older
 // release, so that it signs with ca.crt: it would not start while that file contains two CAs.
-func (a *Agent) checkSigner(ctx context.Context) error {
-	units, err := a.cfg.Manager.Units(ctx)
+func (r *Rotations) checkSigner(ctx context.Context) error {
+	units, err := r.Manager.Units(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (a *Agent) checkSigner(ctx context.Context) error {
 			return err
 		}
 		if slices.ContainsFunc(bytes.Split(args, []byte{0}), func(arg []byte) bool {
-			return string(arg) == "--cluster-signing-cert-file="+filepath.Join(a.cfg.Layout.PKI(), "ca.crt")
+			return string(arg) == "--cluster-signing-cert-file="+filepath.Join(r.Layout.PKI(), "ca.crt")
 		}) {
 			return errors.New("kube-controller-manager was configured by an older hactl: run hactl bootstrap on this master")
 		}

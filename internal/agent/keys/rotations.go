@@ -4,18 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
 const sourceRotation = "rotation"
@@ -24,57 +32,77 @@ const sourceRotation = "rotation"
 // megabytes.
 const metricsTime = 10 * time.Second
 
-// followRotations brings this master to each stage of a rotation of shared keys. It returns,
-// which ends the agent, if the agent has to start again.
-func (a *Agent) followRotations(ctx context.Context) error {
-	key, err := gossipKey(a.cfg.Layout)
-	if err != nil {
-		return err
+// Rotations brings this master to each stage of a rotation of shared keys.
+type Rotations struct {
+	Cluster      *config.Cluster
+	Self         config.Master
+	Layout       layout.Layout
+	Manager      units.Manager
+	IsSpare      bool // a spare has no API server
+	Etcd         *clientv3.Client
+	Key          []byte // the gossip key, which protects the orders in etcd
+	Certificates *Certificates
+	Probes       *probe.Probes
+	Safety       *restart.Probes             // decides whether the cluster can do without a unit
+	Publish      func(context.Context) error // publishes the CA for nodes
+	Record       func(event.Event)
+	Logger       *slog.Logger
+
+	orders orders
+}
+
+// Parts returns a part for each thing that can be rotated. One returns supervise.ErrExit if the
+// agent itself has to read a new CA.
+func (r *Rotations) Parts() []supervise.Part {
+	return []supervise.Part{
+		r.part(master.EncryptionRotation, r.applyEncryption),
+		r.part(master.TokenRotation, r.applyTokens),
+		r.part(master.EtcdCARotation, r.applyEtcdCA),
+		r.part(master.FrontProxyRotation, r.applyFrontProxyCA),
+		r.part(master.KubernetesRotation, r.applyKubernetesCA),
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	var all sync.WaitGroup
-	for what, apply := range map[string]func(context.Context, rotation.Order) error{
-		master.EncryptionRotation: a.applyEncryption,
-		master.TokenRotation:      a.applyTokens,
-		master.EtcdCARotation:     a.applyEtcdCA,
-		master.FrontProxyRotation: a.applyFrontProxyCA,
-		master.KubernetesRotation: a.applyKubernetesCA,
-	} {
-		store, err := rotation.NewStore(a.etcd.cluster, key, a.cfg.Cluster.Name, what)
+}
+
+func (r *Rotations) part(what string, apply func(context.Context, rotation.Order) error) supervise.Part {
+	return supervise.Part{Name: "rotate-" + what, Run: func(ctx context.Context) error {
+		store, err := rotation.NewStore(r.Etcd, r.Key, r.Cluster.Name, what)
 		if err != nil {
 			return err
 		}
-		all.Go(func() {
-			store.Follow(ctx, a.self.Name, func(ctx context.Context, o rotation.Order) error {
-				a.orders.add(what, o)
-				err := a.install(ctx, what, o)
-				if err == nil {
-					err = apply(ctx, o)
-				}
-				if errors.Is(err, errRestartAgent) {
-					a.cfg.Logger.Info("a CA has changed: restarting the agent")
-					end()
-				}
-				return err
-			})
+		ctx, end := context.WithCancelCause(ctx)
+		defer end(nil)
+		store.Follow(ctx, r.Self.Name, func(ctx context.Context, o rotation.Order) error {
+			r.orders.add(what, o)
+			err := r.install(ctx, what, o)
+			if err == nil {
+				err = apply(ctx, o)
+			}
+			if errors.Is(err, errRestartAgent) {
+				r.Logger.Info("a CA has changed: restarting the agent")
+				end(supervise.ErrExit)
+			}
+			return err
 		})
-	}
-	all.Wait()
-	return nil
+		return context.Cause(ctx)
+	}}
+}
+
+// Notices reports rotations that were started on this master, and seem to have been forgotten.
+func (r *Rotations) Notices() []status.WatchNotice {
+	return r.orders.unfinished(r.Self.Name, time.Now())
 }
 
 // install updates the shared files according to the order.
-func (a *Agent) install(ctx context.Context, what string, o rotation.Order) error {
+func (r *Rotations) install(ctx context.Context, what string, o rotation.Order) error {
 	if what == master.KubernetesRotation {
-		if err := a.checkSigner(ctx); err != nil {
+		if err := r.checkSigner(ctx); err != nil {
 			return err
 		}
 	}
-	wrote, err := master.Install(a.cfg.Layout, o)
+	wrote, err := master.Install(r.Layout, o)
 	if len(wrote) > 0 {
-		a.events.Record(event.Event{
-			Source: sourceRotation, Unit: what, Action: string(o.Stage), Reason: "ordered on " + o.By, Detail: strings.Join(wrote, ", "), Result: result(err),
+		r.Record(event.Event{
+			Source: sourceRotation, Unit: what, Action: string(o.Stage), Reason: "ordered on " + o.By, Detail: strings.Join(wrote, ", "), Result: event.ResultOf(err),
 		})
 	}
 	return err
@@ -82,27 +110,27 @@ func (a *Agent) install(ctx context.Context, what string, o rotation.Order) erro
 
 // applyEncryption returns an error while this master's API server does not encrypt Secrets with
 // the order's key.
-func (a *Agent) applyEncryption(ctx context.Context, o rotation.Order) error {
-	if a.isSpare { // a spare has no API server
+func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Order) error {
+	if r.IsSpare {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, metricsTime)
 	defer cancel()
 	for _, text := range o.Files {
-		if err := kube.UsesEncryption(ctx, a.probes.admin, "https://"+a.cfg.Cluster.APIServerAddress(a.self)+"/metrics", text); err != nil {
+		if err := kube.UsesEncryption(ctx, r.Probes.Admin, "https://"+r.Cluster.APIServerAddress(r.Self)+"/metrics", text); err != nil {
 			return fmt.Errorf("the encryption key of Secrets: %w", err)
 		}
 	}
 	return nil
 }
 
-// applyTokens returns an error while a program uses other keys for service accounts' tokens than
+// applyTokens returns an error while a process uses other keys for service accounts' tokens than
 // the files have. The controller manager signs the tokens that are stored in Secrets.
-func (a *Agent) applyTokens(ctx context.Context, _ rotation.Order) error {
-	if err := a.restartOutdated(ctx, []string{"sa.key", "sa.pub"}, master.APIServer); err != nil {
+func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Order) error {
+	if err := r.restartOutdated(ctx, []string{"sa.key", "sa.pub"}, master.APIServer); err != nil {
 		return err
 	}
-	return a.restartOutdated(ctx, []string{"sa.key"}, master.Podmaster+config.KubeControllerManager)
+	return r.restartOutdated(ctx, []string{"sa.key"}, master.Podmaster+config.KubeControllerManager)
 }
 
 // forgotten is how long both keys may be valid before the user is reminded: rotating the service

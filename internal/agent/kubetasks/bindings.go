@@ -12,20 +12,22 @@ import (
 // After the first one, they only change if somebody deletes them or restores a backup.
 const bindingsEvery = 5 * time.Minute
 
-// binder maintains the cluster's role bindings. Every master does that; none leads.
-type binder struct {
-	bind   func(context.Context) (changes []string, err error)
-	logger *slog.Logger
+// Bindings maintains the cluster's role bindings. Every master does that; none leads.
+type Bindings struct {
+	Bind     func(context.Context) (changes []string, err error)
+	Troubles *Troubles
+	Logger   *slog.Logger
 }
 
 // Run checks until ctx ends, more often while it fails, as before the first API server serves.
-func (b binder) Run(ctx context.Context) error {
+func (b Bindings) Run(ctx context.Context) error {
 	again := backoff.Backoff{Base: time.Second, Max: time.Minute}
 	last := ""
 	for {
-		changes, err := b.bind(ctx)
+		changes, err := b.Bind(ctx)
+		err = b.Troubles.admission("role-bindings", err)
 		for _, c := range changes {
-			b.logger.Info("created or updated a role binding", "change", c)
+			b.Logger.Info("created or updated a role binding", "change", c)
 		}
 		pause := bindingsEvery
 		switch {
@@ -37,7 +39,7 @@ func (b binder) Run(ctx context.Context) error {
 		default:
 			pause = again.Next()
 			if text := err.Error(); text != last {
-				b.logger.Warn("the role bindings of nodes and administrators could not be checked", "err", err)
+				b.Logger.Warn("the role bindings of nodes and administrators could not be checked", "err", err)
 				last = text
 			}
 		}

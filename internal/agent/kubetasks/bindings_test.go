@@ -18,7 +18,7 @@ func TestBindingsAreKept(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		began := time.Now()
 		var at []time.Duration
-		b := binder{logger: logging.Discard(), bind: func(context.Context) ([]string, error) {
+		b := Bindings{Troubles: &Troubles{}, Logger: logging.Discard(), Bind: func(context.Context) ([]string, error) {
 			at = append(at, time.Since(began).Round(bindingsEvery/10))
 			if len(at) < 4 {
 				return nil, errors.New("connection refused")

@@ -6,7 +6,12 @@ import (
 	"log/slog"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -19,58 +24,58 @@ const nodesEvery = 5 * time.Minute
 // taskPublish is what the status calls it.
 const taskPublish = "node-configuration"
 
-// nodes publishes the part of the configuration that the cluster's nodes read, and deletes nodes
+// Nodes publishes the part of the configuration that the cluster's nodes read, and deletes nodes
 // that leave.
-type nodes struct {
-	publish func(context.Context) error
-	remove  func(context.Context) error // runs for nodesEvery
-	logger  *slog.Logger
+type Nodes struct {
+	Cluster  *config.Cluster
+	Layout   layout.Layout
+	Member   *clientv3.Client // connected to this master's member
+	Troubles *Troubles
+	Record   func(event.Event)
+	Logger   *slog.Logger
 }
 
-func (a *Agent) newNodes() nodes {
-	l := a.cfg.Layout
-	admin := l.Kubeconfig("super-admin")
-	return nodes{
-		publish: func(ctx context.Context) error {
-			// Only one master publishes, because their configurations differ while a changed one is
-			// being copied.
-			if leads, err := a.learners.leads(ctx); err != nil || !leads {
-				return a.troubles.admission(taskPublish, nil) //nolint:nilerr // a member that does not answer is not the leader
-			}
-			ca, err := joining.ReadCA(l.PKI())
-			if err != nil {
-				return err
-			}
-			api, err := kube.API(admin)
-			if err != nil {
-				return err
-			}
-			defer api.Close()
-			return a.troubles.admission(taskPublish, joining.Publish(ctx, api, a.cfg.Cluster, ca))
-		},
-		remove: func(ctx context.Context) error {
-			api, err := kube.API(admin)
-			if err != nil {
-				return err
-			}
-			defer api.Close()
-			return joining.RemoveLeft(ctx, api, nodesEvery, func(name string) {
-				a.events.Record(event.Event{Source: "agent", Unit: "node/" + name, Action: "delete", Reason: "it left", Result: "ok"})
-			})
-		},
-		logger: a.cfg.Logger,
+// Publish publishes the configuration and the CA if this master's member leads. Only one master
+// does, because their configurations differ while a changed one is being copied.
+func (n Nodes) Publish(ctx context.Context) error {
+	if !etcdconn.Leads(ctx, n.Member) {
+		return n.Troubles.admission(taskPublish, nil)
 	}
+	ca, err := joining.ReadCA(n.Layout.PKI())
+	if err != nil {
+		return err
+	}
+	api, err := kube.API(n.Layout.Kubeconfig("super-admin"))
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	return n.Troubles.admission(taskPublish, joining.Publish(ctx, api, n.Cluster, ca))
+}
+
+// remove deletes nodes that leave, for the duration of nodesEvery.
+func (n Nodes) remove(ctx context.Context) error {
+	api, err := kube.API(n.Layout.Kubeconfig("super-admin"))
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	return joining.RemoveLeft(ctx, api, nodesEvery, func(name string) {
+		n.Record(event.Event{Source: "agent", Unit: "node/" + name, Action: "delete", Reason: "it left", Result: "ok"})
+	})
 }
 
 // Run works until ctx ends. It logs an error once, and tries again, as before the first API
 // server serves.
-func (n nodes) Run(ctx context.Context) error {
+func (n Nodes) Run(ctx context.Context) error { return n.run(ctx, n.Publish, n.remove) }
+
+func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) error) error {
 	again := backoff.Backoff{Base: time.Second, Max: time.Minute}
 	last := ""
 	for ctx.Err() == nil {
-		err := n.publish(ctx)
+		err := publish(ctx)
 		if o := apiclient.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
-			err = errors.Join(err, n.remove(ctx))
+			err = errors.Join(err, remove(ctx))
 		}
 		pause := time.Second // an API server that is stopping ends every watch at once
 		text := ""
@@ -81,7 +86,7 @@ func (n nodes) Run(ctx context.Context) error {
 		default:
 			pause, text = again.Next(), err.Error()
 			if text != last {
-				n.logger.Warn("cannot look after the cluster's nodes", "err", err)
+				n.Logger.Warn("cannot publish the nodes' configuration or delete nodes that have left", "err", err)
 			}
 		}
 		last = text

@@ -16,25 +16,22 @@ func TestNodesAreServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		published, removed := 0, 0
-		n := nodes{
-			logger: logging.Discard(),
-			publish: func(context.Context) error {
-				if published++; published < 4 {
-					return errors.New("connection refused")
-				}
-				return nil
-			},
-			remove: func(ctx context.Context) error {
-				removed++
-				select {
-				case <-ctx.Done():
-				case <-time.After(nodesEvery):
-				}
-				return ctx.Err()
-			},
+		publish := func(context.Context) error {
+			if published++; published < 4 {
+				return errors.New("connection refused")
+			}
+			return nil
+		}
+		remove := func(ctx context.Context) error {
+			removed++
+			select {
+			case <-ctx.Done():
+			case <-time.After(nodesEvery):
+			}
+			return ctx.Err()
 		}
 		done := make(chan error)
-		go func() { done <- n.Run(ctx) }()
+		go func() { done <- Nodes{Logger: logging.Discard()}.run(ctx, publish, remove) }()
 		time.Sleep(2*nodesEvery + nodesEvery/2)
 		cancel()
 		if err := <-done; err != nil {

@@ -1,8 +1,12 @@
 package kubetasks
 
 import (
+	"context"
+	"log/slog"
 	"path/filepath"
 
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/serving"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -11,18 +15,27 @@ import (
 // kubeletPKI is where a kubelet stores its certificates.
 const kubeletPKI = "/var/lib/kubelet/pki"
 
-// newApprover approves kubelets' serving certificates. Every master does that; none leads.
-func (a *Agent) newApprover() *serving.Approver {
-	l := a.cfg.Layout
+// Approver approves kubelets' serving certificates. Every master does that; none leads.
+type Approver struct {
+	Cluster  *config.Cluster
+	Layout   layout.Layout
+	Troubles *Troubles
+	Record   func(event.Event)
+	Logger   *slog.Logger
+}
+
+// Run approves until ctx ends.
+func (a Approver) Run(ctx context.Context) error {
+	l := a.Layout
 	return serving.New(serving.Config{
 		Kubeconfig: l.Kubeconfig("super-admin"), APIServer: filepath.Join(l.PKI(), "apiserver.crt"),
-		Services: a.cfg.Cluster.Kubernetes.ServiceCIDR, Pods: a.cfg.Cluster.Kubernetes.ClusterCIDR, Kubelet: l.Under(kubeletPKI),
+		Services: a.Cluster.Kubernetes.ServiceCIDR, Pods: a.Cluster.Kubernetes.ClusterCIDR, Kubelet: l.Under(kubeletPKI),
 		Approved: func(node, request string) {
-			a.events.Record(event.Event{
-				Source: sourceCertificates, Unit: "node/" + node, Action: "approve", Reason: "serving certificate", Detail: request, Result: "ok",
+			a.Record(event.Event{
+				Source: event.SourceCertificates, Unit: "node/" + node, Action: "approve", Reason: "serving certificate", Detail: request, Result: "ok",
 			})
 		},
-		Trouble: func(err error) { a.troubles.set("kubelets", status.CodeServingCertificates, err) },
-		Logger:  a.cfg.Logger,
-	})
+		Trouble: func(err error) { a.Troubles.set("kubelets", status.CodeServingCertificates, err) },
+		Logger:  a.Logger,
+	}).Run(ctx)
 }

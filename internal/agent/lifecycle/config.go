@@ -3,22 +3,35 @@ package lifecycle
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // configEvery is the pause between two checks of the configuration.
 const configEvery = 3 * time.Second
 
-// followConfig ends the agent when the configuration has changed: its supervisor starts it again
+// ConfigWatch ends the agent when the configuration has changed: its supervisor starts it again
 // with the new one, which may have other masters or limits. No other unit is affected. An invalid
 // configuration, or one without this master, is ignored.
-func (a *Agent) followConfig(ctx context.Context) error {
-	first, err := config.Marshal(a.cfg.Cluster)
+type ConfigWatch struct {
+	Cluster *config.Cluster // with which the agent runs
+	Self    config.Master
+	Layout  layout.Layout
+	Manager units.Manager
+	Logger  *slog.Logger
+}
+
+// Run checks until ctx ends. It returns supervise.ErrExit after a change.
+func (w *ConfigWatch) Run(ctx context.Context) error {
+	first, err := config.Marshal(w.Cluster)
 	if err != nil {
 		return err
 	}
@@ -29,26 +42,26 @@ func (a *Agent) followConfig(ctx context.Context) error {
 			return nil
 		case <-beat.After(configEvery):
 		}
-		now := atomicfile.Stamp(a.cfg.Layout.ConfigFile(), a.cfg.Layout.ConfigDropIns())
+		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns())
 		if now == stamp {
 			continue
 		}
 		stamp = now
-		if changed(first, a.cfg, a.self) {
-			a.cfg.Logger.Info("the configuration has changed: restarting the agent")
+		if changed(first, w.Layout, w.Self) {
+			w.Logger.Info("the configuration has changed: restarting the agent")
 			// systemd counts a process that ends by itself as a failure, and status warns of several.
 			// This call ends the process, unless the supervisor does not answer.
-			if err := a.cfg.Manager.Restart(ctx, master.Agent, false); err != nil && ctx.Err() == nil {
-				a.cfg.Logger.Warn("could not ask for a restart: the agent ends instead", "err", err)
+			if err := w.Manager.Restart(ctx, master.Agent, false); err != nil && ctx.Err() == nil {
+				w.Logger.Warn("could not ask for a restart: the agent ends instead", "err", err)
 			}
-			return nil
+			return supervise.ErrExit
 		}
 	}
 }
 
 // changed reports whether there is a valid configuration that differs from text.
-func changed(text []byte, cfg Config, self config.Master) bool {
-	now, err := config.Load(cfg.Layout)
+func changed(text []byte, l layout.Layout, self config.Master) bool {
+	now, err := config.Load(l)
 	if err != nil {
 		return false // incomplete or invalid: see hactl config validate
 	}

@@ -1,12 +1,20 @@
 package lifecycle
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units"
 )
 
 func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
@@ -31,7 +39,6 @@ func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	self, _ := c.MasterByName("m1")
-	cfg := Config{Cluster: c, Layout: l}
 	for _, s := range []struct {
 		what, masters string
 		want          bool
@@ -44,8 +51,31 @@ func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
 		{"with one more", m1 + m2, true},
 	} {
 		write(s.masters)
-		if got := changed(text, cfg, self); got != s.want {
+		if got := changed(text, l, self); got != s.want {
 			t.Errorf("%s: changed = %v, want %v", s.what, got, s.want)
 		}
 	}
+}
+
+// deafSupervisor cannot restart the agent.
+type deafSupervisor struct{ units.Manager }
+
+func (deafSupervisor) Restart(context.Context, string, bool) error { return errors.New("no answer") }
+
+// A changed configuration ends the whole agent: restarting this part alone would not load it.
+func TestAChangedConfigurationEndsTheAgent(t *testing.T) {
+	l, c := layout.Layout{Root: t.TempDir()}, config.Default()
+	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
+	text := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: other\nmasters: [{name: m1, address: 10.0.0.1}]\n"
+	if err := atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w := ConfigWatch{Cluster: c, Self: c.Masters[0], Layout: l, Manager: deafSupervisor{}, Logger: logging.Discard()}
+		if err := w.Run(ctx); !errors.Is(err, supervise.ErrExit) {
+			t.Errorf("Run = %v, want ErrExit", err)
+		}
+	})
 }

@@ -16,15 +16,15 @@ const settleAgain = 15 * time.Second
 // settleAlarm makes the alarm CORRUPT name the members that a majority finds damaged, so that their
 // agents replace them, and ends it if there are none. Every agent does this, because any other may be
 // down; etcd refuses all requests meanwhile, so there is no lock to take, and no client to disturb.
-func (r *rejoiner) settleAlarm(ctx context.Context) error {
+func (r *Rejoiner) settleAlarm(ctx context.Context) error {
 	if time.Since(r.settled) < settleAgain {
 		return nil
 	}
-	raised, ended, err := r.admin.SettleCorrupt(ctx)
+	raised, ended, err := r.Admin.SettleCorrupt(ctx)
 	r.settled = time.Now()
 	report := func(action, why string, alarms []etcdadmin.Alarm) {
 		for _, a := range alarms {
-			r.record(event.Event{Source: sourceMembership, Unit: master.Etcd, Action: action, Reason: why, Result: "ok", Detail: a.Kind + " of " + a.Cause()})
+			r.Record(event.Event{Source: event.SourceMembership, Unit: master.Etcd, Action: action, Reason: why, Result: "ok", Detail: a.Kind + " of " + a.Cause()})
 		}
 	}
 	report("alarm", "its data differs from the majority's", raised)

@@ -57,9 +57,9 @@ func (u *memberUnit) Stop(_ context.Context, unit string) error {
 }
 
 // startRejoiners starts n members, and returns the rejoiners of their agents.
-func startRejoiners(t *testing.T, n int) []*rejoiner {
+func startRejoiners(t *testing.T, n int) []*Rejoiner {
 	t.Helper()
-	var rs []*rejoiner
+	var rs []*Rejoiner
 	var peers []etcddata.Peer
 	var endpoints []string
 	for i := range n {
@@ -74,19 +74,19 @@ func startRejoiners(t *testing.T, n int) []*rejoiner {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = self.Close() })
-		rs = append(rs, &rejoiner{
-			cluster: config.Default(), etcd: cfg, self: self, manager: &memberUnit{cfg: cfg}, log: logging.Discard(),
-			generations: func(context.Context) []etcddata.ReportedGeneration { return nil },
-			record:      func(e event.Event) { t.Logf("%s: %s: %s; %s", cfg.Name, e.Action, e.Reason, e.Detail) },
+		rs = append(rs, &Rejoiner{
+			Cluster: config.Default(), Etcd: cfg, Self: self, Manager: &memberUnit{cfg: cfg}, Logger: logging.Discard(),
+			Generations: func(context.Context) []etcddata.ReportedGeneration { return nil },
+			Record:      func(e event.Event) { t.Logf("%s: %s: %s; %s", cfg.Name, e.Action, e.Reason, e.Detail) },
 		})
 	}
 	for _, r := range rs {
-		r.admin = etcdadmin.New(etcdadmin.Config{Endpoints: endpoints})
-		err := etcddata.WriteIntent(r.etcd.StateDir, r.etcd.DataDir, etcddata.NewIntent("prod", r.etcd.Name, peers))
-		if err = errors.Join(err, r.manager.Start(t.Context(), master.Etcd)); err != nil {
+		r.Admin = etcdadmin.New(etcdadmin.Config{Endpoints: endpoints})
+		err := etcddata.WriteIntent(r.Etcd.StateDir, r.Etcd.DataDir, etcddata.NewIntent("prod", r.Etcd.Name, peers))
+		if err = errors.Join(err, r.Manager.Start(t.Context(), master.Etcd)); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = r.manager.Stop(context.Background(), master.Etcd) })
+		t.Cleanup(func() { _ = r.Manager.Stop(context.Background(), master.Etcd) })
 	}
 	return rs
 }
@@ -94,33 +94,33 @@ func startRejoiners(t *testing.T, n int) []*rejoiner {
 // However the damage is noticed, and whoever is blamed at first, the agents replace the damaged members
 // and no others.
 func TestAgentsRepairDamage(t *testing.T) {
-	raise := func(t *testing.T, r *rejoiner, id uint64) {
-		etcdtest.Raise(t, r.self, etcdserverpb.AlarmType_CORRUPT, id)
+	raise := func(t *testing.T, r *Rejoiner, id uint64) {
+		etcdtest.Raise(t, r.Self, etcdserverpb.AlarmType_CORRUPT, id)
 	}
 	for name, c := range map[string]struct {
 		members, damaged int
-		notice           func(t *testing.T, rs []*rejoiner)
+		notice           func(t *testing.T, rs []*Rejoiner)
 	}{
-		"at its start": {3, 1, func(t *testing.T, rs []*rejoiner) {
-			if err := errors.Join(rs[0].manager.Stop(t.Context(), master.Etcd), rs[0].manager.Start(t.Context(), master.Etcd)); err != nil {
+		"at its start": {3, 1, func(t *testing.T, rs []*Rejoiner) {
+			if err := errors.Join(rs[0].Manager.Stop(t.Context(), master.Etcd), rs[0].Manager.Start(t.Context(), master.Etcd)); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		"the alarm names a healthy member": {3, 1, func(t *testing.T, rs []*rejoiner) {
-			st, err := rs[1].self.Status(t.Context(), rs[1].etcd.ClientURL)
+		"the alarm names a healthy member": {3, 1, func(t *testing.T, rs []*Rejoiner) {
+			st, err := rs[1].Self.Status(t.Context(), rs[1].Etcd.ClientURL)
 			if err != nil {
 				t.Fatal(err)
 			}
 			raise(t, rs[1], st.Header.MemberId)
 		}},
-		"two of five, and the alarm names nobody": {5, 2, func(t *testing.T, rs []*rejoiner) { raise(t, rs[2], 0) }},
+		"two of five, and the alarm names nobody": {5, 2, func(t *testing.T, rs []*Rejoiner) { raise(t, rs[2], 0) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rs := startRejoiners(t, c.members)
-			testwait.For(t, "a write", 2*time.Minute, func() error { return put(t, rs[0].self, "k", "good value") })
+			testwait.For(t, "a write", 2*time.Minute, func() error { return put(t, rs[0].Self, "k", "good value") })
 			for _, r := range rs[:c.damaged] {
-				etcdtest.Rot(t, r.self, r.etcd.DataDir, "k", "good value", "evil value")
+				etcdtest.Rot(t, r.Self, r.Etcd.DataDir, "k", "good value", "evil value")
 			}
 			c.notice(t, rs)
 			testwait.For(t, "the repair", 5*time.Minute, func() error {
@@ -131,8 +131,8 @@ func TestAgentsRepairDamage(t *testing.T) {
 				return errors.Join(append(errs, promoteAndRead(t, rs))...)
 			})
 			for i, r := range rs {
-				if replaced := etcdadmin.RebuiltSince(r.etcd, time.Time{}); replaced != (i < c.damaged) {
-					t.Errorf("%s was replaced: %v", r.etcd.Name, replaced)
+				if replaced := etcdadmin.RebuiltSince(r.Etcd, time.Time{}); replaced != (i < c.damaged) {
+					t.Errorf("%s was replaced: %v", r.Etcd.Name, replaced)
 				}
 			}
 		})
@@ -148,31 +148,31 @@ func put(t *testing.T, client *clientv3.Client, key, value string) error {
 
 // promoteAndRead promotes a learner, as the leader's agent would. It returns nil once every member
 // votes, accepts writes, and has the right value.
-func promoteAndRead(t *testing.T, rs []*rejoiner) error {
+func promoteAndRead(t *testing.T, rs []*Rejoiner) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	ms, err := rs[0].admin.Members(ctx)
+	ms, err := rs[0].Admin.Members(ctx)
 	if err != nil {
 		return err
 	}
 	if step, due := new(learnerRules).next(ms, heardOf(ms), time.Now()); due {
-		_, err = rs[0].admin.Do(ctx, step)
+		_, err = rs[0].Admin.Do(ctx, step)
 	}
 	if healthy, _ := etcdadmin.Voters(ms); err != nil || healthy < len(rs) {
 		return errors.Join(err, fmt.Errorf("%d healthy voters; alarms: %v", healthy, etcdadmin.Alarms(ms)))
 	}
 	for _, r := range rs {
 		short, cancel := context.WithTimeout(ctx, 2*time.Second) // the member may have just stopped
-		got, err := r.self.Get(short, "k")
+		got, err := r.Self.Get(short, "k")
 		cancel()
 		if err != nil {
 			return err
 		}
 		if value := string(got.Kvs[0].Value); value != "good value" {
-			return fmt.Errorf("%s has %q", r.etcd.Name, value)
+			return fmt.Errorf("%s has %q", r.Etcd.Name, value)
 		}
 	}
-	return put(t, rs[0].self, "other", "v")
+	return put(t, rs[0].Self, "other", "v")
 }
 
 func heardOf(ms []etcdadmin.MemberStatus) map[string]bool {

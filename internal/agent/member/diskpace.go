@@ -5,22 +5,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/mesh/gossip"
-)
-
-// Metrics for how often the member has synced its log to disk, and how long that took in total.
-const (
-	syncSum   = "etcd_disk_wal_fsync_duration_seconds_sum"
-	syncCount = "etcd_disk_wal_fsync_duration_seconds_count"
 )
 
 // diskPace measures how long this master's disk takes to sync a write. Masters exchange that by
 // gossip, which only suggests a better leader: etcd decides whether to change it.
 type diskPace struct {
-	others   func() []upkeep.Disk
-	gossiped *atomic.Int64 // ms, rounded to steps, so that small changes are not gossiped
+	gossiped atomic.Int64 // ms, rounded to steps, so that small changes are not gossiped
 
 	sum, count float64 // at the last measurement
 	now        time.Duration
@@ -30,7 +23,7 @@ type diskPace struct {
 
 // measure calculates the average since the last measurement. It needs a minimum number of writes.
 func (d *diskPace) measure(got map[string]float64) {
-	sum, count := got[syncSum], got[syncCount]
+	sum, count := got[probe.SyncSum], got[probe.SyncCount]
 	if n := count - d.count; n >= 10 && sum >= d.sum {
 		d.now = time.Duration((sum - d.sum) / n * float64(time.Second))
 		d.gossiped.Store(steps(d.now))
@@ -51,7 +44,7 @@ func steps(d time.Duration) int64 {
 
 // leading returns what is known about the disk while this master's member leads. It counts as one
 // more check.
-func (d *diskPace) leading(v upkeep.View, now time.Time) upkeep.Leading {
+func (d *diskPace) leading(v upkeep.View, others []upkeep.Disk, now time.Time) upkeep.Leading {
 	own := v.Own()
 	if own == nil || own.Role != etcdadmin.Leader {
 		d.leads, d.slowChecks = time.Time{}, 0
@@ -61,7 +54,7 @@ func (d *diskPace) leading(v upkeep.View, now time.Time) upkeep.Leading {
 		d.leads = now
 	}
 	l := upkeep.Leading{Own: upkeep.Disk{Member: own.Name, Sync: d.now}, Since: now.Sub(d.leads)}
-	for _, o := range d.others() {
+	for _, o := range others {
 		if slices.ContainsFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
 			return m.Name == o.Member && m.Role == etcdadmin.Voter && m.Healthy()
 		}) {
@@ -73,16 +66,4 @@ func (d *diskPace) leading(v upkeep.View, now time.Time) upkeep.Leading {
 	}
 	l.Slow = d.slowChecks
 	return l
-}
-
-// otherDisks returns the values of the masters that gossip knows.
-func (a *Agent) otherDisks() []upkeep.Disk {
-	peers, _ := a.gossip.Peers()
-	var disks []upkeep.Disk
-	for _, p := range peers {
-		if !p.Self && p.State == gossip.Alive {
-			disks = append(disks, upkeep.Disk{Member: p.Name, Sync: time.Duration(p.Meta.Sync) * time.Millisecond})
-		}
-	}
-	return disks
 }

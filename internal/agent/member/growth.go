@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/status"
@@ -29,24 +30,23 @@ const (
 // growth records how the database of this master's member grows, and what it contains, in a file
 // that survives the agent.
 type growth struct {
-	file     string
 	samples  []upkeep.Sample
 	usage    []etcdadmin.Usage
 	counted  time.Time
-	history  []etcdadmin.Usage                  // what filled the database when it was last full of old revisions; nil: it was full of current data
+	history  []etcdadmin.Usage                  // usage at the last NOSPACE that history caused; nil: current data caused it
 	reported atomic.Pointer[status.WatchNotice] // nil: nothing to report, or another master reports it
 	fullIn   atomic.Int64                       // the time in which the database will be full, in ns; 0: unknown
 }
 
 // load reads the file.
-func (g *growth) load() {
-	if data, err := os.ReadFile(g.file); err == nil && json.Unmarshal(data, &g.samples) != nil {
+func (g *growth) load(file string) {
+	if data, err := os.ReadFile(file); err == nil && json.Unmarshal(data, &g.samples) != nil {
 		g.samples = nil // the file is damaged: start over
 	}
 }
 
 // recordSize records the database's size, and decides what the status should report.
-func (k *keeper) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
+func (k *Upkeep) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
 	g := &k.growth
 	own := v.Own()
 	if own == nil || !own.Reachable {
@@ -60,9 +60,9 @@ func (k *keeper) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
 		every = sampleEvery
 	}
 	if now.Sub(g.counted).Abs() >= every {
-		usage, err := k.admin.Usage(ctx, self)
+		usage, err := k.Admin.Usage(ctx, self)
 		if err != nil {
-			k.logger.Debug("etcd's content could not be counted", "err", err)
+			k.Logger.Debug("etcd's content could not be counted", "err", err)
 		} else {
 			g.usage, g.counted = usage, now
 		}
@@ -70,8 +70,8 @@ func (k *keeper) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
 	if len(g.samples) == 0 || now.Sub(g.samples[len(g.samples)-1].Time).Abs() >= sampleEvery {
 		g.samples = upkeep.AddSample(g.samples, upkeep.Sample{Time: now.Round(0).UTC(), InUse: self.DBInUse, Largest: g.largest()})
 		if data, err := json.Marshal(g.samples); err == nil {
-			if err := atomicfile.Write(g.file, data, 0o600); err != nil {
-				k.logger.Debug("the size of etcd's database could not be recorded", "err", err)
+			if err := atomicfile.Write(k.GrowthFile, data, 0o600); err != nil {
+				k.Logger.Debug("the size of etcd's database could not be recorded", "err", err)
 			}
 		}
 	}
@@ -101,7 +101,7 @@ func (g *growth) notice(o upkeep.Outlook, full bool) *status.WatchNotice {
 	case full:
 		return &status.WatchNotice{Name: "etcd", Code: status.CodeEtcdUsage, Text: "etcd is full, and " + g.cause()}
 	case o.Over > 0 && o.FullIn <= growthWarning:
-		text := fmt.Sprintf("etcd's database will be full in about %s if it keeps growing as in the last %s", about(o.FullIn), about(o.Over))
+		text := fmt.Sprintf("etcd's database will be full in about %s if it keeps growing as in the last %s", plain.About(o.FullIn), plain.About(o.Over))
 		if o.Most != "" {
 			text += fmt.Sprintf("; most of the growth is %s (%s more)", o.Most, bytesText(o.MostBy))
 		}
@@ -112,7 +112,7 @@ func (g *growth) notice(o upkeep.Outlook, full bool) *status.WatchNotice {
 }
 
 // recordHistory records what the history of a full member consists of, if history is what fills it.
-func (k *keeper) recordHistory(ctx context.Context, self etcdadmin.MemberStatus) {
+func (k *Upkeep) recordHistory(ctx context.Context, self etcdadmin.MemberStatus) {
 	data := int64(0)
 	for _, u := range k.growth.usage {
 		data += u.Bytes
@@ -120,9 +120,9 @@ func (k *keeper) recordHistory(ctx context.Context, self etcdadmin.MemberStatus)
 	if data > self.DBInUse/2 {
 		return
 	}
-	history, err := k.admin.Churn(ctx, self)
+	history, err := k.Admin.Churn(ctx, self)
 	if err != nil {
-		k.logger.Debug("etcd's history could not be analysed", "err", err)
+		k.Logger.Debug("etcd's history could not be analysed", "err", err)
 		return
 	}
 	k.growth.history = history
@@ -151,7 +151,7 @@ func (g *growth) since(u etcdadmin.Usage) string {
 		if ago := g.counted.Sub(s.Time); ago > 24*time.Hour || ago <= 0 || !known || u.Bytes < was+was/10 {
 			continue
 		}
-		return fmt.Sprintf(", %s more than %s ago", bytesText(u.Bytes-was), about(g.counted.Sub(s.Time)))
+		return fmt.Sprintf(", %s more than %s ago", bytesText(u.Bytes-was), plain.About(g.counted.Sub(s.Time)))
 	}
 	return ""
 }
@@ -162,24 +162,6 @@ func (g *growth) largest() map[string]int64 {
 		out[u.Kind] = u.Bytes
 	}
 	return out
-}
-
-// about formats a duration for people, in a single unit.
-func about(d time.Duration) string {
-	unit := func(n int, name string) string {
-		if n == 1 {
-			return "1 " + name
-		}
-		return fmt.Sprintf("%d %ss", n, name)
-	}
-	switch {
-	case d < 100*time.Minute:
-		return unit(int(d.Round(time.Minute).Minutes()), "minute")
-	case d < 36*time.Hour:
-		return unit(int(d.Round(time.Hour).Hours()), "hour")
-	default:
-		return unit(int(d.Round(24*time.Hour).Hours()/24), "day")
-	}
 }
 
 func bytesText(n int64) string {

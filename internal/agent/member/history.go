@@ -3,36 +3,44 @@ package member
 import (
 	"context"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
-// history returns the answer to GET /v1/etcd/history.
-func (a *Agent) history(ctx context.Context, index uint64) (etcddata.History, error) {
-	h, err := etcddata.ReadHistory(a.cfg.Layout.State(), a.cfg.Layout.EtcdData(), index)
-	if h.Serves { // otherwise the question would wait for a quorum
-		ctx, cancel := context.WithTimeout(ctx, markTimeout)
-		defer cancel()
-		st, err := statusOf(ctx, a.etcd.members[a.etcd.own])
-		h.Led = err == nil && st.Leader != 0
+// Records answers other masters' questions about the data of this master's member.
+type Records struct {
+	Cluster *config.Cluster
+	Layout  layout.Layout
+	Self    *clientv3.Client // connected to this master's member
+}
+
+// History returns the answer to GET /v1/etcd/history.
+func (r Records) History(ctx context.Context, index uint64) (etcddata.History, error) {
+	h, err := etcddata.ReadHistory(r.Layout.State(), r.Layout.EtcdData(), index)
+	if h.Serves { // otherwise the request would wait for a quorum
+		h.Led = etcdconn.HasLeader(ctx, r.Self)
 	}
 	return h, err
 }
 
-// rolledBack returns why the member, which does not serve, cannot continue with data from an older disk
-// image, or "". It also reports whether the others can spare it.
-func (r *rejoiner) rolledBack(ctx context.Context, in etcddata.Intent) (why string, spared bool) {
-	why, id := etcddata.Outdated(r.etcd.StateDir), in.MemberID
-	if why == "" && in.State != etcddata.Removed {
-		return "", false
+// Generation returns the answer to GET /v1/generation.
+func (r Records) Generation(context.Context) (etcddata.ReportedGeneration, error) {
+	g, err := etcddata.ReadGeneration(r.Layout.State())
+	masters := map[string]string{}
+	for _, m := range r.Cluster.Masters {
+		masters[m.Name] = m.Address
 	}
-	ms, err := r.admin.Members(ctx)
-	if err != nil {
-		return why, false
-	}
-	if successor, ok := etcdadmin.Successor(ms, in, r.etcd); ok {
-		why, id = "its data are from before it was last rebuilt, as after a return to an older disk image", successor
-	}
-	_, spared = etcdadmin.MayRebuild(ms, id, r.etcd.PeerURL)
-	return why, spared
+	return etcddata.ReportedGeneration{Generation: g, Masters: masters}, err
 }
+
+// Holding returns what data this master has.
+func (r Records) Holding(context.Context) (etcddata.Holding, error) {
+	return etcddata.ReadHolding(r.Layout.State(), r.Layout.EtcdData()), nil
+}
+
+// Discard records the order to discard the member's data. The Rejoiner carries it out.
+func (r Records) Discard(d etcddata.Discard) error { return d.Order(r.Layout.State()) }

@@ -12,13 +12,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 const (
@@ -32,35 +29,25 @@ const (
 	peerTimeout = 3 * time.Second
 )
 
-// learners looks after new members: the master whose member leads promotes learners that have
+// Learners manages new members: the master whose member leads promotes learners that have
 // caught up, and removes those that never started or died, so that a machine that dies while
 // joining leaves nothing behind.
-type learners struct {
-	self   *clientv3.Client // connected to this master's member
-	exist  func() bool      // reports whether that knows of a learner
-	admin  *etcdadmin.Admin
-	tls    *tls.Config
-	logger *slog.Logger
+type Learners struct {
+	Self   *clientv3.Client // connected to this master's member
+	Exist  func() bool      // reports whether that knows of a learner
+	Admin  *etcdadmin.Admin
+	TLS    *tls.Config
+	Logger *slog.Logger
 	learnerRules
 }
 
-func newLearners(c *config.Cluster, l layout.Layout, etcd *etcdAccess, logger *slog.Logger) (*learners, error) {
-	files := etcdconf.ClientFiles(l)
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		return nil, err
-	}
-	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: logger})
-	return &learners{self: etcd.members[etcd.own], exist: etcd.learner.Load, admin: admin, tls: tlsConfig, logger: logger}, nil
-}
-
 // Run checks until ctx ends.
-func (l *learners) Run(ctx context.Context) error {
+func (l *Learners) Run(ctx context.Context) error {
 	last := ""
 	for {
 		err := l.check(ctx)
 		if text := fmt.Sprint(err); err != nil && text != last && ctx.Err() == nil {
-			l.logger.Warn("cannot look after new etcd members", "err", err)
+			l.Logger.Warn("cannot promote or remove an etcd learner", "err", err)
 			last = text
 		} else if err == nil {
 			last = ""
@@ -74,15 +61,14 @@ func (l *learners) Run(ctx context.Context) error {
 }
 
 // check does one step for a learner, if there is one and this master's member leads.
-func (l *learners) check(ctx context.Context) error {
+func (l *Learners) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	mine, err := l.isMine(ctx)
-	if err != nil || !mine {
+	if !l.Exist() || !etcdconn.Leads(ctx, l.Self) {
 		l.forget()
-		return nil //nolint:nilerr // a member that does not answer is not the leader
+		return nil
 	}
-	ms, err := l.admin.Members(ctx)
+	ms, err := l.Admin.Members(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,7 +76,7 @@ func (l *learners) check(ctx context.Context) error {
 	if !do {
 		return nil
 	}
-	_, err = l.admin.Do(ctx, s)
+	_, err = l.Admin.Do(ctx, s)
 	var refused *etcdadmin.RefusedError
 	if errors.As(err, &refused) || errors.Is(err, context.DeadlineExceeded) {
 		return nil // the next check will see what has changed
@@ -98,33 +84,13 @@ func (l *learners) check(ctx context.Context) error {
 	return err
 }
 
-// isMine reports whether there is a learner, and this master has to look after it because its
-// member leads.
-func (l *learners) isMine(ctx context.Context) (bool, error) {
-	if !l.exist() {
-		return false, nil
-	}
-	return l.leads(ctx)
-}
-
-// leads reports whether this master's member leads.
-func (l *learners) leads(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	st, err := statusOf(ctx, l.self)
-	if err != nil {
-		return false, err
-	}
-	return st.Header != nil && st.Leader == st.Header.MemberId, nil
-}
-
 // answering returns the learners that answer in any way. One that fetches a snapshot may not serve
 // clients for a long time, but its process still accepts connections from its peers.
-func (l *learners) answering(ctx context.Context, ms []etcdadmin.MemberStatus) map[string]bool {
+func (l *Learners) answering(ctx context.Context, ms []etcdadmin.MemberStatus) map[string]bool {
 	heard := map[string]bool{}
 	for _, m := range ms {
 		if m.Role == etcdadmin.Learner && m.IDText != "" {
-			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.tls) })
+			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.TLS) })
 		}
 	}
 	return heard

@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -22,8 +22,6 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 )
-
-const sourceMembership = "membership"
 
 const (
 	// rejoinEvery is the pause between two checks of this master's member.
@@ -37,20 +35,20 @@ const (
 	rebuildAgain = 24 * time.Hour
 )
 
-// rejoiner replaces this master's member by a new one with the others' data if its own are
-// useless, because the cluster was recovered without them or they are damaged. The old data are
+// Rejoiner replaces this master's member by a new one with the others' data if its own is
+// useless, because the cluster was recovered without it or it is damaged. The old data is
 // kept. It first asks the other masters, and never risks the cluster's quorum.
-type rejoiner struct {
-	cluster     *config.Cluster
-	etcd        etcdconf.Config
-	self        *clientv3.Client                                // connected to this master's member
-	admin       *etcdadmin.Admin                                // for the other members
-	adminOf     func(func(config.Master) bool) *etcdadmin.Admin // for some of the other members
-	generations func(ctx context.Context) []etcddata.ReportedGeneration
-	master      config.Master // this master, according to its own configuration
-	manager     units.Manager
-	record      func(event.Event)
-	log         *slog.Logger
+type Rejoiner struct {
+	Cluster     *config.Cluster
+	Etcd        etcdconf.Config
+	Self        *clientv3.Client                                // connected to this master's member
+	Admin       *etcdadmin.Admin                                // for the other members
+	AdminOf     func(func(config.Master) bool) *etcdadmin.Admin // for some of the other members
+	Generations func(ctx context.Context) []etcddata.ReportedGeneration
+	Master      config.Master // this master, according to its own configuration
+	Manager     units.Manager
+	Record      func(event.Event)
+	Logger      *slog.Logger
 
 	looked    atomic.Bool               // alone is valid
 	alone     atomic.Pointer[time.Time] // since when the member has had no leader; nil: it has one
@@ -62,46 +60,12 @@ type rejoiner struct {
 	settled time.Time // when it last compared the members for the alarm CORRUPT
 }
 
-func (a *Agent) newRejoiner() (*rejoiner, error) {
-	cfg, err := etcdconf.FromConfig(a.cfg.Cluster, a.cfg.Layout, a.self.Name)
-	if err != nil {
-		return nil, err
-	}
-	adminOf := func(which func(config.Master) bool) *etcdadmin.Admin {
-		var endpoints []string
-		for _, m := range a.cfg.Cluster.Masters {
-			if m.Name != a.self.Name && which(m) {
-				endpoints = append(endpoints, m.EtcdClientURL())
-			}
-		}
-		return etcdadmin.New(etcdadmin.Config{Endpoints: endpoints, TLS: a.etcd.tls, Logger: a.cfg.Logger})
-	}
-	return &rejoiner{
-		cluster: a.cfg.Cluster, etcd: cfg, self: a.etcd.members[a.index()], master: a.self,
-		admin: adminOf(func(config.Master) bool { return true }), adminOf: adminOf,
-		generations: func(ctx context.Context) []etcddata.ReportedGeneration {
-			return api.Generations(ctx, a.cfg.Cluster, a.cfg.Layout, a.self.Name)
-		},
-		manager: a.cfg.Manager, record: a.events.Record, log: a.cfg.Logger,
-	}, nil
-}
-
-// generation returns the answer to GET /v1/generation.
-func (a *Agent) generation(context.Context) (etcddata.ReportedGeneration, error) {
-	g, err := etcddata.ReadGeneration(a.cfg.Layout.State())
-	masters := map[string]string{}
-	for _, m := range a.cfg.Cluster.Masters {
-		masters[m.Name] = m.Address
-	}
-	return etcddata.ReportedGeneration{Generation: g, Masters: masters}, err
-}
-
 // Run checks until ctx ends.
-func (r *rejoiner) Run(ctx context.Context) error {
+func (r *Rejoiner) Run(ctx context.Context) error {
 	for {
 		err := r.check(ctx)
 		if text := fmt.Sprint(err); err != nil && text != r.lastError && ctx.Err() == nil {
-			r.log.Warn("the etcd member cannot rejoin yet", "err", err)
+			r.Logger.Warn("the etcd member cannot rejoin yet", "err", err)
 			r.lastError = text
 		}
 		select {
@@ -112,7 +76,7 @@ func (r *rejoiner) Run(ctx context.Context) error {
 	}
 }
 
-func (r *rejoiner) check(ctx context.Context) error {
+func (r *Rejoiner) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	s := r.situation(ctx)
@@ -120,12 +84,12 @@ func (r *rejoiner) check(ctx context.Context) error {
 	why, do := s.mustRejoin()
 	if s.alarmed && !do {
 		if err := r.settleAlarm(ctx); err != nil {
-			r.log.Warn("the damaged etcd member is not known yet", "err", err)
+			r.Logger.Warn("the damaged etcd member is not known yet", "err", err)
 		}
 	}
-	if do && r.cluster.HasSpares() {
+	if do && r.Cluster.HasSpares() {
 		ms, err := r.others(s).Members(ctx)
-		if err != nil || etcdadmin.Replaced(ms, r.cluster, r.etcd.Name) {
+		if err != nil || etcdadmin.Replaced(ms, r.Cluster, r.Etcd.Name) {
 			r.why.Store(nil)
 			return err // a spare has replaced it: it stays outside
 		}
@@ -140,36 +104,36 @@ func (r *rejoiner) check(ctx context.Context) error {
 			return nil
 		}
 		if s.canReturn && !s.serves { // we had stopped it
-			if err := r.manager.Start(ctx, master.Etcd); err != nil {
+			if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 				return fmt.Errorf("start the member again: %w", err)
 			}
 		}
-		return etcddata.EndRejoin(r.etcd.StateDir)
+		return etcddata.EndRejoin(r.Etcd.StateDir)
 	}
 	shown := why
 	if s.keep != nil {
-		shown += "; if that cluster is lost, cancel this on " + r.master.Name + ": " + etcddata.CancelDiscard(r.etcd.StateDir)
+		shown += "; if that cluster is lost, cancel this on " + r.Master.Name + ": " + etcddata.CancelDiscard(r.Etcd.StateDir)
 	}
 	r.why.Store(&shown)
 	return r.rejoin(ctx, why, s)
 }
 
 // others returns a client for the members of the cluster that this member should join.
-func (r *rejoiner) others(s situation) *etcdadmin.Admin {
+func (r *Rejoiner) others(s situation) *etcdadmin.Admin {
 	if s.keep != nil {
-		return r.adminOf(func(m config.Master) bool { return slices.Contains(s.keep, m.Name) })
+		return r.AdminOf(func(m config.Master) bool { return slices.Contains(s.keep, m.Name) })
 	}
 	if s.overtaken == nil {
-		return r.admin
+		return r.Admin
 	}
-	return r.adminOf(func(m config.Master) bool { return slices.Contains(s.mastersIn, m.Name) }) // other masters may still be in the old cluster
+	return r.AdminOf(func(m config.Master) bool { return slices.Contains(s.mastersIn, m.Name) }) // other masters may still be in the old cluster
 }
 
-// follows reports whether the member had a leader at the last check.
-func (r *rejoiner) follows() bool { return r.looked.Load() && r.alone.Load() == nil }
+// Follows reports whether the member had a leader at the last check.
+func (r *Rejoiner) Follows() bool { return r.looked.Load() && r.alone.Load() == nil }
 
 // noteLeader records since when the member has had no leader.
-func (r *rejoiner) noteLeader(serves bool) {
+func (r *Rejoiner) noteLeader(serves bool) {
 	defer r.looked.Store(true)
 	if serves {
 		r.alone.Store(nil)
@@ -179,129 +143,52 @@ func (r *rejoiner) noteLeader(serves bool) {
 	}
 }
 
-// situation is everything that decides whether this master's member has to be replaced.
-type situation struct {
-	manual      bool     // the configuration has turned automatic rebuilds off
-	away        bool     // this machine does not have its master's configured address
-	interrupted string   // the reason of an interrupted attempt; empty: there was none
-	serves      bool     // the member answers and has a leader
-	alarmed     bool     // the cluster has the alarm CORRUPT, whichever member that names
-	corrupt     bool     // the members report that its data differ from the others'
-	fault       string   // why it does not start with its data; empty: they are usable
-	rolledBack  string   // why its data, from an older disk image, cannot catch up; empty: they can
-	keep        []string // the masters whose data a person has chosen instead of its own; nil: none
-	// overtaken is the newer generation of the cluster in which other masters are; nil: there is
-	// none.
-	overtaken      *etcddata.Generation
-	mastersIn      []string // the masters that report to be in it
-	unnamed        string   // one of them whose configuration has no master with this name and address
-	hasLaterWrites bool     // the member served when that generation began, and has writes that it lacks
-	spared         bool     // the others have a quorum without it, and no other member is being replaced
-	canReturn      bool     // an attempt was started, but the member can still continue with its old data
-}
-
-// mustRejoin reports whether the agent has to replace the member, and why. A reason without do means
-// that the user has to act.
-func (s situation) mustRejoin() (why string, do bool) {
-	why, do = s.needsRebuild()
-	if do && s.manual && s.keep == nil && s.interrupted == "" { // one that has begun is finished
-		return why + "; but autoRebuild is off in the configuration", false
-	}
-	return why, do
-}
-
-// needsRebuild is mustRejoin with automatic rebuilds on.
-func (s situation) needsRebuild() (why string, do bool) {
-	switch {
-	case s.away:
-		return "", false
-	case s.keep != nil:
-		return "hactl recover --keep chose the data of " + strings.Join(s.keep, " and "), true
-	case s.corrupt && s.spared:
-		return "its data differ from the others'", true
-	case s.interrupted != "" && !s.serves && (s.spared || !s.canReturn):
-		return s.interrupted, true
-	case s.serves:
-		return "", false
-	case s.overtaken != nil:
-		why = "the cluster went on without it: " + s.overtaken.String()
-		if s.unnamed != "" {
-			return fmt.Sprintf("%s; but the configuration of %s has no master with this name and address", why, s.unnamed), false
-		}
-		if s.hasLaterWrites {
-			return why + "; but it has later writes", false
-		}
-		// A restore goes back in time on purpose, and asks the user of each master.
-		return why, s.overtaken.Cause == etcddata.Recovering
-	case s.rolledBack != "" && s.spared:
-		return s.rolledBack, true
-	case s.fault != "" && s.spared:
-		return s.fault, true
-	}
-	return "", false
-}
-
-// userAction returns what the user has to run on this master if its agent leaves the member out.
-func (s situation) userAction(master string) string {
-	_, needed := s.needsRebuild()
-	switch {
-	case needed:
-		return "hactl etcd member replace " + master
-	case s.unnamed != "":
-		return "hactl reset, then hactl join"
-	case s.hasLaterWrites:
-		return "hactl etcd member replace " + master + ", which discards those writes"
-	default:
-		return "hactl restore, with the same backup"
-	}
-}
-
-func (r *rejoiner) situation(ctx context.Context) situation {
-	s := situation{away: !etcdconf.OwnsAddress(r.etcd), interrupted: etcddata.Rejoining(r.etcd.StateDir)}
-	s.manual = !r.etcd.Uses(config.AutoRebuild)
-	asked, cancel := context.WithTimeout(ctx, markTimeout)
-	st, err := statusOf(asked, r.self)
+func (r *Rejoiner) situation(ctx context.Context) situation {
+	s := situation{away: !etcdconf.OwnsAddress(r.Etcd), interrupted: etcddata.Rejoining(r.Etcd.StateDir)}
+	s.manual = !r.Etcd.Uses(config.AutoRebuild)
+	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	st, err := etcdconn.Status(asked, r.Self)
 	cancel()
 	s.serves = err == nil && st.Leader != 0
 	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdadmin.Corrupt) })
-	s.keep = etcddata.Discarded(r.etcd.StateDir)
+	s.keep = etcddata.Discarded(r.Etcd.StateDir)
 	if s.away || s.keep != nil || s.serves && !s.alarmed {
 		return s
 	}
-	in, err := etcddata.ReadIntent(r.etcd.StateDir)
+	in, err := etcddata.ReadIntent(r.Etcd.StateDir)
 	if err != nil || in.ClusterID == "" {
 		return s // it was never a member
 	}
 	if !s.serves {
-		own, err := etcddata.ReadGeneration(r.etcd.StateDir)
+		own, err := etcddata.ReadGeneration(r.Etcd.StateDir)
 		if err != nil {
 			return s
 		}
-		reported := r.generations(ctx)
+		reported := r.Generations(ctx)
 		if g, ok := etcddata.Overtaken(own, etcddata.GenerationsIn(reported)); ok {
 			s.overtaken = &g
 			s.mastersIn, s.unnamed = r.mastersOf(g, reported)
-			s.hasLaterWrites = !etcddata.Yields(r.etcd.StateDir, r.etcd.DataDir, g)
+			s.hasLaterWrites = !etcddata.Yields(r.Etcd.StateDir, r.Etcd.DataDir, g)
 			return s
 		}
 		if s.interrupted == "" {
-			if etcddata.Diverged(r.etcd.StateDir) != "" {
+			if etcddata.Diverged(r.Etcd.StateDir) != "" {
 				return s // it has the only copy of some writes
 			}
 			if s.rolledBack, s.spared = r.rolledBack(ctx, in); s.rolledBack != "" {
 				return s
 			}
 		}
-		if s.fault = etcddata.Fault(r.etcd.StateDir); s.fault == "" && s.interrupted == "" {
+		if s.fault = etcddata.Fault(r.Etcd.StateDir); s.fault == "" && s.interrupted == "" {
 			return s
 		}
 	}
-	ms, err := r.admin.Members(ctx)
+	ms, err := r.Admin.Members(ctx)
 	if err != nil {
 		return s
 	}
-	s.corrupt, s.spared = etcdadmin.MayRebuild(ms, in.MemberID, r.etcd.PeerURL)
-	s.canReturn = s.interrupted != "" && etcdadmin.CanReturn(ms, in.MemberID, r.etcd)
+	s.corrupt, s.spared = etcdadmin.MayRebuild(ms, in.MemberID, r.Etcd.PeerURL)
+	s.canReturn = s.interrupted != "" && etcdadmin.CanReturn(ms, in.MemberID, r.Etcd)
 	if s.interrupted == "" && s.spared && (s.corrupt || s.fault != "") {
 		s.spared = r.isWrong(ctx, ms, in.MemberID)
 	}
@@ -310,53 +197,53 @@ func (r *rejoiner) situation(ctx context.Context) situation {
 
 // mastersOf returns the masters that report to be in g, and one of them that does not know this
 // master.
-func (r *rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.ReportedGeneration) (names []string, unnamed string) {
+func (r *Rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.ReportedGeneration) (names []string, unnamed string) {
 	for _, t := range reported {
 		if t.ClusterID != g.ClusterID {
 			continue
 		}
-		if names = append(names, t.By); !t.Names(r.master.Name, r.master.Address) {
+		if names = append(names, t.By); !t.Names(r.Master.Name, r.Master.Address) {
 			unnamed = t.By
 		}
 	}
 	return names, unnamed
 }
 
-// isWrong reports whether this member's data are the ones to discard: a majority has others, and it
+// isWrong reports whether this member's data is what must be discarded: a majority has other data, and it
 // was not replaced recently. After a negative result it waits for a while, since the check reads
 // every key.
-func (r *rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
+func (r *Rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
 	if time.Since(r.doubted) < doubtAgain {
 		return false
 	}
-	if !etcdadmin.RebuiltSince(r.etcd, time.Now().Add(-rebuildAgain)) && r.admin.Agree(ctx, ms, id) {
+	if !etcdadmin.RebuiltSince(r.Etcd, time.Now().Add(-rebuildAgain)) && r.Admin.Agree(ctx, ms, id) {
 		return true
 	}
 	r.doubted = time.Now()
-	r.log.Warn("the etcd member is said to be damaged, but is not replaced automatically: no majority confirms that, or it was replaced recently")
+	r.Logger.Warn("the etcd member is said to be damaged, but is not replaced automatically: no majority confirms that, or it was replaced recently")
 	return false
 }
 
 // rejoin replaces the member by a new one, in the generation that overtook it, if there is one.
-func (r *rejoiner) rejoin(ctx context.Context, why string, s situation) error {
-	if err := etcddata.BeginRejoin(r.etcd.StateDir, why); err != nil {
+func (r *Rejoiner) rejoin(ctx context.Context, why string, s situation) error {
+	if err := etcddata.BeginRejoin(r.Etcd.StateDir, why); err != nil {
 		return err
 	}
-	if !etcddata.Rejoined(r.etcd.StateDir) {
+	if !etcddata.Rejoined(r.Etcd.StateDir) {
 		began := time.Now()
-		if err := r.manager.Stop(ctx, master.Etcd); err != nil {
+		if err := r.Manager.Stop(ctx, master.Etcd); err != nil {
 			return fmt.Errorf("stop the member: %w", err)
 		}
-		done, err := r.others(s).Rejoin(ctx, r.etcd)
+		done, err := r.others(s).Rejoin(ctx, r.Etcd)
 		if err != nil {
 			return err
 		}
 		if s.overtaken != nil {
-			err = s.overtaken.Save(r.etcd.StateDir)
+			err = s.overtaken.Save(r.Etcd.StateDir)
 		}
 		r.lastError = ""
-		r.record(event.Event{
-			Source: sourceMembership, Unit: master.Etcd, Action: "rejoin", Reason: why, Result: "ok",
+		r.Record(event.Event{
+			Source: event.SourceMembership, Unit: master.Etcd, Action: "rejoin", Reason: why, Result: "ok",
 			Detail: aside(done.Aside), Took: time.Since(began).Seconds(),
 		})
 		if err != nil {
@@ -364,7 +251,7 @@ func (r *rejoiner) rejoin(ctx context.Context, why string, s situation) error {
 		}
 	}
 	// The member may take long to serve, since it first fetches all data.
-	if err := r.manager.Start(ctx, master.Etcd); err != nil && ctx.Err() == nil {
+	if err := r.Manager.Start(ctx, master.Etcd); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("start the member: %w", err)
 	}
 	return nil
@@ -372,15 +259,15 @@ func (r *rejoiner) rejoin(ctx context.Context, why string, s situation) error {
 
 func aside(dir string) string {
 	if dir == "" {
-		return "there were no old data"
+		return "there was no old data"
 	}
-	return "the old data are in " + dir
+	return "the old data is in " + dir
 }
 
-// ownEtcd is what GET /v1/node reports about this master's member.
-func (r *rejoiner) ownEtcd() *status.OwnEtcd {
-	state, why := etcddata.InspectData(r.etcd.StateDir, r.etcd.DataDir)
-	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.etcd.StateDir)}
+// Report is what GET /v1/node reports about this master's member.
+func (r *Rejoiner) Report() *status.OwnEtcd {
+	state, why := etcddata.InspectData(r.Etcd.StateDir, r.Etcd.DataDir)
+	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.Etcd.StateDir)}
 	if since := r.alone.Load(); since != nil {
 		o.AloneSince = *since
 	}
@@ -389,7 +276,25 @@ func (r *rejoiner) ownEtcd() *status.OwnEtcd {
 	}
 	if s := r.leftOut.Load(); s != nil {
 		o.Overtaken, _ = s.mustRejoin()
-		o.Next = s.userAction(r.master.Name)
+		o.Next = s.userAction(r.Master.Name)
 	}
 	return o
+}
+
+// rolledBack returns why the member, which does not serve, cannot continue with data from an older disk
+// image, or "". It also reports whether the others can spare it.
+func (r *Rejoiner) rolledBack(ctx context.Context, in etcddata.Intent) (why string, spared bool) {
+	why, id := etcddata.Outdated(r.Etcd.StateDir), in.MemberID
+	if why == "" && in.State != etcddata.Removed {
+		return "", false
+	}
+	ms, err := r.Admin.Members(ctx)
+	if err != nil {
+		return why, false
+	}
+	if successor, ok := etcdadmin.Successor(ms, in, r.Etcd); ok {
+		why, id = "its data is from before it was last rebuilt, as after a return to an older disk image", successor
+	}
+	_, spared = etcdadmin.MayRebuild(ms, id, r.Etcd.PeerURL)
+	return why, spared
 }

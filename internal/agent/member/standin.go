@@ -4,42 +4,40 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"path/filepath"
 	"strings"
-	"time"
 
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// standInRetry is the pause after keys or certificates could not be read.
-const standInRetry = 5 * time.Second
-
-// standIn answers this master's API server while its etcd member does not run.
-func (a *Agent) standIn(ctx context.Context) error {
-	if !a.cfg.Cluster.Etcd.Uses(config.StandIn) {
-		<-ctx.Done()
-		return nil
-	}
-	for {
-		s, err := a.newStandIn()
-		if err == nil {
-			return s.Run(ctx)
-		}
-		a.cfg.Logger.Warn("while this master's etcd member does not run, its API server has to wait", "err", err)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(standInRetry):
-		}
-	}
+// StandIn answers this master's API server while its etcd member does not run.
+type StandIn struct {
+	Cluster *config.Cluster
+	Self    config.Master
+	Layout  layout.Layout
+	Logger  *slog.Logger
 }
 
-// newStandIn returns what answers this master's API server while its etcd member does not run.
-func (a *Agent) newStandIn() (*standin.StandIn, error) {
-	c, l := a.cfg.Cluster, a.cfg.Layout
+// Run serves until ctx ends. It returns an error if the keys or certificates cannot be read.
+func (s *StandIn) Run(ctx context.Context) error {
+	if !s.Cluster.Etcd.Uses(config.StandIn) {
+		return supervise.ErrDone
+	}
+	server, err := s.newServer()
+	if err != nil {
+		return err
+	}
+	return server.Run(ctx)
+}
+
+func (s *StandIn) newServer() (*standin.StandIn, error) {
+	c, l := s.Cluster, s.Layout
 	authority := filepath.Join(l.PKI(), "etcd", "ca.crt")
 	server, err := pki.ServerTLS(pki.Files{
 		Cert: filepath.Join(l.PKI(), "etcd", "server.crt"), Key: filepath.Join(l.PKI(), "etcd", "server.key"), CA: authority,
@@ -55,17 +53,17 @@ func (a *Agent) newStandIn() (*standin.StandIn, error) {
 	}
 	var others []string
 	for _, m := range c.Masters {
-		if m.Name != a.self.Name {
+		if m.Name != s.Self.Name {
 			others = append(others, strings.TrimPrefix(m.EtcdClientURL(), "https://"))
 		}
 	}
 	return standin.New(standin.Config{
-		Address: c.EtcdLocalAddress(a.self),
+		Address: c.EtcdLocalAddress(s.Self),
 		Others:  others,
 		Cluster: func() (uint64, error) { return etcddata.ClusterOf(l.State()) },
 		Serves:  func() bool { return etcddata.Serves(l.State()) },
 		TLS:     &standin.TLS{Server: server, Client: func() (*tls.Config, string, error) { return clientOf(files) }},
-		Logger:  a.cfg.Logger,
+		Logger:  s.Logger,
 	}), nil
 }
 

@@ -5,21 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/ops/restart"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
 const (
@@ -41,18 +40,22 @@ const (
 
 const sourceUpkeep = "upkeep"
 
-// keeper maintains this master's etcd member: it returns unused space to the disk, ends the alarm
+// Upkeep maintains this master's etcd member: it returns unused space to the disk, ends the alarm
 // NOSPACE if possible, and records how the database grows. Package upkeep decides what is due,
-// and the keeper does it while it holds the cluster's restart lock.
-type keeper struct {
-	admin   *etcdadmin.Admin
-	client  *clientv3.Client                                      // uses any member that answers
-	self    string                                                // the client URL of this master's member
-	share   int                                                   // see upkeep.View
-	data    string                                                // the folder with the member's data
-	metrics func(ctx context.Context) (map[string]float64, error) // returns those of memberMetrics that the member has
-	record  func(event.Event)
-	logger  *slog.Logger
+// and Upkeep does it while it holds the cluster's restart lock.
+type Upkeep struct {
+	Admin      *etcdadmin.Admin
+	Client     *clientv3.Client // uses any member that answers
+	Self       string           // the client URL of this master's member
+	Share      int              // see upkeep.View
+	Data       string           // the member's data directory
+	GrowthFile string           // stores the database's past sizes
+
+	// Gauges reads the member's metrics.
+	Gauges     func(ctx context.Context, names ...string) (map[string]float64, error)
+	OtherDisks func() []upkeep.Disk
+	Record     func(event.Event)
+	Logger     *slog.Logger
 
 	defragmented time.Time // when this master's member was last defragmented
 	compacted    time.Time // when this master last compacted all history
@@ -61,44 +64,30 @@ type keeper struct {
 	disk         diskPace
 }
 
-// memberMetrics are the metrics that a keeper reads from its member.
-var memberMetrics = []string{etcdadmin.DetourMetric, syncSum, syncCount}
+// SyncTime returns about how long the member's disk takes to sync a write; 0: unknown.
+func (k *Upkeep) SyncTime() time.Duration {
+	return time.Duration(k.disk.gossiped.Load()) * time.Millisecond
+}
 
-func (a *Agent) newKeeper() (*keeper, error) {
-	c, l := a.cfg.Cluster, a.cfg.Layout
-	share, err := c.Etcd.DefragShare()
-	if err != nil {
-		return nil, err
+// FullIn returns the time until the database will be full; 0: unknown.
+func (k *Upkeep) FullIn() time.Duration { return time.Duration(k.growth.fullIn.Load()) }
+
+// Notices warns of a database that is full, or will be soon.
+func (k *Upkeep) Notices() []status.WatchNotice {
+	if n := k.growth.reported.Load(); n != nil {
+		return []status.WatchNotice{*n}
 	}
-	files := etcdconf.ClientFiles(l)
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		return nil, err
-	}
-	return &keeper{
-		admin: etcdadmin.New(etcdadmin.Config{
-			Endpoints: c.EtcdClientURLs(), TLS: tlsConfig, Logger: a.cfg.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c),
-		}),
-		client: a.etcd.cluster, self: a.self.EtcdClientURL(), share: share, data: l.EtcdData(),
-		metrics: func(ctx context.Context) (map[string]float64, error) {
-			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-			defer cancel()
-			return watchdog.Gauges(ctx, a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics"), memberMetrics...)
-		},
-		record: a.events.Record, logger: a.cfg.Logger,
-		growth: growth{file: filepath.Join(l.State(), "etcd-growth.json")},
-		disk:   diskPace{others: a.otherDisks, gossiped: &a.syncTime},
-	}, nil
+	return nil
 }
 
 // Run checks until ctx ends.
-func (k *keeper) Run(ctx context.Context) error {
-	k.growth.load()
-	return runEvery(ctx, upkeepEvery, k.checkUntilRepaired, func(why string) { k.logger.Warn("cannot maintain etcd", "err", why) })
+func (k *Upkeep) Run(ctx context.Context) error {
+	k.growth.load(k.GrowthFile)
+	return supervise.Every(ctx, upkeepEvery, k.checkUntilRepaired, func(why string) { k.Logger.Warn("cannot maintain etcd", "err", why) })
 }
 
 // checkUntilRepaired checks once, and if etcd is out of space, more often until the next regular check.
-func (k *keeper) checkUntilRepaired(ctx context.Context) error {
+func (k *Upkeep) checkUntilRepaired(ctx context.Context) error {
 	err := k.check(ctx)
 	for range upkeepEvery/repairEvery - 1 {
 		if k.full.IsZero() {
@@ -115,7 +104,7 @@ func (k *keeper) checkUntilRepaired(ctx context.Context) error {
 }
 
 // check does what is due, if anything.
-func (k *keeper) check(ctx context.Context) error {
+func (k *Upkeep) check(ctx context.Context) error {
 	v, err := k.view(ctx)
 	if err != nil {
 		k.growth.forget()
@@ -123,7 +112,7 @@ func (k *keeper) check(ctx context.Context) error {
 	}
 	now := time.Now()
 	k.recordSize(ctx, v, now)
-	leading := k.disk.leading(v, now)
+	leading := k.disk.leading(v, k.OtherDisks(), now)
 	v.Leading = leading
 	// The lock's own writes are among the few that a full etcd accepts. Without any writes, it
 	// does not notice the pages that a compaction has freed.
@@ -133,9 +122,9 @@ func (k *keeper) check(ctx context.Context) error {
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	lock, err := restart.Try(short, k.client)
+	lock, err := restart.Try(short, k.Client)
 	if errors.Is(err, restart.ErrTaken) {
-		return nil // another restart, or another member's turn
+		return nil // another master restarts something, or maintains its member
 	}
 	if err != nil {
 		return err
@@ -149,14 +138,14 @@ func (k *keeper) check(ctx context.Context) error {
 }
 
 // view collects the facts for the decision.
-func (k *keeper) view(ctx context.Context) (upkeep.View, error) {
-	share := k.share
+func (k *Upkeep) view(ctx context.Context) (upkeep.View, error) {
+	share := k.Share
 	if time.Since(k.defragmented) < defragPause {
 		share = 0
 	}
-	v := upkeep.View{Self: k.self, Share: share, Compacted: time.Since(k.compacted) < compactPause}
+	v := upkeep.View{Self: k.Self, Share: share, Compacted: time.Since(k.compacted) < compactPause}
 	var err error
-	if v.Members, err = k.admin.Members(ctx); err != nil {
+	if v.Members, err = k.Admin.Members(ctx); err != nil {
 		return v, err
 	}
 	switch {
@@ -168,20 +157,22 @@ func (k *keeper) view(ctx context.Context) (upkeep.View, error) {
 		v.Late = time.Since(k.full) > alarmLimit
 	}
 	var fs syscall.Statfs_t
-	if err := syscall.Statfs(k.data, &fs); err != nil {
-		return v, fmt.Errorf("%s: %w", k.data, err)
+	if err := syscall.Statfs(k.Data, &fs); err != nil {
+		return v, fmt.Errorf("%s: %w", k.Data, err)
 	}
 	v.Free = int64(fs.Bavail) * int64(fs.Bsize)
-	got, err := k.metrics(ctx)
+	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	defer cancel()
+	got, err := k.Gauges(ctx, etcdadmin.DetourMetric, probe.SyncSum, probe.SyncCount)
 	if err != nil {
-		k.logger.Debug("cannot read the member's metrics", "err", err)
+		k.Logger.Debug("cannot read the member's metrics", "err", err)
 	}
 	_, v.Quiet = got[etcdadmin.DetourMetric]
 	k.disk.measure(got)
 	return v, nil
 }
 
-func (k *keeper) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
+func (k *Upkeep) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 	began, detail := time.Now(), ""
 	var err error
 	switch a.Kind {
@@ -194,41 +185,41 @@ func (k *keeper) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 		}
 		detail = k.growth.cause()
 		k.compacted = began
-		_, err = k.admin.Compact(ctx)
+		_, err = k.Admin.Compact(ctx)
 	case upkeep.Defragment:
 		detail, err = k.defragment(ctx, v, a.To)
 		if k.defragmented = time.Now(); err != nil {
 			k.defragmented = k.defragmented.Add(defragRetry - defragPause)
 		}
 	case upkeep.Disarm:
-		if err = k.admin.Disarm(ctx); err == nil {
-			k.full, k.compacted = time.Time{}, time.Time{} // etcd may be full again before the next look
+		if err = k.Admin.Disarm(ctx); err == nil {
+			k.full, k.compacted = time.Time{}, time.Time{} // etcd may be full again before the next check
 		}
 		detail = k.growth.cause()
 	case upkeep.MoveLeader:
 		detail = "to " + a.To
-		_, err = k.admin.MoveLeader(ctx, a.To)
+		_, err = k.Admin.MoveLeader(ctx, a.To)
 	default:
 		return nil
 	}
-	k.record(event.Event{
+	k.Record(event.Event{
 		Source: sourceUpkeep, Unit: "hactl-etcd", Action: string(a.Kind), Reason: a.Why, Detail: detail,
-		Result: result(err), Took: time.Since(began).Seconds(),
+		Result: event.ResultOf(err), Took: time.Since(began).Seconds(),
 	})
 	return err
 }
 
 // defragment defragments this master's member, or the one with the client URL other.
-func (k *keeper) defragment(ctx context.Context, v upkeep.View, other string) (string, error) {
+func (k *Upkeep) defragment(ctx context.Context, v upkeep.View, other string) (string, error) {
 	which := *v.Own()
 	if i := slices.IndexFunc(v.Members, func(m etcdadmin.MemberStatus) bool { return m.Endpoint == other }); i >= 0 {
 		which = v.Members[i]
 	}
 	if _, voters := etcdadmin.Voters(v.Members); which.Role == etcdadmin.Leader && voters > 1 {
-		if _, err := k.admin.MoveLeader(ctx, ""); err != nil {
+		if _, err := k.Admin.MoveLeader(ctx, ""); err != nil {
 			return "", err
 		}
 	}
-	d, err := k.admin.DefragMember(ctx, which)
+	d, err := k.Admin.DefragMember(ctx, which)
 	return fmt.Sprintf("%s: from %d MiB to %d", d.Member, d.Before>>20, d.After>>20), err
 }

@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -25,21 +25,21 @@ import (
 
 // keepers returns those of all members, and their recorded events. Their configuration also has a
 // spare, which has no member.
-func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*keeper, events *[]event.Event) {
+func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*Upkeep, events *[]event.Event) {
 	t.Helper()
 	events = &[]event.Event{}
 	endpoints := append(c.Endpoints(), "http://"+etcdtest.Address(t)+":2379")
 	for _, m := range c.Members {
-		ks = append(ks, &keeper{
-			admin:  etcdadmin.New(etcdadmin.Config{Endpoints: endpoints}),
-			client: c.Client(), self: m.Endpoint(), share: 50, data: t.TempDir(),
-			metrics: func(context.Context) (map[string]float64, error) {
+		ks = append(ks, &Upkeep{
+			Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: endpoints}),
+			Client: c.Client(), Self: m.Endpoint(), Share: 50, Data: t.TempDir(),
+			Gauges: func(context.Context, ...string) (map[string]float64, error) {
 				return map[string]float64{etcdadmin.DetourMetric: 0}, nil
 			},
-			record: func(e event.Event) { *events = append(*events, e) },
-			logger: logging.Discard(),
-			growth: growth{file: filepath.Join(t.TempDir(), "growth.json")},
-			disk:   diskPace{others: func() []upkeep.Disk { return nil }, gossiped: new(atomic.Int64)},
+			Record:     func(e event.Event) { *events = append(*events, e) },
+			Logger:     logging.Discard(),
+			GrowthFile: filepath.Join(t.TempDir(), "growth.json"),
+			OtherDisks: func() []upkeep.Disk { return nil },
 		})
 	}
 	return ks, events
@@ -167,16 +167,16 @@ func TestLeadershipLeavesASlowDisk(t *testing.T) {
 	leader := c.Leader()
 	best := c.Follower()
 	own := ks[slices.Index(c.Members, leader)]
-	own.disk.others = func() (disks []upkeep.Disk) {
+	own.OtherDisks = func() (disks []upkeep.Disk) {
 		for _, m := range c.Members {
 			disks = append(disks, upkeep.Disk{Member: m.Name, Sync: map[bool]time.Duration{true: 4 * time.Millisecond, false: 64 * time.Millisecond}[m == best]})
 		}
 		return disks
 	}
 	count := 0.0
-	own.metrics = func(context.Context) (map[string]float64, error) {
+	own.Gauges = func(context.Context, ...string) (map[string]float64, error) {
 		count += 100
-		return map[string]float64{syncCount: count, syncSum: count * 0.2}, nil
+		return map[string]float64{probe.SyncCount: count, probe.SyncSum: count * 0.2}, nil
 	}
 	own.disk.leads = time.Now().Add(-time.Hour)
 	looks := 0

@@ -14,25 +14,31 @@ import (
 const (
 	sourceBalancer = "balancer"
 	backendUnit    = "backend:" // before the backend's name
-	// backendsEvery is the shortest pause between two looks at what this master's balancer thinks of its backends.
+	// backendsEvery is the shortest pause between two requests for the backends' states.
 	backendsEvery = time.Second
 )
 
-// followBackends records when this master's balancer ejects an API server, and when it leads clients
+// Backends records when this master's balancer ejects an API server, and when it sends clients
 // there again.
-func (a *Agent) followBackends(ctx context.Context) error {
-	balancer := lb.NewClient(a.cfg.Layout.LBAdminSocket())
-	before, _ := event.Read(a.cfg.Layout.EventsFile(), event.Query{}) // without them, none is known to be ejected
+type Backends struct {
+	Balancer   *lb.Client
+	EventsFile string // has the events that were recorded earlier
+	Record     func(event.Event)
+}
+
+// Run records until ctx ends.
+func (b *Backends) Run(ctx context.Context) error {
+	before, _ := event.Read(b.EventsFile, event.Query{}) // without them, none is known to be ejected
 	ejected, first := stillEjected(before), true
 	var changed time.Time
 	for {
-		if s, err := balancer.StatusAfter(ctx, changed); err == nil {
+		if s, err := b.Balancer.StatusAfter(ctx, changed); err == nil {
 			changed = s.Changed
 			var events []event.Event
 			ejected, events = ejections(ejected, s.Backends, first)
 			first = false
 			for _, e := range events {
-				a.events.Record(e)
+				b.Record(e)
 			}
 		}
 		select {

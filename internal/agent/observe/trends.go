@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/status/trend"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // Metrics of an etcd member: the size of its database, how long its commits have taken in total,
@@ -19,53 +19,43 @@ const (
 	commitCount = "etcd_disk_backend_commit_duration_seconds_count"
 )
 
-// trends records this master's figures, in a file that survives the agent.
-type trends struct {
-	file     string
-	member   func(context.Context) (map[string]float64, error) // the metrics above, and those of syncs
-	balancer func(context.Context) (lb.Status, error)
-	logger   *slog.Logger
+// Trends records this master's metrics, in a file that survives the agent.
+type Trends struct {
+	File     string
+	Member   func(context.Context, ...string) (map[string]float64, error) // reads the member's metrics
+	Balancer func(context.Context) (lb.Status, error)
+	Logger   *slog.Logger
 
 	samples []trend.Sample
 	before  map[string]float64 // the member's metrics at the last sample
 }
 
-func (a *Agent) newTrends() *trends {
-	return &trends{
-		file: a.cfg.Layout.TrendsFile(), logger: a.cfg.Logger,
-		member: func(ctx context.Context) (map[string]float64, error) {
-			return watchdog.Gauges(ctx, a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics"), sizeNow, syncSum, syncCount, commitSum, commitCount)
-		},
-		balancer: lb.NewClient(a.cfg.Layout.LBAdminSocket()).Status,
-	}
-}
-
 // Run records until ctx ends.
-func (t *trends) Run(ctx context.Context) error {
+func (t *Trends) Run(ctx context.Context) error {
 	var err error
-	if t.samples, err = trend.Read(t.file); err != nil {
-		t.logger.Warn("the recorded figures are lost", "err", err)
+	if t.samples, err = trend.Read(t.File); err != nil {
+		t.Logger.Warn("the recorded metrics are lost", "err", err)
 	}
 	t.sample(ctx, time.Now()) // the first averages begin here
-	return runEvery(ctx, trend.Every, func(ctx context.Context) error {
+	return supervise.Every(ctx, trend.Every, func(ctx context.Context) error {
 		t.samples = trend.Keep(t.samples, t.sample(ctx, time.Now()))
-		return trend.Write(t.file, t.samples)
-	}, func(why string) { t.logger.Warn("figures cannot be recorded", "err", why) })
+		return trend.Write(t.File, t.samples)
+	}, func(why string) { t.Logger.Warn("metrics cannot be recorded", "err", why) })
 }
 
-// sample asks for the figures. Those of a program that does not answer are missing.
-func (t *trends) sample(ctx context.Context, now time.Time) trend.Sample {
+// sample asks for the metrics. Those of a process that does not answer are missing.
+func (t *Trends) sample(ctx context.Context, now time.Time) trend.Sample {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s := trend.Sample{Time: now.Round(0).UTC()}
-	member, err := t.member(ctx)
+	member, err := t.Member(ctx, sizeNow, probe.SyncSum, probe.SyncCount, commitSum, commitCount)
 	if err == nil {
 		s.Size = int64(member[sizeNow])
-		s.Sync = average(t.before, member, syncSum, syncCount)
+		s.Sync = average(t.before, member, probe.SyncSum, probe.SyncCount)
 		s.Commit = average(t.before, member, commitSum, commitCount)
 	}
 	t.before = member
-	balancer, err := t.balancer(ctx)
+	balancer, err := t.Balancer(ctx)
 	if err != nil {
 		return s
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/status/trend"
@@ -21,17 +22,17 @@ func TestTrends(t *testing.T) {
 		run := func(looks int) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(looks)*trend.Every+trend.Every/2)
 			defer cancel()
-			r := &trends{
-				file: file, logger: logging.Discard(),
-				member: func(context.Context) (map[string]float64, error) {
+			r := &Trends{
+				File: file, Logger: logging.Discard(),
+				Member: func(context.Context, ...string) (map[string]float64, error) {
 					if silent {
 						return nil, errors.New("no answer")
 					}
-					now := map[string]float64{sizeNow: 3 << 20, syncSum: member[syncSum] + 0.5, syncCount: member[syncCount] + 100, commitSum: 1, commitCount: 10}
+					now := map[string]float64{sizeNow: 3 << 20, probe.SyncSum: member[probe.SyncSum] + 0.5, probe.SyncCount: member[probe.SyncCount] + 100, commitSum: 1, commitCount: 10}
 					member = now
 					return now, nil
 				},
-				balancer: func(context.Context) (lb.Status, error) {
+				Balancer: func(context.Context) (lb.Status, error) {
 					if silent {
 						return lb.Status{}, errors.New("no answer")
 					}

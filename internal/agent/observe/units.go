@@ -13,49 +13,21 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// Sources of this package's events.
-const (
-	sourceWatchdog   = "watchdog"
-	sourceSupervisor = "supervisor"
-	sourceRendezvous = "rendezvous"
-)
+const sourceSupervisor = "supervisor"
 
-// decided turns a watchdog decision into an event.
-func decided(d watchdog.Decision) event.Event {
-	e := event.Event{
-		Time: d.At, Source: sourceWatchdog, Unit: d.Unit, Action: string(d.Action.Kind), Reason: string(d.Action.Reason), Detail: d.Action.Detail,
-	}
-	if e.Unit == "" {
-		e.Unit = "*"
-	}
-	switch {
-	case d.Done:
-		e.Took, e.Result = d.Took.Seconds(), "ok"
-		if d.Error != "" {
-			e.Result = d.Error
-		}
-	case d.Action.Kind == watchdog.Restart:
-		e.Result = "begun"
-		fallthrough
-	default:
-		if d.Error != "" && d.Error != e.Detail {
-			if e.Detail != "" {
-				e.Detail += ": "
-			}
-			e.Detail += d.Error
-		}
-	}
-	return e
-}
-
-// followUnits records when a process has ended and when its unit is active again, both of which
+// Units records when a process has ended and when its unit is active again, both of which
 // are the supervisor's doing. It asks a supervisor that sends signals after each of them, and any
 // other once a second.
-func (a *Agent) followUnits(ctx context.Context) error {
-	signals, _ := a.cfg.Manager.(interface{ Changed() <-chan struct{} })
+type Units struct {
+	Manager units.Manager
+	Record  func(event.Event)
+}
+
+// Run records until ctx ends.
+func (u *Units) Run(ctx context.Context) error {
+	signals, _ := u.Manager.(interface{ Changed() <-chan struct{} })
 	pause := time.Second
 	if signals != nil {
 		pause = 10 * time.Second
@@ -68,13 +40,13 @@ func (a *Agent) followUnits(ctx context.Context) error {
 			changed = signals.Changed() // before asking, so that nothing is missed in between
 		}
 		asked, cancel := context.WithTimeout(ctx, 5*time.Second)
-		states, err := a.cfg.Manager.Units(asked)
+		states, err := u.Manager.Units(asked)
 		cancel()
 		if err == nil {
 			var events []event.Event
 			known, events = unitEvents(known, states)
 			for _, e := range limit.filter(events, time.Now()) {
-				a.events.Record(e)
+				u.Record(e)
 			}
 		}
 		select {

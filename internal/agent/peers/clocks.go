@@ -11,12 +11,17 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
 )
 
-// clocks compares this master's clock with the others'.
-type clocks struct {
+// Clocks compares this master's clock with the others'.
+type Clocks struct {
+	Cluster *config.Cluster
+	Self    config.Master
+	Layout  layout.Layout
+
 	mu  sync.Mutex
 	off map[string]time.Duration // by master: the certain part of its clock's lead over ours
 }
@@ -27,32 +32,32 @@ const (
 	clockTimeout = time.Second
 )
 
-// compareClocks repeatedly asks the other masters for their time. A master that does not answer
+// Run repeatedly asks the other masters for their time. A master that does not answer
 // is left out.
-func (a *Agent) compareClocks(ctx context.Context) error {
+func (c *Clocks) Run(ctx context.Context) error {
 	others := map[string]*api.Client{} // keeps their connections
 	defer func() {
-		for _, c := range others {
-			c.Close()
+		for _, client := range others {
+			client.Close()
 		}
 	}()
 	for {
 		var wg sync.WaitGroup
-		for _, m := range a.cfg.Cluster.Masters {
-			if m.Name == a.self.Name {
+		for _, m := range c.Cluster.Masters {
+			if m.Name == c.Self.Name {
 				continue
 			}
-			c, err := others[m.Name], error(nil)
-			if c == nil {
-				if c, err = a.agentOf(m); err != nil {
-					a.clocks.set(m.Name, 0, err)
+			client, err := others[m.Name], error(nil)
+			if client == nil {
+				if client, err = api.ClientOf(c.Layout, c.Cluster, m); err != nil {
+					c.set(m.Name, 0, err)
 					continue
 				}
-				others[m.Name] = c
+				others[m.Name] = client
 			}
 			wg.Go(func() {
-				d, err := clockOf(ctx, c)
-				a.clocks.set(m.Name, d, err)
+				d, err := clockOf(ctx, client)
+				c.set(m.Name, d, err)
 			})
 		}
 		wg.Wait()
@@ -62,15 +67,6 @@ func (a *Agent) compareClocks(ctx context.Context) error {
 		case <-beat.After(clockEvery):
 		}
 	}
-}
-
-// agentOf returns a client for another master's agent.
-func (a *Agent) agentOf(m config.Master) (*api.Client, error) {
-	conf, err := api.ClientTLS(a.cfg.Layout, m.Name)
-	if err != nil {
-		return nil, err
-	}
-	return api.NewClient(api.ClientConfig{Address: a.cfg.Cluster.AgentAddress(m), TLS: conf})
 }
 
 // clockOf returns how far another master's clock is ahead of ours.
@@ -88,7 +84,7 @@ func clockOf(ctx context.Context, c *api.Client) (time.Duration, error) {
 	return collect.Skew(t, sent, time.Since(sent)), nil
 }
 
-func (c *clocks) set(name string, d time.Duration, err error) {
+func (c *Clocks) set(name string, d time.Duration, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.off == nil {
@@ -101,16 +97,16 @@ func (c *clocks) set(name string, d time.Duration, err error) {
 	c.off[name] = d
 }
 
-// answers reports whether the master's agent answered the last question for its time.
-func (c *clocks) answers(name string) bool {
+// Answers reports whether the master's agent answered the last question for its time.
+func (c *Clocks) Answers(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, known := c.off[name]
 	return known
 }
 
-// check returns an error if a master's clock differs by more than status.SkewLimit.
-func (c *clocks) check(context.Context) error {
+// Check returns an error if a master's clock differs by more than status.SkewLimit.
+func (c *Clocks) Check(context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var far []string

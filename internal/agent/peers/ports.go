@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,15 +11,23 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// ports knows which ports of the other masters cannot be reached from here. Open connections
+// Ports knows which ports of the other masters cannot be reached from here. Open connections
 // survive a new firewall rule, so nobody else notices until they end.
-type ports struct {
+type Ports struct {
+	Cluster      *config.Cluster
+	Self         config.Master
+	Layout       layout.Layout
+	APIServerTLS *tls.Config // verifies API servers
+	Logger       *slog.Logger
+
 	mu     sync.Mutex
 	closed []status.Blocked
 }
@@ -38,13 +47,13 @@ type port struct {
 	tls             *tls.Config
 }
 
-// checkPorts checks all ports repeatedly. It reports a port that was closed in two checks in a
+// Run checks all ports repeatedly. It reports a port that was closed in two checks in a
 // row.
-func (a *Agent) checkPorts(ctx context.Context) error {
+func (p *Ports) Run(ctx context.Context) error {
 	var before []status.Blocked
 	for {
-		now := tryAll(ctx, a.portsOfOthers())
-		a.ports.set(closedTwice(before, now))
+		now := tryAll(ctx, p.portsOfOthers())
+		p.set(closedTwice(before, now))
 		before = now
 		wait := portsEvery
 		if len(now) > 0 {
@@ -59,29 +68,29 @@ func (a *Agent) checkPorts(ctx context.Context) error {
 }
 
 // portsOfOthers returns the ports through which masters reach each other. Gossip checks its own.
-func (a *Agent) portsOfOthers() []port {
-	c, l := a.cfg.Cluster, a.cfg.Layout
+func (p *Ports) portsOfOthers() []port {
+	c, l := p.Cluster, p.Layout
 	etcd := filepath.Join(l.PKI(), "etcd")
 	member, err := pki.ClientTLS(pki.Files{Cert: filepath.Join(etcd, "peer.crt"), Key: filepath.Join(etcd, "peer.key"), CA: filepath.Join(etcd, "ca.crt")})
 	if err != nil {
-		a.cfg.Logger.Debug("cannot check the ports of the other masters", "err", err)
+		p.Logger.Debug("cannot check the ports of the other masters", "err", err)
 		return nil
 	}
 	var all []port
 	for _, m := range c.Masters {
-		if m.Name == a.self.Name {
+		if m.Name == p.Self.Name {
 			continue
 		}
 		agent, err := api.ClientTLS(l, m.Name)
 		if err != nil {
-			a.cfg.Logger.Debug("cannot check the port of an agent", "master", m.Name, "err", err)
+			p.Logger.Debug("cannot check the port of an agent", "master", m.Name, "err", err)
 			continue
 		}
 		all = append(all,
 			port{m.Name, strings.TrimPrefix(m.EtcdClientURL(), "https://"), member},
 			port{m.Name, strings.TrimPrefix(m.EtcdPeerURL(), "https://"), member},
-			port{m.Name, c.APIServerAddress(m), a.probes.tls},
-			port{m.Name, c.BalancerAddress(m), a.probes.tls},
+			port{m.Name, c.APIServerAddress(m), p.APIServerTLS},
+			port{m.Name, c.BalancerAddress(m), p.APIServerTLS},
 			port{m.Name, c.AgentAddress(m), agent},
 		)
 	}
@@ -116,14 +125,15 @@ func closedTwice(before, now []status.Blocked) []status.Blocked {
 	})
 }
 
-func (w *ports) set(closed []status.Blocked) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.closed = closed
+func (p *Ports) set(closed []status.Blocked) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = closed
 }
 
-func (w *ports) blocked() []status.Blocked {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.closed)
+// Blocked returns the ports that were closed in the last two checks.
+func (p *Ports) Blocked() []status.Blocked {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.closed)
 }

@@ -36,19 +36,21 @@ const recheckEvery = 2 * time.Second
 // askTimeout limits the question whether the token is valid.
 const askTimeout = 3 * time.Second
 
-// rendezvousHost keeps this master's rendezvous open while there is a valid token, so that new
-// machines always find somebody. It also updates the token file according to the order in etcd.
-type rendezvousHost struct {
-	layout     layout.Layout
-	cluster    *config.Cluster // at the start: for ports and the path of the token file
-	self       config.Master
-	machine    string
-	orders     *token.Store
-	logger     *slog.Logger
-	registerer prometheus.Registerer
-	now        func() time.Time
+const sourceRendezvous = "rendezvous"
 
-	record func(event.Event)
+// Rendezvous keeps this master's rendezvous open while there is a valid token, so that new
+// machines always find somebody. It also updates the token file according to the order in etcd.
+type Rendezvous struct {
+	Layout     layout.Layout
+	Cluster    *config.Cluster // at the start: for ports and the path of the token file
+	Self       config.Master
+	Machine    string
+	Orders     *token.Store
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+	Now        func() time.Time
+
+	Record func(event.Event)
 
 	news    chan struct{} // has an element when an order has come
 	foreign string        // the machines with another cluster's keys that were reported last
@@ -61,8 +63,8 @@ type rendezvousHost struct {
 	last   rendezvous.Card
 }
 
-// status reports whether the rendezvous is open; nil: not known yet.
-func (m *rendezvousHost) status() *status.Rendezvous {
+// Report reports whether the rendezvous is open; nil: not known yet.
+func (m *Rendezvous) Report() *status.Rendezvous {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.known {
@@ -71,27 +73,14 @@ func (m *rendezvousHost) status() *status.Rendezvous {
 	return &status.Rendezvous{Open: m.closed == "", Why: m.closed}
 }
 
-func (a *Agent) newRendezvousHost() (*rendezvousHost, error) {
-	key, err := gossipKey(a.cfg.Layout)
-	if err != nil {
-		return nil, err
-	}
-	m := &rendezvousHost{
-		layout: a.cfg.Layout, cluster: a.cfg.Cluster, self: a.self,
-		logger: a.cfg.Logger, registerer: a.registry, now: time.Now, news: make(chan struct{}, 1), record: a.events.Record,
-	}
-	if m.machine, err = rendezvous.MachineID(a.cfg.Layout); err != nil {
-		return nil, err
-	}
-	m.orders, err = token.New(a.etcd.cluster, key, a.cfg.Cluster.Name)
-	return m, err
-}
-
 // Run keeps the rendezvous open whenever possible, until ctx ends.
-func (m *rendezvousHost) Run(ctx context.Context) error {
+func (m *Rendezvous) Run(ctx context.Context) error {
 	var watch sync.WaitGroup
 	defer watch.Wait()
-	watch.Go(func() { m.orders.Watch(ctx, m.receive, m.logWatchErrors()) })
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // after a panic, too
+	m.news = make(chan struct{}, 1)
+	watch.Go(func() { m.Orders.Watch(ctx, m.receive, m.logWatchErrors()) })
 	for ctx.Err() == nil {
 		text, err := m.token()
 		if err == nil {
@@ -106,13 +95,13 @@ func (m *rendezvousHost) Run(ctx context.Context) error {
 }
 
 // receive handles an order from etcd.
-func (m *rendezvousHost) receive(o token.Order) {
+func (m *Rendezvous) receive(o token.Order) {
 	m.mu.Lock()
 	same := m.order != nil && *m.order == o
 	m.order = &o
 	m.mu.Unlock()
 	if !same {
-		m.logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
+		m.Logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
 	}
 	select {
 	case m.news <- struct{}{}:
@@ -121,19 +110,19 @@ func (m *rendezvousHost) receive(o token.Order) {
 }
 
 // logWatchErrors returns a function that logs errors of the watch, once for each change.
-func (m *rendezvousHost) logWatchErrors() func(error) {
+func (m *Rendezvous) logWatchErrors() func(error) {
 	last := ""
 	return func(err error) {
 		if text := err.Error(); text != last {
 			last = text
-			m.logger.Warn("cannot read the current token from etcd", "err", err)
+			m.Logger.Warn("cannot read the current token from etcd", "err", err)
 		}
 	}
 }
 
 // setClosed records why the rendezvous cannot be open, and logs each reason once; nil: it is
 // open.
-func (m *rendezvousHost) setClosed(err error) {
+func (m *Rendezvous) setClosed(err error) {
 	why := ""
 	if err != nil {
 		why = err.Error()
@@ -145,13 +134,13 @@ func (m *rendezvousHost) setClosed(err error) {
 	switch {
 	case !news || why == "":
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrNotGood):
-		m.logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
+		m.Logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
 	default:
-		m.logger.Warn("the rendezvous is closed: no machine can join", "err", err)
+		m.Logger.Warn("the rendezvous is closed: no machine can join", "err", err)
 	}
 }
 
-func (m *rendezvousHost) wait(ctx context.Context) {
+func (m *Rendezvous) wait(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-m.news:
@@ -159,10 +148,10 @@ func (m *rendezvousHost) wait(ctx context.Context) {
 	}
 }
 
-func (m *rendezvousHost) file() string { return m.layout.Under(m.cluster.Token.File) }
+func (m *Rendezvous) file() string { return m.Layout.Under(m.Cluster.Token.File) }
 
 // token updates the file according to the last order, and returns the token if it is valid now.
-func (m *rendezvousHost) token() (string, error) {
+func (m *Rendezvous) token() (string, error) {
 	m.mu.Lock()
 	order := m.order
 	m.mu.Unlock()
@@ -175,10 +164,10 @@ func (m *rendezvousHost) token() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return text, pki.TokenValid(text, m.now())
+	return text, pki.TokenValid(text, m.Now())
 }
 
-func (m *rendezvousHost) apply(o token.Order) error {
+func (m *Rendezvous) apply(o token.Order) error {
 	have, err := os.ReadFile(m.file())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -188,7 +177,7 @@ func (m *rendezvousHost) apply(o token.Order) error {
 			if err := pki.WriteToken(m.file(), ""); err != nil {
 				return fmt.Errorf("remove the revoked token: %w", err)
 			}
-			m.logger.Info("the token was revoked: emptied its file", "file", m.file())
+			m.Logger.Info("the token was revoked: emptied its file", "file", m.file())
 		}
 		return fmt.Errorf("%w: revoked on %s", token.ErrNotGood, o.By)
 	}
@@ -198,13 +187,13 @@ func (m *rendezvousHost) apply(o token.Order) error {
 	if err := pki.WriteToken(m.file(), o.Token); err != nil {
 		return fmt.Errorf("write the new token: %w", err)
 	}
-	m.logger.Info("the token was rotated: updated its file", "file", m.file())
+	m.Logger.Info("the token was rotated: updated its file", "file", m.file())
 	return nil
 }
 
 // open runs the rendezvous with a token while that is valid. It returns the reason if it cannot.
-func (m *rendezvousHost) open(ctx context.Context, text string) error {
-	key, err := rendezvous.Key(text, m.cluster.Name)
+func (m *Rendezvous) open(ctx context.Context, text string) error {
+	key, err := rendezvous.Key(text, m.Cluster.Name)
 	if err != nil {
 		return err
 	}
@@ -241,7 +230,7 @@ func (m *rendezvousHost) open(ctx context.Context, text string) error {
 
 // reportForeign reports, once, machines that have this cluster's token and name but another
 // cluster's keys: two clusters were created, and their masters would compete for addresses.
-func (m *rendezvousHost) reportForeign(seen []rendezvous.Seen, ours rendezvous.Card) {
+func (m *Rendezvous) reportForeign(seen []rendezvous.Seen, ours rendezvous.Card) {
 	var names []string
 	for _, s := range seen {
 		same := s.CA == ours.CA || s.Cluster != "" && s.Cluster == ours.Cluster // while a CA is being replaced, the masters of one cluster differ
@@ -256,40 +245,43 @@ func (m *rendezvousHost) reportForeign(seen []rendezvous.Seen, ours rendezvous.C
 	}
 	m.foreign = text
 	if text != "" {
-		m.logger.Warn("found machines of another cluster with the same name", "machines", text)
-		m.record(event.Event{Source: sourceRendezvous, Unit: "*", Action: "found-foreign", Reason: "machines with the keys of another cluster of this name: " + text,
+		m.Logger.Warn("found machines of another cluster with the same name", "machines", text)
+		m.Record(event.Event{Source: sourceRendezvous, Unit: "*", Action: "found-foreign", Reason: "machines with the keys of another cluster of this name: " + text,
 			Detail: "hactl status there tells which cluster is to be kept; hactl reset on the other's masters"})
 	}
 }
 
-func (m *rendezvousHost) config(ctx context.Context, key []byte, text string) rendezvous.Config {
+func (m *Rendezvous) config(ctx context.Context, key []byte, text string) rendezvous.Config {
 	c := rendezvous.Config{
-		Name: m.self.Name, Cluster: m.cluster.Name, Bind: m.cluster.RendezvousAddress(m.self), Key: key, Settled: true,
+		Name: m.Self.Name, Cluster: m.Cluster.Name, Bind: m.Cluster.RendezvousAddress(m.Self), Key: key, Settled: true,
 		Card: m.card, Config: m.text, Secrets: func() (rendezvous.Secrets, error) { return m.secrets(ctx, text) },
-		Logger: m.logger, Registerer: m.registerer,
+		Logger: m.Logger, Registerer: m.Registerer,
 	}
-	for _, o := range m.cluster.Masters {
-		c.Seeds = append(c.Seeds, m.cluster.RendezvousAddress(o))
+	for _, o := range m.Cluster.Masters {
+		c.Seeds = append(c.Seeds, m.Cluster.RendezvousAddress(o))
 	}
 	return c
 }
 
 // text returns the configuration as it is on disk now: it changes while the agent runs when
 // masters are added or removed.
-func (m *rendezvousHost) text() ([]byte, error) {
-	c, err := config.Load(m.layout)
+func (m *Rendezvous) text() ([]byte, error) {
+	c, err := config.Load(m.Layout)
 	if err != nil {
 		return nil, err
 	}
 	return config.Marshal(c)
 }
 
+// ConfigHash returns the hash of the configuration as it is on disk now.
+func (m *Rendezvous) ConfigHash() string { return m.card().Config }
+
 // card is what this master says about itself. The files from which it is made, including keys,
 // are only read again when one of them has changed.
-func (m *rendezvousHost) card() rendezvous.Card {
-	keys := m.layout.PKI()
-	stamp := atomicfile.Stamp(m.layout.ConfigFile(), m.layout.ConfigDropIns(), keys, filepath.Join(keys, "etcd"), filepath.Join(keys, "hactl"),
-		m.layout.Kubernetes(), etcddata.IntentFile(m.layout.State()))
+func (m *Rendezvous) card() rendezvous.Card {
+	keys := m.Layout.PKI()
+	stamp := atomicfile.Stamp(m.Layout.ConfigFile(), m.Layout.ConfigDropIns(), keys, filepath.Join(keys, "etcd"), filepath.Join(keys, "hactl"),
+		m.Layout.Kubernetes(), etcddata.IntentFile(m.Layout.State()))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if stamp != m.stamp {
@@ -298,23 +290,23 @@ func (m *rendezvousHost) card() rendezvous.Card {
 	return m.last
 }
 
-func (m *rendezvousHost) readCard() rendezvous.Card {
+func (m *Rendezvous) readCard() rendezvous.Card {
 	c := rendezvous.Card{
-		Name: m.self.Name, Address: m.self.Address, Machine: m.machine, Release: version.Release,
-		Kubernetes: m.cluster.Kubernetes.Version, Phase: rendezvous.Member, Serving: true,
+		Name: m.Self.Name, Address: m.Self.Address, Machine: m.Machine, Release: version.Release,
+		Kubernetes: m.Cluster.Kubernetes.Version, Phase: rendezvous.Member, Serving: true,
 	}
-	if now, err := config.Load(m.layout); err == nil {
+	if now, err := config.Load(m.Layout); err == nil {
 		c.Kubernetes = now.Kubernetes.Version
 	}
 	if text, err := m.text(); err == nil {
 		c.Config = rendezvous.HashConfig(text)
 	}
-	if s, err := master.ReadSecrets(m.layout, m.cluster); err == nil {
+	if s, err := master.ReadSecrets(m.Layout, m.Cluster); err == nil {
 		c.CA = s.Fingerprint()
 	}
-	in, err := etcddata.ReadIntent(m.layout.State())
+	in, err := etcddata.ReadIntent(m.Layout.State())
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && m.cluster.HasSpares():
+	case errors.Is(err, fs.ErrNotExist) && m.Cluster.HasSpares():
 		c.Phase = rendezvous.HasSecrets // a spare is not a member
 	case err != nil:
 	case in.State == etcddata.Removed:
@@ -329,20 +321,20 @@ func (m *rendezvousHost) readCard() rendezvous.Card {
 // secrets returns the shared secrets if etcd confirms now that the token is valid: a master that
 // was off or cut off during a rotation must not give them to somebody with the old token. Without
 // a quorum of etcd, a new machine could not join anyway.
-func (m *rendezvousHost) secrets(ctx context.Context, text string) (rendezvous.Secrets, error) {
+func (m *Rendezvous) secrets(ctx context.Context, text string) (rendezvous.Secrets, error) {
 	if m.card().Phase == rendezvous.Removed {
 		return nil, nil // its secrets may be another cluster's by now
 	}
-	if err := pki.TokenValid(text, m.now()); err != nil {
+	if err := pki.TokenValid(text, m.Now()); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := m.orders.Good(ctx, text); err != nil {
+	if err := m.Orders.Good(ctx, text); err != nil {
 		if errors.Is(err, token.ErrNotGood) {
 			return nil, err
 		}
 		return nil, fmt.Errorf("only etcd knows whether the token is still valid, and it does not answer: %w", err)
 	}
-	return master.ReadSecrets(m.layout, m.cluster)
+	return master.ReadSecrets(m.Layout, m.Cluster)
 }

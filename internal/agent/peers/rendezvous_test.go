@@ -38,7 +38,7 @@ type rendezvousCluster struct {
 	etcd    *etcdtest.Cluster
 	config  *config.Cluster
 	secrets rendezvous.Secrets
-	hosts   []*rendezvousHost
+	hosts   []*Rendezvous
 	layouts []layout.Layout
 	logs    []*meshtest.Log
 	orders  *token.Store
@@ -74,19 +74,21 @@ func (mc *rendezvousCluster) addMaster(i int, text string) {
 	if text != "" {
 		must(mc.T, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
 	}
-	key, err := gossipKey(l)
+	store, err := pki.New(pki.Config{Dir: l.PKI()})
+	must(mc.T, err)
+	key, err := store.ReadGossipKey()
 	must(mc.T, err)
 	log := &meshtest.Log{}
-	m := &rendezvousHost{
-		layout: l, cluster: mc.config, self: mc.config.Masters[i], registerer: prometheus.NewRegistry(),
-		logger: slog.New(slog.NewTextHandler(log, nil)), news: make(chan struct{}, 1),
-		now: func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
+	m := &Rendezvous{
+		Layout: l, Cluster: mc.config, Self: mc.config.Masters[i], Registerer: prometheus.NewRegistry(),
+		Logger: slog.New(slog.NewTextHandler(log, nil)),
+		Now:    func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
 	}
-	m.machine, err = rendezvous.MachineID(l)
+	m.Machine, err = rendezvous.MachineID(l)
 	must(mc.T, err)
-	m.orders, err = token.New(mc.etcd.Client(), key, mc.config.Name)
+	m.Orders, err = token.New(mc.etcd.Client(), key, mc.config.Name)
 	must(mc.T, err)
-	mc.orders = m.orders
+	mc.orders = m.Orders
 	mc.hosts, mc.layouts, mc.logs = append(mc.hosts, m), append(mc.layouts, l), append(mc.logs, log)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -198,7 +200,7 @@ func (mc *rendezvousCluster) waitStatus(open bool, why string) {
 	mc.Helper()
 	for i, m := range mc.hosts {
 		testwait.For(mc.T, fmt.Sprintf("the status of m%d's rendezvous", i+1), patience, func() error {
-			if s := m.status(); s == nil || s.Open != open || (s.Why == "") != open || !strings.Contains(s.Why, why) {
+			if s := m.Report(); s == nil || s.Open != open || (s.Why == "") != open || !strings.Contains(s.Why, why) {
 				return fmt.Errorf("it is %+v, want open = %v, %q", s, open, why)
 			}
 			return nil
@@ -342,7 +344,7 @@ func TestWithoutEtcdNoSecrets(t *testing.T) {
 // seconds.
 func TestForeignMachinesAreReportedOnce(t *testing.T) {
 	var told []event.Event
-	m := &rendezvousHost{logger: logging.Discard(), record: func(e event.Event) { told = append(told, e) }}
+	m := &Rendezvous{Logger: logging.Discard(), Record: func(e event.Event) { told = append(told, e) }}
 	seen := func(name, ca string, here bool) rendezvous.Seen {
 		return rendezvous.Seen{Card: rendezvous.Card{Name: name, Address: "10.0.0.9", CA: ca}, Alive: here}
 	}

@@ -33,11 +33,11 @@ func TestAMemberAtWorkIsNotHung(t *testing.T) {
 		go func() { _ = server.Serve(listener) }()
 		t.Cleanup(func() { _ = server.Close() })
 
-		a := &Agent{self: self, probes: &probes{etcd: http.DefaultClient}}
+		p := &Probes{self: self, Etcd: http.DefaultClient}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		var working *watchdog.Working
-		if err := a.etcdProbe()(ctx); !errors.As(err, &working) {
+		if err := p.Member()(ctx); !errors.As(err, &working) {
 			t.Errorf("%s: %v, want that it is at work", gauge, err)
 		}
 	}

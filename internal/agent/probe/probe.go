@@ -2,41 +2,84 @@ package probe
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// handshake returns a probe that needs a verified TLS handshake at address, directly or through a
-// balancer.
-func (p *probes) handshake(address string) health.Check { return watchdog.Handshake(p.tls, address) }
-
-// ready asks one master's API server whether it is ready.
-func (p *probes) ready(ctx context.Context, m config.Master) error {
-	return watchdog.HTTP(p.apiServer, kube.APIServerHealth(p.cluster, m).Ready)(ctx)
+// Probes has the HTTP clients and the checks for one master.
+type Probes struct {
+	cluster   *config.Cluster
+	self      config.Master
+	APIServer *http.Client
+	Admin     *http.Client // may read an API server's metrics
+	Etcd      *http.Client
+	TLS       *tls.Config // verifies API servers
 }
 
-// anyAPIServer returns nil if any API server can be reached directly: our own or, if that is
+// New reads the certificates that the probes need.
+func New(c *config.Cluster, self config.Master, l layout.Layout) (*Probes, error) {
+	tlsConfig, err := pki.ClientTLS(pki.Files{CA: filepath.Join(l.PKI(), "ca.crt"), ServerName: pki.APIServerName})
+	if err != nil {
+		return nil, err
+	}
+	// Few certificates may read an API server's metrics; the one that it uses for kubelets may.
+	adminConfig, err := pki.ClientTLS(pki.Files{
+		CA: filepath.Join(l.PKI(), "ca.crt"), ServerName: pki.APIServerName,
+		Cert: filepath.Join(l.PKI(), "apiserver-kubelet-client.crt"), Key: filepath.Join(l.PKI(), "apiserver-kubelet-client.key"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Probes{
+		cluster: c, self: self, APIServer: health.NewClient(tlsConfig), Admin: health.NewClient(adminConfig), Etcd: health.NewClient(nil), TLS: tlsConfig,
+	}, nil
+}
+
+// APIServerReady returns an error unless this master's API server is ready within a second.
+func (p *Probes) APIServerReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return watchdog.HTTP(p.APIServer, kube.APIServerHealth(p.cluster, p.self).Ready)(ctx)
+}
+
+// Handshake returns a probe that needs a verified TLS handshake at address, directly or through a
+// balancer.
+func (p *Probes) Handshake(address string) health.Check { return watchdog.Handshake(p.TLS, address) }
+
+// Ready asks one master's API server whether it is ready.
+func (p *Probes) Ready(ctx context.Context, m config.Master) error {
+	return watchdog.HTTP(p.APIServer, kube.APIServerHealth(p.cluster, m).Ready)(ctx)
+}
+
+// AnyAPIServer returns nil if any API server can be reached directly: our own or, if that is
 // slow, another one.
-func (p *probes) anyAPIServer(ctx context.Context) error {
+func (p *Probes) AnyAPIServer(ctx context.Context) error {
 	own, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	if p.handshake(p.cluster.APIServerAddress(p.self))(own) == nil {
+	if p.Handshake(p.cluster.APIServerAddress(p.self))(own) == nil {
 		return nil
 	}
-	return p.others(ctx, func(ctx context.Context, m config.Master) error {
-		return p.handshake(p.cluster.APIServerAddress(m))(ctx)
+	return p.Others(ctx, func(ctx context.Context, m config.Master) error {
+		return p.Handshake(p.cluster.APIServerAddress(m))(ctx)
 	})
 }
 
-// others returns nil if check succeeds for one of the other masters. It asks all at once.
-func (p *probes) others(ctx context.Context, check func(context.Context, config.Master) error) error {
+// Others returns nil if check succeeds for one of the other masters. It asks all at once.
+func (p *Probes) Others(ctx context.Context, check func(context.Context, config.Master) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var (
@@ -71,13 +114,13 @@ func (p *probes) others(ctx context.Context, check func(context.Context, config.
 	return errors.Join(errs...)
 }
 
-// apiServerGoroutines counts our API server's goroutines if there is a limit for them. Its
+// APIServerGoroutines counts our API server's goroutines if there is a limit for them. Its
 // metrics have several megabytes, so it is asked once a minute.
-func (p *probes) apiServerGoroutines(l config.Limit) func(context.Context) (int, error) {
+func (p *Probes) APIServerGoroutines(l config.Limit) func(context.Context) (int, error) {
 	if l.Goroutines == 0 {
 		return nil
 	}
-	ask := watchdog.Goroutines(p.admin, "https://"+p.cluster.APIServerAddress(p.self)+"/metrics")
+	ask := watchdog.Goroutines(p.Admin, "https://"+p.cluster.APIServerAddress(p.self)+"/metrics")
 	var (
 		mu   sync.Mutex // a new process must not wait for a call that hangs in the old one
 		at   time.Time
@@ -95,4 +138,9 @@ func (p *probes) apiServerGoroutines(l config.Limit) func(context.Context) (int,
 		}
 		return n, err
 	}
+}
+
+// MetricsURL returns the URL of a path on one of this master's metrics ports.
+func (p *Probes) MetricsURL(port int, path string) string {
+	return "http://" + net.JoinHostPort(p.self.MetricsAddress(), strconv.Itoa(port)) + path
 }

@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -25,7 +26,7 @@ import (
 )
 
 const (
-	// outsideEvery is the pause between two questions.
+	// outsideEvery is the pause between two checks.
 	outsideEvery = 2 * time.Second
 	// memberEvery is the same while this machine's member follows a leader.
 	memberEvery = 10 * time.Second
@@ -33,21 +34,23 @@ const (
 	stopWait = time.Minute
 )
 
-// outsider stops this machine's units while it is not a member of the cluster, such as a master
+// Outsider stops this machine's units while it is not a member of the cluster, such as a master
 // that was replaced while it was off. Its API server has no etcd, and its balancer an old list of
 // masters: clients are better off without them. Only a linearizable answer from the same cluster
 // counts. The agent keeps running, to report the reason; if the machine becomes a member again,
-// its units are started again.
-type outsider struct {
-	layout  layout.Layout
-	units   []string // a master's units in the order of starting
-	client  *clientv3.Client
-	manager units.Manager
-	record  func(event.Event)
-	local   func(netip.Addr) bool // reports whether an address is this machine's
-	follows func() bool           // reports whether its member follows a leader; nil: unknown
+// its units are started again. Its Quarantine runs it, so that only one of them stops and starts units.
+type Outsider struct {
+	Layout  layout.Layout
+	Units   []string // a master's units in the order of starting
+	Client  *clientv3.Client
+	Manager units.Manager
+	Record  func(event.Event)
+	Follows func() bool // reports whether its member follows a leader; nil: unknown
 
-	decide  func(*outsideHistory, outsideSight, time.Time) outsideAction
+	// Tests replace these two; nil: the real ones.
+	decide func(*outsideHistory, outsideSight, time.Time) outsideAction
+	local  func(netip.Addr) bool // reports whether an address is this machine's
+
 	history outsideHistory
 	asked   time.Time
 	out     bool
@@ -55,26 +58,29 @@ type outsider struct {
 
 // step reports whether this machine is outside the cluster, and stops or starts its units
 // accordingly.
-func (o *outsider) step(ctx context.Context, now time.Time) bool {
+func (o *Outsider) step(ctx context.Context, now time.Time) bool {
+	if o.decide == nil {
+		o.decide, o.local = (*outsideHistory).decide, etcdlock.IsLocal
+	}
 	every := outsideEvery
-	if o.history.member && o.follows != nil && o.follows() {
+	if o.history.member && o.Follows != nil && o.Follows() {
 		every = memberEvery
 	}
 	if now.Sub(o.asked) < every {
 		return o.out
 	}
 	o.asked = now
-	in, err := etcddata.ReadIntent(o.layout.State())
+	in, err := etcddata.ReadIntent(o.Layout.State())
 	if err != nil || in.MemberID == "" {
 		return o.out
 	}
-	asked, cancel := context.WithTimeout(ctx, markTimeout)
+	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	defer cancel()
-	list, err := o.client.MemberList(asked)
+	list, err := o.Client.MemberList(asked)
 	if err != nil {
 		return o.out // nobody has answered
 	}
-	known := collect.ReadOutside(o.layout)
+	known := collect.ReadOutside(o.Layout)
 	sight := outsideSight{
 		foreign: fmt.Sprintf("%x", list.Header.GetClusterId()) != in.ClusterID,
 		removed: in.State == etcddata.Removed,
@@ -107,13 +113,13 @@ func (o *outsider) step(ctx context.Context, now time.Time) bool {
 }
 
 // stopRunning stops the running units, singletons first.
-func (o *outsider) stopRunning(ctx context.Context, known collect.Outside) {
-	states, err := o.manager.Units(ctx)
+func (o *Outsider) stopRunning(ctx context.Context, known collect.Outside) {
+	states, err := o.Manager.Units(ctx)
 	if err != nil {
 		return // try again at the next check
 	}
 	var running []string
-	for _, unit := range slices.Backward(o.units) {
+	for _, unit := range slices.Backward(o.Units) {
 		at := slices.IndexFunc(states, func(s units.State) bool { return s.Name == unit })
 		if unit != master.Agent && at >= 0 && states[at].Active != units.Inactive {
 			running = append(running, unit)
@@ -125,7 +131,7 @@ func (o *outsider) stopRunning(ctx context.Context, known collect.Outside) {
 		}
 	}
 	// Save first: units that are stopped must be started again, whatever happens.
-	if text, err := json.Marshal(known); err != nil || atomicfile.Write(collect.OutsideFile(o.layout), text, 0o600) != nil {
+	if text, err := json.Marshal(known); err != nil || atomicfile.Write(collect.OutsideFile(o.Layout), text, 0o600) != nil {
 		return
 	}
 	for _, unit := range running {
@@ -134,32 +140,32 @@ func (o *outsider) stopRunning(ctx context.Context, known collect.Outside) {
 }
 
 // stop stops a unit, and first the socket that would start it again.
-func (o *outsider) stop(ctx context.Context, unit string) error {
-	if m, ok := o.manager.(interface {
+func (o *Outsider) stop(ctx context.Context, unit string) error {
+	if m, ok := o.Manager.(interface {
 		StopSocket(ctx context.Context, unit string) error
 	}); ok && unit == master.Balancer {
 		if err := m.StopSocket(ctx, unit); err != nil {
 			return err
 		}
 	}
-	return o.manager.Stop(ctx, unit)
+	return o.Manager.Stop(ctx, unit)
 }
 
 // startStopped starts the stopped units, and reports whether all of them run.
-func (o *outsider) startStopped(ctx context.Context, known collect.Outside) bool {
-	for _, unit := range o.units {
-		if slices.Contains(known.Stopped, unit) && !o.do(ctx, "start", unit, "this machine is a member again", o.manager.Start) {
+func (o *Outsider) startStopped(ctx context.Context, known collect.Outside) bool {
+	for _, unit := range o.Units {
+		if slices.Contains(known.Stopped, unit) && !o.do(ctx, "start", unit, "this machine is a member again", o.Manager.Start) {
 			return false
 		}
 	}
-	err := os.Remove(collect.OutsideFile(o.layout))
+	err := os.Remove(collect.OutsideFile(o.Layout))
 	return err == nil || errors.Is(err, fs.ErrNotExist)
 }
 
-func (o *outsider) do(ctx context.Context, what, unit, why string, f func(context.Context, string) error) bool {
+func (o *Outsider) do(ctx context.Context, what, unit, why string, f func(context.Context, string) error) bool {
 	ctx, cancel := context.WithTimeout(ctx, stopWait)
 	defer cancel()
 	err := f(ctx, unit)
-	o.record(event.Event{Source: sourceWatchdog, Unit: unit, Action: what, Reason: why, Result: result(err)})
+	o.Record(event.Event{Source: sourceWatchdog, Unit: unit, Action: what, Reason: why, Result: event.ResultOf(err)})
 	return err == nil
 }

@@ -70,7 +70,7 @@ func outsideWithout(never outsideAction) outsideRule {
 }
 
 // outsideLife lets a machine be a member, and then not, and returns what went wrong.
-func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *outsider, h *host, faults []string) {
+func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *Outsider, h *host, faults []string) {
 	t.Helper()
 	list, err := client.MemberList(t.Context())
 	if err != nil {
@@ -90,7 +90,7 @@ func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *
 	}
 	copied := false
 	restart := func() { // of the agent
-		o = &outsider{layout: l, units: units, client: client, manager: h, record: func(event.Event) {}, decide: decide,
+		o = &Outsider{Layout: l, Units: units, Client: client, Manager: h, Record: func(event.Event) {}, decide: decide,
 			local: func(netip.Addr) bool { return !copied }}
 	}
 	restart()

@@ -70,7 +70,7 @@ func TestARemovedMachineIsNotMarked(t *testing.T) {
 	}
 }
 
-// host is one master as a marker sees it.
+// host is one master as a Quarantine sees it.
 type host struct {
 	units   map[string]bool // unit → whether it runs
 	drained map[string]bool
@@ -114,13 +114,13 @@ func (h *host) targets() []watchdog.TargetStatus {
 	return []watchdog.TargetStatus{{Unit: "kube-apiserver", Action: a}, {Unit: "hactl-etcd", Action: watchdog.Action{Kind: watchdog.None, Reason: watchdog.Healthy}}}
 }
 
-func newHost(t *testing.T, client *clientv3.Client, name string) (*host, *marker) {
+func newHost(t *testing.T, client *clientv3.Client, name string) (*host, *Quarantine) {
 	t.Helper()
 	h := &host{units: map[string]bool{"podmaster@kube-scheduler": true, "podmaster@other": true}, drained: map[string]bool{}}
 	dir := t.TempDir()
-	return h, &marker{
-		client: client, self: name, masters: func() int { return 3 }, singletons: []string{"kube-scheduler", "other"}, file: filepath.Join(dir, "mark.json"),
-		units: h.targets, manager: h, balancer: h, events: event.NewRecorder(filepath.Join(dir, "events.jsonl"), name, nil),
+	return h, &Quarantine{
+		Client: client, Self: name, Masters: func() int { return 3 }, Singletons: []string{"kube-scheduler", "other"}, File: filepath.Join(dir, "mark.json"),
+		StateDir: dir, Units: h.targets, Manager: h, Balancer: h, Record: func(event.Event) {},
 	}
 }
 
@@ -157,7 +157,7 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	candidate(t, etcd, "kube-scheduler", "m2")
 	candidate(t, etcd, "other", "m1") // there is no other candidate for this one
 	now := time.Now()
-	steps := func(seconds int, all ...*marker) {
+	steps := func(seconds int, all ...*Quarantine) {
 		for range seconds {
 			now = now.Add(time.Second)
 			for _, m := range all {
@@ -181,10 +181,10 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	}
 	h1.ill = false
 	_, reborn := newHost(t, client, "m1")
-	reborn.file, reborn.units, reborn.manager, reborn.balancer = m1.file, h1.targets, h1, h1
+	reborn.File, reborn.Units, reborn.Manager, reborn.Balancer = m1.File, h1.targets, h1, h1
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := reborn.run(ctx); err != nil { // reads its file
+	if err := reborn.Run(ctx); err != nil { // reads its file
 		t.Fatal(err)
 	}
 	steps(62, reborn, m2)
@@ -230,8 +230,8 @@ func (s *strict) Undrain(_ context.Context, b string) error {
 func TestDrainsAreRecordedBeforehand(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	_, m := newHost(t, client, "m3")
-	s := &strict{t: t, file: m.file}
-	m.balancer = s
+	s := &strict{t: t, file: m.File}
+	m.Balancer = s
 	for _, name := range []string{"m1", "gone"} {
 		if _, err := client.Put(t.Context(), markPrefix+name, "ill"); err != nil {
 			t.Fatal(err)
@@ -290,13 +290,13 @@ func TestHostsThatWorkAgainAreNotQuarantined(t *testing.T) {
 	cancel()
 	h1, m1 := newHost(t, client, "m1")
 	_, m2 := newHost(t, client, "m2")
-	now, ended := time.Now(), map[*marker]time.Time{}
-	for _, m := range []*marker{m1, m2} {
-		m.units = func() []watchdog.TargetStatus {
+	now, ended := time.Now(), map[*Quarantine]time.Time{}
+	for _, m := range []*Quarantine{m1, m2} {
+		m.Units = func() []watchdog.TargetStatus {
 			return []watchdog.TargetStatus{{Unit: "hactl-etcd", Action: watchdog.Action{Kind: watchdog.Hold, Reason: watchdog.Crashing}, Ended: ended[m]}}
 		}
 	}
-	steps := func(ctx context.Context, seconds int, ending ...*marker) {
+	steps := func(ctx context.Context, seconds int, ending ...*Quarantine) {
 		for range seconds {
 			now = now.Add(time.Second)
 			for _, m := range ending {
@@ -322,7 +322,7 @@ func TestHostsThatWorkAgainAreNotQuarantined(t *testing.T) {
 func TestASingleMasterIsNotMarked(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	h, m := newHost(t, etcd.Client(), "m1")
-	m.masters, h.ill = func() int { return 1 }, true
+	m.Masters, h.ill = func() int { return 1 }, true
 	now := time.Now()
 	for range 125 {
 		now = now.Add(time.Second)
@@ -346,7 +346,7 @@ func TestReboot(t *testing.T) {
 	h, m := newHost(t, client, "m1")
 	h.ill = true
 	reboots, refuse := 0, fmt.Errorf("no")
-	m.reboot = func(context.Context) error { reboots++; return refuse }
+	m.Reboot = func(context.Context) error { reboots++; return refuse }
 	now := time.Now()
 	steps := func(seconds int) {
 		for range seconds {

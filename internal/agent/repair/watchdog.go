@@ -2,150 +2,94 @@ package repair
 
 import (
 	"context"
-	"crypto/tls"
-	"net"
-	"net/http"
+	"errors"
+	"log/slog"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/restart"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// client returns a client for the probes of one process.
-func client(t *tls.Config) *http.Client {
-	return health.NewClient(t)
+const sourceWatchdog = "watchdog"
+
+// notRenewed is the watchdog's reason for a master whose certificates cannot be renewed.
+const notRenewed watchdog.Reason = "certificates not renewed"
+
+var errStuck = errors.New("the watchdog's loop is stuck")
+
+// WatchdogConfig has the inputs of a Watchdog.
+type WatchdogConfig struct {
+	Cluster      *config.Cluster
+	Self         config.Master
+	Layout       layout.Layout
+	Manager      units.Manager
+	Probes       *probe.Probes
+	Quorum       health.Check // of etcd
+	Clocks       health.Check // fails while the masters' clocks differ
+	Certificates health.Check // fails while they cannot be renewed
+	Permit       watchdog.Permit
+	Record       func(event.Event)
+	Logger       *slog.Logger
+	Registerer   prometheus.Registerer
 }
 
-func plain() *http.Client { return client(nil) }
-
-// probes ask this master's parts whether they work.
-type probes struct {
-	cluster   *config.Cluster
-	self      config.Master
-	apiServer *http.Client
-	admin     *http.Client // may read an API server's metrics
-	etcd      *http.Client
-	tls       *tls.Config // verifies API servers
+// Watchdog is the watchdog of a master's units.
+type Watchdog struct {
+	*watchdog.Watchdog
+	supervisor supervisor
+	policy     config.Watchdog
 }
 
-func newProbes(c *config.Cluster, self config.Master, l layout.Layout) (*probes, error) {
-	tlsConfig, err := pki.ClientTLS(pki.Files{CA: filepath.Join(l.PKI(), "ca.crt"), ServerName: pki.APIServerName})
-	if err != nil {
-		return nil, err
-	}
-	// Few certificates may read an API server's metrics; the one that it uses for kubelets may.
-	adminConfig, err := pki.ClientTLS(pki.Files{
-		CA: filepath.Join(l.PKI(), "ca.crt"), ServerName: pki.APIServerName,
-		Cert: filepath.Join(l.PKI(), "apiserver-kubelet-client.crt"), Key: filepath.Join(l.PKI(), "apiserver-kubelet-client.key"),
+// NewWatchdog creates the watchdog without starting it.
+func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
+	w := &Watchdog{supervisor: supervisor{Manager: cfg.Manager}, policy: cfg.Cluster.Watchdog}
+	var err error
+	w.Watchdog, err = watchdog.New(watchdog.Config{
+		Notices: append(disks(cfg.Layout, w.policy.Limits.DiskFree),
+			watchdog.Notice{Name: "clock", Reason: watchdog.ClockSkew, Check: cfg.Clocks},
+			watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: cfg.Certificates}),
+		Decided:      func(d watchdog.Decision) { cfg.Record(decided(d)) },
+		Targets:      targets(cfg.Cluster, cfg.Self, cfg.Probes),
+		Dependencies: map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: pressure.CPU, needsAPI: cfg.Probes.AnyAPIServer},
+		Supervisor:   &w.supervisor,
+		Policy:       watchdog.PolicyOf(w.policy),
+		Permit:       cfg.Permit,
+		StateFile:    filepath.Join(cfg.Layout.State(), layout.WatchdogName),
+		Logger:       cfg.Logger, Registerer: cfg.Registerer,
 	})
-	if err != nil {
-		return nil, err
+	return w, err
+}
+
+// Alive returns an error if the watchdog has not started a round for several periods.
+func (w *Watchdog) Alive(context.Context) error {
+	if last := w.supervisor.asked.Load(); last != nil && time.Since(*last) > 5*w.policy.Every+2*w.policy.Timeout {
+		return errStuck
 	}
-	return &probes{
-		cluster: c, self: self, apiServer: client(tlsConfig), admin: client(adminConfig), etcd: plain(), tls: tlsConfig,
-	}, nil
+	return nil
 }
 
-func (p *probes) apiServerReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	return watchdog.HTTP(p.apiServer, kube.APIServerHealth(p.cluster, p.self).Ready)(ctx)
+// Units returns what the watchdog knows of each unit.
+func (w *Watchdog) Units() []watchdog.TargetStatus {
+	s, _ := w.Status()
+	return s.Units
 }
-
-// apiServerGrace is how long a new API server may fail its probe: it waits for etcd, and fills
-// its caches.
-const apiServerGrace = 90 * time.Second
-
-// What a process that does not answer may be waiting for.
-const (
-	needsEtcd = "etcd"
-	needsCPU  = "cpu"
-	// needsAPI is any API server: without one the balancer cannot work.
-	needsAPI = "apiserver"
-)
-
-func (a *Agent) newWatchdog() (*watchdog.Watchdog, error) {
-	c := a.cfg.Cluster
-	limits := c.Watchdog.Limits
-	targets := []watchdog.Target{
-		// The probe does not use the port for clients, which is closed until there is a quorum: a
-		// member that waits for one is not ill.
-		{
-			Unit: master.Etcd, Needs: []string{needsCPU}, Probe: a.etcdProbe(), Grace: etcdGrace,
-			Limits: limitsOf(limits, limits.Etcd), Goroutines: watchdog.Goroutines(a.probes.etcd, a.metricsURL(config.EtcdMetricsPort, "/metrics")),
-		},
-		{
-			Unit: master.APIServer, Needs: []string{needsEtcd, needsCPU}, Fatal: []string{needsEtcd}, Grace: apiServerGrace,
-			Probe:  watchdog.HTTP(a.probes.apiServer, kube.APIServerHealth(c, a.self).Alone),
-			Limits: limitsOf(limits, limits.APIServer), Goroutines: a.probes.apiServerGoroutines(limits.APIServer),
-		},
-		{
-			// Connect as a client: a balancer that accepts connections but forwards nothing is
-			// hung, too.
-			Unit: master.Balancer, Needs: []string{needsAPI, needsCPU}, Probe: a.probes.handshake(c.BalancerAddress(a.self)),
-			Limits: limitsOf(limits, limits.LoadBalancer), Goroutines: watchdog.Goroutines(plain(), a.metricsURL(config.BalancerMetricsPort, "/metrics")),
-		},
-	}
-	for i, s := range c.Singletons {
-		podmaster := plain()
-		targets = append(targets, watchdog.Target{
-			Unit: master.Podmaster + s.Name, Needs: []string{needsEtcd, needsCPU}, Fatal: []string{needsEtcd},
-			Probe:  watchdog.HTTP(podmaster, "http://"+c.PodmasterMetricsAddress(a.self, i)+"/livez"),
-			Limits: limitsOf(limits, limits.Podmaster), Goroutines: watchdog.Goroutines(podmaster, "http://"+c.PodmasterMetricsAddress(a.self, i)+"/metrics"),
-		})
-	}
-	p := restart.NewPermits(restart.PermitsConfig{
-		Client: a.etcd.cluster, Self: a.self.Name, Probes: a.restartProbes(), Turns: watchdog.Turns{Index: a.index(), Masters: len(c.Masters)},
-		Window: c.Watchdog.Window, Budget: c.Watchdog.ClusterBudget, File: filepath.Join(a.cfg.Layout.State(), layout.RestartsAloneName),
-	})
-	a.permits = p
-	notices := append(disks(a.cfg.Layout, limits.DiskFree), watchdog.Notice{Name: "clock", Reason: watchdog.ClockSkew, Check: a.clocks.check},
-		watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: a.certificates.check})
-	return watchdog.New(watchdog.Config{
-		Notices:      notices,
-		Decided:      func(d watchdog.Decision) { a.events.Record(decided(d)) },
-		Targets:      targets,
-		Dependencies: map[string]health.Check{needsEtcd: a.etcd.quorum, needsCPU: pressure.CPU, needsAPI: a.probes.anyAPIServer},
-		Supervisor:   a.supervisor(),
-		Policy:       watchdog.PolicyOf(c.Watchdog),
-		Permit:       p.Permit,
-		StateFile:    a.stateFile(),
-		Logger:       a.cfg.Logger, Registerer: a.registry,
-	})
-}
-
-// index is this master's position among all masters.
-func (a *Agent) index() int {
-	return slices.IndexFunc(a.cfg.Cluster.Masters, func(m config.Master) bool { return m.Name == a.self.Name })
-}
-
-func (a *Agent) metricsURL(port int, path string) string {
-	return "http://" + net.JoinHostPort(a.self.MetricsAddress(), strconv.Itoa(port)) + path
-}
-
-func limitsOf(all config.Limits, l config.Limit) watchdog.Limits {
-	return watchdog.Limits{Memory: uint64(l.Memory), Files: all.Files, Goroutines: l.Goroutines}
-}
-
-func (a *Agent) supervisor() *supervisor { return &supervisor{Manager: a.cfg.Manager, asked: &a.asked} }
 
 // supervisor gives the watchdog the units' main processes, and records when it last asked, which
 // it does once a round.
 type supervisor struct {
 	units.Manager
-	asked *atomic.Pointer[time.Time]
+	asked atomic.Pointer[time.Time]
 }
 
 // Restart implements watchdog.Supervisor. A balancer that has only grown too large starts its own
@@ -179,14 +123,4 @@ func (s *supervisor) Processes(ctx context.Context) (map[string]watchdog.Process
 		out[st.Name] = watchdog.Process{PID: pid, Since: st.Since, Off: st.Active == units.Inactive, Again: st.Restarts}
 	}
 	return out, nil
-}
-
-// watchdogTurns returns an error if the watchdog has not started a round for several periods.
-func (a *Agent) watchdogTurns(context.Context) error {
-	w := a.cfg.Cluster.Watchdog
-	limit := 5*w.Every + 2*w.Timeout
-	if last := a.asked.Load(); last != nil && time.Since(*last) > limit {
-		return errNotTurning
-	}
-	return nil
 }

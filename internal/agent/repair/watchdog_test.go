@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -58,9 +58,26 @@ func (f *fakeSupervisor) Units(context.Context) ([]units.State, error) {
 
 // A process that is being stopped answers no probes, which must not count against the next one.
 func TestUnitsBeingStoppedAreNotWatched(t *testing.T) {
-	s := &supervisor{Manager: &fakeSupervisor{}, asked: new(atomic.Pointer[time.Time])}
+	s := &supervisor{Manager: &fakeSupervisor{}}
 	got, err := s.Processes(t.Context())
 	if err != nil || got["runs"].PID != 7 || got["stops"].PID != 0 {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+func TestWatchdogIsAlive(t *testing.T) {
+	w := &Watchdog{policy: config.Default().Watchdog}
+	if err := w.Alive(t.Context()); err != nil {
+		t.Errorf("before the first round: %v", err)
+	}
+	long := time.Now().Add(-time.Minute)
+	w.supervisor.asked.Store(&long)
+	if err := w.Alive(t.Context()); !errors.Is(err, errStuck) {
+		t.Errorf("no round for a minute: %v, want errStuck", err)
+	}
+	now := time.Now()
+	w.supervisor.asked.Store(&now)
+	if err := w.Alive(t.Context()); err != nil {
+		t.Errorf("a round just now: %v", err)
 	}
 }

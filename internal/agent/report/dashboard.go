@@ -2,8 +2,6 @@ package report
 
 import (
 	"context"
-	"maps"
-	"net/http"
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
@@ -19,31 +17,23 @@ import (
 // masterTimeout is how long another master may take to return its events.
 const masterTimeout = 3 * time.Second
 
-// shown is what clients with read access get: this master's metrics, and the page of `hactl
-// dashboard`.
-func (a *Agent) shown() (map[string]http.Handler, error) {
-	all, err := a.shownMetrics()
-	if err != nil {
-		return nil, err
-	}
-	page, err := a.newDashboard()
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(all, page.Handlers())
-	return all, nil
+// Dashboard is the page of `hactl dashboard`. Like the command it asks the agents, and only while
+// somebody has it open.
+type Dashboard struct {
+	Cluster *config.Cluster
+	Self    config.Master
+	Layout  layout.Layout
+	Node    func(context.Context) (*status.Node, error) // returns this master's status
+	Events  func(event.Query) ([]event.Event, error)    // and its events
 }
 
-// newDashboard returns a dashboard that asks the agents, like the command, and only while
-// somebody has it open.
-func (a *Agent) newDashboard() (*dashboard.Dashboard, error) {
-	c, l := a.cfg.Cluster, a.cfg.Layout
+// Page returns the page.
+func (d *Dashboard) Page() (*dashboard.Dashboard, error) {
+	c, l := d.Cluster, d.Layout
 	col, err := collect.New(collect.Config{
-		Cluster: c, Layout: l, Locals: map[string]layout.Layout{a.self.Name: l},
-		Node: func(ctx context.Context, m config.Master) (*status.Node, error) {
-			return ask(l, c, m, func(client *api.Client) (*status.Node, error) { return client.Node(ctx) })
-		},
-		Socket: func(ctx context.Context, _ layout.Layout) (*status.Node, error) { return a.node(ctx) },
+		Cluster: c, Layout: l, Locals: map[string]layout.Layout{d.Self.Name: l},
+		Node:   api.AskAgent(l, c),
+		Socket: func(ctx context.Context, _ layout.Layout) (*status.Node, error) { return d.Node(ctx) },
 	})
 	if err != nil {
 		return nil, err
@@ -55,11 +45,16 @@ func (a *Agent) newDashboard() (*dashboard.Dashboard, error) {
 	events := event.Gatherer{Since: time.Now().Add(-dashboard.Memory), Ask: func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
 		ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 		defer cancel()
-		if name == a.self.Name {
-			return a.events.Read(q)
+		if name == d.Self.Name {
+			return d.Events(q)
 		}
 		m, _ := c.MasterByName(name)
-		return ask(l, c, m, func(client *api.Client) ([]event.Event, error) { return client.Events(ctx, q) })
+		client, err := api.ClientOf(l, c, m)
+		if err != nil {
+			return nil, err
+		}
+		defer client.Close()
+		return client.Events(ctx, q)
 	}}
 	return dashboard.New(dashboard.Config{
 		Report: col.Report,
@@ -72,18 +67,4 @@ func (a *Agent) newDashboard() (*dashboard.Dashboard, error) {
 		},
 		Trends: func(ctx context.Context) map[string][]trend.Sample { return api.AskTrends(ctx, c, l) },
 	})
-}
-
-// ask sends a question to another master's agent.
-func ask[T any](l layout.Layout, c *config.Cluster, m config.Master, question func(*api.Client) (T, error)) (answer T, err error) {
-	conf, err := api.ClientTLS(l, m.Name)
-	if err != nil {
-		return answer, err
-	}
-	client, err := api.NewClient(api.ClientConfig{Address: c.AgentAddress(m), TLS: conf})
-	if err != nil {
-		return answer, err
-	}
-	defer client.Close()
-	return question(client)
 }

@@ -12,11 +12,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/mesh/gossip"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -27,18 +26,26 @@ const (
 	connectTimeout = 3 * time.Second
 )
 
-// missing measures how long other masters have been lost: neither their agents nor anything else
-// on them answers. Only time counts in which this master checked and its own member followed a
-// leader: a master that is off or cut off itself cannot tell. So a new agent starts at zero, and
-// no other machine's clock matters.
-type missing struct {
+// MissingConfig has the inputs of Missing.
+type MissingConfig struct {
+	Cluster    *config.Cluster
+	Self       config.Master
+	Etcd       *etcdconn.Conn
+	ConfigHash func() string          // of this master's configuration; see api.Missing
+	AgentAlive func(name string) bool // reports whether another master's agent is alive
+	Registerer prometheus.Registerer
+}
+
+// Missing measures how long other masters have been lost: neither their agents nor anything else
+// on them responds. It counts only the time while this master was checking and its member had a
+// leader: a master that is off or cut off cannot tell. So a new agent starts at zero, and no other
+// machine's clock matters.
+type Missing struct {
+	cfg    MissingConfig
 	others []config.Master
-	config func() string                              // see api.Missing
 	follow func(ctx context.Context) bool             // reports whether this master's member follows a leader
-	agent  func(name string) bool                     // reports whether a master's agent is alive
 	isOn   func(ctx context.Context, url string) bool // reports whether the machine answers at all
 	gauge  *prometheus.GaugeVec
-
 	maxGap time.Duration // the maximum that counts between two checks: this machine may have slept
 
 	mu        sync.Mutex
@@ -46,30 +53,18 @@ type missing struct {
 	lastCheck time.Time
 }
 
-func (a *Agent) newMissing() *missing {
-	own := a.etcd.members[a.index()]
-	m := &missing{
-		gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, config: func() string { return a.rendezvous.card().Config },
-		follow: func(ctx context.Context) bool { return follows(ctx, own) },
-		agent:  a.isThere, isOn: isOn,
+// NewMissing returns a Missing that has counted nothing yet.
+func NewMissing(cfg MissingConfig) *Missing {
+	m := &Missing{
+		cfg: cfg, gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, isOn: isOn,
+		others: slices.DeleteFunc(slices.Clone(cfg.Cluster.Masters), func(o config.Master) bool { return o.Name == cfg.Self.Name }),
+		follow: func(ctx context.Context) bool { return etcdconn.HasLeader(ctx, cfg.Etcd.Own()) },
 		gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "hactl_master_missing_seconds", Help: "For how long nothing on another master has answered.",
+			Name: "hactl_master_missing_seconds", Help: "How long another master has been unreachable.",
 		}, []string{"master"}),
 	}
-	for _, o := range a.cfg.Cluster.Masters {
-		if o.Name != a.self.Name {
-			m.others = append(m.others, o)
-		}
-	}
-	a.registry.MustRegister(m.gauge)
+	cfg.Registerer.MustRegister(m.gauge)
 	return m
-}
-
-func follows(ctx context.Context, member *clientv3.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	st, err := statusOf(ctx, member)
-	return err == nil && st.Leader != 0
 }
 
 // isOn reports whether the machine at the URL answers. Refusing the connection is an answer: the
@@ -87,16 +82,8 @@ func isOn(ctx context.Context, at string) bool {
 	return true
 }
 
-// isThere reports whether another master's agent answers this one, or any master by gossip.
-func (a *Agent) isThere(name string) bool {
-	peers, _ := a.gossip.Peers()
-	return a.clocks.answers(name) || slices.ContainsFunc(peers, func(p gossip.Peer) bool {
-		return p.Name == name && (p.State == gossip.Alive || p.State == gossip.Suspect)
-	})
-}
-
 // Run checks until ctx ends.
-func (m *missing) Run(ctx context.Context) error {
+func (m *Missing) Run(ctx context.Context) error {
 	tick := time.NewTicker(missingEvery)
 	defer tick.Stop()
 	for {
@@ -110,10 +97,10 @@ func (m *missing) Run(ctx context.Context) error {
 }
 
 // check counts the time since the last check.
-func (m *missing) check(ctx context.Context, now time.Time) {
+func (m *Missing) check(ctx context.Context, now time.Time) {
 	gone := map[string]bool{}
 	for _, o := range m.others {
-		gone[o.Name] = !m.agent(o.Name) && !m.isOn(ctx, o.EtcdClientURL())
+		gone[o.Name] = !m.cfg.AgentAlive(o.Name) && !m.isOn(ctx, o.EtcdClientURL())
 	}
 	// Asked afterwards: a member that follows a leader now was not cut off before.
 	knows := m.follow(ctx)
@@ -136,9 +123,9 @@ func (m *missing) check(ctx context.Context, now time.Time) {
 	}
 }
 
-// answer returns the answer to GET /v1/missing.
-func (m *missing) answer(context.Context) (api.Missing, error) {
-	a := api.Missing{Config: m.config(), For: map[string]status.Seconds{}}
+// Answer returns the answer to GET /v1/missing.
+func (m *Missing) Answer(context.Context) (api.Missing, error) {
+	a := api.Missing{Config: m.cfg.ConfigHash(), For: map[string]status.Seconds{}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, d := range m.gone {
@@ -147,29 +134,29 @@ func (m *missing) answer(context.Context) (api.Missing, error) {
 	return a, nil
 }
 
-// toReplace returns the masters that have been lost for half of the time after which a spare
+// ToReplace returns the masters that have been lost for half of the time after which a spare
 // replaces them, except those that have been replaced.
-func (a *Agent) toReplace(ctx context.Context) []string {
-	after := a.cfg.Cluster.Etcd.ReplaceAfter
-	if after == 0 || !a.cfg.Cluster.HasSpares() {
+func (m *Missing) ToReplace(ctx context.Context) []string {
+	after := m.cfg.Cluster.Etcd.ReplaceAfter
+	if after == 0 || !m.cfg.Cluster.HasSpares() {
 		return nil
 	}
-	lost := a.missing.longerThan(after / 2)
+	lost := m.longerThan(after / 2)
 	if len(lost) == 0 {
 		return nil
 	}
-	list, err := a.etcd.cluster.MemberList(ctx)
+	list, err := m.cfg.Etcd.Cluster.MemberList(ctx)
 	if err != nil {
 		return nil
 	}
 	return slices.DeleteFunc(lost, func(name string) bool {
-		return len(list.Members) >= a.cfg.Cluster.Seats() &&
-			!slices.ContainsFunc(list.Members, func(m *etcdserverpb.Member) bool { return m.GetName() == name })
+		return len(list.Members) >= m.cfg.Cluster.Seats() &&
+			!slices.ContainsFunc(list.Members, func(o *etcdserverpb.Member) bool { return o.GetName() == name })
 	})
 }
 
 // longerThan returns the masters that have been lost for at least d.
-func (m *missing) longerThan(d time.Duration) []string {
+func (m *Missing) longerThan(d time.Duration) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var names []string

@@ -15,11 +15,11 @@ import (
 
 // missedFault returns what is wrong with the time for which a master has been missing, given a
 // mistake; empty: nothing.
-func missedFault(t *testing.T, mistake func(*missing)) string {
+func missedFault(t *testing.T, mistake func(*Missing)) string {
 	agent, on, follows := true, true, true
-	m := &missing{
-		gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, others: []config.Master{{Name: "m2", Address: "10.0.0.2"}}, config: func() string { return "c" },
-		follow: func(context.Context) bool { return follows }, agent: func(string) bool { return agent },
+	m := &Missing{
+		gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, others: []config.Master{{Name: "m2", Address: "10.0.0.2"}},
+		follow: func(context.Context) bool { return follows }, cfg: MissingConfig{AgentAlive: func(string) bool { return agent }, ConfigHash: func() string { return "c" }},
 		isOn:  func(context.Context, string) bool { return on },
 		gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "x"}, []string{"master"}),
 	}
@@ -49,7 +49,7 @@ func missedFault(t *testing.T, mistake func(*missing)) string {
 		now = now.Add(s.after)
 		agent, on, follows = s.agent, s.on, s.follows
 		m.check(t.Context(), now)
-		told, err := m.answer(t.Context())
+		told, err := m.Answer(t.Context())
 		if got := told.For["m2"].Duration(); err != nil || got != s.want || told.Config != "c" {
 			return fmt.Sprintf("%s: missed for %v, want %v (%+v, %v)", s.what, got, s.want, told, err)
 		}
@@ -66,11 +66,11 @@ func TestHowLongAMasterHasBeenMissing(t *testing.T) {
 	if fault := missedFault(t, nil); fault != "" {
 		t.Error(fault)
 	}
-	for what, mistake := range map[string]func(*missing){
-		"a master that is cut off misses all others": func(m *missing) { m.follow = func(context.Context) bool { return true } },
-		"time in which nobody looked counts":         func(m *missing) { m.maxGap = time.Hour },
-		"a master without its agent is lost":         func(m *missing) { m.isOn = func(context.Context, string) bool { return false } },
-		"who is back is missed on": func(m *missing) {
+	for what, mistake := range map[string]func(*Missing){
+		"a master that is cut off misses all others": func(m *Missing) { m.follow = func(context.Context) bool { return true } },
+		"time in which nobody looked counts":         func(m *Missing) { m.maxGap = time.Hour },
+		"a master without its agent is lost":         func(m *Missing) { m.isOn = func(context.Context, string) bool { return false } },
+		"who is back is missed on": func(m *Missing) {
 			on, was := m.isOn, true
 			m.isOn = func(ctx context.Context, url string) bool { was = was && on(ctx, url); return was }
 		},
@@ -85,9 +85,9 @@ func TestHowLongAMasterHasBeenMissing(t *testing.T) {
 func TestMissingMastersAreChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		m := &missing{
+		m := &Missing{
 			gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, others: []config.Master{{Name: "m2", Address: "10.0.0.2"}},
-			follow: func(context.Context) bool { return true }, agent: func(string) bool { return false },
+			follow: func(context.Context) bool { return true }, cfg: MissingConfig{AgentAlive: func(string) bool { return false }},
 			isOn:  func(context.Context, string) bool { return false },
 			gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "x"}, []string{"master"}),
 		}

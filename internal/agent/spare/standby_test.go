@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -44,21 +44,21 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	missed, busy, broken := status.Seconds(60), false, errors.New("no room\nat all")
 	members := lostForTwoHours().members
 	members[1].Reachable = true
-	s := &standby{
-		cluster: c, layout: l, self: c.Masters[3], config: func() string { return "c" },
-		busy:    func(context.Context) (bool, error) { return busy, nil },
-		backups: func(context.Context) (ledger.State, error) { return backups, nil },
-		members: func(context.Context) ([]etcdadmin.MemberStatus, error) { return slices.Clone(members), nil },
-		missing: func(context.Context) api.Witnesses {
+	s := &Standby{
+		Cluster: c, Layout: l, Self: c.Masters[3], ConfigHash: func() string { return "c" },
+		Busy:    func(context.Context) (bool, error) { return busy, nil },
+		Backups: func(context.Context) (ledger.State, error) { return backups, nil },
+		Members: func(context.Context) ([]etcdadmin.MemberStatus, error) { return slices.Clone(members), nil },
+		Missing: func(context.Context) api.Witnesses {
 			reported := api.Missing{Config: "c", For: map[string]status.Seconds{"m2": missed}}
 			return api.Witnesses{"m1": reported, "m3": reported}
 		},
-		run: func(_ context.Context, args ...string) ([]byte, error) {
+		Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 			ran = append(ran, strings.Join(args[:min(5, len(args))], " "))
 			if args[1] == "--dry-run" {
 				return nil, nil
 			}
-			if replacing(l) != "m2" || !standsBy(c, l) {
+			if replacing(l) != "m2" || !StandsBy(c, l) {
 				t.Error("nothing would go on if it was cut off now")
 			}
 			if broken == nil {
@@ -67,9 +67,8 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 			}
 			return nil, broken
 		},
-		record: func(e event.Event) { reported = append(reported, e) }, log: logging.Discard(), retry: backoff.Backoff{Base: time.Minute, Max: time.Hour},
+		Record: func(e event.Event) { reported = append(reported, e) }, Logger: logging.Discard(),
 	}
-	s.reported.Store(&status.Spare{})
 	// see runs one check, and expects the spare to report this about the lost master.
 	see := func(what, against string, lost string) {
 		t.Helper()
@@ -100,8 +99,11 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	}
 	broken = nil
 	time.Sleep(2 * time.Minute)
-	if !s.check(t.Context()) || replacing(l) != "" || standsBy(c, l) {
+	if !s.check(t.Context()) || replacing(l) != "" || StandsBy(c, l) {
 		t.Errorf("it has taken the place, and tells %+v", *s.reported.Load())
+	}
+	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) {
+		t.Errorf("as a member, Run = %v, want that the agent exits", err)
 	}
 	if want := []string{"join --dry-run --allow-even --name m4", "join --in-place-of m2 --lost-for 1h0m0s", "join --in-place-of m2 --lost-for 1h0m0s"}; !slices.Equal(ran, want) {
 		t.Errorf("ran %q, want %q", ran, want)
@@ -119,7 +121,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 		t.Fatal(err)
 	}
 	broken = errors.New("etcd does not start")
-	if s.check(t.Context()) || replacing(l) != "m2" || !standsBy(c, l) {
+	if s.check(t.Context()) || replacing(l) != "m2" || !StandsBy(c, l) {
 		t.Error("a command that was cut off is forgotten")
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/status"
 )
 
 // vacancy is everything that decides whether this spare replaces a lost master.
@@ -19,7 +19,7 @@ type vacancy struct {
 	now     time.Time
 	after   time.Duration // etcd.replaceAfter; 0: only users decide
 	every   time.Duration // etcd.backup.every
-	places  int           // the number of members that the cluster should have
+	slots   int           // the number of members that the cluster should have
 	masters []string      // all but this machine
 	self    etcddata.Peer // the member that this machine would become
 	config  string        // the hash of its configuration
@@ -31,18 +31,18 @@ type vacancy struct {
 	unfit   string // why this machine cannot be a master; empty: it can
 }
 
-// opening is a place that is free, or belongs to a lost master.
+// opening is a member slot that is free, or belongs to a lost master.
 type opening struct {
 	lost    string        // the lost master; empty: none is
 	gone    time.Duration // how long all healthy voters have not seen that master
 	due     bool          // that is long enough
-	against string        // why the place cannot be taken now
+	against string        // why the slot cannot be taken now
 }
 
 // ready reports whether the spare should replace the master now.
 func (o opening) ready() bool { return o.due && o.against == "" }
 
-// decide finds the place that has been without its master for longest, and the reason against
+// decide finds the slot that has been without its master for longest, and the reason against
 // taking it.
 func (v vacancy) decide() opening {
 	o := v.lost()
@@ -56,7 +56,7 @@ func (v vacancy) decide() opening {
 	return o
 }
 
-// open reports whether a place may be or become free: a member does not answer, or there are too
+// open reports whether a slot may be or become free: a member does not answer, or there are too
 // few.
 func (v vacancy) open() bool {
 	answer := 0
@@ -65,10 +65,10 @@ func (v vacancy) open() bool {
 			answer++
 		}
 	}
-	return answer < v.places
+	return answer < v.slots
 }
 
-// lost returns the place of the voter that has been lost for longest.
+// lost returns the slot of the voter that has been lost for longest.
 func (v vacancy) lost() (o opening) {
 	for _, m := range v.members {
 		if m.IDText == "" || m.Unlisted || m.Name == "" || m.Role == etcdadmin.Learner || m.Reachable {
@@ -84,8 +84,8 @@ func (v vacancy) lost() (o opening) {
 	return o
 }
 
-// free returns a place without a member, for instance because another spare died while it was
-// joining. Nobody knows whose place it was, so the time counts from the last master that was
+// free returns a slot without a member, for instance because another spare died while it was
+// joining. Nobody knows whose slot it was, so the time counts from the last master that was
 // lost.
 func (v vacancy) free() (o opening) {
 	var members []string
@@ -94,7 +94,7 @@ func (v vacancy) free() (o opening) {
 			members = append(members, m.Name)
 		}
 	}
-	if len(members) >= v.places {
+	if len(members) >= v.slots {
 		return o
 	}
 	for _, name := range v.masters {
@@ -154,34 +154,16 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// proof says what is wrong with the last backup that was restored as a test.
+// proof says what is wrong with the last backup that passed a test restore.
 func (v vacancy) proof(lost string) string {
-	made, there := proven(v.backups, lost)
+	made, there := backups.Proven(v.backups, lost)
 	switch {
 	case v.backups.Proven == "":
-		return "no backup has been restored as a test"
+		return "no backup has passed a test restore"
 	case !there:
-		return "the last backup that was restored as a test is not available without " + lost
-	case !fresh(made, v.every, v.now):
-		return fmt.Sprintf("the last backup that was restored as a test is from %s, which is not within the last %s", made.Format(time.RFC3339), about(2*v.every))
+		return "the last backup that passed a test restore is not available without " + lost
+	case !backups.Fresh(made, v.every, v.now):
+		return fmt.Sprintf("the last backup that passed a test restore is from %s, which is not within the last %s", made.Format(time.RFC3339), plain.About(2*v.every))
 	}
 	return ""
-}
-
-// proven returns when the last successfully test-restored backup was made, and whether it is
-// available without the master called lost. A place that does not work now may be a share on that
-// master.
-func proven(s ledger.State, lost string) (made time.Time, there bool) {
-	e, ok := backup.ParseName(s.Proven, 0)
-	return e.Made, ok && slices.ContainsFunc(s.Places, func(p ledger.Place) bool {
-		if p.OwnDisk { // every master's folder only has that master's backups
-			return p.Master != lost && p.Newest == s.Proven
-		}
-		return p.Failed == nil && !p.Made.Before(e.Made)
-	})
-}
-
-// fresh reports whether a backup is younger than twice the time between two backups.
-func fresh(made time.Time, every time.Duration, now time.Time) bool {
-	return now.Sub(made).Abs() <= 2*every+status.BackupSlack
 }

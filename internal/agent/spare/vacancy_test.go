@@ -8,7 +8,6 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
@@ -28,7 +27,7 @@ func provenAt(ago time.Duration, p ledger.Place) ledger.State {
 // and all conditions for replacing it hold.
 func lostForTwoHours() vacancy {
 	v := vacancy{
-		now: vacancyNow, after: time.Hour, every: time.Hour, places: 3, masters: []string{"m1", "m2", "m3"}, config: "c",
+		now: vacancyNow, after: time.Hour, every: time.Hour, slots: 3, masters: []string{"m1", "m2", "m3"}, config: "c",
 		self: etcddata.Peer{Name: "m4", URL: "https://10.0.0.4:2380"}, backups: provenAt(time.Hour, ledger.Place{Master: "m1"}),
 		missing: api.Witnesses{
 			"m1": {Config: "c", For: map[string]status.Seconds{"m2": 7200}},
@@ -115,7 +114,7 @@ var vacancyMistakes = map[string]func(*vacancy){
 	},
 	"others may be at it":                       func(v *vacancy) { v.busy = false },
 	"the masters may have other configurations": func(v *vacancy) { v.config = "c" },
-	"there may be more members than places":     func(v *vacancy) { v.places++ },
+	"there may be more members than places":     func(v *vacancy) { v.slots++ },
 	"a free place counts from the first master that was lost": func(v *vacancy) {
 		v.masters = slices.DeleteFunc(v.masters, func(m string) bool { return m == "m5" })
 	},
@@ -150,42 +149,6 @@ func TestVacancyMutants(t *testing.T) {
 		}
 		if caught == "" {
 			t.Errorf("nobody notices when %s", what)
-		}
-	}
-}
-
-// While a master is about to be replaced, the newest backup is restored as a test ahead of
-// schedule.
-func TestABackupIsTestedBeforeAReplacement(t *testing.T) {
-	plan := config.Backup{Every: time.Hour}
-	old := provenAt(3*time.Hour, ledger.Place{Master: "m1"})
-	newer := func(s ledger.State) ledger.State {
-		s.Places = provenAt(time.Minute, ledger.Place{Master: "m1"}).Places
-		return s
-	}
-	failed := newer(old)
-	failed.Rehearsal = &ledger.Rehearsal{At: vacancyNow.Add(-time.Minute), Error: "no room"}
-	waited := newer(old)
-	waited.Rehearsal = &ledger.Rehearsal{At: vacancyNow.Add(-backupRetryAfter), Error: "no room"}
-	proven := newer(old)
-	proven.Rehearsal = &ledger.Rehearsal{At: vacancyNow.Add(-time.Minute)}
-	for _, c := range []struct {
-		what string
-		s    ledger.State
-		lost []string
-		want bool
-	}{
-		{"nobody is lost", newer(old), nil, false},
-		{"the proof is old", newer(old), []string{"m2"}, true},
-		{"there is no newer backup", old, []string{"m2"}, false},
-		{"there is none at all", ledger.State{}, []string{"m2"}, false},
-		{"the proof is fresh", newer(provenAt(time.Hour, ledger.Place{Master: "m1"})), []string{"m2"}, false},
-		{"it failed a moment ago", failed, []string{"m2"}, false},
-		{"it failed some time ago", waited, []string{"m2"}, true},
-		{"another one was restored a moment ago", proven, []string{"m2"}, true},
-	} {
-		if got := proofNeeded(c.s, plan, vacancyNow, c.lost); got != c.want {
-			t.Errorf("%s: %v", c.what, got)
 		}
 	}
 }

@@ -1,9 +1,11 @@
-// Package supervise runs the parts of a process: a Group starts them in order and stops them in
-// reverse.
+// Package supervise runs the parts of a process. A part is a function run(ctx) error that works in
+// the caller's goroutine until ctx ends. What it means if it returns earlier:
 //
-//	start   a ──▶ b ──▶ c        each waits until the one before it is ready
-//	stop    a ◀── b ◀── c        each has its own time limit; the error names those that exceed it
+//	ErrDone                      it has nothing to do; the others continue
+//	ErrExit                      the process should exit; all parts stop, without an error
+//	nil, another error, a panic  it has failed: it is reported, and restarted alone after a pause
 //
-// A part is a function run(ctx) error that works in the caller's goroutine and returns when ctx
-// ends. For separate processes see units/child.
+// Only the failure of an Essential part ends the process. Parts start together, and stop in reverse
+// order. A panic in a goroutine that a part has started still ends the process, unless that uses
+// Call. For separate processes see units/child.
 package supervise

@@ -3,23 +3,42 @@ package supervise
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
 )
 
-// ErrDone is returned by a service whose work is finished. The Group continues without it.
-var ErrDone = errors.New("done")
+var (
+	// ErrDone is returned by a part that has nothing more to do. The Group continues without it.
+	ErrDone = errors.New("done")
+	// ErrExit is returned by a part that wants the process to exit. The Group stops without an error.
+	ErrExit = errors.New("the process should exit")
 
-// StuckError names the services that did not return within their StopTimeout. Their goroutines
-// are still running, so the process should exit.
-type StuckError struct {
-	Names []string // in the order in which they were told to stop
+	errReturned = errors.New("it returned without being stopped")
+)
+
+// panicError is a panic that Call has recovered from.
+type panicError struct {
+	value any
+	stack []byte
 }
 
-func (e *StuckError) Error() string {
-	return "did not stop in time: " + strings.Join(e.Names, ", ")
+func (e *panicError) Error() string { return fmt.Sprint("panic: ", e.value) }
+
+// LogValue adds the stack, which is too long for events and the status.
+func (e *panicError) LogValue() slog.Value {
+	return slog.StringValue(e.Error() + "\n" + string(e.stack))
 }
 
-// stopped reports whether err is nil, or only says that the context ended.
-func stopped(err error) bool {
-	return err == nil || errors.Is(err, context.Canceled)
+// Call calls run, and returns a panic in it as an error. The context that run gets ends when it
+// returns.
+func Call(ctx context.Context, run func(context.Context) error) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer func() {
+		if v := recover(); v != nil {
+			err = &panicError{v, debug.Stack()}
+		}
+	}()
+	return run(ctx)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/hactl/hactl/internal/base/beat"
 )
 
-// runEvery runs task after each pause until ctx ends. It calls warn with task's error if that
+// Every runs task after each pause until ctx ends. It calls warn with task's error if that
 // differs from the previous one.
-func runEvery(ctx context.Context, pause time.Duration, task func(context.Context) error, warn func(why string)) error {
+func Every(ctx context.Context, pause time.Duration, task func(context.Context) error, warn func(why string)) error {
 	due := beat.After(pause)
 	previous := ""
 	for {

@@ -15,7 +15,7 @@ func TestRunEveryReportsOnlyNews(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(len(answers))*time.Second+time.Second/2)
 		defer cancel()
 		runs, warnings := 0, []string{}
-		err := runEvery(ctx, time.Second, func(context.Context) error {
+		err := Every(ctx, time.Second, func(context.Context) error {
 			runs++
 			if why := answers[runs-1]; why != "" {
 				return errors.New(why)

@@ -1,154 +1,158 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// DefaultStopTimeout is the default of Service.StopTimeout.
-const DefaultStopTimeout = 10 * time.Second
+const (
+	// stopTimeout is how long each part may take to return after its context has ended.
+	stopTimeout = 10 * time.Second
+	// The first and the longest pause before a part that has failed is restarted.
+	firstPause, longestPause = time.Second, time.Minute
+	// stableAfter is how long a restarted part must run before its failures are forgotten.
+	stableAfter = 5 * time.Minute
+)
 
-// Service is a part of a process.
-type Service struct {
+// Part is a part of a process.
+type Part struct {
 	Name string
-	// Run works until ctx ends. If it returns earlier, the whole group ends: with the error, or
-	// cleanly after nil. After ErrDone the others continue.
+	// Run works until ctx ends. It is called again after a failure.
 	Run func(ctx context.Context) error
-	// Ready, if not nil, is closed by the service once the next one may start.
-	Ready <-chan struct{}
-	// StopTimeout is how long Run may take to return after its context has ended; default
-	// DefaultStopTimeout. With more, the process ends later if something hangs; with less, work
-	// may be cut off.
-	StopTimeout time.Duration
+	// Essential makes a failure end the Group. It is for parts that cannot be run twice.
+	Essential bool
 }
 
-// Group is an ordered list of services that start and stop together.
+// Failure describes a part that has failed, and has not run for stableAfter since.
+type Failure struct {
+	Part  string
+	Err   error     // of the last failure
+	Count int       // of failures
+	Since time.Time // the first of them
+	until time.Time // when it is forgotten, unless the part fails again
+}
+
+// Group runs parts. It must not be copied.
 type Group struct {
-	Services []Service    // started first to last, stopped last to first
-	Logger   *slog.Logger // nil: nothing is logged
+	Logger *slog.Logger // nil: nothing is logged
+	// Failed, if not nil, is called after each failure that leads to a restart. repeated means
+	// that the part's last failure was recent, and had the same message.
+	Failed func(f Failure, repeated bool)
+
+	mu       sync.Mutex
+	failures map[string]Failure
 }
 
-// Run starts the services. When ctx ends, or the first of them returns, it stops all and
-// returns. The error is that of the first service, with its name, joined with errors while
-// stopping and with a *StuckError for services that did not stop in time. It is nil if only ctx
-// ended.
-func (g Group) Run(ctx context.Context) error {
-	log := g.Logger
-	if log == nil {
-		log = logging.Discard()
+// Run runs the parts until ctx ends, one returns ErrExit, or an essential one fails. Then it
+// stops them, last to first. It returns that failure, joined with errors while stopping, and with
+// one that names the parts that did not stop in time.
+func (g *Group) Run(ctx context.Context, parts ...Part) error {
+	type running struct {
+		cancel context.CancelFunc
+		result chan error
 	}
-	r := &running{log: log, ended: make(chan *part, len(g.Services))}
-	end, err := r.start(ctx, g.Services)
-	for !end && r.live > 0 {
-		select {
-		case <-ctx.Done():
-			end = true
-		case p := <-r.ended:
-			end, err = r.take(p)
-		}
-	}
-	return errors.Join(err, r.stop())
-}
-
-// running is the state of a Run. Only Run's goroutine uses it. The parts send themselves to
-// ended.
-type running struct {
-	log   *slog.Logger
-	parts []*part
-	live  int // parts that were not received from ended yet
-	ended chan *part
-}
-
-type part struct {
-	Service
-	cancel context.CancelFunc
-	done   chan struct{}
-	err    error // valid after done is closed
-	seen   bool  // the part was received from ended
-}
-
-// start starts each service once the one before it is ready. end is true if ctx ended, or a
-// service ended the group with err.
-func (r *running) start(ctx context.Context, services []Service) (end bool, err error) {
-	for _, s := range services {
-		if ctx.Err() != nil {
-			return true, nil
-		}
-		// The services must not end with ctx, because they are stopped in order.
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	all := make([]running, len(parts))
+	for i, p := range parts {
+		// The parts must not end with ctx, because they are stopped in order.
 		own, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		p := &part{Service: s, cancel: cancel, done: make(chan struct{})}
-		r.parts = append(r.parts, p)
-		r.live++
+		all[i] = running{cancel, make(chan error, 1)}
 		go func() {
-			p.err = s.Run(own)
-			close(p.done)
-			r.ended <- p
-		}()
-		for ready := s.Ready; ready != nil; {
-			select {
-			case <-ready:
-				ready = nil
-			case <-ctx.Done():
-				return true, nil
-			case e := <-r.ended:
-				if end, err := r.take(e); end {
-					return true, err
-				}
-				if e == p {
-					ready = nil // it ended before it was ready, so there is nothing to wait for
-				}
+			err := g.keep(own, p)
+			if !errors.Is(err, ErrDone) {
+				end()
 			}
-		}
+			all[i].result <- err
+		}()
 	}
-	return false, nil
-}
-
-// take handles a part that returned before it was told to stop. end reports whether that ends
-// the group.
-func (r *running) take(p *part) (end bool, err error) {
-	r.live--
-	p.seen = true
-	r.log.Info("service ended", "service", p.Name, "err", p.err)
-	switch {
-	case errors.Is(p.err, ErrDone):
-		return false, nil
-	case p.err == nil:
-		return true, nil
-	default:
-		return true, fmt.Errorf("%s: %w", p.Name, p.err)
-	}
-}
-
-// stop stops the services from the last to the first, each with its time limit.
-func (r *running) stop() error {
+	<-ctx.Done()
 	var errs []error
 	var stuck []string
-	for i := len(r.parts) - 1; i >= 0; i-- {
-		p := r.parts[i]
-		p.cancel()
-		limit := p.StopTimeout
-		if limit <= 0 {
-			limit = DefaultStopTimeout
-		}
-		timer := time.NewTimer(limit)
+	for i, p := range slices.Backward(parts) {
+		all[i].cancel()
 		select {
-		case <-p.done:
-			if !p.seen && !stopped(p.err) && !errors.Is(p.err, ErrDone) {
-				errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.err))
+		case err := <-all[i].result:
+			if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, ErrDone) && !errors.Is(err, ErrExit) {
+				errs = append(errs, fmt.Errorf("%s: %w", p.Name, err))
 			}
-		case <-timer.C:
-			r.log.Error("service did not stop", "service", p.Name, "took", limit)
+		case <-time.After(stopTimeout):
 			stuck = append(stuck, p.Name)
 		}
-		timer.Stop()
 	}
 	if stuck != nil {
-		errs = append(errs, &StuckError{Names: stuck})
+		errs = append(errs, fmt.Errorf("did not stop in time: %s", strings.Join(stuck, ", ")))
 	}
 	return errors.Join(errs...)
+}
+
+// keep runs the part, again and again if it fails.
+func (g *Group) keep(ctx context.Context, p Part) error {
+	log := cmp.Or(g.Logger, logging.Discard())
+	pauses := backoff.Backoff{Base: firstPause, Max: longestPause}
+	var f Failure
+	for {
+		err := Call(ctx, p.Run)
+		if ctx.Err() != nil || errors.Is(err, ErrDone) || errors.Is(err, ErrExit) {
+			return err
+		}
+		if err == nil {
+			err = errReturned
+		}
+		if p.Essential {
+			log.Error("an essential part has failed", "part", p.Name, "err", err) // with the stack of a panic
+			return err
+		}
+		now := time.Now()
+		if now.After(f.until) {
+			f = Failure{Part: p.Name, Since: now}
+			pauses.Reset()
+		}
+		repeated, pause := f.Err != nil && f.Err.Error() == err.Error(), pauses.Next()
+		f.Err, f.Count, f.until = err, f.Count+1, now.Add(pause+stableAfter)
+		if !repeated {
+			log.Error("a part has failed, and is restarted", "part", p.Name, "err", err)
+		}
+		g.report(f, repeated)
+		if !sleep.For(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+func (g *Group) report(f Failure, repeated bool) {
+	g.mu.Lock()
+	if g.failures == nil {
+		g.failures = map[string]Failure{}
+	}
+	g.failures[f.Part] = f
+	g.mu.Unlock()
+	if g.Failed != nil {
+		g.Failed(f, repeated)
+	}
+}
+
+// Failures returns the parts that have failed recently, sorted by name.
+func (g *Group) Failures() []Failure {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var recent []Failure
+	for _, name := range slices.Sorted(maps.Keys(g.failures)) {
+		if f := g.failures[name]; !time.Now().After(f.until) {
+			recent = append(recent, f)
+		}
+	}
+	return recent
 }

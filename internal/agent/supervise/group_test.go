@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -34,10 +36,9 @@ func (j *journal) want(t *testing.T, lines ...string) {
 	}
 }
 
-// good returns a service that runs until it is stopped, and takes took for that.
-func (j *journal) good(name string, took time.Duration) Service {
-	return Service{Name: name, Run: func(ctx context.Context) error {
-		j.add("+" + name)
+// good returns a part that runs until it is stopped, and takes took for that.
+func (j *journal) good(name string, took time.Duration) Part {
+	return Part{Name: name, Run: func(ctx context.Context) error {
 		<-ctx.Done()
 		time.Sleep(took)
 		j.add("-" + name)
@@ -45,176 +46,175 @@ func (j *journal) good(name string, took time.Duration) Service {
 	}}
 }
 
-// ready makes the service ready after d.
-func (j *journal) ready(s Service, d time.Duration) Service {
-	ready := make(chan struct{})
-	run := s.Run
-	s.Ready = ready
-	s.Run = func(ctx context.Context) error {
-		time.AfterFunc(d, func() { j.add("ready " + s.Name); close(ready) })
-		return run(ctx)
-	}
-	return s
+// after returns a part that returns err after a second.
+func after(name string, err error) Part {
+	return Part{Name: name, Run: func(context.Context) error { time.Sleep(time.Second); return err }}
 }
 
-func TestGroupStartsInOrderStopsInReverse(t *testing.T) {
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(cancel)
+	time.AfterFunc(d, cancel)
+	return ctx
+}
+
+func TestGroupStopsInReverse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &journal{}
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Minute, cancel)
-		g := Group{Services: []Service{
-			j.ready(j.good("a", 3*time.Second), 2*time.Second),
-			j.ready(j.good("b", 2*time.Second), time.Second),
-			j.good("c", time.Second),
-		}}
-		if err := g.Run(ctx); err != nil {
+		if err := new(Group).Run(within(t, time.Minute), j.good("a", 0), j.good("b", time.Second), j.good("c", 2*time.Second)); err != nil {
 			t.Errorf("Run = %v, want nil: only its context ended", err)
 		}
-		j.want(t, "+a", "ready a", "+b", "ready b", "+c", "-c", "-b", "-a")
+		j.want(t, "-c", "-b", "-a")
 	})
 }
 
-func TestGroupEndsWithTheFirstError(t *testing.T) {
+func TestGroupEndsWithAnEssentialPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		g := Group{Services: []Service{
-			j.good("a", 0),
-			{Name: "b", Run: func(context.Context) error { time.Sleep(time.Second); return errBroken }},
-			{Name: "c", Run: func(ctx context.Context) error { <-ctx.Done(); return errors.New("flush") }},
-		}}
-		err := g.Run(t.Context())
-		if !errors.Is(err, errBroken) {
-			t.Fatalf("Run = %v, want errBroken", err)
+		j, b := &journal{}, after("b", errBroken)
+		b.Essential = true
+		err := new(Group).Run(within(t, time.Hour), j.good("a", 0), b, Part{Name: "c", Run: func(ctx context.Context) error { <-ctx.Done(); return errors.New("flush") }})
+		if !errors.Is(err, errBroken) || err.Error() != "c: flush\nb: broken" {
+			t.Errorf("Run = %q", err)
 		}
-		if got, want := err.Error(), "b: broken\nc: flush"; got != want {
-			t.Errorf("Run = %q, want %q", got, want)
-		}
-		j.want(t, "+a", "-a")
+		j.want(t, "-a")
 	})
 }
 
-func TestGroupNilEndsItCleanly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		g := Group{Services: []Service{
-			j.good("a", 0),
-			{Name: "b", Run: func(context.Context) error { time.Sleep(time.Second); return nil }},
-		}}
-		if err := g.Run(t.Context()); err != nil {
-			t.Errorf("Run = %v, want nil", err)
-		}
-		j.want(t, "+a", "-a")
-	})
-}
-
-func TestGroupGoesOnWithoutADoneService(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		began := time.Now()
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Minute, cancel)
-		g := Group{Services: []Service{
-			{Name: "once", Ready: make(chan struct{}), Run: func(context.Context) error { return ErrDone }},
-			j.good("a", 0),
-		}}
-		if err := g.Run(ctx); err != nil {
-			t.Errorf("Run = %v, want nil", err)
-		}
-		if took := time.Since(began); took != time.Minute {
-			t.Errorf("ended after %v, want 1m: ErrDone must not end the group", took)
-		}
-		j.want(t, "+a", "-a")
-	})
-}
-
-func TestGroupAllDoneEnds(t *testing.T) {
-	done := Service{Name: "once", Run: func(context.Context) error { return ErrDone }}
-	if err := (Group{Services: []Service{done, done}}).Run(t.Context()); err != nil {
-		t.Errorf("Run = %v, want nil", err)
-	}
-	if err := (Group{}).Run(t.Context()); err != nil {
-		t.Errorf("empty group: %v, want nil", err)
+// Neither ErrExit nor ErrDone is a failure, and only the first ends the group.
+func TestAPartThatIsDoneOrWantsToExit(t *testing.T) {
+	for result, want := range map[error]time.Duration{ErrExit: time.Second, ErrDone: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			j, began := &journal{}, time.Now()
+			g := Group{Failed: func(f Failure, _ bool) { t.Errorf("%v is a failure", f.Err) }}
+			if err := g.Run(within(t, time.Minute), j.good("a", 0), after("b", result)); err != nil || time.Since(began) != want {
+				t.Errorf("%v: Run = %v after %v, want nil after %v", result, err, time.Since(began), want)
+			}
+			j.want(t, "-a")
+		})
 	}
 }
 
 func TestGroupNamesWhatDidNotStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		release := make(chan struct{})
+		j, began, release := &journal{}, time.Now(), make(chan struct{})
+		defer close(release)
 		hang := func(context.Context) error { <-release; return nil }
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, cancel)
+		err := new(Group).Run(within(t, time.Second), Part{Name: "slow", Run: hang}, j.good("a", time.Second), Part{Name: "hung", Run: hang})
+		if fmt.Sprint(err) != "did not stop in time: hung, slow" || time.Since(began) != 2*time.Second+2*stopTimeout {
+			t.Errorf("Run = %v after %v", err, time.Since(began))
+		}
+		j.want(t, "-a")
+	})
+}
+
+// failures are the ways in which a part can fail, by the message that is reported.
+var failures = map[string]func() error{
+	"broken":            func() error { return errBroken },
+	"context canceled":  func() error { return context.Canceled }, // of another context
+	errReturned.Error(): func() error { return nil },
+	"panic: nil map":    func() error { panic("nil map") },
+}
+
+// restartFault lets a part fail four times beside a watchdog, and returns what the group, with
+// the part changed by mutate, does wrong.
+func restartFault(t *testing.T, message string, mutate func(*Part)) (fault string) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var starts []time.Time
+		var news, watchdogs int
+		var log strings.Builder
+		part := Part{Name: "backups", Run: func(ctx context.Context) error {
+			mu.Lock()
+			starts = append(starts, time.Now())
+			n := len(starts)
+			mu.Unlock()
+			if n <= 4 {
+				return failures[message]()
+			}
+			<-ctx.Done()
+			return nil
+		}}
+		mutate(&part)
+		g := Group{Logger: slog.New(slog.NewTextHandler(&log, nil)), Failed: func(_ Failure, repeated bool) {
+			if !repeated {
+				news++
+			}
+		}}
+		var soon, later []Failure
+		var lasted time.Duration
+		var wg sync.WaitGroup
+		wg.Go(func() { time.Sleep(time.Minute); soon = g.Failures(); time.Sleep(stableAfter); later = g.Failures() })
 		began := time.Now()
-		g := Group{Services: []Service{
-			{Name: "slow", Run: hang, StopTimeout: 3 * time.Second},
-			j.good("a", time.Second),
-			{Name: "hung", Run: hang},
-		}}
-		err := g.Run(ctx)
-		var stuck *StuckError
-		if !errors.As(err, &stuck) || !slices.Equal(stuck.Names, []string{"hung", "slow"}) {
-			t.Errorf("Run = %v, want a StuckError naming hung, slow", err)
+		err := g.Run(within(t, time.Hour), part, Part{Name: "watchdog", Run: func(ctx context.Context) error {
+			watchdogs++
+			<-ctx.Done()
+			lasted = time.Since(began)
+			return nil
+		}})
+		wg.Wait()
+		switch {
+		case err != nil || watchdogs != 1 || lasted != time.Hour:
+			fault = fmt.Sprintf("the watchdog was started %d times, and ended after %v: %v", watchdogs, lasted, err)
+		case len(starts) != 5:
+			fault = fmt.Sprintf("the part was started %d times, want 5", len(starts))
+		case starts[4].Sub(starts[3]) < 4*starts[1].Sub(starts[0]) || starts[1].Equal(starts[0]):
+			fault = fmt.Sprintf("no backoff: %v", starts)
+		case len(soon) != 1 || soon[0].Part != "backups" || soon[0].Count != 4 || soon[0].Err.Error() != message || !soon[0].Since.Equal(began):
+			fault = fmt.Sprintf("reported: %+v", soon)
+		case len(later) != 0:
+			fault = fmt.Sprintf("still reported once it is stable: %+v", later)
+		case news != 1 || strings.Count(log.String(), "part=backups") != 1 || strings.Contains(log.String(), "goroutine") != strings.HasPrefix(message, "panic"):
+			fault = fmt.Sprintf("%d new failures, and the log is %s", news, log.String())
 		}
-		if took := time.Since(began); took != 15*time.Second {
-			t.Errorf("took %v, want 1s + 10s (default) + 1s + 3s", took)
-		}
-		j.want(t, "+a", "-a")
-		close(release)
 	})
+	return fault
 }
 
-func TestGroupStoppedWhileStarting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, cancel)
-		never := j.good("a", 0)
-		never.Ready = make(chan struct{})
-		if err := (Group{Services: []Service{never, j.good("b", 0)}}).Run(ctx); err != nil {
-			t.Errorf("Run = %v, want nil", err)
+func TestAFailedPartIsRestartedAlone(t *testing.T) {
+	for message := range failures {
+		if fault := restartFault(t, message, func(*Part) {}); fault != "" {
+			t.Errorf("%s: %s", message, fault)
 		}
-		j.want(t, "+a", "-a")
-	})
+	}
 }
 
-func TestGroupFailureWhileStarting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		never := Service{Name: "n", Ready: make(chan struct{}), Run: func(ctx context.Context) error {
-			time.Sleep(time.Second)
-			return errBroken
-		}}
-		if err := (Group{Services: []Service{j.good("a", 0), never, j.good("b", 0)}}).Run(t.Context()); !errors.Is(err, errBroken) {
-			t.Errorf("Run = %v, want errBroken", err)
+func TestRestartMutants(t *testing.T) {
+	returning := func(result error) func(*Part) {
+		return func(p *Part) {
+			run := p.Run
+			p.Run = func(ctx context.Context) error { _ = Call(ctx, run); return result }
 		}
-		j.want(t, "+a", "-a")
-	})
+	}
+	for what, mutate := range map[string]func(*Part){
+		"a failure ends all parts":      func(p *Part) { p.Essential = true },
+		"a return ends them cleanly":    returning(ErrExit),
+		"a failed part stays down":      returning(ErrDone),
+		"the failure's cause is hidden": returning(errors.New("failed")),
+	} {
+		for message := range failures {
+			if restartFault(t, message, mutate) == "" {
+				t.Errorf("%s: no test notices that %s", message, what)
+			}
+		}
+	}
 }
 
 func ExampleGroup() {
-	ctx, cancel := context.WithCancel(context.Background())
-	ready := make(chan struct{})
-	g := Group{Services: []Service{
-		{Name: "store", Ready: ready, Run: func(ctx context.Context) error {
-			fmt.Println("store up")
-			close(ready)
+	var g Group
+	err := g.Run(context.Background(),
+		Part{Name: "store", Run: func(ctx context.Context) error {
 			<-ctx.Done()
 			fmt.Println("store down")
 			return nil
 		}},
-		{Name: "api", StopTimeout: time.Second, Run: func(ctx context.Context) error {
-			fmt.Println("api up")
-			cancel() // as a signal would
-			<-ctx.Done()
-			fmt.Println("api down")
-			return nil
+		Part{Name: "configuration", Run: func(context.Context) error {
+			fmt.Println("it has changed")
+			return ErrExit
 		}},
-	}}
-	fmt.Println(g.Run(ctx))
+	)
+	fmt.Println(err)
 	// Output:
-	// store up
-	// api up
-	// api down
+	// it has changed
 	// store down
 	// <nil>
 }

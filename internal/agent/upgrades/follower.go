@@ -11,46 +11,39 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 )
 
-// upgradeEvery is the pause between two checks whether it is this master's turn.
+// upgradeEvery is the pause between two checks whether this master is next.
 const upgradeEvery = 2 * time.Second
 
-// upgrader follows the cluster's upgrade, and starts this master's part when it is its turn. A
-// separate program does the work, since it also restarts the agent.
-type upgrader struct {
-	name   string
-	read   func(context.Context) (upgrade.Record, error)
-	start  func(context.Context) error // returns when the program has ended
-	logger *slog.Logger
+// Follower follows the cluster's upgrade, and starts this master's part when it is next. A
+// separate process does the work, since it also restarts the agent.
+type Follower struct {
+	Name   string
+	Read   func(context.Context) (upgrade.Record, error)
+	Start  func(context.Context) error // returns when the command has ended
+	Logger *slog.Logger
 
-	news *news // about the record; nil: it is read at every check
+	Changes *etcdconn.Changes // about the record; nil: it is read at every check
 
 	mu    sync.Mutex
 	known upgrade.Record // the record as it was last read
 	err   error          // of the last read
 }
 
-func (a *Agent) newUpgrader() *upgrader {
-	store := upgrade.Store{Client: a.etcd.members[a.etcd.own]}
-	if a.isSpare { // a spare has no member, but takes part anyway
-		store.Client = a.etcd.cluster
-	}
-	return &upgrader{
-		name: a.self.Name, read: store.Peek, start: a.startUpgrade, logger: a.cfg.Logger,
-		news: &news{client: store.Client, prefix: upgrade.Key},
-	}
-}
-
 // upgradeUnit survives this process, which restarts when the configuration changes.
 const upgradeUnit = "hactl-upgrade.service"
 
-// startUpgrade runs the command in its own unit, unless it is already running.
-func (a *Agent) startUpgrade(ctx context.Context) error {
-	if a.cfg.Layout.Root != "" { // a restored backup of a real cluster may contain its upgrade
-		return errors.New("masters under a folder are not upgraded: the command would upgrade this machine itself")
+// Start runs the command that upgrades the named master in its own unit, unless it is
+// already running.
+func Start(ctx context.Context, l layout.Layout, name string) error {
+	if l.Root != "" { // a restored backup of a real cluster may contain its upgrade
+		return errors.New("masters under --root are not upgraded: the command would upgrade this machine itself")
 	}
 	if exec.CommandContext(ctx, "systemctl", "--quiet", "is-active", upgradeUnit).Run() == nil {
 		return nil
@@ -60,7 +53,7 @@ func (a *Agent) startUpgrade(ctx context.Context) error {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, "systemd-run", "--quiet", "--collect", "--wait", "--unit="+upgradeUnit,
-		"--description=hactl: this master's part of an upgrade", self, "upgrade", "work", "--name", a.self.Name).CombinedOutput()
+		"--description=hactl: this master's part of an upgrade", self, "upgrade", "work", "--name", name).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
@@ -68,15 +61,15 @@ func (a *Agent) startUpgrade(ctx context.Context) error {
 }
 
 // Run checks until ctx ends.
-func (u *upgrader) Run(ctx context.Context) error {
-	return runEvery(ctx, upgradeEvery, u.check, func(why string) {
-		u.logger.Warn("this master's part of the upgrade does not continue", "err", why)
+func (u *Follower) Run(ctx context.Context) error {
+	return supervise.Every(ctx, upgradeEvery, u.check, func(why string) {
+		u.Logger.Warn("this master's part of the upgrade does not continue", "err", why)
 	})
 }
 
-func (u *upgrader) check(ctx context.Context) error {
-	if u.news.due(time.Now()) {
-		r, err := u.read(ctx)
+func (u *Follower) check(ctx context.Context) error {
+	if u.Changes.Due(time.Now()) {
+		r, err := u.Read(ctx)
 		u.mu.Lock()
 		u.known, u.err = r, err
 		u.mu.Unlock()
@@ -85,27 +78,28 @@ func (u *upgrader) check(ctx context.Context) error {
 		return nil
 	}
 	if u.err != nil {
-		u.news.readAgain()
+		u.Changes.ReadAgain()
 		return u.err
 	}
-	if next := upgrade.Decide(u.known, time.Now()); next.Do != upgrade.Work || next.Master != u.name {
+	if next := upgrade.Decide(u.known, time.Now()); next.Do != upgrade.Work || next.Master != u.Name {
 		return nil
 	}
-	defer u.news.readAgain() // the program has changed the record
-	return u.start(ctx)
+	defer u.Changes.ReadAgain() // the command has changed the record
+	return u.Start(ctx)
 }
 
-// underWay returns a notice about an upgrade that has not ended. Only the upgrade's first master
+// Notices returns a notice about an upgrade that has not ended. Only the upgrade's first master
 // does this.
-func (u *upgrader) underWay(now time.Time) []status.WatchNotice {
+func (u *Follower) Notices() []status.WatchNotice {
+	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r := u.known
-	if u.err != nil || !r.UnderWay() || len(r.Masters) == 0 || r.Masters[0].Name != u.name {
+	if u.err != nil || !r.UnderWay() || len(r.Masters) == 0 || r.Masters[0].Name != u.Name {
 		return nil
 	}
 	next := upgrade.Decide(r, now)
-	text := fmt.Sprintf("%s becomes %s: %s is at work", r.Of(), r.To, next.Master)
+	text := fmt.Sprintf("%s becomes %s: %s is upgrading", r.Of(), r.To, next.Master)
 	switch next.Do {
 	case upgrade.Wait:
 		text = fmt.Sprintf("%s becomes %s: %s waits until %s: %s", r.Of(), r.To, next.Master, next.Until.UTC().Format("Mon 15:04 UTC"), next.Why)

@@ -36,10 +36,10 @@ func TestUpgradeStartsOnTheNextMaster(t *testing.T) {
 		{"etcd is silent", "m2", begun, errors.New("silent"), false},
 	} {
 		starts := false
-		u := upgrader{
-			name: c.self, logger: logging.Discard(),
-			read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
-			start: func(context.Context) error { starts = true; return nil },
+		u := Follower{
+			Name: c.self, Logger: logging.Discard(),
+			Read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
+			Start: func(context.Context) error { starts = true; return nil },
 		}
 		err := u.check(t.Context())
 		if silent := c.err != nil && !errors.Is(c.err, upgrade.ErrNone); starts != c.starts || (err != nil) != silent {
@@ -69,23 +69,23 @@ func TestUpgradeIsReported(t *testing.T) {
 		err        error
 		want       string
 	}{
-		{"at work", "m2", begun, nil, "Kubernetes becomes v1.36.1: m2 is at work"},
+		{"at work", "m2", begun, nil, "Kubernetes becomes v1.36.1: m2 is upgrading"},
 		{"by one master", "m1", begun, nil, ""},
 		{"waits", "m2", waits, nil, "Kubernetes becomes v1.36.1: m1 waits until "},
 		{"failed", "m2", failed, nil, "the upgrade of Kubernetes to v1.36.1 has stopped: kube-apiserver of m1: exit status 1"},
 		{"ended", "m2", ended, nil, ""},
 		{"none", "m2", upgrade.Record{}, upgrade.ErrNone, ""},
 	} {
-		u := upgrader{
-			name: c.self, logger: logging.Discard(),
-			read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
-			start: func(context.Context) error { return nil },
+		u := Follower{
+			Name: c.self, Logger: logging.Discard(),
+			Read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
+			Start: func(context.Context) error { return nil },
 		}
 		if err := u.check(t.Context()); err != nil {
 			t.Error(err)
 		}
 		text := ""
-		for _, n := range u.underWay(now) {
+		for _, n := range u.Notices() {
 			text += n.Text
 		}
 		if c.want == "" && text != "" || !strings.HasPrefix(text, c.want) {
@@ -105,8 +105,7 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 		}
 	}
 	t.Setenv("PATH", dir)
-	a := &Agent{cfg: Config{Layout: layout.Layout{Root: dir}}}
-	err := a.startUpgrade(t.Context())
+	err := Start(t.Context(), layout.Layout{Root: dir}, "m1")
 	if _, missing := os.Stat(called); err == nil || missing == nil {
 		t.Errorf("%v; systemd was asked: %v", err, missing == nil)
 	}

@@ -88,9 +88,9 @@ func hasTexts(t *testing.T) {
 		{"etcddata/data.go", "storage/backend/backend.go", `os.CreateTemp(dir, "db.tmp.*")`},
 		{"etcdadmin/work.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "defrag_inflight"`},
 		{"etcdadmin/work.go", "etcdserver/metrics.go", `Subsystem: "server", Name: "snapshot_apply_in_progress_total"`},
-		{"agent/diskpace.go", "storage/wal/metrics.go", `Subsystem: "disk", Name: "wal_fsync_duration_seconds"`},
-		{"agent/trends.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "backend_commit_duration_seconds"`},
-		{"agent/trends.go", "storage/mvcc/metrics.go", `Subsystem: "mvcc", Name: "db_total_size_in_bytes"`},
+		{"agent/probe/member.go", "storage/wal/metrics.go", `Subsystem: "disk", Name: "wal_fsync_duration_seconds"`},
+		{"agent/observe/trends.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "backend_commit_duration_seconds"`},
+		{"agent/observe/trends.go", "storage/mvcc/metrics.go", `Subsystem: "mvcc", Name: "db_total_size_in_bytes"`},
 	} {
 		path := filepath.Join(server, c.theirs)
 		if file, is := strings.CutPrefix(c.theirs, "raft/"); is {

@@ -1,0 +1,11 @@
+// Package kubetasks has the agent's parts that work with Kubernetes' API.
+//
+//	Bindings     maintains the role bindings that nodes and administrators need
+//	Nodes        publishes the nodes' configuration, and deletes nodes that have left
+//	Approver     approves kubelets' serving certificates
+//	StartCheck   names the webhook that keeps this master's API server from starting
+//	CacheCheck   compares the API server's cache with etcd
+//	CacheReset   restarts the API server after etcd's data was replaced
+//
+// Troubles collects what the cluster's own contents keep them from doing, for hactl status.
+package kubetasks

@@ -1,0 +1,61 @@
+package kubetasks
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
+)
+
+const (
+	exchangeEvery = time.Second
+	// restartWithin is more than an API server needs to finish its requests, and to start.
+	restartWithin = 3 * time.Minute
+)
+
+// CacheReset restarts the API server after this master's data was replaced, by whichever command,
+// and only then gives it the certificate of the new generation.
+type CacheReset struct {
+	Layout  layout.Layout
+	Manager units.Manager
+	Renew   func() // issues the certificates that are due
+	Record  func(event.Event)
+	Logger  *slog.Logger
+}
+
+// Run checks until ctx ends.
+func (c *CacheReset) Run(ctx context.Context) error {
+	state := c.Layout.State()
+	var handled etcddata.Exchange
+	label := ""
+	return supervise.Every(ctx, exchangeEvery, func(ctx context.Context) error {
+		g, unknown := etcddata.ReadGeneration(state)
+		if e, ok := etcddata.LastExchange(state); ok && e != handled {
+			ctx, cancel := context.WithTimeout(ctx, restartWithin)
+			defer cancel()
+			restarted, err := master.DropCache(ctx, c.Manager, e)
+			if restarted {
+				c.Record(cacheRestart("etcd's data was replaced", err))
+			}
+			if err != nil {
+				return err
+			}
+			handled = e
+		}
+		if unknown == nil && g.Label() != label {
+			c.Renew() // it retries automatically
+			label = g.Label()
+		}
+		return nil
+	}, func(why string) { c.Logger.Warn("the API server may still serve replaced data", "err", why) })
+}
+
+func cacheRestart(why string, err error) event.Event {
+	return event.Event{Source: event.SourceMembership, Unit: master.APIServer, Action: "restart", Reason: why, Result: event.ResultOf(err)}
+}

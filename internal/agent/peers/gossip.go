@@ -1,0 +1,140 @@
+package peers
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/mesh/gossip"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// readyEvery is the pause between two updates of what this master gossips about itself. Nobody
+// needs that quickly.
+const readyEvery = 5 * time.Second
+
+// GossipConfig has the inputs of Gossip.
+type GossipConfig struct {
+	Cluster        *config.Cluster
+	Self           config.Master
+	Key            []byte
+	Balancer       *lb.Client // this master's
+	APIServerReady health.Check
+	SyncTime       func() time.Duration // of etcd's disk; 0: unknown
+	Logger         *slog.Logger
+	Registerer     prometheus.Registerer
+}
+
+// Gossip is this master's gossip node, and what the agent tells it and learns from it.
+type Gossip struct {
+	*gossip.Node
+	cfg       GossipConfig
+	announced gossip.Meta
+}
+
+// NewGossip creates the node without starting it.
+func NewGossip(cfg GossipConfig) (*Gossip, error) {
+	c, g := cfg.Cluster, &Gossip{cfg: cfg}
+	g.announced = g.meta(false)
+	node := gossip.Config{
+		Name: cfg.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(cfg.Self), Key: cfg.Key, Meta: g.announced,
+		Logger: cfg.Logger, Registerer: cfg.Registerer,
+	}
+	for _, m := range c.Masters {
+		node.Peers = append(node.Peers, gossip.Seed{Name: m.Name, Address: c.GossipAddress(m)})
+	}
+	var err error
+	g.Node, err = gossip.New(node)
+	return g, err
+}
+
+// meta is what this master tells the others.
+func (g *Gossip) meta(ready bool) gossip.Meta {
+	c, self := g.cfg.Cluster, g.cfg.Self
+	return gossip.Meta{
+		Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self),
+		Agent: c.AgentAddress(self), Ready: ready, Sync: int(g.cfg.SyncTime().Milliseconds()),
+	}
+}
+
+// Announce gossips whether this master's API server is ready, and how fast its disk is, until ctx ends.
+func (g *Gossip) Announce(ctx context.Context) error {
+	return supervise.Every(ctx, readyEvery, func(ctx context.Context) error {
+		now := g.meta(g.cfg.APIServerReady(ctx) == nil)
+		if now == g.announced {
+			return nil
+		}
+		g.announced = now
+		return g.SetMeta(now)
+	}, func(why string) { g.cfg.Logger.Warn("the API server's new state could not be gossiped", "err", why) })
+}
+
+// WarnBalancer makes this master's balancer probe a backend immediately if its master looks ill to
+// gossip, until ctx ends. Only the balancer's own probe decides.
+func (g *Gossip) WarnBalancer(ctx context.Context) error {
+	ill := map[string]bool{}
+	for {
+		peers, changed := g.Peers()
+		for _, p := range peers {
+			now := p.State == gossip.Suspect || p.State == gossip.Dead || p.State == gossip.Left
+			if now && !ill[p.Name] {
+				g.suspect(ctx, p.Name)
+			}
+			ill[p.Name] = now
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
+func (g *Gossip) suspect(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := g.cfg.Balancer.Suspect(ctx, name); err != nil {
+		g.cfg.Logger.Debug("the balancer did not get the hint about a backend", "backend", name, "err", err)
+	}
+}
+
+// Report returns the other masters' states.
+func (g *Gossip) Report(context.Context) ([]status.Peer, error) {
+	seen, _ := g.Peers()
+	var peers []status.Peer
+	for _, p := range seen {
+		if !p.Self {
+			peers = append(peers, status.Peer{Name: p.Name, Address: p.Address, State: string(p.State)})
+		}
+	}
+	return peers, nil
+}
+
+// Alive reports whether the named master has not been declared dead or left.
+func (g *Gossip) Alive(name string) bool {
+	peers, _ := g.Peers()
+	return slices.ContainsFunc(peers, func(p gossip.Peer) bool {
+		return p.Name == name && (p.State == gossip.Alive || p.State == gossip.Suspect)
+	})
+}
+
+// Disks returns how fast the disks of the other live masters are.
+func (g *Gossip) Disks() []upkeep.Disk {
+	peers, _ := g.Peers()
+	var disks []upkeep.Disk
+	for _, p := range peers {
+		if !p.Self && p.State == gossip.Alive {
+			disks = append(disks, upkeep.Disk{Member: p.Name, Sync: time.Duration(p.Meta.Sync) * time.Millisecond})
+		}
+	}
+	return disks
+}
