@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/preview"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/compat"
 )
@@ -70,7 +71,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		"GET /v1/node":             status.Node{}, // agents of two releases ask each other for these
 		"hactl bootstrap":          bootstrap.Result{},
 		"hactl cert ls":            certReport{},
-		"hactl config validate":    validateReport{},
+		"hactl config validate":    preview.Report{},
 		"hactl etcd alarm list":    []etcdadmin.Alarm{},
 		"hactl etcd member list":   etcdMembersJSON{},
 		"hactl etcd snapshot save": etcdadmin.Snapshot{},

@@ -14,9 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/internal/ops/preview"
 )
 
 func configCommand(e *env) *cli.Command {
@@ -108,94 +106,37 @@ func noArguments(c *cli.Context) error {
 	return nil
 }
 
-// validateReport is `config validate -o json`: a contract, see docs/config.md.
-type validateReport struct {
-	Valid    bool          `json:"valid"`
-	Faults   []configFault `json:"faults"`
-	Warnings []configFault `json:"warnings"`
-}
-
-type configFault struct {
-	Path    string `json:"path"`
-	Value   string `json:"value"`
-	At      string `json:"at"`
-	Problem string `json:"problem"`
-}
-
-func configFaults(faults []*config.FieldError) []configFault {
-	all := []configFault{}
-	for _, f := range faults {
-		all = append(all, configFault{f.Path, f.Value, f.At, f.Err.Error()})
-	}
-	return all
-}
-
 func configValidate(c *cli.Context, e *env) error {
 	asJSON, err := wantsJSON(c, "text")
 	if err != nil {
 		return err
 	}
 	l := layoutOf(c)
-	name := l.ConfigFile()
-	var cluster *config.Cluster
-	if c.Args().Present() {
-		name = c.Args().First()
-		cluster, err = config.LoadFiles(name, c.Args().Tail()...)
-	} else {
-		cluster, err = config.Load(l)
-	}
-	faults := config.FieldErrors(err)
-	if err != nil && len(faults) == 0 {
-		return err // the file could not be read at all
-	}
-	var warnings []*config.FieldError
-	if err == nil {
-		warnings, faults = cluster.Warnings(), unusable(cluster)
-		if isMember(l) {
-			warnings = append(warnings, cluster.Misplaced()...)
-		} else {
-			faults = append(faults, cluster.Misplaced()...)
-		}
-	}
-	valid := len(faults) == 0
-	if !c.Args().Present() {
-		warnings = append(warnings, config.Misnamed(l.ConfigDropIns())...)
+	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: c.Args().Slice(), Member: isMember(l)})
+	if err != nil {
+		return err
 	}
 	if asJSON {
-		if werr := writeJSON(e.stdout, validateReport{valid, configFaults(faults), configFaults(warnings)}); werr != nil {
-			return werr
+		if err := writeJSON(e.stdout, v.Report()); err != nil {
+			return err
 		}
 	}
-	if !valid {
-		if asJSON {
-			return exitcode.Errorf(exitcode.Usage, "%s is not valid", name)
-		}
-		lines := make([]string, len(faults))
-		for i, f := range faults {
+	switch {
+	case len(v.Faults) > 0 && asJSON:
+		return exitcode.Errorf(exitcode.Usage, "%s is not valid", v.File)
+	case len(v.Faults) > 0:
+		lines := make([]string, len(v.Faults))
+		for i, f := range v.Faults {
 			lines[i] = "  " + f.Error()
 		}
-		return exitcode.Errorf(exitcode.Usage, "%s is not valid:\n%s", name, strings.Join(lines, "\n")).
+		return exitcode.Errorf(exitcode.Usage, "%s is not valid:\n%s", v.File, strings.Join(lines, "\n")).
 			WithHint("hactl config print-defaults shows every field")
 	}
-	for _, w := range warnings {
+	for _, w := range v.Warnings {
 		fmt.Fprintf(e.stderr, "warning: %s\n", w)
 	}
 	if !asJSON {
-		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", name, cluster.Name, mastersInWords(cluster))
-	}
-	return nil
-}
-
-// unusable lists what keeps a valid configuration from running, as far as that can be seen without
-// the machines.
-func unusable(cluster *config.Cluster) []*config.FieldError {
-	faults := cluster.Unusable()
-	if len(faults) > 0 || len(cluster.Masters) == 0 {
-		return faults
-	}
-	programs := master.Programs{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
-	if _, err := bootstrap.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
-		return []*config.FieldError{{Err: err}}
+		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", v.File, v.Cluster.Name, mastersInWords(v.Cluster))
 	}
 	return nil
 }

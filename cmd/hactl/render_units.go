@@ -1,21 +1,13 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/ops/preview"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -43,24 +35,18 @@ func renderUnits(c *cli.Context, e *env) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	l := layoutOf(c)
-	cluster, err := config.Load(l)
-	if err != nil {
-		return err
+	o := preview.UnitsOptions{
+		Layout: layoutOf(c), Name: c.String("name"), Worker: c.Bool("worker"), Listen: c.String("listen"),
+		Hactl: c.String("hactl"), SystemdVersion: c.Int("systemd-version"),
 	}
-	program := c.String("hactl")
-	if program == "" {
-		if program, err = hactlProgram(); err != nil {
+	if o.Hactl == "" {
+		self, err := hactlProgram()
+		if err != nil {
 			return err
 		}
+		o.Hactl = self
 	}
-	version := c.Int("systemd-version")
-	if version == 0 {
-		version = systemdVersion(c.Context)
-	}
-	programs := master.Programs{Hactl: program, Podmaster: filepath.Join(filepath.Dir(program), "podmaster"), KubeBin: cluster.Kubernetes.BinDir}
-	on := systemd.Options{Version: version, NoUserNamespaces: systemd.NoUserNamespaces("")}
-	files, who, err := unitFilesOf(c, cluster, l, programs, on)
+	files, who, err := preview.Units(c.Context, o)
 	if err != nil {
 		return err
 	}
@@ -74,59 +60,12 @@ func renderUnits(c *cli.Context, e *env) error {
 		}
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := preview.WriteUnits(dir, files); err != nil {
 		return err
-	}
-	for _, f := range files {
-		if err := systemd.WriteUnit(filepath.Join(dir, f.Name), f.Text); err != nil {
-			return err
-		}
 	}
 	fmt.Fprintf(e.stderr, "%d unit files of %s in %s\n", len(files), who, dir)
 	for _, kept := range atomicfile.Copies(dir) {
 		fmt.Fprintf(e.stderr, "%s has what was there before, and was not hactl's\n", kept)
 	}
 	return nil
-}
-
-// unitFilesOf renders the units that the flags ask for, and says whose they are.
-func unitFilesOf(c *cli.Context, cluster *config.Cluster, l layout.Layout, p master.Programs, on systemd.Options) (files []units.File, who string, err error) {
-	listen := c.String("listen")
-	if c.Bool("worker") {
-		if listen == "" {
-			listen = fmt.Sprintf(":%d", cluster.FrontDoor.Port)
-		}
-		who = "a worker"
-		files, err = bootstrap.RenderWorker(cluster, l, p, listen, on)
-	} else {
-		if listen != "" {
-			return nil, "", exitcode.Errorf(exitcode.Usage, "--listen only goes with --worker: a master's balancer listens on the master's address and frontDoor.port")
-		}
-		self, serr := bootstrap.WhoAmI(cluster, c.String("name"))
-		if serr != nil {
-			return nil, "", serr
-		}
-		who = self.Name
-		files, err = bootstrap.RenderUnits(cluster, who, l, p, on)
-	}
-	if err != nil {
-		return nil, "", exitcode.Errorf(exitcode.Usage, "%w", err)
-	}
-	return files, who, nil
-}
-
-// systemdVersion is the version of the running systemd; 0 if none answers.
-func systemdVersion(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	in, err := systemd.NewInstaller("", nil)
-	if err != nil {
-		return 0
-	}
-	defer in.Close()
-	v, err := in.Version(ctx)
-	if err != nil {
-		return 0
-	}
-	return v
 }

@@ -1,0 +1,89 @@
+package preview
+
+import (
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// ValidateOptions selects a configuration.
+type ValidateOptions struct {
+	Layout layout.Layout
+	Files  []string // a file and its drop-ins; empty: those of Layout
+	// Member is set on a master: what is refused for a new cluster is only a warning for one that runs.
+	Member bool
+}
+
+// Validation is what is wrong with a configuration. It is valid if there are no Faults.
+type Validation struct {
+	File             string
+	Cluster          *config.Cluster // only if it is valid
+	Faults, Warnings []*config.FieldError
+}
+
+// Validate finds all faults of a configuration. It returns an error only if it cannot be read.
+func Validate(o ValidateOptions) (v Validation, err error) {
+	if len(o.Files) > 0 {
+		v.File = o.Files[0]
+		v.Cluster, err = config.LoadFiles(v.File, o.Files[1:]...)
+	} else {
+		v.File = o.Layout.ConfigFile()
+		v.Cluster, err = config.Load(o.Layout)
+	}
+	switch v.Faults = config.FieldErrors(err); {
+	case err != nil && len(v.Faults) == 0:
+		return v, err
+	case err != nil:
+	case o.Member:
+		v.Faults, v.Warnings = unusable(v.Cluster), append(v.Cluster.Warnings(), v.Cluster.Misplaced()...)
+	default:
+		v.Faults, v.Warnings = append(unusable(v.Cluster), v.Cluster.Misplaced()...), v.Cluster.Warnings()
+	}
+	if len(o.Files) == 0 {
+		v.Warnings = append(v.Warnings, config.Misnamed(o.Layout.ConfigDropIns())...)
+	}
+	return v, nil
+}
+
+// unusable lists what keeps a valid configuration from running, as far as that can be seen without
+// the machines.
+func unusable(cluster *config.Cluster) []*config.FieldError {
+	faults := cluster.Unusable()
+	if len(faults) > 0 || len(cluster.Masters) == 0 {
+		return faults
+	}
+	programs := master.Programs{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
+	if _, err := bootstrap.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
+		return []*config.FieldError{{Err: err}}
+	}
+	return nil
+}
+
+// Report is `hactl config validate -o json`: a contract, see docs/config.md.
+type Report struct {
+	Valid    bool    `json:"valid"`
+	Faults   []Fault `json:"faults"`
+	Warnings []Fault `json:"warnings"`
+}
+
+// Fault is a fault or warning of a Report.
+type Fault struct {
+	Path    string `json:"path"`
+	Value   string `json:"value"`
+	At      string `json:"at"`
+	Problem string `json:"problem"`
+}
+
+// Report returns v for JSON.
+func (v Validation) Report() Report {
+	list := func(faults []*config.FieldError) []Fault {
+		all := []Fault{}
+		for _, f := range faults {
+			all = append(all, Fault{f.Path, f.Value, f.At, f.Err.Error()})
+		}
+		return all
+	}
+	return Report{len(v.Faults) == 0, list(v.Faults), list(v.Warnings)}
+}
