@@ -68,7 +68,7 @@ func standing(ctx context.Context, s *scene, t *table) error {
 		if err != nil {
 			return err
 		}
-		if err := pause(ctx, 15*time.Second); err != nil { // until the memory used at the start is released
+		if err := pause(ctx, 15*time.Second); err != nil { // until all connections are made
 			return err
 		}
 		rev, err := s.revision(ctx)
