@@ -168,12 +168,13 @@ func (a *Agent) wireRepair() (err error) {
 // wireJobs creates the parts that run commands, and the target of drills.
 func (a *Agent) wireJobs() error {
 	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
+	_, underSystemd := a.cfg.Manager.(*systemd.Manager)
 	book, err := ledger.New(a.etcd.Cluster, a.key, c.Name)
 	if err != nil {
 		return err
 	}
 	p.backups = &backups.Scheduler{
-		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: a.self.Name, Self: a.etcd.Own(), Hactl: backups.Command(c, l),
+		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: a.self.Name, Self: a.etcd.Own(), Hactl: backups.Command(c, l, underSystemd),
 		IsSpare: a.isSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: p.missing.ToReplace,
 		Record: a.events.Record, Logger: log, Metrics: a.registry,
 	}
@@ -184,13 +185,13 @@ func (a *Agent) wireJobs() error {
 			Cluster: c, Layout: l, Self: a.self, Backups: book.State, Members: p.rejoiner.Admin.Members,
 			Busy:       func(ctx context.Context) (bool, error) { return restart.Taken(ctx, a.etcd.Cluster) },
 			Missing:    func(ctx context.Context) api.Witnesses { return api.AskWitnesses(ctx, c, l, log) },
-			ConfigHash: p.rendezvous.ConfigHash, Hactl: spare.Command(l), Record: a.events.Record, Logger: log,
+			ConfigHash: p.rendezvous.ConfigHash, Hactl: spare.Command(underSystemd), Record: a.events.Record, Logger: log,
 		}
 		p.standby.Register(a.registry)
 	}
 	p.upgrade = &upgrades.Follower{
 		Name: a.self.Name, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
-		Start: func(ctx context.Context) error { return upgrades.Start(ctx, l, a.self.Name) }, Logger: log,
+		Start: func(ctx context.Context) error { return upgrades.Start(ctx, underSystemd, a.self.Name) }, Logger: log,
 	}
 	p.drills = a.newDrills()
 	return nil
@@ -210,7 +211,7 @@ func (a *Agent) wireKubernetes() error {
 // newDrills returns what causes failures on this master on purpose, and repairs them.
 func (a *Agent) newDrills() *drill.Target {
 	h := drill.Host{
-		File: filepath.Join(a.cfg.Layout.State(), "drill.json"), Units: a.cfg.Manager, Own: master.Agent,
+		File: filepath.Join(a.cfg.Layout.State(), layout.DrillName), Units: a.cfg.Manager, Own: master.Agent,
 		Balancer: a.balancer,
 		Machine:  drill.Shared{Units: a.cfg.Manager, Own: master.Agent},
 		Record:   a.events.Record, Logger: a.cfg.Logger,

@@ -17,8 +17,8 @@ import (
 )
 
 // Command returns what runs the backup commands of a Scheduler.
-func Command(c *config.Cluster, l layout.Layout) command.Func {
-	return command.Hactl(l, func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
+func Command(c *config.Cluster, l layout.Layout, underSystemd bool) command.Func {
+	return command.Hactl(underSystemd, func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
 }
 
 // properties are the properties of the unit that runs a backup command. It ends with the

@@ -190,11 +190,7 @@ func incomplete(out []byte) error {
 }
 
 func (b *Scheduler) args(command string, more ...string) []string {
-	args := append([]string{"backup", command, "-o", "json"}, more...)
-	if b.Layout.Root != "" {
-		args = append(args, "--root", b.Layout.Root)
-	}
-	return args
+	return slices.Concat([]string{"backup", command, "-o", "json"}, more, b.Layout.RootArgs())
 }
 
 func (b *Scheduler) recordResult(action string, began time.Time, err error) {

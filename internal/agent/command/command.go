@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -27,8 +26,8 @@ type Func func(ctx context.Context, args ...string) ([]byte, error)
 // output. Under systemd the command gets its own unit, because the agent's may write only few
 // directories, and is the last to be killed when memory runs out. properties are the unit's further
 // properties.
-func Hactl(l layout.Layout, properties func(self string, args []string) ([]string, error)) Func {
-	ownUnit := l.Root == "" && os.Getenv("INVOCATION_ID") != ""
+func Hactl(underSystemd bool, properties func(self string, args []string) ([]string, error)) Func {
+	ownUnit := underSystemd && os.Getenv("INVOCATION_ID") != ""
 	return func(ctx context.Context, args ...string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()

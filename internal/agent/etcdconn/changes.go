@@ -6,6 +6,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -33,10 +35,7 @@ func (n *Changes) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		n.watch(ctx)
 		n.changed.Store(true)
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		sleep.For(ctx, time.Second)
 	}
 	return nil
 }

@@ -12,11 +12,12 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/etcdclient"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -53,9 +54,8 @@ func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 		return nil, err
 	}
 	dial := func(endpoints ...string) (*clientv3.Client, error) {
-		return clientv3.New(clientv3.Config{
-			Endpoints: endpoints, TLS: tlsConfig, Logger: zap.NewNop(),
-			DialTimeout: 2 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
+		return etcdclient.New(etcdclient.Config{
+			Endpoints: endpoints, TLS: tlsConfig,
 			DialOptions: append(etcddata.Pin(l.State()).DialOptions(),
 				grpc.WithStaticConnWindowSize(etcdconf.Window), grpc.WithStaticStreamWindowSize(etcdconf.Window),
 				grpc.WithIdleTimeout(0),
@@ -116,10 +116,8 @@ func (c *Conn) FollowVoters(ctx context.Context) error {
 		case last != nil: // a learner may have become a voter since
 			c.use(last.Members, last.Header.GetMemberId())
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(votersEvery)) {
 			return nil
-		case <-beat.After(votersEvery):
 		}
 	}
 }

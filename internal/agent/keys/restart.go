@@ -90,7 +90,7 @@ func (r *Rotations) lastChange(files []string) (last time.Time, err error) {
 			return last, err
 		}
 		at := fi.ModTime()
-		if now := time.Now(); at.After(now) { // the clock was set back; otherwise every program would seem too old
+		if now := time.Now(); at.After(now) { // the clock was set back; otherwise every process would seem too old
 			if err := os.Chtimes(file, now, now); err != nil {
 				return last, err
 			}

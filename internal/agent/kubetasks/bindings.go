@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // bindingsEvery is the pause between two checks of the role bindings that the cluster needs.
@@ -43,10 +44,8 @@ func (b Bindings) Run(ctx context.Context) error {
 				last = text
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -77,7 +78,7 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 		if o := apiclient.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
 			err = errors.Join(err, remove(ctx))
 		}
-		pause := time.Second // an API server that is stopping ends every watch at once
+		pause := time.Second // an API server that is stopping ends every watch immediately
 		text := ""
 		switch {
 		case ctx.Err() != nil:
@@ -90,10 +91,7 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 			}
 		}
 		last = text
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep.For(ctx, pause)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
@@ -37,10 +38,8 @@ func (w *ConfigWatch) Run(ctx context.Context) error {
 	}
 	stamp := ""
 	for {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(configEvery)) {
 			return nil
-		case <-beat.After(configEvery):
 		}
 		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns())
 		if now == stamp {

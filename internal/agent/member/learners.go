@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -52,10 +53,8 @@ func (l *Learners) Run(ctx context.Context) error {
 		} else if err == nil {
 			last = ""
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(learnersEvery)) {
 			return nil
-		case <-beat.After(learnersEvery):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -68,10 +69,8 @@ func (r *Rejoiner) Run(ctx context.Context) error {
 			r.Logger.Warn("the etcd member cannot rejoin yet", "err", err)
 			r.lastError = text
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(rejoinEvery)) {
 			return nil
-		case <-beat.After(rejoinEvery):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/ops/restart"
@@ -93,10 +94,8 @@ func (k *Upkeep) checkUntilRepaired(ctx context.Context) error {
 		if k.full.IsZero() {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, repairEvery) {
 			return nil
-		case <-time.After(repairEvery):
 		}
 		err = k.check(ctx)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/status/event"
@@ -41,10 +42,8 @@ func (b *Backends) Run(ctx context.Context) error {
 				b.Record(e)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(backendsEvery)) {
 			return nil
-		case <-beat.After(backendsEvery):
 		}
 	}
 }
@@ -60,7 +59,7 @@ func stillEjected(events []event.Event) map[string]bool {
 	return ejected
 }
 
-// ejections compares the backends with what was known before. At the first look, one that is out is
+// ejections compares the backends with what was known before. At the first check, one that is out is
 // no news: it is probably starting, too. It is pure.
 func ejections(known map[string]bool, backends []lb.BackendStatus, first bool) (map[string]bool, []event.Event) {
 	now := make(map[string]bool, len(backends))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
@@ -61,10 +62,8 @@ func (c *Clocks) Run(ctx context.Context) error {
 			})
 		}
 		wg.Wait()
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(clockEvery)) {
 			return nil
-		case <-beat.After(clockEvery):
 		}
 	}
 }

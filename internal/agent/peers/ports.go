@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -40,7 +41,7 @@ const (
 	portTimeout = 2 * time.Second
 )
 
-// port is a port of another master, and the TLS configuration that its program expects, so that
+// port is a port of another master, and the TLS configuration that its process expects, so that
 // it logs no errors.
 type port struct {
 	master, address string
@@ -59,10 +60,8 @@ func (p *Ports) Run(ctx context.Context) error {
 		if len(now) > 0 {
 			wait = portsRetry
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 	}
 }
@@ -97,7 +96,7 @@ func (p *Ports) portsOfOthers() []port {
 	return all
 }
 
-// tryAll connects to all ports at once, and returns those that cannot be reached.
+// tryAll connects to all ports in parallel, and returns those that cannot be reached.
 func tryAll(ctx context.Context, all []port) []status.Blocked {
 	why := make([]string, len(all))
 	var wg sync.WaitGroup

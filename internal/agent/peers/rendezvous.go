@@ -86,7 +86,7 @@ func (m *Rendezvous) Run(ctx context.Context) error {
 		if err == nil {
 			err = m.open(ctx, text)
 		}
-		if err != nil { // without an error the token has changed: open again at once
+		if err != nil { // without an error the token has changed: open again immediately
 			m.setClosed(err)
 			m.wait(ctx)
 		}

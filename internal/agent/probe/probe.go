@@ -78,7 +78,7 @@ func (p *Probes) AnyAPIServer(ctx context.Context) error {
 	})
 }
 
-// Others returns nil if check succeeds for one of the other masters. It asks all at once.
+// Others returns nil if check succeeds for one of the other masters. It asks all in parallel.
 func (p *Probes) Others(ctx context.Context, check func(context.Context, config.Master) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -17,6 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -30,9 +33,9 @@ const (
 	// markPrefix has a key for each quarantined host. Only the host itself writes it,
 	// to etcd and not by gossip. It disappears with the host's lease when the host dies; after
 	// that the balancers' probes are enough.
-	markPrefix = "/hactl/watchdog/marks/"
+	markPrefix = layout.KeyQuarantined
 	// rebootKey exists for rebootQuiet after a host has gone down for a reboot.
-	rebootKey = "/hactl/watchdog/reboot"
+	rebootKey = layout.KeyReboot
 )
 
 const (
@@ -109,10 +112,8 @@ func (q *Quarantine) Run(ctx context.Context) error {
 	}
 	for {
 		q.step(ctx, time.Now())
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, beat.Pause(markEvery)) {
 			return nil
-		case <-beat.After(markEvery):
 		}
 	}
 }
@@ -214,7 +215,7 @@ func (q *Quarantine) room(ctx context.Context) (revision int64, err error) {
 			others++
 		}
 	}
-	if others >= (q.Masters()-1)/2 {
+	if others >= majority.Tolerates(q.Masters()) {
 		return 0, errTooMany
 	}
 	return marks.Header.Revision, nil

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -63,8 +64,8 @@ type Standby struct {
 }
 
 // Command returns what runs the commands of a Standby.
-func Command(l layout.Layout) command.Func {
-	return command.Hactl(l, func(string, []string) ([]string, error) {
+func Command(underSystemd bool) command.Func {
+	return command.Hactl(underSystemd, func(string, []string) ([]string, error) {
 		return []string{"--property=Nice=19", "--property=OOMScoreAdjust=500"}, nil
 	})
 }
@@ -98,7 +99,7 @@ func StandsBy(c *config.Cluster, l layout.Layout) bool {
 
 // replacingFile contains the name of the master that is being replaced. It survives the agent and
 // reboots.
-func replacingFile(l layout.Layout) string { return filepath.Join(l.State(), "taking-place") }
+func replacingFile(l layout.Layout) string { return filepath.Join(l.State(), layout.TakingPlaceName) }
 
 func replacing(l layout.Layout) string {
 	text, err := os.ReadFile(replacingFile(l))
@@ -115,10 +116,8 @@ func (s *Standby) Run(ctx context.Context) error {
 			s.Logger.Info("this machine is a member of the cluster now: restarting the agent as a master's")
 			return supervise.ErrExit
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, standbyEvery) {
 			return nil
-		case <-time.After(standbyEvery):
 		}
 	}
 }

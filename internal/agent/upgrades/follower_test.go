@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -105,7 +104,7 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 		}
 	}
 	t.Setenv("PATH", dir)
-	err := Start(t.Context(), layout.Layout{Root: dir}, "m1")
+	err := Start(t.Context(), false, "m1")
 	if _, missing := os.Stat(called); err == nil || missing == nil {
 		t.Errorf("%v; systemd was asked: %v", err, missing == nil)
 	}
