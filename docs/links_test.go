@@ -12,7 +12,7 @@ import (
 
 var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	mention = regexp.MustCompile(`docs/[a-z0-9-]+\.md|docs/adr/[0-9]{4}`)
+	mention = regexp.MustCompile(`docs/(?:reference/)?[a-z0-9-]+\.md|design/decisions/[0-9]{4}`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	made    = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z-]*)")
 	dropped = regexp.MustCompile(`[^\p{L}\p{N} _-]`)

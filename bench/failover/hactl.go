@@ -40,7 +40,7 @@ func (p *plane) asHactl(ctx context.Context) error {
 	if err := w.WriteFile(ctx, "/etc/kubernetes/pki/ca.crt", ca, 0o644); err != nil {
 		return err
 	}
-	// As in docs/lb.md.
+	// As in docs/load-balancer.md.
 	const script = `install -d -m 0700 /var/lib/hactl
 ` + hostcluster.Hactl + ` config render-units --worker --dir /etc/systemd/system
 systemctl daemon-reload && systemctl enable --now hactl-lb.socket hactl-lb.service`

@@ -17,7 +17,7 @@ func renderUnitsCommand(e *env) *cli.Command {
 		Usage: "print a master's systemd units, as hactl bootstrap installs them",
 		Description: "Prints all unit files, each after a line with its path, or writes them into --dir. Nothing is installed.\n" +
 			"Without --name: for the master that hactl bootstrap would make of this machine. With --worker: for a balancer\n" +
-			"on a machine that is not a master (docs/lb.md).",
+			"on a machine that is not a master (docs/load-balancer.md).",
 		Flags: []cli.Flag{
 			rootFlag(),
 			&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "the master's `NAME` in the configuration"},

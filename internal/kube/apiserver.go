@@ -91,7 +91,7 @@ func (h host) serving(f *flags) {
 }
 
 // etcd connects the API server to its own master's member. While that does not run, the agent
-// answers at the same address, and passes the calls on to another member (docs/adr/0006).
+// answers at the same address, and passes the calls on to another member (design/decisions/0006).
 func (h host) etcd(f *flags) {
 	f.list("etcd-servers", "https://"+h.cluster.EtcdLocalAddress(h.master))
 	f.set("etcd-cafile", h.pki("etcd/ca.crt"))

@@ -140,7 +140,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 // while etcd answers quickly. It is the shortest that podmaster accepts with the default TTL.
 const quickTTL = 1300 * time.Millisecond
 
-// quickTerms returns podmaster's settings for quick terms (docs/adr/0023). A Kubernetes
+// quickTerms returns podmaster's settings for quick terms (design/decisions/0023). A Kubernetes
 // component has them with the default TTL. It works only through requests, so it can be
 // suspended when etcd does not answer in time. These are no flags, because an older podmaster
 // would not start with an unknown flag.

@@ -1,5 +1,5 @@
 // Package acceptance checks that a control plane does what a course on Kubernetes teaches. It uses
-// the real kubectl through the front door, with nodes that KWOK simulates. docs/acceptance.md
+// the real kubectl through the front door, with nodes that KWOK simulates. test/acceptance/README.md
 // describes the requirements, and the tests here have the same names.
 //
 // Everything that a run creates has the run's own name and is deleted at the end, so it can be

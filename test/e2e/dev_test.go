@@ -20,7 +20,7 @@ import (
 )
 
 // TestThreeMasters follows a cluster from up to down: refused commands, failures that clients do
-// not notice or that status reports, and the workload in docs/acceptance.md. All of this uses the
+// not notice or that status reports, and the workload in test/acceptance/README.md. All of this uses the
 // same cluster, because starting API servers takes most of the time.
 func TestThreeMasters(t *testing.T) {
 	c := newCluster(t, "127.0.22.0")

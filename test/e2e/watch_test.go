@@ -70,7 +70,7 @@ func (w *singletonWatch) run(ctx context.Context, dir string) {
 }
 
 // suspended reports whether the process executes nothing: podmaster has stopped it because etcd
-// did not answer in time (docs/adr/0023), or it has ended meanwhile.
+// did not answer in time (design/decisions/0023), or it has ended meanwhile.
 func suspended(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
-// The steps of docs/acceptance.md on systemd hosts, through each host's front door in turn.
+// The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
 	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}

@@ -219,7 +219,7 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover
 // there may be none for a moment, which oneOfEach waits for; two are always an error.
-// A suspended process does not count (docs/adr/0023).
+// A suspended process does not count (design/decisions/0023).
 func (m *masters) oneOfEach(t *testing.T) {
 	t.Helper()
 	for _, program := range []string{"kube-scheduler", "kube-controller-manager"} {

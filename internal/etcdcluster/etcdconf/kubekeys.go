@@ -15,7 +15,7 @@ const (
 // KubernetesKeys says which keys belong to the API servers. One foreign key among them, such as
 // /registry/secrets/term, makes every list of Secrets fail, so no other client may write there.
 // The member decides by the name in the client's certificate, and needs no configuration in
-// etcd for this; see docs/adr/0016. Clients without TLS, which are on loopback addresses, have
+// etcd for this; see design/decisions/0016. Clients without TLS, which are on loopback addresses, have
 // no name and are not refused.
 type KubernetesKeys struct {
 	Prefix string // the API servers' --etcd-prefix; default /registry

@@ -23,13 +23,13 @@
 // podmaster is the subreaper of those that outlive the supervisor. If the supervisor dies, the kernel
 // kills the command. In process lists and unit names the supervisor is called guard.
 //
-// The supervisor of a unit runs in its own unit (docs/adr/0013), and so does the supervisor of a manifest
+// The supervisor of a unit runs in its own unit (design/decisions/0013), and so does the supervisor of a manifest
 // if podmaster itself runs in a unit. The supervisor of a manifest only removes the file; the pod's
 // port or kubelet confirms that the pod has stopped.
 //
 // Gate, the fencing proxy, forwards TCP connections during the lease, in a process of its own. The kernel kills this
 // process, and a command's supervisor, shortly before the lease's deadline, even if they are stopped
-// or starved (process.Fuse, docs/adr/0014).
+// or starved (process.Fuse, design/decisions/0014).
 //
 // One case is not covered: a process that daemonized and was frozen together with podmaster and
 // the supervisor is not killed in time. It does no harm if it works through the gate, or if the

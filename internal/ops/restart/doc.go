@@ -9,7 +9,7 @@
 //	upgrade, drill      May           on a status report, before they begin
 //
 // Defragmentation and a spare's takeover hold the lock, too. Changes of membership are for good, and
-// have rules of their own in etcdcluster. docs/adr has the table of answers, and the reasons.
+// have rules of their own in etcdcluster. design/decisions has the table of answers, and the reasons.
 //
 // The package restarts nothing itself.
 package restart

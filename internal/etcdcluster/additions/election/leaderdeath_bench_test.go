@@ -17,7 +17,7 @@ import (
 
 // BenchmarkLostLeader kills, freezes or stops the leader, writes through another member immediately, and
 // measures how long that takes; after a SIGTERM, the longest of all writes until the leader is gone.
-// docs/adr/0017 has the figures. HACTL_BUSY=20 runs so many other processes that want a whole
+// design/decisions/0017 has the figures. HACTL_BUSY=20 runs so many other processes that want a whole
 // processor. HACTL_NICE=-10 gives the members the priority of their unit, which needs root.
 //
 //	go test -run - -bench LostLeader -benchtime 200x ./internal/etcdcluster/additions/election

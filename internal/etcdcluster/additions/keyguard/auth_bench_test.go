@@ -15,7 +15,7 @@ import (
 )
 
 // BenchmarkWhoMayWrite compares the cost of different ways to protect Kubernetes' keys;
-// docs/adr/0016 has the figures. Each one writes 1 KiB as the API server does. The disk is left
+// design/decisions/0016 has the figures. Each one writes 1 KiB as the API server does. The disk is left
 // out, so that the difference is visible.
 func BenchmarkWhoMayWrite(b *testing.B) {
 	for _, way := range []struct {

@@ -3,7 +3,7 @@
 //	API server ──▶ own member                       while it serves
 //	API server ──▶ stand-in ──▶ another member      otherwise
 //
-// An API server uses only its own master's member (docs/adr/0006), and its etcd client waits for a
+// An API server uses only its own master's member (design/decisions/0006), and its etcd client waits for a
 // second after a refused connection. So it must never be refused. Which of the two gets a
 // connection is decided by the kernel (package backstop). When the member serves again, the
 // stand-in asks its clients to connect again, which loses none of their calls.

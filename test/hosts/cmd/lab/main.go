@@ -1,5 +1,5 @@
 // Command lab brings up several systemd hosts on one machine and disturbs them on request. See
-// package hosts and docs/lab.md.
+// package hosts and test/hosts/README.md.
 package main
 
 import (
