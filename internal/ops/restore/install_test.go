@@ -1,0 +1,82 @@
+package restore
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+)
+
+// A restore ends after it has moved the old keys aside, and before it has written all files. The same
+// command completes it, with the files that only the old directory of keys had.
+func TestInterruptedWhileReplacingTheKeys(t *testing.T) {
+	t.Parallel()
+	o, key, _ := rotatedMaster(t, databaseOf(t, 1))
+	l := o.Machine.Layout
+	own := filepath.Join(layout.Layout{}.PKI(), "own.yaml")
+	put(t, l.Under(own), "only here")
+	put(t, filepath.Join(l.ConfigDropIns(), "own.yaml"), "apiServer: {extraArgs: {admission-control-config-file: "+own+", audit-policy-file: /etc/new/audit.yaml}}\n")
+	o.Source.Files = map[string][]byte{"etc/new/audit.yaml": []byte("restored")}
+
+	blocked := o
+	blocked.Confirm = func(string) (bool, error) { return true, os.WriteFile(l.Under("/etc/new"), nil, 0o600) }
+	if _, err := Run(t.Context(), blocked); err == nil || contentOf(l.Under(own)) != "" {
+		t.Fatalf("it did not end with the keys moved aside: %v", err)
+	}
+	if err := os.Remove(l.Under("/etc/new")); err != nil {
+		t.Fatal(err)
+	}
+	result, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := contentOf(l.Under(own)); got != "only here" || contentOf(l.Under("/etc/new/audit.yaml")) != "restored" || len(result.Rotated) != 1 {
+		t.Errorf("its own file has %q; rotated keys: %v", got, result.Rotated)
+	}
+	if _, err := os.Lstat(heldKeys(l)); err == nil {
+		t.Error("the old keys still look as if they were being replaced")
+	}
+	if err := Undo(t.Context(), o); err != nil || contentOf(kube.EncryptionFile(l)) != key {
+		t.Errorf("the undo did not put back the key: %v", err)
+	}
+}
+
+// A test restore can take minutes, and a running member is known to be refused.
+func TestARunningMemberIsRefusedBeforeTheBackupIsRead(t *testing.T) {
+	m := newMachines(t, 1)[0]
+	secrets, err := master.EnsureSecrets(m.Layout, m.Cluster)
+	unlock, err2 := etcddata.Lock(m.Layout.State())
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	defer unlock()
+	_, err = Run(t.Context(), Options{Machine: bootstrap.Config{Layout: m.Layout, Name: m.Name, Elsewhere: true}, Source: sourceOf("prod-1", []byte("not a database"), secrets)})
+	if exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Another command may replace the data while an undo waits for its answer.
+func TestAnOutdatedUndoIsRefused(t *testing.T) {
+	t.Parallel()
+	o, _, _ := rotatedMaster(t, databaseOf(t, 1))
+	if _, err := Run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	slow := o
+	slow.Confirm = func(string) (bool, error) {
+		o.Again = true
+		_, err := Run(t.Context(), o)
+		return true, err
+	}
+	if err := Undo(t.Context(), slow); !errors.Is(err, errPlanOutdated) {
+		t.Errorf("got %v", err)
+	}
+}
