@@ -16,9 +16,12 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -102,7 +105,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	if err := needsSystemd(c, "to run masters in directories: hactl dev up"); err != nil {
 		return err
 	}
-	if err := noWorker(l); err != nil {
+	if err := worker.RefuseAsMaster(l); err != nil {
 		return err
 	}
 	var ignore []string
@@ -129,7 +132,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	defer cancel()
 	result, err := bootstrap.Run(ctx, cfg)
 	if err != nil {
-		return etcdError(err)
+		return etcdadmin.Explain(err)
 	}
 	if asJSON {
 		return writeJSON(e.stdout, result)

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // etcdAdminFlags are common to the commands that ask or change the members.
@@ -58,13 +59,13 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 		if err != nil {
 			return err
 		}
-		tlsConfig, err := masterTLS(l)
+		tlsConfig, err := master.EtcdTLS(l)
 		if err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
-		return hintsBelow(l.Root, etcdError(f(ctx, etcdTool{
+		return hintsBelow(l.Root, etcdadmin.Explain(f(ctx, etcdTool{
 			Admin: etcdadmin.New(etcdadmin.Config{
 				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
 			}),
@@ -73,8 +74,6 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 		})))
 	}
 }
-
-var etcdError = etcdadmin.Explain
 
 // say prints a message to stderr, away from the data.
 func (t etcdTool) say(format string, args ...any) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
@@ -67,7 +68,7 @@ func runLeave(c *cli.Context, e *env) error {
 	cfg.Confirm = confirm
 	result, err := bootstrap.Leave(ctx, cfg)
 	if err != nil || result == nil {
-		return hintsBelow(cfg.Layout.Root, etcdError(err))
+		return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(err))
 	}
 	if asJSON {
 		return writeJSON(e.stdout, result)

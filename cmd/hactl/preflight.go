@@ -72,7 +72,7 @@ func runPreflight(c *cli.Context, e *env) error {
 		return printFirewall(e, cfg, asJSON)
 	}
 	var report *preflight.Report
-	if c.Bool("worker") || c.String("config")+cfg.Name == "" && onlyWorker(cfg.Layout) {
+	if c.Bool("worker") || c.String("config")+cfg.Name == "" && worker.IsOnlyWorker(cfg.Layout) {
 		report, err = worker.Preflight(c.Context, cfg.Layout, ignore)
 	} else {
 		report = preflight.NewReport(preflight.Gather(c.Context, cfg), ignore)

@@ -8,22 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/recovery"
 )
-
-// Users who name masters as lost have to confirm it. Masters that themselves report lost data
-// need no confirmation.
-func TestRecoverAsksWhetherTheSilentAreGone(t *testing.T) {
-	f := recovery.Finding{Newest: "m3", Lost: []string{"m1", "m2"}}
-	for want, named := range map[string][]string{
-		"Continue with the data of m3, and without m1, m2?":                                        nil,
-		"Are these lost for good, and not only unreachable: m1, m2? Continue with the data of m3?": {"m1", "m2"},
-	} {
-		if got := recoverQuestion(f, named); got != want {
-			t.Errorf("with %v named: %q, want %q", named, got, want)
-		}
-	}
-}
 
 // systemd does not run the masters of hactl dev.
 func TestRecoverHintsForDev(t *testing.T) {

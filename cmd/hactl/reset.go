@@ -5,6 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
@@ -37,7 +38,7 @@ func runReset(c *cli.Context, e *env) error {
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
 	result, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: overrides(c, e, "force")})
 	if err != nil || result == nil {
-		return hintsBelow(cfg.Layout.Root, etcdError(err))
+		return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(err))
 	}
 	if asJSON {
 		return writeJSON(e.stdout, result)

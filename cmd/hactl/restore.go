@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/restore"
+	"github.com/hactl/hactl/internal/ops/worker"
 )
 
 func restoreCommand(e *env) *cli.Command {
@@ -85,7 +86,7 @@ func runRestore(c *cli.Context, e *env) error {
 	case aside != "":
 		return restore.PutBack(c.Context, o, aside)
 	}
-	if err := noWorker(l); err != nil {
+	if err := worker.RefuseAsMaster(l); err != nil {
 		return err
 	}
 	o.Again, o.Foreign, o.Newest = overrides(c, e, "again"), overrides(c, e, "force-foreign"), overrides(c, e, "yes")

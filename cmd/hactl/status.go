@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
+	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
 )
@@ -70,7 +71,7 @@ func statusCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			if opts.layout = layoutOf(c); onlyWorker(opts.layout) {
+			if opts.layout = layoutOf(c); worker.IsOnlyWorker(opts.layout) {
 				return workerStatus(c.Context, e, opts)
 			}
 			at, err := statusOptionsAt(c, e)

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status/support"
 )
 
@@ -42,7 +43,7 @@ func runSupport(c *cli.Context, e *env) error {
 	if patience <= 0 {
 		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", patience)
 	}
-	if onlyWorker(l) {
+	if worker.IsOnlyWorker(l) {
 		warn(e, "this machine is a worker, which cannot ask the masters' agents or etcd: for their state, run hactl support on a master")
 	}
 	cluster, err := config.Load(l)

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
@@ -137,7 +138,7 @@ func upgradeAction(e *env, otherwise unattended, do func(context.Context, contro
 			return err
 		}
 		o.Confirm = confirmer(c, e, otherwise)
-		return etcdError(do(c.Context, o))
+		return etcdadmin.Explain(do(c.Context, o))
 	}
 }
 
@@ -188,5 +189,5 @@ func upgradeWork(c *cli.Context, e *env) error {
 	if err = cmp.Or(noArguments(c), err); err != nil {
 		return err
 	}
-	return etcdError(rollout.Run(c.Context, rollout.Options{Name: c.String("name"), Hactl: self, Journaled: killAt(e), Progress: e.stderr}))
+	return etcdadmin.Explain(rollout.Run(c.Context, rollout.Options{Name: c.String("name"), Hactl: self, Journaled: killAt(e), Progress: e.stderr}))
 }

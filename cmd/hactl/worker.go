@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 	"time"
@@ -14,14 +12,13 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -75,20 +72,6 @@ func joinWorker(c *cli.Context, e *env) error {
 	cfg.Labels, cfg.Taints = c.StringSlice("label"), c.StringSlice("taint")
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	self, cluster, err := ownMaster(cfg.Layout)
-	if err != nil {
-		return err
-	}
-	if cluster != nil {
-		cfg.Door = cluster.BalancerAddress(self)
-		if cfg.Ticket == nil && !cfg.DryRun {
-			t, err := jointoken.NewTicket(ctx, cfg.Layout, cluster, time.Now().Add(time.Hour), "master "+self.Name+" became a node")
-			if err != nil {
-				return err
-			}
-			cfg.Ticket = &t
-		}
-	}
 	result, err := worker.Join(ctx, cfg)
 	if err != nil {
 		return err
@@ -168,58 +151,11 @@ func givenTicket(c *cli.Context, e *env) (*joining.Ticket, error) {
 	return &t, nil
 }
 
-// ownMaster returns the master that this machine is; a nil cluster means that it is none. It
-// returns an error if that is not certain, since a worker gets a different configuration and
-// balancer.
-func ownMaster(l layout.Layout) (config.Master, *config.Cluster, error) {
-	if bootstrap.ReadSpare(l) != nil {
-		return config.Master{}, nil, exitcode.Errorf(exitcode.Refused, "this machine is a spare, ready to become a master").
-			WithHint("to make it a worker instead: hactl reset; then run the same command again")
-	}
-	intent, err := etcddata.ReadIntent(l.State())
-	if errors.Is(err, fs.ErrNotExist) || err == nil && intent.State == etcddata.Removed {
-		return config.Master{}, nil, nil
-	}
-	if err != nil {
-		return config.Master{}, nil, err
-	}
-	cluster, err := config.Load(l)
-	if err != nil {
-		return config.Master{}, nil, fmt.Errorf("this machine is master %s: %w", intent.Member, err)
-	}
-	self, ok := cluster.MasterByName(intent.Member)
-	if !ok {
-		return self, nil, exitcode.Errorf(exitcode.Refused, "this machine is master %s, but its configuration has no master with that name", intent.Member).
-			WithHint("correct cluster.yaml or, to make this machine a worker instead: hactl leave, then hactl reset; then run the same command again")
-	}
-	return self, cluster, nil
-}
-
-// noWorker refuses to turn a worker into a master: the worker's automatic updates would overwrite
-// the master's configuration, and leave and reset would treat the machine as a worker.
-func noWorker(l layout.Layout) error {
-	here, err := workerHere(l)
-	if err != nil || here == nil || here.Master {
-		return err
-	}
-	return exitcode.Errorf(exitcode.Refused, "this machine is a worker of cluster %s, or was one", here.Cluster).
-		WithHint("hactl reset; then run the same command again, and hactl join --worker if it should also run pods")
-}
-
-// workerHere is this machine's record as a worker; nil if it is none.
-func workerHere(l layout.Layout) (*worker.Record, error) {
-	r, err := worker.Read(l)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return &r, err
-}
-
 // endWorker ends this machine's role as a node by calling end (worker.Leave or worker.Reset). If
 // the machine is also a master, it first tries endMaster without changing anything, and gives up if
 // that refuses. done means that the machine was only a worker, so nothing is left to do.
 func endWorker(c *cli.Context, e *env, end func(context.Context, worker.Config) (*worker.Result, error), endMaster func(context.Context, bootstrap.Config) error) (done bool, err error) {
-	here, err := workerHere(layoutOf(c))
+	here, err := worker.Here(layoutOf(c))
 	if here == nil || err != nil {
 		return false, err
 	}
@@ -255,23 +191,23 @@ func tryEnd(c *cli.Context, e *env, end func(context.Context, bootstrap.Config) 
 	}
 	defer done()
 	cfg.DryRun, cfg.Progress = true, io.Discard
-	return hintsBelow(cfg.Layout.Root, etcdError(end(ctx, cfg)))
+	return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(end(ctx, cfg)))
 }
 
 // resetWorker is endWorker for hactl reset, which asks for confirmation.
 func resetWorker(c *cli.Context, e *env) (done bool, err error) {
-	here, err := workerHere(layoutOf(c))
+	here, err := worker.Here(layoutOf(c))
 	if here == nil || err != nil {
 		return false, err
 	}
-	if !c.Bool("yes") && !c.Bool("dry-run") {
-		yes, err := confirm(e, fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster))
+	if !c.Bool("dry-run") {
+		yes, err := confirmer(c, e, refuseUnattended)(fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster))
 		if err != nil || !yes {
 			return true, err
 		}
 	}
 	return endWorker(c, e, worker.Reset, func(ctx context.Context, cfg bootstrap.Config) error {
-		_, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: c.Bool("force")})
+		_, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: overrides(c, e, "force")})
 		return err
 	})
 }

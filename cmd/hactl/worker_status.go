@@ -3,10 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,26 +13,15 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// onlyWorker reports whether this machine is a worker and not a master. Any user can tell that by
-// the configuration, which the masters have written.
-func onlyWorker(l layout.Layout) bool {
-	text, err := os.ReadFile(l.ConfigFile())
-	if err != nil || !strings.HasPrefix(string(text), joining.Mark) {
-		return false
-	}
-	r, err := worker.Read(l)
-	return errors.Is(err, fs.ErrPermission) || err == nil && !r.Master
-}
-
 // mastersOnly refuses a command on a worker, where all masters would seem broken.
 func mastersOnly(l layout.Layout, hint string) error {
-	if !onlyWorker(l) {
+	if !worker.IsOnlyWorker(l) {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Usage, "this machine is a worker, which cannot ask the masters' agents or etcd").WithHint("%s", hint)

@@ -17,7 +17,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -62,10 +61,9 @@ func Open(cfg Config) (c *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	files := etcdconf.ClientFiles(l)
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+	conf, err := master.EtcdTLS(l)
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "read the certificate for etcd: %w", err).WithHint("is this a master? hactl cert ls")
+		return nil, err
 	}
 	c = &Client{cfg: cfg, cluster: cluster}
 	c.etcd, err = etcdclient.New(etcdclient.Config{Endpoints: cluster.EtcdClientURLs(), TLS: conf})

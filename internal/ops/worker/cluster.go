@@ -269,7 +269,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	if r.cfg.Ticket != nil {
 		trusted = slices.Concat(trusted, []byte("\n"), r.cfg.Ticket.CA)
 	}
-	if r.cfg.Door == "" { // a master keeps its own CA
+	if r.cfg.endpoint == "" { // a master keeps its own CA
 		if err := checkCA(trusted, data, joined); err != nil {
 			return "", err
 		}

@@ -25,6 +25,9 @@ import (
 
 // Join makes this machine a node, or returns the reason why it cannot. ctx limits the waiting.
 func Join(ctx context.Context, cfg Config) (*Result, error) {
+	if err := cfg.useOwnMaster(ctx); err != nil {
+		return nil, err
+	}
 	r, err := newRun(cfg)
 	if err == nil {
 		err = r.settle()
@@ -78,7 +81,7 @@ func (r *run) settle() error {
 	if r.known && !r.record.Left && name != r.record.Node {
 		return exitcode.Errorf(exitcode.Refused, "this machine is node %s, and a node keeps its name", r.record.Node).WithHint("hactl leave; then run the same command again")
 	}
-	r.record.Node, r.record.Master, r.record.Left = name, r.cfg.Door != "", false
+	r.record.Node, r.record.Master, r.record.Left = name, r.cfg.endpoint != "", false
 	if r.cfg.Ticket != nil {
 		r.record.Cluster = r.cfg.Ticket.Cluster
 	}
@@ -152,8 +155,8 @@ const (
 
 // door returns the address of this machine's front door.
 func (r *run) door() string {
-	if r.cfg.Door != "" {
-		return r.cfg.Door
+	if r.cfg.endpoint != "" {
+		return r.cfg.endpoint
 	}
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cluster.FrontDoor.Port))
 }
@@ -161,11 +164,11 @@ func (r *run) door() string {
 // balancer writes the list of masters, and starts a balancer in front of them.
 func (r *run) balancer(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
-	if r.cfg.Door != "" {
+	if r.cfg.endpoint != "" {
 		if err := r.record.write(l); err != nil {
 			return "", err
 		}
-		return "this master's own at " + r.cfg.Door, r.follow(ctx)
+		return "this master's own at " + r.cfg.endpoint, r.follow(ctx)
 	}
 	ca, mark := []byte(r.data[joining.KeyCA]), "" // any file begins with this
 	if !r.known || foreignCA(l, ca) {
@@ -332,7 +335,7 @@ func (r *run) plan(ctx context.Context) error {
 		return err
 	}
 	note(StepCluster, "%s", about)
-	if r.cfg.Door == "" {
+	if r.cfg.endpoint == "" {
 		note(StepBalancer, "write %s and %s; start a balancer at %s", r.cfg.Layout.ConfigFile(), caFile(r.cfg.Layout), r.door())
 	}
 	text, err := r.kubeletText()

@@ -41,9 +41,6 @@ const (
 type Config struct {
 	Layout layout.Layout
 	Ticket *joining.Ticket // nil: the machine joined before
-	// Door is the HOST:PORT of this machine's front door if it is a master; empty: it gets its own
-	// balancer.
-	Door string
 	// Name of the node, socket of the container runtime, labels as KEY=VALUE and taints as
 	// KEY[=VALUE]:EFFECT; empty: as before, or determined automatically.
 	Name, Socket   string
@@ -62,6 +59,9 @@ type Config struct {
 	// commands there.
 	Journaled func(step, state string)
 	Progress  io.Writer // nil: none
+
+	// endpoint is the HOST:PORT of this machine's load balancer if it is a master; empty: it gets its own.
+	endpoint string
 }
 
 // Result is the result of a command. Its JSON is a contract (docs/workers.md).
