@@ -17,7 +17,7 @@ func TestStatusAfterAnAbandonedRestore(t *testing.T) {
 	out, talk, _ := hactl(t, "", "status", "--root", m.layout.Root)
 	_, hint, _ := strings.Cut(out, "try: ")
 	hint, _, _ = strings.Cut(hint, "try: ")
-	if !strings.Contains(out, "the restore of prod-1") || !strings.Contains(hint, "to go on") || !strings.Contains(hint, "--undo") {
+	if !strings.Contains(out, "the restore of prod-1") || !strings.Contains(hint, "to continue") || !strings.Contains(hint, "--undo") {
 		t.Errorf("%s%s", out, talk)
 	}
 }

@@ -496,7 +496,7 @@ func (m onlyMaster) refusesBadBackups(file, key string) {
 		key, want string
 	}{
 		"zero bytes":     {nil, key, "it has no bytes"},
-		"cut off":        {whole[:len(whole)/2], key, "cut off"},
+		"cut off":        {whole[:len(whole)/2], key, "truncated"},
 		"a flipped bit":  {flipped, key, "damaged"},
 		"another key":    {whole, other, "made for another key"},
 		"something else": {[]byte(strings.Repeat("text ", 1000)), key, "not a backup"},

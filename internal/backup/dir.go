@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// dir is a folder, which can be on a mounted share.
+// dir is a directory, which can be on a mounted share.
 type dir struct {
 	path, url string
 	memory    string   // see Options.Memory
@@ -24,7 +24,7 @@ type dir struct {
 	typed     bool     // see Options.Typed
 }
 
-// marker is a file in every folder of backups. A folder without it is new, or its file system is
+// marker is a file in every directory of backups. A directory without it is new, or its file system is
 // not mounted.
 const marker = ".hactl-backups"
 
@@ -95,7 +95,7 @@ func (d *dir) List(context.Context) ([]Entry, error) {
 	files, err := os.ReadDir(d.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if d.typed {
-			return nil, exitcode.Errorf(exitcode.Failed, "%s: %w: there is no such folder", d, ErrNotFound).WithHint("hactl backup ls without an argument lists the configured places")
+			return nil, exitcode.Errorf(exitcode.Failed, "%s: %w: there is no such directory", d, ErrNotFound).WithHint("hactl backup ls without an argument lists the configured destinations")
 		}
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-// Package backup stores everything that makes up a cluster in one file, and manages the places
+// Package backup stores everything that makes up a cluster in one file, and manages the destinations
 // where such files are kept.
 //
 //	snapshot, secrets, configuration ──tar──▶ zstd ──▶ age ──▶ folders, S3, a pipe
@@ -10,9 +10,9 @@
 //     and tar open it without hactl.
 //   - A backup is complete or rejected. Truncated and modified backups, wrong keys and newer
 //     formats are distinguished, and a Reader only confirms a backup after its last byte.
-//   - In a place, a backup only appears under its name once it is complete.
+//   - In a destination, a backup only appears under its name once it is complete.
 //   - Memory does not grow with the size.
-//   - Prune never removes the newest complete backup, one that was restored as a test, or another
+//   - Prune never removes the newest complete backup, one that was test-restored, or another
 //     cluster's.
 //   - A disk shared with etcd is never filled.
 //

@@ -14,13 +14,13 @@ import (
 	"github.com/hactl/hactl/internal/base/mounts"
 )
 
-// If a share is not mounted, there is an empty folder on the root disk, which backups would
-// silently fill. It is distinguished from a new folder by the marker in every folder of backups;
-// by the mount point above the folder when this machine last used it; and, for folders that it
-// has never used, by the mounts in /etc/fstab, and by where the folder is on the other masters
+// If a share is not mounted, there is an empty directory on the root disk, which backups would
+// silently fill. It is distinguished from a new directory by the marker in every directory of backups;
+// by the mount point above the directory when this machine last used it; and, for directories that it
+// has never used, by the mounts in /etc/fstab, and by where the directory is on the other masters
 // (Shared).
 
-// checkMounted returns ErrNotMounted if the folder was used before, and is not the same one now.
+// checkMounted returns ErrNotMounted if the directory was used before, and is not the same one now.
 func (d *dir) checkMounted() error {
 	_, err := os.Stat(filepath.Join(d.path, marker)) // triggers automatic mounts
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -32,22 +32,22 @@ func (d *dir) checkMounted() error {
 	}
 	refused := exitcode.Errorf(exitcode.Refused, "%s: %w: is its file system mounted?", d, ErrNotMounted)
 	if err != nil {
-		return refused.WithHint("mount it or, if the folder is really new: touch %s", filepath.Join(d.path, marker))
+		return refused.WithHint("mount it or, if the directory is really new: touch %s", filepath.Join(d.path, marker))
 	}
 	now, err := d.mountPoint()
 	if err != nil {
 		return d.explain(err)
 	}
 	if len(now) < len(was) && below(d.real(), was) {
-		return refused.WithHint("mount %s or, if the folder has been moved to this disk permanently: rm %s", was, d.memory)
+		return refused.WithHint("mount %s or, if the directory has been moved to this disk permanently: rm %s", was, d.memory)
 	}
 	return nil
 }
 
-// Shared returns ErrNotMounted if the folder is on a share on other masters, but on a disk of
+// Shared returns ErrNotMounted if the directory is on a share on other masters, but on a disk of
 // this machine, even if it was used before: the very first backup may have gone there. If it
-// contains the newest backup, which another master stored, it is the same folder, and this
-// machine is the share's server. An empty marker means that the user wants a separate folder.
+// contains the newest backup, which another master stored, it is the same directory, and this
+// machine is the share's server. An empty marker means that the user wants a separate directory.
 func (d *dir) Shared(newest string) error {
 	if _, err := os.Stat(filepath.Join(d.path, newest)); err == nil {
 		return nil
@@ -68,10 +68,10 @@ func (d *dir) Shared(newest string) error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s: %w: it is on a share on another master, but on a local disk here", d, ErrNotMounted).
-		WithHint("mount it or, if the folder should be on this disk: mkdir -p %s && : > %s", d.path, path)
+		WithHint("mount it or, if the directory should be on this disk: mkdir -p %s && : > %s", d.path, path)
 }
 
-// prepare creates a new folder, unless its file system is not mounted.
+// prepare creates a new directory, unless its file system is not mounted.
 func (d *dir) prepare() error {
 	if err := d.checkMounted(); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (d *dir) prepare() error {
 	return d.recordFolder()
 }
 
-// usedFolders returns the folders that this machine has used, with their mount points; an empty
+// usedFolders returns the directories that this machine has used, with their mount points; an empty
 // mount point is unknown.
 func (d *dir) usedFolders() map[string]string {
 	text, err := os.ReadFile(d.memory)
@@ -107,7 +107,7 @@ func (d *dir) usedFolders() map[string]string {
 	if json.Unmarshal(text, &folders) == nil && folders != nil {
 		return folders
 	}
-	// Older releases only recorded the folders. A damaged file counts as empty.
+	// Older releases only recorded the directories. A damaged file counts as empty.
 	var names []string
 	_ = json.Unmarshal(text, &names)
 	folders = map[string]string{}
@@ -117,7 +117,7 @@ func (d *dir) usedFolders() map[string]string {
 	return folders
 }
 
-// recordFolder adds the folder to those of usedFolders.
+// recordFolder adds the directory to those of usedFolders.
 func (d *dir) recordFolder() error {
 	if d.memory == "" {
 		return nil
@@ -136,14 +136,14 @@ func (d *dir) recordFolder() error {
 		return err
 	}
 	if err := atomicfile.MkdirWrite(d.memory, text, 0o600, 0o700); err != nil {
-		return fmt.Errorf("remember the folder of backups: %w", err)
+		return fmt.Errorf("remember the backup directory: %w", err)
 	}
 	return nil
 }
 
 const mountinfo = "/proc/self/mountinfo"
 
-// mountPoint returns the current mount point above the folder.
+// mountPoint returns the current mount point above the directory.
 func (d *dir) mountPoint() (string, error) {
 	mounts, err := os.ReadFile(mountinfo)
 	if err != nil {
@@ -152,7 +152,7 @@ func (d *dir) mountPoint() (string, error) {
 	return deepest(d.real(), string(mounts), mountinfoPoint), nil
 }
 
-// real returns the folder's path without symbolic links.
+// real returns the directory's path without symbolic links.
 func (d *dir) real() string {
 	if real, err := filepath.EvalSymlinks(d.path); err == nil {
 		return real

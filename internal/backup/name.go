@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Entry is a backup in a place, described by its name and size, which need no key.
+// Entry is a backup in a destination, described by its name and size, which need no key.
 type Entry struct {
 	Name     string    `json:"name"`
 	Cluster  string    `json:"cluster"`

@@ -56,7 +56,7 @@ func (d *dir) checkRoom(size int64) error {
 	return nil
 }
 
-// SameDisk reports whether two files or folders are on the same file system.
+// SameDisk reports whether two files or directories are on the same file system.
 func SameDisk(a, b string) bool {
 	var x, y unix.Stat_t
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
@@ -72,7 +72,7 @@ var remoteFilesystems = map[uint32]bool{
 	0x47504653:            true, // GPFS
 }
 
-// OwnDisk reports whether the folder would be lost with this machine, judging by its file system.
+// OwnDisk reports whether the directory would be lost with this machine, judging by its file system.
 func (d *dir) OwnDisk() bool { return ownDisk(d.path) }
 
 func ownDisk(path string) bool {

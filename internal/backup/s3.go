@@ -22,7 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// S3 says how to reach the server for s3:// places. For empty fields, and files that do not
+// S3 says how to reach the server for s3:// destinations. For empty fields, and files that do not
 // exist, the environment is read, as by Amazon's own tools.
 type S3 struct {
 	Endpoint string // https://HOST[:PORT]; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL; default Amazon's

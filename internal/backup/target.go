@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-// Target is a place for backups: a folder, or a prefix in a bucket.
+// Target is a destination for backups: a directory, or a prefix in a bucket.
 type Target interface {
 	// String is its URL, without secrets.
 	String() string
@@ -32,15 +32,15 @@ type Target interface {
 // Options are settings that are not part of a URL.
 type Options struct {
 	S3 S3
-	// Memory is a file in which this machine records the folders that it has used, to distinguish
-	// new folders from those whose file system is not mounted. Empty: record nothing.
+	// Memory is a file in which this machine records the directories that it has used, to distinguish
+	// new directories from those whose file system is not mounted. Empty: record nothing.
 	Memory string
-	// KeepFree are folders whose disks must not be filled: etcd's.
+	// KeepFree are directories whose disks must not be filled: etcd's.
 	KeepFree []string
 	// Under maps the path of a dir:// URL to the real path. Nil: use it as it is.
 	Under func(path string) string
-	// Typed means that a person typed the place in order to find backups there: then a missing
-	// folder is a mistake, and not just empty.
+	// Typed means that a person typed the destination in order to find backups there: then a missing
+	// directory is a mistake, and not just empty.
 	Typed bool
 }
 
@@ -53,10 +53,10 @@ func hasPassword(url string) bool { return login.MatchString(url) }
 var errPassword = exitcode.Errorf(exitcode.Usage, "a destination's URL must hold no user and password").
 	WithHint("s3://bucket/prefix, with the keys in etcd.backup.s3.credentialsFile, or in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 
-// NewTarget returns the place for a URL: dir:///folder or s3://bucket/prefix.
+// NewTarget returns the destination for a URL: dir:///directory or s3://bucket/prefix.
 func NewTarget(text string, o Options) (Target, error) {
 	wrong := func(format string, args ...any) error {
-		return exitcode.Errorf(exitcode.Usage, "place %q: "+format, append([]any{text}, args...)...).
+		return exitcode.Errorf(exitcode.Usage, "destination %q: "+format, append([]any{text}, args...)...).
 			WithHint("dir:///var/backups/hactl or s3://bucket/prefix")
 	}
 	if hasPassword(text) {
@@ -72,7 +72,7 @@ func NewTarget(text string, o Options) (Target, error) {
 	switch u.Scheme {
 	case "dir":
 		if u.Host != "" || !filepath.IsAbs(u.Path) {
-			return nil, wrong("not an absolute folder, which has three slashes")
+			return nil, wrong("not an absolute directory, which has three slashes")
 		}
 		path := filepath.Clean(u.Path)
 		if o.Under != nil {
@@ -85,12 +85,12 @@ func NewTarget(text string, o Options) (Target, error) {
 		}
 		return newBucket(text, u.Host, strings.Trim(path.Clean("/"+u.Path), "/"), o.S3)
 	default:
-		return nil, wrong("unknown kind of place")
+		return nil, wrong("unknown kind of destination")
 	}
 }
 
 // OpenAny opens one backup: a file, "-" (stdin), or one in a place, such as
-// s3://bucket/prefix/NAME. For a place alone, it opens the newest complete backup there.
+// s3://bucket/prefix/NAME. For a destination alone, it opens the newest complete backup there.
 func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.ReadCloser, error) {
 	if from == "-" {
 		return interruptible(ctx, io.NopCloser(stdin)), nil
@@ -98,7 +98,7 @@ func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.R
 	if !strings.Contains(from, "://") {
 		f, err := os.Open(from)
 		if err != nil {
-			return nil, exitcode.Errorf(exitcode.Failed, "open the backup: %w", err).WithHint("hactl backup ls lists backups; you can also use a file, a pipe (-), dir:///folder or s3://bucket/prefix")
+			return nil, exitcode.Errorf(exitcode.Failed, "open the backup: %w", err).WithHint("hactl backup ls lists backups; you can also use a file, a pipe (-), dir:///directory or s3://bucket/prefix")
 		}
 		if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
 			return Watch(ctx, f), nil // it may be on a share
@@ -160,7 +160,7 @@ func Choose(all []Entry) (Entry, error) {
 	for _, e := range whole {
 		if e.ID != best.ID && (e.Cluster != best.Cluster || e.Made.After(began)) {
 			return Entry{}, exitcode.Errorf(exitcode.Refused, "there are backups of two clusters, such as %s and %s", best.Name, e.Name).
-				WithHint("hactl backup ls, then run the same command with the right one, as PLACE/NAME")
+				WithHint("hactl backup ls, then run the same command with the right one, as DESTINATION/NAME")
 		}
 	}
 	return best, nil

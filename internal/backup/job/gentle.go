@@ -51,7 +51,7 @@ func (g *gentle) Write(p []byte) (done int, err error) {
 	return done, err
 }
 
-// pacer makes pauses in proportion to the processor time that the whole process has used since the
+// pacer makes pauses in proportion to the CPU time that the whole process has used since the
 // last one. Other goroutines also work during a pause, and on a busy machine work takes longer than the
 // time that it uses.
 type pacer struct {
@@ -83,7 +83,7 @@ func (p *pacer) step(now time.Time) int {
 	return gentleStep
 }
 
-// pause returns how long to rest now after work that took so much processor time.
+// pause returns how long to rest now after work that took so much CPU time.
 func (p *pacer) pause(now time.Time, work time.Duration) time.Duration {
 	return max(gentleRest*work, min(calmRest*work, p.calmUntil.Sub(now)))
 }
@@ -96,14 +96,14 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// emptySlowly empties a folder's large files. It shrinks them step by step, and syncs each step: freed blocks
+// emptySlowly empties a directory's large files. It shrinks them step by step, and syncs each step: freed blocks
 // are discarded when the file system's journal is written, and etcd's writes wait for that.
 func emptySlowly(dir string) {
 	_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			empty(path)
 		}
-		return nil // removing the folder will report the error
+		return nil // removing the directory will report the error
 	})
 }
 

@@ -3,8 +3,8 @@
 //
 //	a follower ──snapshot──▶ backup.Write ──▶ spool ──▶ every place at once ──▶ prune ──▶ ledger
 //
-// The spool is an encrypted file without a name. So a slow place does not delay etcd, which keeps
-// old pages while a snapshot is being read, or the other places; and if the program dies, nothing
+// The spool is an encrypted file without a name. So a slow destination does not delay etcd, which keeps
+// old pages while a snapshot is being read, or the other destinations; and if the program dies, nothing
 // is left of it.
 package job
 
@@ -49,7 +49,7 @@ type Job struct{ cfg Config }
 // New returns a Job without starting anything.
 func New(cfg Config) *Job { return &Job{cfg} }
 
-// Options returns the options for places, from the configuration.
+// Options returns the options for destinations, from the configuration.
 func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	s := c.Etcd.Backup.S3
 	return backup.Options{
@@ -61,7 +61,7 @@ func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	}
 }
 
-// Places returns the configured places, and an error for each invalid one.
+// Places returns the configured destinations, and an error for each invalid one.
 func Places(c *config.Cluster, l layout.Layout) ([]backup.Target, []error) {
 	o := Options(c, l)
 	o.Under = l.Under
@@ -144,8 +144,8 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Save makes a backup, stores it in all configured places at the same time, and removes old ones
-// there. It returns an error if no place has it; other failures are in the Result. Both are
+// Save makes a backup, stores it in all configured destinations at the same time, and removes old ones
+// there. It returns an error if no destination has it; other failures are in the Result. Both are
 // recorded in the ledger. It returns ledger.ErrBusy while another master makes a backup.
 func (j *Job) Save(ctx context.Context) (Result, error) { return j.save(ctx, nil) }
 
@@ -158,7 +158,7 @@ func (j *Job) SaveDue(ctx context.Context, tried time.Time) (Result, error) {
 func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
 	targets, errs := Places(j.cfg.Cluster, j.cfg.Layout)
 	if len(targets) == 0 {
-		return Result{}, exitcode.Errorf(exitcode.Usage, "etcd.backup.to contains no place for backups").WithHint("hactl backup save FILE, or add a place to the configuration")
+		return Result{}, exitcode.Errorf(exitcode.Usage, "etcd.backup.to contains no backup destination").WithHint("hactl backup save FILE, or add a destination to the configuration")
 	}
 	release, err := j.cfg.Ledger.Lock(ctx, ledger.Saving)
 	if err != nil {
@@ -205,7 +205,7 @@ func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
 	return r, errors.Join(err, unnoted)
 }
 
-// storedNowhere returns an error if no place has the backup.
+// storedNowhere returns an error if no destination has the backup.
 func storedNowhere(errs []error) error {
 	if slices.Contains(errs, nil) {
 		return nil
@@ -225,7 +225,7 @@ func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.Rea
 	if s.Pruned, unpruned = j.prune(ctx, t); unpruned != nil {
 		s.Unpruned = unpruned.Error()
 	}
-	if err != nil && len(s.Pruned) > 0 { // they had filled the place
+	if err != nil && len(s.Pruned) > 0 { // they had filled the destination
 		err = Put(ctx, t, r.Name, spool, r.Size)
 	}
 	if folder, ok := t.(interface{ OwnDisk() bool }); ok {
@@ -268,7 +268,7 @@ func (j *Job) spool(ctx context.Context) (Result, *os.File, error) {
 	return Result{Name: m.Name(), Size: size, Manifest: m}, f, err
 }
 
-// SaveTo makes a backup in a single place, which need not be configured, and removes nothing
+// SaveTo makes a backup in a single destination, which need not be configured, and removes nothing
 // there.
 func (j *Job) SaveTo(ctx context.Context, url string) (Result, error) {
 	t, err := backup.NewTarget(url, Options(j.cfg.Cluster, j.cfg.Layout))
@@ -299,7 +299,7 @@ func (j *Job) SaveFile(ctx context.Context, path string) (backup.Manifest, error
 		if errors.As(err, &cause) {
 			err = cause.Err // omit the temporary name from the message
 		}
-		return backup.Manifest{}, exitcode.Errorf(exitcode.Failed, "save a backup in %s: %w", dir, err).WithHint("check that the folder exists and is writable: ls -ld %s", dir)
+		return backup.Manifest{}, exitcode.Errorf(exitcode.Failed, "save a backup in %s: %w", dir, err).WithHint("check that the directory exists and is writable: ls -ld %s", dir)
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()

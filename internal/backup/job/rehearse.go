@@ -26,7 +26,7 @@ type Rehearsed struct {
 // Pace is how much a test restore spares others on the machine.
 type Pace struct {
 	Gentle bool // it pauses most of the time
-	// Calm is for how long a gentle one uses hardly any processor time.
+	// Calm is for how long a gentle one uses hardly any CPU time.
 	Calm time.Duration
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// scratchPrefix is the prefix for the folders of test restores.
+// scratchPrefix is the prefix for the directories of test restores.
 const scratchPrefix = ".hactl-rehearsal-"
 
 // besideData is the maximum size of a member's log.
@@ -30,7 +30,7 @@ const logInMemory = 128 << 20
 // often are in memory, too, but count as available.
 const memoryShare = 4
 
-// scratchAge is the age at which a folder's creator must have locked it.
+// scratchAge is the age at which a directory's creator must have locked it.
 const scratchAge = time.Minute
 
 // Scratch is where test restores work.
@@ -41,7 +41,7 @@ type Scratch struct {
 	Memory string
 }
 
-// DefaultScratch creates the default folder for test restores.
+// DefaultScratch creates the default directory for test restores.
 func DefaultScratch(l layout.Layout) (Scratch, error) {
 	s := Scratch{Folder: l.Rehearsal(), Memory: l.RehearsalInMemory()}
 	return s, errors.Join(os.MkdirAll(s.Folder, 0o700), os.Chmod(s.Folder, 0o700))
@@ -53,8 +53,8 @@ func ClearScratch(l layout.Layout) error {
 	return errors.Join(clearScratch(l.Rehearsal()), clearScratch(l.RehearsalInMemory()), clearScratch(l.State())) // the last one is used by older releases
 }
 
-// folderFor returns the folder in which to restore a database of size bytes. It returns an error if
-// no folder has enough space.
+// folderFor returns the directory in which to restore a database of size bytes. It returns an error if
+// no directory has enough space.
 func (s Scratch) folderFor(size int64) (string, error) {
 	if isInMemory(s.Memory) && roomFor(s.Memory, size+besideData) == nil {
 		if available, err := availableMemory("/proc", "/sys/fs/cgroup"); err == nil && fitsIntoMemory(size, available) {
@@ -75,7 +75,7 @@ func isInMemory(dir string) bool {
 	return unix.Statfs(dir, &fs) == nil && fs.Type == unix.TMPFS_MAGIC
 }
 
-// clearScratch removes the folders of killed programs in dir.
+// clearScratch removes the directories of killed programs in dir.
 func clearScratch(dir string) error {
 	old, _ := filepath.Glob(filepath.Join(dir, scratchPrefix+"*"))
 	for _, path := range old {
@@ -106,7 +106,7 @@ func scratchIn(dir string) (path string, remove func(), err error) {
 	return path, func() { _ = errors.Join(os.RemoveAll(path), lock.Close()) }, nil
 }
 
-// lockFolder locks a folder until the returned file is closed or the program ends.
+// lockFolder locks a directory until the returned file is closed or the program ends.
 func lockFolder(path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -126,7 +126,7 @@ func roomFor(dir string, n int64) error {
 	}
 	if n > room {
 		return exitcode.Errorf(exitcode.Refused, "a test restore needs %d MiB in %s: %w", n>>20, dir, backup.ErrFull).
-			WithHint("hactl backup verify --restore --scratch FOLDER, with a folder on another disk")
+			WithHint("hactl backup verify --restore --scratch DIR, with a directory on another disk")
 	}
 	return nil
 }

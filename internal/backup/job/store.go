@@ -25,13 +25,13 @@ import (
 // etcdWait is how long etcd may take to answer requests for the ledger.
 const etcdWait = 10 * time.Second
 
-// stalled is how long a place may make no progress before it counts as hung.
+// stalled is how long a destination may make no progress before it counts as hung.
 const stalled = 2 * time.Minute
 
 // errStalled is the reason for which such a transfer is cancelled.
 var errStalled = fmt.Errorf("it took no byte for %v", stalled)
 
-// Put stores size bytes of r in t. If the place hangs, as a share does when its server is gone,
+// Put stores size bytes of r in t. If the destination hangs, as a share does when its server is gone,
 // Put returns an error without waiting for it.
 func Put(ctx context.Context, t backup.Target, name string, r io.ReaderAt, size int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -57,7 +57,7 @@ func Put(ctx context.Context, t backup.Target, name string, r io.ReaderAt, size 
 	}
 }
 
-// progressReader reports that data are being read.
+// progressReader reports that data is being read.
 type progressReader struct {
 	io.ReaderAt
 	progress chan<- struct{}
@@ -78,7 +78,7 @@ func withTimeout[T any](ctx context.Context, t backup.Target, f func(context.Con
 	return bounded.Call(ctx, f)
 }
 
-// List returns the backups in t, the newest first. If the place hangs, it returns an error.
+// List returns the backups in t, the newest first. If the destination hangs, it returns an error.
 func List(ctx context.Context, t backup.Target) ([]backup.Entry, error) {
 	return withTimeout(ctx, t, t.List)
 }

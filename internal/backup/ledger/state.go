@@ -12,7 +12,7 @@ type State struct {
 	Tried     time.Time  `json:"tried,omitzero"`   // when the last attempt began
 	Failed    *Failure   `json:"failed,omitempty"` // why the last one failed before it could be stored; nil: it did not
 	Rehearsal *Rehearsal `json:"rehearsal,omitempty"`
-	Proven    string     `json:"proven,omitempty"`    // the last one that was restored as a test, which must stay
+	Proven    string     `json:"proven,omitempty"`    // the last one that was test-restored, which must stay
 	Testing   string     `json:"testing,omitempty"`   // the last one whose test began, which must stay until it ends
 	Restoring string     `json:"restoring,omitempty"` // the last one that a master started to restore, which must stay for the others
 	KeyTaken  time.Time  `json:"keyTaken,omitzero"`   // when somebody first printed the recovery key
@@ -27,12 +27,12 @@ type Trouble struct {
 	Object string `json:"object"` // the place, or "backup"
 }
 
-// Place is the state of one of the configured places.
+// Place is the state of one of the configured destinations.
 type Place struct {
 	URL      string    `json:"url"`
 	Newest   string    `json:"newest,omitempty"` // the last complete backup that was stored there
 	Made     time.Time `json:"made,omitzero"`
-	Master   string    `json:"master,omitempty"` // the master that stored it, which matters if the folder is on its own disk
+	Master   string    `json:"master,omitempty"` // the master that stored it, which matters if the directory is on its own disk
 	Revision int64     `json:"revision,omitempty"`
 	Size     int64     `json:"sizeBytes,omitempty"`
 	OwnDisk  bool      `json:"ownDisk,omitempty"`  // it would be lost with Master
@@ -71,7 +71,7 @@ func (s State) afterRestore() State {
 // Last is when the newest stored backup was made; zero: there is none.
 func (s State) Last() time.Time { return s.Newest().Made }
 
-// Newest returns the place with the newest backup; the zero Place if there is none.
+// Newest returns the destination with the newest backup; the zero Place if there is none.
 func (s State) Newest() Place {
 	var newest Place
 	for _, p := range s.Places {
@@ -82,7 +82,7 @@ func (s State) Newest() Place {
 	return newest
 }
 
-// Shared returns the newest backup in the place if another master stored it, and not on its own
+// Shared returns the newest backup in the destination if another master stored it, and not on its own
 // disk; otherwise it is empty.
 func (s State) Shared(url, master string) string {
 	for _, p := range s.Places {
@@ -121,7 +121,7 @@ func (s *State) NoteCopy(master string, failed *Failure) {
 	s.Uncopied[master] = KeepSince(s.Uncopied[master], failed)
 }
 
-// Note updates a place, and keeps the time since when it has been failing.
+// Note updates a destination, and keeps the time since when it has been failing.
 func (s *State) Note(p Place) {
 	i := slices.IndexFunc(s.Places, func(old Place) bool { return old.URL == p.URL })
 	if i < 0 {
@@ -137,7 +137,7 @@ func (s *State) Note(p Place) {
 	s.Places[i] = p
 }
 
-// Forget removes the places that are no longer configured.
+// Forget removes the destinations that are no longer configured.
 func (s *State) Forget(urls []string) {
 	s.Places = slices.DeleteFunc(s.Places, func(p Place) bool { return !slices.Contains(urls, p.URL) })
 }

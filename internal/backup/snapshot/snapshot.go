@@ -172,7 +172,7 @@ func damaged(err error) error {
 	if err == nil {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Failed, "it is damaged or cut off: %w", err).WithHint("copy it again, or use another snapshot")
+	return exitcode.Errorf(exitcode.Failed, "it is damaged or truncated: %w", err).WithHint("copy it again, or use another snapshot")
 }
 
 type visit func(content io.Reader, name string, made time.Time) error

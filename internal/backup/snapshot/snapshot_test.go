@@ -103,9 +103,9 @@ func TestWhatCannotBeUnpacked(t *testing.T) {
 		content []byte
 		want    string
 	}{
-		"cut off":          {gz[:len(gz)/2], "damaged or cut off"},
-		"a wrong checksum": {checksum, "damaged or cut off"},
-		"half a zip":       {packed(t, database(1), "zip")[:100], "damaged or cut off"},
+		"cut off":          {gz[:len(gz)/2], "damaged or truncated"},
+		"a wrong checksum": {checksum, "damaged or truncated"},
+		"half a zip":       {packed(t, database(1), "zip")[:100], "damaged or truncated"},
 		"two":              {packed(t, database(1), "tar of two"), `"backup/snapshot" and "other"`},
 		"none":             {packed(t, []byte("text"), "tar", "gzip"), "no etcd snapshot"},
 		"xz":               {[]byte("\xfd7zXZ\x00"), "compressed with xz"},

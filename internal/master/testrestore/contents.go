@@ -134,7 +134,7 @@ func (d *contents) checkVersion(cfg Config) *exitcode.Error {
 	if newest.Minor() <= cfg.Cluster.Kubernetes.Minor() {
 		return nil
 	}
-	return refuse("the data are from Kubernetes v1.%d, according to %s, and kubernetes.version is %s", newest.Minor(), witness, cfg.Cluster.Kubernetes.Version).
+	return refuse("the data is from Kubernetes v1.%d, according to %s, and kubernetes.version is %s", newest.Minor(), witness, cfg.Cluster.Kubernetes.Version).
 		WithHint("set kubernetes.version to a v1.%d in cluster.yaml, and install it: hactl kube get", newest.Minor())
 }
 

@@ -217,6 +217,3 @@ func unwritten(what, dir string, err error) error {
 	}
 	return e
 }
-
-// The states of a step, for the upgrade's worker.
-const Begun, Done = steps.Begun, steps.Done

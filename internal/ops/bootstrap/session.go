@@ -201,7 +201,7 @@ func RefuseMixedState(l layout.Layout) error {
 		return err
 	}
 	return exitcode.Errorf(exitcode.Refused, "the unfinished restore of %s has replaced the keys that this machine's data needs", change.Backup).
-		WithHint("to go on, the same hactl restore again; to go back, hactl restore --undo")
+		WithHint("to continue, the same hactl restore again; to go back, hactl restore --undo")
 }
 
 // ownClusterID is the ID of the etcd cluster that this machine is in; empty: none.

@@ -41,7 +41,7 @@ type Finding struct {
 }
 
 // Assess decides whether recovery is the only way, and from which master's data. lost are the
-// masters that the user says are lost for good. An error says what to do instead; the Finding
+// masters that the user says are permanently lost. An error says what to do instead; the Finding
 // then still contains what is known.
 func Assess(ms []Master, lost []string, commands layout.Commands) (Finding, error) {
 	f := Finding{Left: []string{}, Lost: []string{}}
@@ -100,7 +100,7 @@ func Assess(ms []Master, lost []string, commands layout.Commands) (Finding, erro
 	}
 	if len(silent) > 0 {
 		return f, refused("%s may have newer data than %s", strings.Join(silent, ", "), newest.Name).
-			WithHint("start what can be started; if they are lost for good: %s", gone)
+			WithHint("start what can be started; if they are permanently lost: %s", gone)
 	}
 	if i := slices.IndexFunc(left, func(m Master) bool { return m.Error != "" }); i >= 0 {
 		return f, refused("%s has data, but its agent does not say how recent they are (%s)", left[i].Name, left[i].Error).
@@ -131,7 +131,7 @@ func quorumPossible(voters []string, left []Master, silent []string, lost int, g
 			WithHint("start etcd on each of them: %s; %s", commands.StartEtcd("MASTER"), commands.Status())
 	case there+len(silent) >= quorum:
 		return refused("%s may come back with their data, and with %d more of %d voters nothing would be lost", strings.Join(silent, ", "), quorum-there, all).
-			WithHint("start what can be started; if they are lost for good: %s", gone)
+			WithHint("start what can be started; if they are permanently lost: %s", gone)
 	}
 	return nil
 }

@@ -7,11 +7,11 @@
 // Guarantees:
 //
 //   - Nothing is done while a quorum is still possible: every missing voter must have reported
-//     that its data are lost, or the user must have said so.
-//   - The newest data are those whose last log entry has the highest term and, within it, the
+//     that its data is lost, or the user must have said so.
+//   - The newest data is those whose last log entry has the highest term and, within it, the
 //     highest index. The whole log counts, even entries that the member did not know to be
 //     committed: the lost leader may have confirmed them to a client.
-//   - The old data are moved aside, never deleted.
+//   - The old data is moved aside, never deleted.
 //   - If the command is killed at any point, running it again continues.
 //
 // This package does not touch the other members. Each master's agent notices that the cluster has

@@ -19,7 +19,7 @@ import (
 // Choice is what follows from the decision to keep one master's data, when the masters have
 // different histories.
 type Choice struct {
-	Keep    []string `json:"keep"`             // the masters with these data
+	Keep    []string `json:"keep"`             // the masters with this data
 	Discard []string `json:"discard"`          // those that give up their own, and join them
 	Silent  []string `json:"silent,omitempty"` // those about which nothing is known
 	// Recover says that the master has no quorum on its side, so it first begins a new generation.
@@ -36,7 +36,7 @@ func Choose(ms []Master, name string) (Choice, error) {
 	c := Choice{Keep: []string{}, Discard: []string{}, Recover: kept.Diverged != ""}
 	switch {
 	case !kept.Answers || !hasData(kept):
-		return c, refused("%s does not answer, or its data are not whole", name).WithHint("hactl status")
+		return c, refused("%s does not answer, or its data is not intact", name).WithHint("hactl status")
 	case kept.Leader == "" && !c.Recover:
 		return c, refused("the cluster of %s has no quorum, so no master can join it", name).WithHint("hactl status, on %s", name)
 	}

@@ -41,7 +41,7 @@ type Config struct {
 	Self    string                   // this master's name
 	Locals  map[string]layout.Layout // all masters with files on this machine; nil: only this one
 	Manager Manager
-	// Lost are the masters that, according to the user, are lost for good.
+	// Lost are the masters that, according to the user, are permanently lost.
 	Lost []string
 	// UseDamaged accepts this master's data although they differ from those of other members.
 	UseDamaged bool
@@ -62,7 +62,7 @@ const (
 	stepStop    = "stop"    // stop the member
 	stepReplay  = "replay"  // apply its log to a copy of the database, and back that up
 	stepPrepare = "prepare" // prepare the new cluster's data
-	stepRecord  = "record"  // record that the old data are about to be moved
+	stepRecord  = "record"  // record that the old data is about to be moved
 	stepMove    = "move"    // exchange the data
 	stepStart   = "start"   // start the member, as the first of the new cluster
 )
@@ -100,7 +100,7 @@ type run struct {
 	done     Recovered
 }
 
-// journal is recorded before the old data are moved.
+// journal is recorded before the old data is moved.
 type journal struct {
 	From string `json:"from"` // the old cluster's id
 	To   string `json:"to"`   // the new one's
@@ -146,7 +146,7 @@ func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
 }
 
 // leadsWithoutQuorum reports whether a master follows a leader although those that answer with
-// their data are not a quorum.
+// their data is not a quorum.
 func leadsWithoutQuorum(ms []Master) bool {
 	led, here, all := false, 0, 0
 	for _, m := range ms {
@@ -184,8 +184,8 @@ type interruption int
 
 const (
 	notInterrupted interruption = iota // nothing was moved, or the recovery finished: the journal may be old
-	whileMoving                        // the old data were moved aside, but the new ones are not in place
-	beforeStart                        // the new data are in place, and as far as is known nobody has joined them
+	whileMoving                        // the old data was moved aside, but the new ones are not in place
+	beforeStart                        // the new data is in place, and as far as is known nobody has joined them
 )
 
 func (j journal) interruption(l layout.Layout) interruption {
@@ -204,7 +204,7 @@ func journalFile(l layout.Layout) string { return filepath.Join(l.State(), "reco
 func scratchDir(l layout.Layout) string { return filepath.Join(l.State(), "recover") }
 
 // Run makes this master, which must have the newest data, the first member of a new cluster. If
-// it returns an error before the old data are moved, everything is as it was.
+// it returns an error before the old data is moved, everything is as it was.
 func Run(ctx context.Context, cfg Config) (Recovered, error) {
 	r, err := newRun(cfg)
 	if err != nil {
@@ -227,7 +227,11 @@ func Run(ctx context.Context, cfg Config) (Recovered, error) {
 		return done, err
 	}
 	if _, err := r.runner.Run(ctx, steps.Step{Name: stepStart, Do: r.start}); err != nil {
-		return done, fmt.Errorf("the data are recovered, but etcd does not serve yet: %w", err)
+		err = fmt.Errorf("the data is recovered, but etcd does not serve yet: %w", err)
+		if errors.Is(err, context.Canceled) {
+			return done, exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again completes the recovery")
+		}
+		return done, err
 	}
 	done.Took = time.Since(began).Seconds()
 	return done, errors.Join(os.RemoveAll(scratchDir(r.Layout)), os.Remove(journalFile(r.Layout)))
@@ -254,13 +258,13 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 	}
 	aside := r.aside(j.From)
 	if aside == "" {
-		return none, exitcode.Errorf(exitcode.Failed, "the recovery was interrupted, but the old data are not at %s.before-restore-*", r.etcd.DataDir).
+		return none, exitcode.Errorf(exitcode.Failed, "the recovery was interrupted, but the old data is not at %s.before-restore-*", r.etcd.DataDir).
 			WithHint("hactl restore, from a backup")
 	}
 	if err := r.Manager.Stop(ctx, master.Etcd); err != nil {
 		return none, err
 	}
-	r.Say("the recovery was interrupted while the data were being moved: putting %s back first", aside)
+	r.Say("the recovery was interrupted while the data was being moved: putting %s back first", aside)
 	if _, err := etcdrestore.PutBack(r.etcd, aside); err != nil {
 		return none, err
 	}
@@ -321,7 +325,7 @@ const startWait = 5 * time.Second
 // the command.
 func (r *run) startAgain(ctx context.Context) error {
 	err := os.RemoveAll(scratchDir(r.Layout))
-	r.Say("the old data are unchanged; starting etcd on %s with them", r.Self)
+	r.Say("the old data is unchanged; starting etcd on %s with it", r.Self)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
 	defer cancel()
 	if started := r.Manager.Start(ctx, master.Etcd); ctx.Err() == nil {
@@ -361,16 +365,20 @@ func (r *run) prepare(context.Context) (string, error) {
 }
 
 func (r *run) record(context.Context) (string, error) {
-	text, err := json.Marshal(journal{From: r.old.ClusterID, To: r.prepared.ClusterID})
+	return "", journal{From: r.old.ClusterID, To: r.prepared.ClusterID}.write(r.Layout)
+}
+
+func (j journal) write(l layout.Layout) error {
+	text, err := json.Marshal(j)
 	if err != nil {
-		return "", err
+		return err
 	}
-	return "", atomicfile.Write(journalFile(r.Layout), text, 0o600)
+	return atomicfile.Write(journalFile(l), text, 0o600)
 }
 
 // Elsewhere returns the error that says on which other master to run the recovery.
 func Elsewhere(cfg Config, f Finding) error {
-	e := refused("the newest data are on %s", f.Newest)
+	e := refused("the newest data is on %s", f.Newest)
 	lost := ""
 	if len(cfg.Lost) > 0 {
 		lost = " --lost " + strings.Join(cfg.Lost, ",")
@@ -402,7 +410,7 @@ func (r *run) replay(ctx context.Context) (string, error) {
 	}
 	name, err := r.backup(ctx, replay)
 	if err != nil {
-		r.Say("could not make a backup first (%v); the old data stay on this disk", err)
+		r.Say("could not make a backup first (%v); the old data stays on this disk", err)
 		return "", ctx.Err()
 	}
 	r.Say("made a backup first: %s", name)

@@ -433,7 +433,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 			}
 		},
 	})
-	if err == nil || !strings.Contains(err.Error(), "the newest data are on m4") {
+	if err == nil || !strings.Contains(err.Error(), "the newest data is on m4") {
 		t.Errorf("got %v, want that m4 has the newest data", err)
 	}
 	if m5.proc == nil {
@@ -589,7 +589,7 @@ func outlived(t *testing.T, cfg Config) {
 	t.Helper()
 	now := etcddata.ReadHolding(cfg.Layout.State(), cfg.Layout.EtcdData())
 	leave := func(j journal) {
-		if err := (&run{Config: cfg}).record(j); err != nil {
+		if err := j.write(cfg.Layout); err != nil {
 			t.Fatal(err)
 		}
 	}

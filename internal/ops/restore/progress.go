@@ -96,12 +96,12 @@ func withWayOut(l layout.Layout, interrupted bool, err error) error {
 		if change.Back == "" {
 			back = "hactl reset --force"
 		}
-		return exitcode.Errorf(code, "%w\nthe restore is unfinished, and this machine does not serve", err).WithHint("to go on: %s. To go back: %s", hint, back)
+		return exitcode.Errorf(code, "%w\nthe restore is unfinished, and this machine does not serve", err).WithHint("to continue: %s. To go back: %s", hint, back)
 	case !interrupted:
 		return err
 	case interruptedAt(l, bootstrap.StepStart, bootstrap.StepServe, bootstrap.StepNode):
 		return exitcode.Errorf(code, "%w\nthis machine is in the restored cluster, whose services are starting", err).
-			WithHint("to go on: hactl status, or %s. To go back: hactl restore --undo on every master", hint)
+			WithHint("to continue: hactl status, or %s. To go back: hactl restore --undo on every master", hint)
 	}
 	return exitcode.Errorf(code, "%w\nthe restore was interrupted before it changed anything here", err).WithHint("%s", hint)
 }

@@ -101,7 +101,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 	return "the machine passes the checks", report.Err()
 }
 
-// port returns the port of the front door, as far as it is known before the masters are asked.
+// port returns the port of the control-plane endpoint, as far as it is known before the masters are asked.
 func (r *run) port() int {
 	if r.cfg.Ticket != nil && len(r.cfg.Ticket.Servers) > 0 {
 		if _, port, err := net.SplitHostPort(r.cfg.Ticket.Servers[0]); err == nil {
@@ -153,7 +153,7 @@ const (
 	balancerName = "hactl-lb"
 )
 
-// door returns the address of this machine's front door.
+// door returns the address of this machine's control-plane endpoint.
 func (r *run) door() string {
 	if r.cfg.endpoint != "" {
 		return r.cfg.endpoint

@@ -149,7 +149,7 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 	}})...)
 }
 
-// ownFiles lists those of Join's files that exist, with the record and its folder last: until they
+// ownFiles lists those of Join's files that exist, with the record and its directory last: until they
 // are removed, running the command again continues.
 func (r *run) ownFiles() (paths []string) {
 	l := r.cfg.Layout

@@ -60,7 +60,7 @@ func servingFile(l layout.Layout) string {
 	return filepath.Join(l.Under("/var/lib/kubelet/pki"), "kubelet-server-current.pem")
 }
 
-// ready waits until the node is ready. It asks through the front door that the node will use.
+// ready waits until the node is ready. It asks through the control-plane endpoint that the node will use.
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	var n node
@@ -75,7 +75,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		case apiclient.Is(err, http.StatusNotFound):
 			return r.kubeletWaits(ctx), nil
 		case err != nil:
-			return "the API does not answer through this machine's front door: " + err.Error(), nil
+			return "the API does not respond through this machine's load balancer: " + err.Error(), nil
 		}
 		if err := r.label(ctx, api, n); err != nil {
 			return "", err

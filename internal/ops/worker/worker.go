@@ -27,7 +27,7 @@ const (
 	StepPreflight = "preflight" // the machine passes the checks
 	StepRuntime   = "runtime"   // the container runtime answers
 	StepCluster   = "cluster"   // the masters and their CA have been fetched
-	StepBalancer  = "balancer"  // this machine's own front door serves
+	StepBalancer  = "balancer"  // this machine's own control-plane endpoint serves
 	StepKubelet   = "kubelet"   // kubelet is configured and runs
 	StepReady     = "ready"     // the node is ready
 
@@ -80,7 +80,7 @@ type Record struct {
 	Socket  string   `json:"socket"` // of the container runtime
 	Labels  []string `json:"labels,omitempty"`
 	Taints  []string `json:"taints,omitempty"`
-	Master  bool     `json:"master,omitempty"` // it uses its front door as a master
+	Master  bool     `json:"master,omitempty"` // it uses its control-plane endpoint as a master
 	Left    bool     `json:"left,omitempty"`   // hactl leave has finished
 }
 
