@@ -59,7 +59,7 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 		return text + " (files that you named yourself are not listed)\ntry: hactl backup verify FILE, or hactl backup ls, on a master, for the configured destinations"
 	case err == nil && !configured:
 		text = fmt.Sprintf("%s, the default destination; %s, which may name another one, does not exist\ntry: hactl backup ls dir:///directory, or s3://bucket/prefix", text, l.ConfigFile())
-		if l.Root == "" {
+		if systemdRuns(l) {
 			if dev := devRootHint(c.Context, e, nil); dev != "" {
 				text += "; " + dev
 			}

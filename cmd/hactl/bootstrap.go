@@ -57,8 +57,8 @@ func joinCommand(e *env) *cli.Command {
 		Description: "Does what hactl bootstrap does, but never creates a cluster. The machine needs the cluster's token, which must\n" +
 			"still be valid (hactl token rotate on a master makes a new one).\n\n" +
 			"If the configuration has spares and enough masters run, the machine becomes a spare. It replaces a master that is\n" +
-			"lost, either automatically (etcd.replaceAfter) or at once when you say so:\n\n" +
-			"    hactl join --in-place-of m2                   # on the spare; m2 is gone for good\n\n" +
+			"lost, either automatically (etcd.replaceAfter) or immediately when you say so:\n\n" +
+			"    hactl join --in-place-of m2                   # on the spare; m2 is permanently lost\n\n" +
 			"With --worker the machine becomes a node that runs pods. It needs a kubelet and containerd or CRI-O:\n\n" +
 			"    hactl token create --worker                   # on a master\n" +
 			"    hactl join --worker TOKEN                     # on the new machine",
@@ -82,7 +82,7 @@ func bootstrapFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there"},
 		&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: found by this machine's addresses, then its host name"},
-		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's program `FILE`; empty: the one beside hactl"},
+		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
 		ignorePreflightFlag(),
 		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
 		&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "say what would be done, and change nothing"},
@@ -198,7 +198,7 @@ func killAt(e *env) func(step, state string) {
 func hactlProgram() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find hactl's own program: %w", err)
+		return "", fmt.Errorf("find hactl's own binary: %w", err)
 	}
 	if real, err := filepath.EvalSymlinks(self); err == nil {
 		self = real

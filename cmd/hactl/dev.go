@@ -33,7 +33,7 @@ func devCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a whole control plane on this machine, each master on its own loopback address",
-		Description: "Each master is a set of processes that run the same programs and code, on the same files, as a real one.\n" +
+		Description: "Each master is a set of processes that run the same binaries, on the same files, as a real one.\n" +
 			"Processes are named as in `hactl status`; short names: etcd, apiserver, lb, agent, scheduler, kcm.",
 		Subcommands: []*cli.Command{
 			devUp(e), devDown(e), devStatus(e), devDashboard(e), devStop(e), devStart(e),
@@ -48,7 +48,7 @@ func devCommand(e *env) *cli.Command {
 func dirFlag(e *env) cli.Flag {
 	return &cli.StringFlag{
 		Name: "dir", EnvVars: []string{"HACTL_DEV_DIR"}, TakesFile: true, Value: defaultDevDir(e),
-		Usage: "folder of the cluster",
+		Usage: "directory of the cluster",
 	}
 }
 
@@ -74,11 +74,11 @@ func devUp(e *env) *cli.Command {
 			"It returns when everything serves; the processes stay in the background until `hactl dev down`.",
 		Flags: append([]cli.Flag{
 			dirFlag(e), dryRunFlag(),
-			&cli.IntFlag{Name: "masters", Usage: "1, 3 or 5", DefaultText: "3, or as many as the folder has", EnvVars: []string{"HACTL_DEV_MASTERS"}},
-			&cli.StringFlag{Name: "front-door", Usage: "`ADDRESS:PORT` of one more balancer, as a worker would run it (default: 127.0.0.1:6443)", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"}},
+			&cli.IntFlag{Name: "masters", Usage: "1, 3 or 5", DefaultText: "3, or as many as the cluster has", EnvVars: []string{"HACTL_DEV_MASTERS"}},
+			&cli.StringFlag{Name: "front-door", Usage: "`ADDRESS:PORT` of the control-plane endpoint: one more balancer, as a worker would run it (default: 127.0.0.1:6443)", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"}},
 			&cli.StringFlag{Name: "network", Usage: "loopback /24 whose .1, .2, … are the masters (default: 127.0.1.0)", EnvVars: []string{"HACTL_DEV_NETWORK"}},
 			&cli.StringFlag{Name: "drop-in", TakesFile: true, Usage: "YAML `FILE` merged over the generated configuration"},
-			&cli.StringFlag{Name: "kube-bin", EnvVars: []string{"HACTL_KUBE_BIN"}, TakesFile: true, Usage: "folder with Kubernetes' programs (default: kube beside hactl, or where hactl kube get puts them)"},
+			&cli.StringFlag{Name: "kube-bin", EnvVars: []string{"HACTL_KUBE_BIN"}, TakesFile: true, Usage: "directory with Kubernetes' binaries (default: kube next to hactl, or where hactl kube get puts them)"},
 			&cli.DurationFlag{Name: "timeout", Value: 3 * time.Minute, Usage: "how long to wait until everything serves"},
 		}, devRestoreFlags()...),
 		Action: func(c *cli.Context) error {
@@ -155,7 +155,7 @@ func dirHint(f *dev.Folder, e *env) string {
 }
 
 // programsOf finds the programs that the masters run: podmaster beside this hactl, and
-// Kubernetes' programs by --kube-bin or in their usual places.
+// Kubernetes' binaries by --kube-bin or in their usual places.
 func programsOf(c *cli.Context, e *env) (master.Programs, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -175,10 +175,10 @@ func programsOf(c *cli.Context, e *env) (master.Programs, error) {
 func devDown(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "down",
-		Usage: "stop everything; data are kept unless you say --purge",
+		Usage: "stop everything; data is kept unless you say --purge",
 		Flags: []cli.Flag{
 			dirFlag(e), dryRunFlag(),
-			&cli.BoolFlag{Name: "purge", Usage: "delete the folder, too, with its data, scheduled backups and recovery key"},
+			&cli.BoolFlag{Name: "purge", Usage: "delete the directory, too, with its data, scheduled backups and recovery key"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask before --purge"},
 		},
 		Action: func(c *cli.Context) error {
@@ -207,7 +207,7 @@ func devDown(e *env) *cli.Command {
 func devStatus(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "status",
-		Usage: "show one verdict about the cluster with its reasons, like `hactl status`",
+		Usage: "show the cluster's health and the reasons for it, like `hactl status`",
 		Flags: append(statusFlags(), dirFlag(e)),
 		Action: func(c *cli.Context) error {
 			f, err := openDev(c)
@@ -243,7 +243,7 @@ func devDashboard(e *env) *cli.Command {
 	}
 }
 
-// openDevStatus returns devStatusOptions for the folder that --dir names.
+// openDevStatus returns devStatusOptions for the directory that --dir names.
 func openDevStatus(c *cli.Context, e *env) (statusOptions, error) {
 	f, err := openDev(c)
 	if err != nil {
@@ -252,7 +252,7 @@ func openDevStatus(c *cli.Context, e *env) (statusOptions, error) {
 	return devStatusOptions(e, f)
 }
 
-// devStatusOptions selects all masters of a dev folder, to be asked with the certificates of the
+// devStatusOptions selects all masters of a dev directory, to be asked with the certificates of the
 // first one that has its files.
 func devStatusOptions(e *env, f *dev.Folder) (statusOptions, error) {
 	names := f.MasterNames()
@@ -320,14 +320,15 @@ func devRootHint(ctx context.Context, e *env, args []string) string {
 	return fmt.Sprintf("for the cluster of hactl dev, the same command with --root %s; or hactl dev status%s", plain.Word(f.Layout(master).Root), dirHint(f, e))
 }
 
-// devFolder returns the folder of hactl dev to which a master's files belong, and the master's
+// devFolder returns the directory of hactl dev to which a master's files belong, and the master's
 // name; nil: they belong to none.
 func devFolder(l layout.Layout) (f *dev.Folder, master string) {
-	root, err := filepath.Abs(l.Root)
-	if l.Root == "" || err != nil {
+	dir := l.Commands().DevDir
+	if dir == "" {
 		return nil, ""
 	}
-	f, err = dev.Open(filepath.Dir(root))
+	root, _ := filepath.Abs(l.Root) // Commands has done the same
+	f, err := dev.Open(dir)
 	if err != nil || !slices.Contains(f.MasterNames(), filepath.Base(root)) {
 		return nil, ""
 	}
@@ -492,7 +493,7 @@ func devSupervise(e *env) *cli.Command {
 	}
 }
 
-// devArgs opens the folder and takes exactly the named arguments.
+// devArgs opens the directory and takes exactly the named arguments.
 func devArgs(c *cli.Context, names ...string) (*dev.Folder, []string, error) {
 	args := c.Args().Slice()
 	if len(args) != len(names) {

@@ -64,7 +64,7 @@ func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 	}
 }
 
-// A master that has lost its folder does not keep hactl dev status from showing the others.
+// A master that has lost its directory does not keep hactl dev status from showing the others.
 func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
 	f := &dev.Folder{Dir: t.TempDir(), Info: dev.Info{Masters: 3}}
 	e := &env{getenv: func(string) string { return "" }}

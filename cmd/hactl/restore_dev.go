@@ -2,21 +2,13 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"path/filepath"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/backup/snapshot"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/restore"
 )
@@ -46,19 +38,12 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	cluster, err := src.Config()
+	backup, err := dev.FromBackup(src)
 	if err != nil {
 		src.Close()
 		return nil, nil, err
 	}
-	files := master.Archived(src.Files)
-	if own, ok := files.Read(filepath.Join("/", cluster.APIServer.ExtraArgs["encryption-provider-config"])); ok { // dev takes none of the flags
-		src.Secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own
-	}
-	test := func(ctx context.Context, p *etcdrestore.Prepared, c *config.Cluster, l layout.Layout) error {
-		return src.Test(ctx, p, c, l, master.Disk{})
-	}
-	return &dev.Restore{Backup: src.ID, Cluster: cluster, Secrets: src.Secrets, Prepare: src.Prepare, Test: test}, src.Close, nil
+	return backup, src.Close, nil
 }
 
 // devMaster returns the master of hactl dev whose files are below l, and the --dir that commands
@@ -85,25 +70,8 @@ func startCommand(l layout.Layout, e *env) string {
 	if name, dir := devMaster(l, e); name != "" {
 		return "hactl dev up" + dir
 	}
-	if l.Root != "" {
+	if !systemdRuns(l) {
 		return start + ", on the machine to which these files belong"
 	}
 	return start
-}
-
-// devHints replaces the commands in a recovery's hint with those for hactl dev, if l belongs to a
-// dev master.
-func devHints(l layout.Layout, e *env, err error) error {
-	var coded *exitcode.Error
-	name, dir := devMaster(l, e)
-	if name == "" || !errors.As(err, &coded) {
-		return err
-	}
-	hint := strings.NewReplacer(
-		"systemctl start hactl-etcd", "hactl dev start MASTER"+dir,
-		"systemctl restart hactl-agent", "hactl dev kill MASTER agent"+dir,
-		"hactl recover", "hactl dev recover"+dir,
-		"hactl status", "hactl dev status"+dir,
-	).Replace(coded.Hint)
-	return exitcode.Errorf(coded.Code, "%w", err).WithHint("%s", hint)
 }

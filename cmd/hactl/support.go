@@ -95,9 +95,7 @@ func answerOf(ctx context.Context, e *env, l layout.Layout, command string) []by
 	defer cancel()
 	var out bytes.Buffer
 	args := append([]string{"hactl"}, strings.Fields(command)...)
-	if l.Root != "" {
-		args = append(args, "--root", l.Root)
-	}
+	args = append(args, l.RootArgs()...)
 	err := newApp(&env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: e.getenv}).RunContext(ctx, args)
 	exitcode.Print(&out, "hactl", err)
 	return out.Bytes()

@@ -88,7 +88,7 @@ func joinWorker(c *cli.Context, e *env) error {
 func workerConfig(c *cli.Context, e *env) (worker.Config, func(), error) {
 	fail := func(err error) (worker.Config, func(), error) { return worker.Config{}, nil, err }
 	l := layoutOf(c)
-	if l.Root != "" && !c.Bool("dry-run") {
+	if !systemdRuns(l) && !c.Bool("dry-run") {
 		return fail(exitcode.Errorf(exitcode.Usage, "--root needs --dry-run: a worker is a whole machine"))
 	}
 	ignore := c.StringSlice("ignore-preflight")

@@ -6,7 +6,7 @@
 //	DIR/lock          held while a command changes the directory
 //	DIR/kubeconfig    admin access through the control-plane endpoint
 //	DIR/m1 … mN       --root of each master (etc, var, run)
-//	DIR/front-door    --root of one more balancer, as a worker would run it
+//	DIR/front-door    --root of the control-plane endpoint: one more balancer, as a worker would run it
 //
 // Up acts as the administrator: it copies the configuration and the token to each master
 // (prepare.go), and then runs on each what a user would (start.go): bootstrap for a new cluster,

@@ -24,14 +24,14 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// format is the version of a folder's layout. Folders with another version are refused, because
+// format is the version of a directory's layout. Directories with another version are refused, because
 // their files and processes differ.
 const format = 1
 
-// FrontDoorHost is the name of the host that runs only the front door.
+// FrontDoorHost is the name of the host that runs only the control-plane endpoint.
 const FrontDoorHost = "front-door"
 
-// Info is the content of dev.json, which does not change after the folder was created.
+// Info is the content of dev.json, which does not change after the directory was created.
 type Info struct {
 	Format    int    `json:"format"`
 	Kube      string `json:"kubernetesVersion"`
@@ -42,7 +42,7 @@ type Info struct {
 	Restored *Restored `json:"restored,omitempty"`
 }
 
-// DefaultDir is the folder of the cluster unless the user names another: where programs keep a
+// DefaultDir is the directory of the cluster unless the user names another: where programs keep a
 // user's state (XDG base directories).
 func DefaultDir(getenv func(string) string) string {
 	if d := getenv("XDG_STATE_HOME"); d != "" {
@@ -59,7 +59,7 @@ func Command(dir, words string) string {
 	return "hactl dev " + words + " --dir " + plain.Word(dir)
 }
 
-// Folder is an opened dev folder.
+// Folder is an opened dev directory.
 type Folder struct {
 	Dir  string
 	Info Info
@@ -70,7 +70,7 @@ type Folder struct {
 	lastDrain time.Duration // see endAPIServers; default lastDrain
 }
 
-// Open reads the folder at dir. It returns an error with a hint if there is none, or one with
+// Open reads the directory at dir. It returns an error with a hint if there is none, or one with
 // another format.
 func Open(dir string) (*Folder, error) {
 	data, err := os.ReadFile(infoFile(dir))
@@ -78,14 +78,14 @@ func Open(dir string) (*Folder, error) {
 		return nil, exitcode.Errorf(exitcode.Failed, "no dev cluster in %s", dir).WithHint("%s", Command(dir, "up"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open dev folder: %w", err)
+		return nil, fmt.Errorf("open dev directory: %w", err)
 	}
 	f := &Folder{Dir: dir}
 	if err := json.Unmarshal(data, &f.Info); err != nil {
 		return nil, exitcode.Errorf(exitcode.Failed, "%s/dev.json is damaged: %w", dir, err).WithHint("%s", Command(dir, "down --purge"))
 	}
 	if f.Info.Format != format {
-		return nil, exitcode.Errorf(exitcode.Refused, "%s was created by another version of hactl (folder format %d, but this hactl supports %d)", dir, f.Info.Format, format).
+		return nil, exitcode.Errorf(exitcode.Refused, "%s was created by another version of hactl (format %d, but this hactl supports %d)", dir, f.Info.Format, format).
 			WithHint("%s", Command(dir, "down --purge"))
 	}
 	return f, nil
@@ -101,7 +101,7 @@ func (f *Folder) save() error {
 
 func infoFile(dir string) string { return filepath.Join(dir, layout.DevInfoName) }
 
-// Kubeconfig is the path of the admin kubeconfig, which uses the front door.
+// Kubeconfig is the path of the admin kubeconfig, which uses the control-plane endpoint.
 func (f *Folder) Kubeconfig() string { return filepath.Join(f.Dir, "kubeconfig") }
 
 // MasterNames returns m1 … mN.
@@ -113,7 +113,7 @@ func (f *Folder) MasterNames() []string {
 	return names
 }
 
-// Hosts returns the masters and the front door, in starting order.
+// Hosts returns the masters and the control-plane endpoint, in starting order.
 func (f *Folder) Hosts() []string { return append(f.MasterNames(), FrontDoorHost) }
 
 // Layout is the file layout of one host.
@@ -137,16 +137,16 @@ func (f *Folder) host(name string) error {
 		WithHint("%s", Command(f.Dir, "status"))
 }
 
-// ErrLocked is returned while another command is changing the folder.
+// ErrLocked is returned while another command is changing the directory.
 var ErrLocked = errors.New("another hactl dev command is running here")
 
-// lock locks the folder. The kernel releases the lock when this process ends, so it cannot be
+// lock locks the directory. The kernel releases the lock when this process ends, so it cannot be
 // stale. The returned func releases it.
 func lock(dir string) (func(), error) {
 	path := filepath.Join(dir, "lock")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("lock dev folder: %w", err)
+		return nil, fmt.Errorf("lock dev directory: %w", err)
 	}
 	if err := flock.Try(f); err != nil {
 		pid, _ := os.ReadFile(path)
@@ -154,7 +154,7 @@ func lock(dir string) (func(), error) {
 		return nil, exitcode.Errorf(exitcode.Failed, "%w: process %s holds %s", ErrLocked, pid, path).
 			WithHint("wait for it, or end it: kill %s", pid)
 	}
-	// Another command may have deleted the folder before we locked it.
+	// Another command may have deleted the directory before we locked it.
 	if now, err := os.Stat(path); err != nil || !sameFile(f, now) {
 		f.Close()
 		return nil, exitcode.Errorf(exitcode.Failed, "%s was deleted by another command just now", dir).WithHint("run the same command again")

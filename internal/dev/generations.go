@@ -53,7 +53,7 @@ func (f *Folder) setUps(who joining) map[string]setUp {
 	all, founded := map[string]setUp{}, f.founded()
 	for _, name := range f.MasterNames() {
 		switch {
-		case !founded:
+		case !founded && !who.restores:
 			all[name] = found
 		case slices.Contains(who.joins, name), !f.hasIntent(name):
 			all[name] = rejoin
@@ -72,9 +72,11 @@ type joining struct {
 	joins []string
 	// lost are masters that have lost their files, too, but cannot join: the others are no quorum.
 	lost []string
+	// restores: the first master has yet to restore the cluster that the others join.
+	restores bool
 }
 
-// whoJoins returns who has to join whom. A master's data are only given up if they are certainly
+// whoJoins returns who has to join whom. A master's data is only given up if it is certainly
 // of a cluster that the restored one replaced. empty are the masters without any record of what they
 // are: if others are members, so were they. They must not create the cluster again, because as the
 // members that they were they could outvote those that have the data.
@@ -121,7 +123,7 @@ func whoJoins(names, empty []string, all map[string]etcddata.Generation) (joinin
 	return j, nil
 }
 
-// joining is whoJoins for this folder. A master that has to join must be one of those in stopped.
+// joining is whoJoins for this directory. A master that has to join must be one of those in stopped.
 func (f *Folder) joining(stopped []string) (joining, error) {
 	all, err := f.generations()
 	if err != nil {
@@ -139,8 +141,8 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 	}
 	for _, name := range j.joins {
 		if j.to.LeftBy(f.Layout(name).State()) {
-			return j, exitcode.Errorf(exitcode.Refused, "%s has its data from before the restore again, but %s not", name, strings.Join(j.in, " and ")).
-				WithHint("hactl restore --root %s --put-back FOLDER, on each; or, to keep the restored cluster: %s", plain.Word(filepath.Join(f.Dir, j.in[0])), f.anew(name))
+			return j, exitcode.Errorf(exitcode.Refused, "%s was rolled back, but %s was not", name, strings.Join(j.in, " and ")).
+				WithHint("hactl restore --root %s --put-back DIR, on each; or, to keep the restored cluster: %s", plain.Word(filepath.Join(f.Dir, j.in[0])), f.anew(name))
 		}
 		if !slices.Contains(stopped, name) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s must join the restored cluster, but it runs with its old data", name).
@@ -151,7 +153,7 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 }
 
 // anew returns the commands with which a master joins the others as an empty one. They keep its
-// old folder.
+// old directory.
 func (f *Folder) anew(name string) string {
 	folder := filepath.Join(f.Dir, name)
 	return fmt.Sprintf("%s; mv %s %s; %s", Command(f.Dir, "down"), plain.Word(folder), plain.Word(folder+".old"), Command(f.Dir, "up"))
@@ -172,7 +174,7 @@ func (f *Folder) checkQuorum(stopped []string) error {
 	if quorate(left) {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Refused, "%s: etcd's data are lost, and it cannot work without them", strings.Join(who.joins, ", ")).
+	return exitcode.Errorf(exitcode.Refused, "%s: etcd's data is lost, and the cluster cannot work without it", strings.Join(who.joins, ", ")).
 		WithHint("%s; %s", Command(f.Dir, "recover"), Command(f.Dir, "up"))
 }
 
@@ -194,7 +196,7 @@ func quorate(held []etcddata.Holding) bool {
 	return n >= majority.Of(len(newest.Voters)) || newest.Voters == nil
 }
 
-// warnOfLostData says at once if so many members have lost their data that etcd cannot work. Up would
+// warnOfLostData says immediately if so many members have lost their data that etcd cannot work. Up would
 // wait for it until its timeout. A restored or recovered cluster needs only one master's data.
 func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
 	if who.to.Cause == etcddata.Restoring || who.to.Cause == etcddata.Recovering {
@@ -214,8 +216,8 @@ func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
 		return
 	}
 	next := Command(f.Dir, "recover")
-	if left == 0 { // no --purge: the backups and their key may be in the same folder
+	if left == 0 { // no --purge: the backups and their key may be in the same directory
 		next = fmt.Sprintf("%s; hactl restore --name %s --root %s; %s", Command(f.Dir, "down"), all[0], plain.Word(f.Layout(all[0]).Root), Command(f.Dir, "up"))
 	}
-	fmt.Fprintf(progress, "%s: etcd's data are lost, and it cannot work without them\ntry: Ctrl-C; %s\n", strings.Join(lost, ", "), next)
+	fmt.Fprintf(progress, "%s: etcd's data is lost, and the cluster cannot work without it\ntry: Ctrl-C; %s\n", strings.Join(lost, ", "), next)
 }

@@ -52,7 +52,7 @@ func TestWhoJoins(t *testing.T) {
 	}
 }
 
-// Masters that have lost their whole folders do not create the cluster again beside the others. They
+// Masters that have lost their whole directories do not create the cluster again beside the others. They
 // join these, or wait for the user if too few are left.
 func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 	for _, tt := range []struct{ gone, joins, lost []string }{
@@ -168,7 +168,7 @@ func TestWhoMustNotJoin(t *testing.T) {
 	if err := restored.Save(f.Layout("m2").State()); err != nil {
 		t.Fatal(err)
 	}
-	refused(f.Hosts(), "m2 has its data from before the restore again, but m1 not")
+	refused(f.Hosts(), "m2 was rolled back, but m1 was not")
 }
 
 // Keys that were rotated after the backup give way to the restored ones.
@@ -201,7 +201,7 @@ func TestKeysOfBeforeTheRestore(t *testing.T) {
 	}
 }
 
-// In a folder that was restored, a master that has lost its files joins the others. It does not
+// In a directory that was restored, a master that has lost its files joins the others. It does not
 // restore the old backup once more beside them.
 func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 	f, cfg := prepared(t)
@@ -239,7 +239,7 @@ func wasMember(t *testing.T, f *Folder, name string) {
 
 // Without this, the user would wait for a cluster that cannot work.
 func TestLostDataAreReportedAtOnce(t *testing.T) {
-	for lost, want := range []string{"", "", "m1, m2: etcd's data are lost, and it cannot work without them\ntry: Ctrl-C; hactl dev recover --dir ", "m1, m2, m3: etcd's data are lost"} {
+	for lost, want := range []string{"", "", "m1, m2: etcd's data is lost, and the cluster cannot work without it\ntry: Ctrl-C; hactl dev recover --dir ", "m1, m2, m3: etcd's data is lost"} {
 		f, _ := prepared(t)
 		for _, name := range f.MasterNames()[:lost] {
 			wasMember(t, f, name)

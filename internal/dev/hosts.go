@@ -39,7 +39,7 @@ func (f *Folder) client(host string) *child.Client {
 	return child.NewClient(f.Layout(host).SupervisorSocket())
 }
 
-// running reports whether a host's supervisor answers.
+// running reports whether a host's supervisor responds.
 func (f *Folder) running(ctx context.Context, host string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -50,7 +50,7 @@ func (f *Folder) running(ctx context.Context, host string) (bool, error) {
 	case errors.Is(err, child.ErrUnreachable):
 		return false, nil // nobody listens on the socket, so it is a leftover
 	default:
-		return false, fmt.Errorf("%s: its supervisor does not answer: %w", host, err)
+		return false, fmt.Errorf("%s: its supervisor does not respond: %w", host, err)
 	}
 }
 
@@ -102,10 +102,10 @@ func (f *Folder) startHost(ctx context.Context, host, hactl string, flags ...str
 		select {
 		case <-tick.C:
 		case <-ended:
-			return fmt.Errorf("its supervisor exited at once (%s); see %s", cmd.ProcessState, logPath)
+			return fmt.Errorf("its supervisor exited immediately (%s); see %s", cmd.ProcessState, logPath)
 		case <-limit:
 			stop()
-			return fmt.Errorf("its supervisor did not answer within 10s; see %s", logPath)
+			return fmt.Errorf("its supervisor did not respond within 10s; see %s", logPath)
 		case <-ctx.Done():
 			stop()
 			return context.Cause(ctx)
@@ -113,7 +113,7 @@ func (f *Folder) startHost(ctx context.Context, host, hactl string, flags ...str
 	}
 }
 
-// stopHosts stops hosts, all at once, and ignores those that are not running. If no master
+// stopHosts stops hosts simultaneously, and ignores those that are not running. If no master
 // remains, the API servers are stopped first, while etcd has its quorum.
 func (f *Folder) stopHosts(ctx context.Context, hosts []string, progress io.Writer) error {
 	running, unknown := f.which(ctx, hosts, true)
@@ -194,7 +194,7 @@ func renewCertificates(l layout.Layout, log *slog.Logger) {
 	if err == nil {
 		var host *master.Host
 		if host, err = master.New(c, filepath.Base(l.Root), l, master.Programs{}); err != nil {
-			return // the front door's host has no certificates
+			return // the endpoint balancer's host has no certificates
 		}
 		_, err = host.EnsureCertificates(false)
 	}
@@ -203,7 +203,7 @@ func renewCertificates(l layout.Layout, log *slog.Logger) {
 	}
 }
 
-// Down stops every host. With purge it also deletes the folder.
+// Down stops every host. With purge it also deletes the directory.
 func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error {
 	if !exists(infoFile(dir)) {
 		_, err := Open(dir)
@@ -257,8 +257,8 @@ func DryDown(ctx context.Context, dir string, purge bool, progress io.Writer) er
 	return nil
 }
 
-// stopUnknown stops the supervisors in a folder with an unusable dev.json: those of every
-// subfolder that has a supervisor's socket.
+// stopUnknown stops the supervisors in a directory with an unusable dev.json: those of every
+// subdirectory that has a supervisor's socket.
 func stopUnknown(ctx context.Context, dir string, progress io.Writer) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

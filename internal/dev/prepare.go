@@ -49,16 +49,16 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	if err != nil {
 		return joining{}, err
 	}
-	if cfg.Restore != nil {
-		if err := master.WriteSecrets(first, loaded, cfg.Restore.Secrets); err != nil {
-			return joining{}, err
-		}
-	}
-	if err := f.restoreFirst(ctx, loaded, cfg); err != nil {
-		return joining{}, fmt.Errorf("prepare %s: %w", names[0], err)
-	}
 	if err := f.prepareFrontDoor(ctx, cfg.Programs); err != nil {
 		return joining{}, fmt.Errorf("prepare %s: %w", FrontDoorHost, err)
+	}
+	if restores, err := f.mustRestore(cfg); err != nil {
+		return joining{}, err
+	} else if restores {
+		for _, name := range names[1:] {
+			err = errors.Join(err, master.WriteSecrets(f.Layout(name), loaded, cfg.Restore.secrets))
+		}
+		return joining{restores: true, joins: names[1:]}, err
 	}
 	if err := f.forgetHalfFounding(); err != nil || !f.founded() {
 		return joining{}, err
@@ -90,7 +90,7 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	return who, nil
 }
 
-// writeCommon creates each host's folders, configuration and token.
+// writeCommon creates each host's directories, configuration and token.
 func (f *Folder) writeCommon(cfg Config) error {
 	token, err := f.token()
 	if err != nil {
@@ -165,7 +165,7 @@ func (f *Folder) checkDropIn(generated []byte, file string) error {
 	return nil
 }
 
-// dropIn returns the content of file or, if that is empty, of the drop-in that the folder has; nil:
+// dropIn returns the content of file or, if that is empty, of the drop-in that the directory has; nil:
 // none.
 func (f *Folder) dropIn(file string) ([]byte, error) {
 	if file != "" {
@@ -184,7 +184,7 @@ func (f *Folder) dropIn(file string) ([]byte, error) {
 	return nil, nil
 }
 
-// token returns the folder's token, which it creates if there is none.
+// token returns the directory's token, which it creates if there is none.
 func (f *Folder) token() (string, error) {
 	for _, name := range f.MasterNames() {
 		token, err := pki.ReadToken(f.Layout(name).TokenFile())
@@ -195,8 +195,8 @@ func (f *Folder) token() (string, error) {
 	return pki.NewToken(time.Time{}), nil
 }
 
-// clusterConfig returns the cluster's configuration without drop-ins. kubeBin is the folder with
-// Kubernetes' programs.
+// clusterConfig returns the cluster's configuration without drop-ins. kubeBin is the directory with
+// Kubernetes' binaries.
 func (f *Folder) clusterConfig(kubeBin string) *config.Cluster {
 	c := config.Default()
 	c.Name = "dev"
@@ -216,7 +216,7 @@ func (f *Folder) clusterConfig(kubeBin string) *config.Cluster {
 
 // secrets returns the masters' shared secrets: from any master that has all of them, first from
 // those that the others join; otherwise they are created or completed on the first one. That also
-// upgrades folders of older versions, which had fewer secrets.
+// upgrades directories of older versions, which had fewer secrets.
 func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, error) {
 	names := f.MasterNames()
 	for _, name := range slices.Concat(who.in, names) {

@@ -65,7 +65,7 @@ func TestAllMastersShareTheSecrets(t *testing.T) {
 	}
 }
 
-// A folder from a version without a gossip key is repaired, and so is one whose first master has
+// A directory from a version without a gossip key is repaired, and so is one whose first master has
 // lost it.
 func TestAFolderOfAnOlderReleaseIsRepaired(t *testing.T) {
 	f, cfg := prepared(t)

@@ -13,7 +13,7 @@ import (
 )
 
 // Paused lists the processes of a master that are frozen, each with the name by which Signal finds
-// it. It lists none if the master's supervisor does not answer.
+// it. It lists none if the master's supervisor does not respond.
 func Paused(ctx context.Context, l layout.Layout) []string {
 	all, _ := child.NewClient(l.SupervisorSocket()).Processes(ctx)
 	var names []string

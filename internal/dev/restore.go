@@ -3,34 +3,53 @@ package dev
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/restore"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Restore is the backup from which a new folder's cluster is created. The first master restores
-// the data and the others join it, like real machines.
+// Restore is the backup from which a new directory's cluster is created. The first master runs
+// hactl restore --without the others, and those join it.
 type Restore struct {
-	Backup string // its name
-	// Cluster is the configuration in the backup. Only its name and its service and pod addresses
-	// are used; in particular not its places for backups.
-	Cluster *config.Cluster
-	Secrets rendezvous.Secrets
-	Prepare func(context.Context, etcdconf.Config) (*etcdrestore.Prepared, error)
-	// Test returns an error, and discards the data, if the master would not serve them.
-	Test func(context.Context, *etcdrestore.Prepared, *config.Cluster, layout.Layout) error
+	backup  string // its name
+	cluster *config.Cluster
+	secrets rendezvous.Secrets
+	run     func(ctx context.Context, machine bootstrap.Config, timeout time.Duration) error
+}
+
+// FromBackup adapts src to a dev cluster, which is an isolated copy of the original. Of the backup's
+// configuration it only uses the name and the service and pod addresses; in particular not the backup
+// destinations.
+func FromBackup(src *restore.Source) (*Restore, error) {
+	cluster, err := src.Config()
+	if err != nil {
+		return nil, err
+	}
+	if own, ok := master.Archived(src.Files).Read(filepath.Join("/", cluster.APIServer.ExtraArgs["encryption-provider-config"])); ok {
+		src.Secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own // without the flag, it must be in the usual file
+	}
+	src.Files, src.Manifest.Members = nil, nil // the original members may keep running
+	run := func(ctx context.Context, machine bootstrap.Config, timeout time.Duration) error {
+		_, err := restore.Run(ctx, restore.Options{Machine: machine, Source: src, Newest: true, Timeout: timeout})
+		return err
+	}
+	return &Restore{src.ID, cluster, src.Secrets, run}, nil
 }
 
 // Restored is the part of it that dev.json keeps.
@@ -45,14 +64,14 @@ func (r *Restore) info() *Restored {
 	if r == nil {
 		return nil
 	}
-	name := cmp.Or(r.Cluster.Name, "dev") // an etcd snapshot has no name
-	return &Restored{r.Backup, name, r.Cluster.Kubernetes.ServiceCIDR, r.Cluster.Kubernetes.ClusterCIDR}
+	name := cmp.Or(r.cluster.Name, "dev") // an etcd snapshot has no name
+	return &Restored{r.backup, name, r.cluster.Kubernetes.ServiceCIDR, r.cluster.Kubernetes.ClusterCIDR}
 }
 
 // sameRestore refuses to restore over an existing cluster, except to continue an interrupted
 // restore.
 func (f *Folder) sameRestore(r *Restore) error {
-	if r == nil || f.Info.Restored != nil && f.Info.Restored.Backup == r.Backup {
+	if r == nil || f.Info.Restored != nil && f.Info.Restored.Backup == r.backup {
 		return nil
 	}
 	if f.Info.Restored != nil && f.neverRan() {
@@ -76,8 +95,8 @@ func (f *Folder) neverRan() bool {
 	})
 }
 
-// dropFailedRestore deletes the folder after a restore that failed before it began, so that the
-// next one can use it. A folder that was there before this command is kept.
+// dropFailedRestore deletes the directory after a restore that failed before it began, so that the
+// next one can use it. A directory that was there before this command is kept.
 func (f *Folder) dropFailedRestore() error {
 	if !f.created || !f.neverRan() {
 		return nil
@@ -85,44 +104,43 @@ func (f *Folder) dropFailedRestore() error {
 	return os.RemoveAll(f.Dir)
 }
 
-// restoreFirst restores the backup's data on the first master, unless that has been done.
-func (f *Folder) restoreFirst(ctx context.Context, c *config.Cluster, cfg Config) error {
+// mustRestore reports whether the backup has yet to be restored.
+func (f *Folder) mustRestore(cfg Config) (bool, error) {
 	if f.Info.Restored == nil {
-		return nil
+		return false, nil
 	}
 	first := f.MasterNames()[0]
 	l := f.Layout(first)
-	alreadyDone := func(err error) error {
-		if err == nil && cfg.Restore != nil {
-			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n", f.Dir, cfg.Restore.Backup, f.takeBack())
+	members, err := f.generations()
+	switch {
+	case err != nil:
+		return false, err
+	case f.hasIntent(first) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()),
+		len(members) > 0 && members[first].ClusterID == "": // the restored cluster runs without this master, which joins it
+		if cfg.Restore != nil {
+			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n", f.Dir, cfg.Restore.backup, f.takeBack())
 		}
-		return err
-	}
-	if _, err := etcddata.ReadIntent(l.State()); !errors.Is(err, fs.ErrNotExist) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()) {
-		return alreadyDone(err)
-	}
-	if others, err := f.generations(); err != nil || len(others) > 0 && others[first].ClusterID == "" {
-		return alreadyDone(err) // the restored cluster runs without this master, which joins it
-	}
-	if cfg.Restore == nil {
-		return exitcode.Errorf(exitcode.Refused, "the restore of %s into %s was interrupted", f.Info.Restored.Backup, f.Dir).
+		return false, nil
+	case cfg.Restore == nil:
+		return false, exitcode.Errorf(exitcode.Refused, "the restore of %s into %s was interrupted", f.Info.Restored.Backup, f.Dir).
 			WithHint("run the same command with --restore to continue; to discard it: %s", Command(f.Dir, "down --purge"))
 	}
-	member, err := etcdconf.FromConfig(c, l, first)
-	if err != nil {
-		return err
+	return true, nil
+}
+
+// restoreFirst restores the backup on the first master. It calls hasData once the others can join.
+func (f *Folder) restoreFirst(ctx context.Context, cfg Config, hasData func()) error {
+	names := f.MasterNames()
+	machine := f.bootstrapConfig(names[0], cfg)
+	machine.Without = names[1:]
+	machine.Journaled = func(step, state string) {
+		if step == bootstrap.StepIntent && state == steps.Done {
+			hasData()
+		}
 	}
-	p, err := cfg.Restore.Prepare(ctx, member)
-	if err == nil {
-		err = cfg.Restore.Test(ctx, p, c, l)
+	err := cfg.Restore.run(ctx, machine, cfg.Timeout)
+	if _, begun := checkpoint.Pending(machine.Layout); err != nil && begun { // the ways out for a machine do not apply
+		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again; to discard the cluster: %s", Command(f.Dir, "down --purge"))
 	}
-	if err != nil {
-		return err
-	}
-	done, err := p.Begin()
-	if err != nil {
-		return errors.Join(err, p.Discard())
-	}
-	fmt.Fprintf(cfg.Progress, "%s: has the data of %s, revision %d\n", first, cfg.Restore.Backup, done.Revision)
-	return nil
+	return err
 }

@@ -7,17 +7,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
-// A restore that was killed after it wrote the intent, but before the data were in their place,
+// A restore that was killed after it wrote the intent, but before the data was in their place,
 // does not count as done.
 func TestAnInterruptedRestore(t *testing.T) {
 	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 1, Restored: &Restored{Backup: "b1"}}}
@@ -26,7 +27,7 @@ func TestAnInterruptedRestore(t *testing.T) {
 	if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.restoreFirst(t.Context(), config.Default(), Config{}); err != nil {
+	if again, err := f.mustRestore(Config{}); again || err != nil {
 		t.Errorf("with its intent: %v", err)
 	}
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "2"
@@ -35,12 +36,12 @@ func TestAnInterruptedRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.restoreFirst(t.Context(), config.Default(), Config{}); exitcode.Of(err) != exitcode.Refused {
+	if _, err := f.mustRestore(Config{}); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("cut off while the data were moved: %v, want a refusal", err)
 	}
 }
 
-// A restore that fails before it begins leaves no folder in the way of the next one, but never
+// A restore that fails before it begins leaves no directory in the way of the next one, but never
 // deletes one that it found, or in which a master has been a member.
 func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, config.Default())
@@ -51,12 +52,17 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	cfg := Config{Masters: 1, Network: "127.0.92.0", FrontDoor: "127.0.92.100:6443", Programs: fakePrograms(t)}
 	up := func(dir, backup string, before func(etcdconf.Config) error) error {
 		cfg.Dir = dir
-		cfg.Restore = &Restore{Backup: backup, Cluster: config.Default(), Secrets: secrets,
-			Prepare: func(_ context.Context, member etcdconf.Config) (*etcdrestore.Prepared, error) {
-				if member.Cluster != "dev" {
-					t.Errorf("without a name in the backup, the cluster's is %q", member.Cluster)
+		cfg.Restore = &Restore{backup: backup, cluster: config.Default(), secrets: secrets,
+			run: func(_ context.Context, machine bootstrap.Config, _ time.Duration) error {
+				c, err := config.Load(machine.Layout)
+				if err != nil {
+					return err
 				}
-				return nil, errors.Join(before(member), cut)
+				if c.Name != "dev" {
+					t.Errorf("without a name in the backup, the cluster's is %q", c.Name)
+				}
+				member, err := etcdconf.FromConfig(c, machine.Layout, machine.Name)
+				return errors.Join(err, before(member), cut)
 			}}
 		_, _, err := Up(t.Context(), cfg)
 		return err

@@ -2,7 +2,9 @@ package dev
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -19,23 +21,35 @@ import (
 	"github.com/hactl/hactl/internal/units/child"
 )
 
-// start starts the hosts in stopped, all simultaneously. The masters in setUp run bootstrap, or
-// restore, like real machines; all other hosts only boot.
-func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]setUp, cfg Config) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
-	defer cancel()
+// start starts the hosts in stopped, all simultaneously. The masters in setUp run bootstrap like
+// real machines, and all other hosts only boot. If restores is set, the first master restores the
+// backup instead, and the timeout only begins once that has been read.
+func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]setUp, restores bool, cfg Config) error {
 	g, all := errgroup.WithContext(ctx)
-	for _, host := range f.Hosts() {
+	hosts := f.Hosts()
+	if restores {
+		hosts = hosts[1:]
+		restored := make(chan struct{})
+		g.Go(func() error { return f.restoreFirst(all, cfg, func() { close(restored) }) })
+		select {
+		case <-restored:
+		case <-all.Done():
+			return cmp.Or(g.Wait(), context.Cause(ctx))
+		}
+	}
+	limited, cancel := context.WithTimeoutCause(all, cfg.Timeout, errNotReady)
+	defer cancel()
+	for _, host := range hosts {
 		switch run := setUp[host]; {
 		case run != nil:
-			g.Go(func() error { return run(all, f.bootstrapConfig(host, cfg)) })
+			g.Go(func() error { return run(limited, f.bootstrapConfig(host, cfg)) })
 		case slices.Contains(stopped, host):
-			g.Go(func() error { return f.boot(all, host, cfg) })
+			g.Go(func() error { return f.boot(limited, host, cfg) })
 		}
 	}
 	err := g.Wait()
-	if err != nil && ctx.Err() != nil {
-		return f.notReady(ctx, cfg, nil, nil, err)
+	if err != nil && (ctx.Err() != nil || errors.Is(limited.Err(), context.DeadlineExceeded)) {
+		return f.notReady(limited, cfg, nil, nil, err)
 	}
 	return err
 }

@@ -24,14 +24,14 @@ import (
 
 // Config is what Up needs.
 type Config struct {
-	Dir       string // the folder; created if missing
-	Masters   int    // 1, 3 or 5; default 3, or as in the folder
-	Network   string // default 127.0.1.0, or as in the folder
-	FrontDoor string // default 127.0.0.1:6443, or as in the folder
+	Dir       string // the directory; created if missing
+	Masters   int    // 1, 3 or 5; default 3, or as in the directory
+	Network   string // default 127.0.1.0, or as in the directory
+	FrontDoor string // default 127.0.0.1:6443, or as in the directory
 	// DropIn is a YAML file that is merged over every master's generated configuration; empty:
-	// none, or as in the folder.
+	// none, or as in the directory.
 	DropIn   string
-	Restore  *Restore // the backup for a new folder's cluster; nil: none
+	Restore  *Restore // the backup for a new directory's cluster; nil: none
 	Programs master.Programs
 	Timeout  time.Duration // until everything serves; default 3m
 	Progress io.Writer     // gets one line for each step; nil: none
@@ -87,7 +87,7 @@ func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error
 		}
 	}()
 	setUp := f.setUps(who)
-	if err := f.start(ctx, missing, setUp, cfg); err != nil {
+	if err := f.start(ctx, missing, setUp, who.restores, cfg); err != nil {
 		return nil, nil, err
 	}
 	if err := f.startStopped(ctx, undo, cfg.Progress); err != nil {
@@ -203,10 +203,10 @@ func openOrCreate(cfg Config) (_ *Folder, _ func(), err error) {
 	}
 	if isNew {
 		if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-			return nil, nil, fmt.Errorf("make dev folder: %w", err)
+			return nil, nil, fmt.Errorf("make dev directory: %w", err)
 		}
 		if err := os.Chmod(cfg.Dir, 0o700); err != nil { // it may have existed
-			return nil, nil, fmt.Errorf("make dev folder: %w", err)
+			return nil, nil, fmt.Errorf("make dev directory: %w", err)
 		}
 	}
 	unlock, err := lock(cfg.Dir)
@@ -226,7 +226,7 @@ func openOrCreate(cfg Config) (_ *Folder, _ func(), err error) {
 	return f, unlock, err
 }
 
-// withDefaults sets the defaults for a new folder.
+// withDefaults sets the defaults for a new directory.
 func (i Info) withDefaults() Info {
 	if i.Masters == 0 {
 		i.Masters = 3
@@ -240,24 +240,24 @@ func (i Info) withDefaults() Info {
 	return i
 }
 
-// usable refuses a folder that contains something else. Leftovers of an interrupted up do not
+// usable refuses a directory that contains something else. Leftovers of an interrupted up do not
 // count.
 func usable(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("make dev folder: %w", err)
+		return fmt.Errorf("make dev directory: %w", err)
 	}
 	for _, e := range entries {
 		if e.Name() == "lock" || strings.HasPrefix(e.Name(), ".dev.json.tmp-") {
 			continue
 		}
-		return exitcode.Errorf(exitcode.Refused, "%s is not empty and not a dev folder (it holds %s)", dir, e.Name()).
+		return exitcode.Errorf(exitcode.Refused, "%s is not empty and not a dev directory (it holds %s)", dir, e.Name()).
 			WithHint("hactl dev up --dir OTHER")
 	}
 	return nil
 }
 
-// sameAs refuses to change the settings of an existing folder's cluster.
+// sameAs refuses to change the settings of an existing directory's cluster.
 func (f *Folder) sameAs(want Info) error {
 	var errs []error
 	differs := func(flag, have, want string) {
@@ -282,7 +282,7 @@ func (f *Folder) sameAs(want Info) error {
 }
 
 // which returns the hosts whose supervisors run or, with running false, do not run. err lists
-// those that did not answer.
+// those that did not respond.
 func (f *Folder) which(ctx context.Context, hosts []string, running bool) (found []string, err error) {
 	for _, h := range hosts {
 		up, unknown := f.running(ctx, h)
@@ -319,7 +319,7 @@ func (f *Folder) checkPorts(hosts []string) error {
 	return checkFree(addrs, shared)
 }
 
-// frontDoorMetrics is the address of the front door's metrics.
+// frontDoorMetrics is the address of the endpoint balancer's metrics.
 func (f *Folder) frontDoorMetrics() string {
 	host, _, _ := net.SplitHostPort(f.Info.FrontDoor)
 	return net.JoinHostPort(host, strconv.Itoa(config.BalancerMetricsPort))
@@ -327,7 +327,7 @@ func (f *Folder) frontDoorMetrics() string {
 
 func (f *Folder) frontDoorPort() int {
 	_, port, _ := net.SplitHostPort(f.Info.FrontDoor)
-	n, _ := strconv.Atoi(port) // validated when the folder was created
+	n, _ := strconv.Atoi(port) // validated when the directory was created
 	return n
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// SecretsAsidePattern matches the folders that MoveSecretsAside creates.
+// SecretsAsidePattern matches the directories that MoveSecretsAside creates.
 func SecretsAsidePattern(l layout.Layout) string { return l.PKI() + asideSuffix + "*" }
 
 const asideSuffix = ".before-restore-"
@@ -46,7 +46,7 @@ func MoveSecretsTo(l layout.Layout, aside string) error {
 }
 
 // PutSecretsBack undoes the MoveSecretsAside that returned aside. It moves the current keys aside
-// in turn, and returns their new folder; empty: there were none. It returns fs.ErrNotExist if
+// in turn, and returns their new directory; empty: there were none. It returns fs.ErrNotExist if
 // aside contains no keys.
 func PutSecretsBack(l layout.Layout, aside string) (now string, err error) {
 	if _, err := os.Stat(filepath.Join(aside, "ca.key")); err != nil {

@@ -140,9 +140,9 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 // while etcd answers quickly. It is the shortest that podmaster accepts with the default TTL.
 const quickTTL = 1300 * time.Millisecond
 
-// quickTerms returns podmaster's settings for quick terms (design/decisions/0023). A Kubernetes
+// quickTerms returns podmaster's settings for short leases (design/decisions/0023). A Kubernetes
 // component has them with the default TTL. It works only through requests, so it can be
-// suspended when etcd does not answer in time. These are no flags, because an older podmaster
+// suspended when etcd does not respond in time. These are no flags, because an older podmaster
 // would not start with an unknown flag.
 func quickTerms(s config.Singleton) []string {
 	if len(s.Command) > 0 || s.TTL != config.DefaultTTL {

@@ -11,7 +11,7 @@ import (
 // followed by the program's name.
 const MetricsPath = "/metrics/"
 
-// MetricsSource is the metrics endpoint of one of a master's programs.
+// MetricsSource is the metrics endpoint of one of a master's components.
 type MetricsSource struct {
 	Program string // its unit, or the Kubernetes component that a podmaster runs
 	Address string // host:port on this master

@@ -17,11 +17,11 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// Programs are the paths of a master's programs.
+// Programs are the paths of a master's components.
 type Programs struct {
 	Hactl       string // path
 	Podmaster   string // path
-	KubeBin     string // folder of kube-apiserver, kube-scheduler, kube-controller-manager, kubectl
+	KubeBin     string // directory of kube-apiserver, kube-scheduler, kube-controller-manager, kubectl
 	KubeVersion string // reported by kube-apiserver; set by Find
 }
 
@@ -56,8 +56,8 @@ func (p *Programs) Find(ctx context.Context) error {
 		executable(filepath.Join(p.KubeBin, c))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return exitcode.Errorf(exitcode.Failed, "programs are missing:\n%w", err).
-			WithHint("make build kube, or --kube-bin DIR (HACTL_KUBE_BIN) for Kubernetes' programs")
+		return exitcode.Errorf(exitcode.Failed, "binaries are missing:\n%w", err).
+			WithHint("make build kube, or --kube-bin DIR (HACTL_KUBE_BIN) for Kubernetes' binaries")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

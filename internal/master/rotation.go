@@ -29,7 +29,7 @@ func EncryptionFiles(text []byte) rotation.Files {
 	return rotation.Files{relative(kube.EncryptionFile(layout.Layout{})): text}
 }
 
-// BeginPKI returns the first order for a rotation of files in the folder of keys.
+// BeginPKI returns the first order for a rotation of files in the directory of keys.
 func BeginPKI(s pki.Stages) rotation.Order {
 	files := func(in map[string][]byte) rotation.Files {
 		out := rotation.Files{}

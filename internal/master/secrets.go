@@ -116,7 +116,7 @@ func checkSecrets(s rendezvous.Secrets) error {
 	return casOf(s).Check()
 }
 
-// inPKI returns the path of a file in the folder of keys, relative to the root.
+// inPKI returns the path of a file in the directory of keys, relative to the root.
 func inPKI(name string) string {
 	return relative(filepath.Join(layout.Layout{}.PKI(), filepath.FromSlash(name)))
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// SecretsFromFolder reads a cluster's shared secrets from a folder like kubeadm's
+// SecretsFromFolder reads a cluster's shared secrets from a directory like kubeadm's
 // /etc/kubernetes/pki. The key that encrypts Secrets is in the file encryption, or, if that is
-// empty, in an encryption.yaml in the folder or beside it. Only hactl's clusters always have that
+// empty, in an encryption.yaml in the directory or beside it. Only hactl's clusters always have that
 // key and a gossip key. Missing ones are derived from the CA's key, so that every machine with the
-// folder gets the same ones.
+// directory gets the same ones.
 func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
 	if _, err := os.Stat(filepath.Join(folder, "ca.crt")); err != nil {
 		if _, err := os.Stat(filepath.Join(folder, "pki", "ca.crt")); err == nil { // a copy of /etc/kubernetes
@@ -61,7 +61,7 @@ func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
 	return s, checkSecrets(s)
 }
 
-// readEncryption reads the EncryptionFile of the cluster whose keys are in folder.
+// readEncryption reads the EncryptionFile of the cluster whose keys are in directory.
 func readEncryption(folder, file string) ([]byte, error) {
 	if file != "" {
 		data, err := os.ReadFile(file)

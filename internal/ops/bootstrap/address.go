@@ -26,7 +26,7 @@ func whyNotAnnounced(err error) string {
 	if errors.As(err, &refused) {
 		return fmt.Sprintf("%s, and refuse the new one: %s; %s", text, refused.Why, refused.Safe)
 	}
-	return text + ", and no quorum answers; if all masters got new addresses at the same time, give one its old address back until the others have changed"
+	return text + ", and no quorum responds; if all masters got new addresses at the same time, give one its old address back until the others have changed"
 }
 
 // announceAddress tells the cluster this member's current address. It retries in the background:

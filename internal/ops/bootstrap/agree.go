@@ -41,7 +41,7 @@ func (r *run) agree(ctx context.Context) (Next, error) {
 			return n, r.check(ctx, seen)
 		}
 		// Problems that only show in comparison, such as different clocks, are reported on every
-		// machine at once, not only on the one that would create the cluster.
+		// machine immediately, not only on the one that would create the cluster.
 		if err := r.check(ctx, seen); err != nil {
 			return n, err
 		}
@@ -84,7 +84,7 @@ func (r *run) checkExcluded(ctx context.Context, n Next) error {
 			continue
 		}
 		if port, answers := answeringPort(ctx, r.cluster, m); answers {
-			return exitcode.Errorf(exitcode.Refused, "--without %s, but %s answers at %s: it may belong to a running cluster", name, port.User, port).
+			return exitcode.Errorf(exitcode.Refused, "--without %s, but %s responds at %s: it may belong to a running cluster", name, port.User, port).
 				WithHint("run hactl token rotate on it, copy its token here, then hactl bootstrap joins that cluster; if that master no longer belongs to one: hactl reset there")
 		}
 	}
@@ -162,7 +162,7 @@ func (r *run) whyMissing() (why, hint string) {
 	case r.cfg.Restore != nil:
 		whys = append(whys, "at "+list(strangers)+" a master is running")
 	default:
-		whys = append(whys, "at "+list(strangers)+" a machine answers that has another token, or another cluster name")
+		whys = append(whys, "at "+list(strangers)+" a machine responds that has another token, or another cluster name")
 	}
 	if len(blocked) > 0 {
 		whys = append(whys, r.self.Name+" cannot reach "+list(blocked)+": is the machine off, or is there a firewall?")

@@ -100,7 +100,7 @@ func (c *command) sayLate(endpoint string) {
 			endpoint = m.Name + " (" + endpoint + ")"
 		}
 	}
-	c.Say("waiting: no answer yet from the etcd member of %s", endpoint)
+	c.Say("waiting: no response yet from the etcd member of %s", endpoint)
 }
 
 // timedOut returns the error of a wait that ended without success.

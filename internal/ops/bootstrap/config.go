@@ -30,11 +30,11 @@ type Config struct {
 	Rejoin bool
 	// Elsewhere means that Layout has the files of another machine, whose address this one lacks.
 	Elsewhere bool
-	// InPlaceOf names a lost master that this machine replaces. Empty: it takes a free place, or
+	// InPlaceOf names a lost master that this machine replaces. Empty: it takes a free slot, or
 	// becomes a spare.
 	InPlaceOf string
 	// LostFor is how long all other masters must not have seen that master. 0: it is enough that
-	// its etcd member does not answer this machine.
+	// its etcd member does not respond this machine.
 	LostFor time.Duration
 	// Witnesses asks the other masters when they last saw each master; nil: api.AskWitnesses.
 	Witnesses func(context.Context, *config.Cluster) api.Witnesses

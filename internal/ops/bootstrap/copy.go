@@ -9,17 +9,17 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
-// whereabouts says where the member runs whose data are on this machine.
+// whereabouts says where the member runs whose data is on this machine.
 type whereabouts int
 
 const (
 	here      whereabouts = iota // on this machine, whether it is running or not
 	elsewhere                    // it answers from another machine, so this disk is a copy
-	nowhere                      // it does not answer, and none of its addresses is on this machine
+	nowhere                      // it does not respond, and none of its addresses is on this machine
 )
 
 // locate determines where the member m runs. address is its master's address in the configuration,
-// or empty if it has none. If the member answers, only the address at which it does counts.
+// or empty if it has none. If the member responds, only the address at which it does counts.
 func locate(m etcdadmin.MemberStatus, address string, local func(netip.Addr) bool) whereabouts {
 	is := func(host string) bool {
 		a, err := netip.ParseAddr(host)
@@ -45,7 +45,7 @@ func hostOf(text string) string {
 	return u.Hostname()
 }
 
-// checkOriginal checks that the member m, whose data are on this machine, also runs here. A machine
+// checkOriginal checks that the member m, whose data is on this machine, also runs here. A machine
 // with a copy of a master's disk claims to be that master, and every change made in its name would
 // affect the running original. m is the member as the cluster knows it.
 func (c *command) checkOriginal(m etcdadmin.MemberStatus) (whereabouts, error) {

@@ -9,7 +9,7 @@
 //	secrets    create the cluster's keys, or fetch them    ◀── agree secrets.go
 //	files      write certificates and kubeconfigs                    run.go
 //	units      install unit files                                    units.go, render.go
-//	intent     create the cluster, or get a place in it    ◀── agree member.go, spare.go
+//	intent     create the cluster, or get a slot in it     ◀── agree member.go, spare.go
 //	etcd       start the member                                      member.go, start.go
 //	vote       wait until it is a voter                              member.go
 //	start      start everything else                                 start.go, turn.go

@@ -67,11 +67,11 @@ func ofKubernetes(c *config.Cluster, unit string) bool {
 		!slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return s.Name == name && len(s.Command) > 0 })
 }
 
-// followed are flags of Kubernetes' programs for files that the programs read again when they
+// followed are flags of Kubernetes' binaries for files that the programs read again when they
 // change, or write.
 var followed = []string{"authentication-config", "authorization-config", "encryption-provider-config", "audit-log-path"}
 
-// filesOf returns the files on the command line of one of Kubernetes' programs, each with its
+// filesOf returns the files on the command line of one of Kubernetes' binaries, each with its
 // content. Certificates and keys are left out: programs read them again when they are renewed.
 func filesOf(l layout.Layout, argv []string) []string {
 	var parts []string

@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// dropIns are the files that the folder of drop-ins will contain, by name: the existing ones,
+// dropIns are the files that the directory of drop-ins will contain, by name: the existing ones,
 // replaced by those from FILE.d, beside the given file.
 func dropIns(file string, l layout.Layout) (from map[string]string, err error) {
 	from = map[string]string{}
@@ -34,7 +34,7 @@ func dropIns(file string, l layout.Layout) (from map[string]string, err error) {
 }
 
 // LoadConfig reads the configuration in file as it will be once it is installed: with the
-// drop-ins of this machine and those in the folder FILE.d.
+// drop-ins of this machine and those in the directory FILE.d.
 func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 	from, err := dropIns(file, l)
 	if err != nil {

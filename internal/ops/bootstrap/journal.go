@@ -92,7 +92,7 @@ func parseJournal(text []byte) (Record, error) {
 		return Record{}, err
 	}
 	if r.Version != journalVersion {
-		return Record{}, fmt.Errorf("version %d: this program knows version %d", r.Version, journalVersion)
+		return Record{}, fmt.Errorf("version %d: this hactl supports version %d", r.Version, journalVersion)
 	}
 	return r, nil
 }

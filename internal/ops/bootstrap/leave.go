@@ -269,7 +269,7 @@ func (r *leaving) stopEtcd(ctx context.Context) (string, error) {
 	if err := r.stop(ctx, systemd.FileName(master.Etcd)); err != nil {
 		return "", err
 	}
-	return "etcd is stopped, its data are kept", etcddata.MarkRemoved(r.cfg.Layout.State())
+	return "etcd is stopped, its data is kept", etcddata.MarkRemoved(r.cfg.Layout.State())
 }
 
 func (r *leaving) plan(ctx context.Context) error {

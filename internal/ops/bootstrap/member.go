@@ -62,7 +62,7 @@ func (r *run) rejoin(ctx context.Context) (string, error) {
 	return note, r.recordGeneration(ctx)
 }
 
-// joinOrStandBy makes this machine a member, or a spare if all places are taken.
+// joinOrStandBy makes this machine a member, or a spare if all member slots are taken.
 func (r *run) joinOrStandBy(ctx context.Context) (string, error) {
 	note, err := r.join(ctx)
 	if err == nil && !r.result.Spare {
@@ -82,7 +82,7 @@ func (r *run) createCluster() error {
 }
 
 // resume is for a machine that already has its permission. It checks whether the cluster still
-// lists its member, if anybody answers.
+// lists its member, if anybody responds.
 func (r *run) resume(ctx context.Context, own localState) (string, error) {
 	if own.HasIntent && own.Intent.Action == etcddata.Create && own.Intent.State == etcddata.Pending {
 		return "this machine creates the cluster, as decided earlier", nil
@@ -99,7 +99,7 @@ func (r *run) resume(ctx context.Context, own localState) (string, error) {
 		return "", exitcode.Errorf(exitcode.Refused, "the cluster has removed this machine's member (%s), and it cannot return", own.Intent.MemberID).
 			WithHint("hactl reset on this machine, then hactl join, makes it a new master")
 	case !known || own.Lost():
-		return r.join(ctx) // its place or its data are gone
+		return r.join(ctx) // its member or its data is gone
 	}
 	return "this machine is a member", nil
 }
@@ -140,7 +140,7 @@ func listsMember(ms []etcdadmin.MemberStatus, own localState) bool {
 	return !listed
 }
 
-// join gets this machine a place as a learner. A cluster can only have one learner at a time, so
+// join gets this machine a slot as a learner. A cluster can only have one learner at a time, so
 // this may have to wait for other machines.
 func (r *run) join(ctx context.Context) (string, error) {
 	admin, err := r.admin()
@@ -148,11 +148,11 @@ func (r *run) join(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for {
-		note, err := r.takePlace(ctx, admin)
+		note, err := r.takeSlot(ctx, admin)
 		if err == nil {
 			return note, nil
 		}
-		if errors.Is(err, errNoPlace) {
+		if errors.Is(err, errNoSlot) {
 			return r.standBy(ctx)
 		}
 		var final *exitcode.Error
@@ -169,7 +169,7 @@ func (r *run) join(ctx context.Context) (string, error) {
 // why returns the reason to wait in words that stay the same from one attempt to the next.
 func why(err error) string {
 	if errors.Is(err, etcdadmin.ErrUnreachable) {
-		return "no etcd member of the cluster answers yet"
+		return "no etcd member of the cluster responds yet"
 	}
 	return err.Error()
 }
@@ -184,8 +184,8 @@ func waitError(ctx context.Context, err error) error {
 	return timedOut(ctx, err.Error(), "hactl status on a running master")
 }
 
-// takePlace tries to join once. An *exitcode.Error is final; the causes of other errors may pass.
-func (r *run) takePlace(ctx context.Context, admin *etcdadmin.Admin) (string, error) {
+// takeSlot tries to join once. An *exitcode.Error is final; the causes of other errors may pass.
+func (r *run) takeSlot(ctx context.Context, admin *etcdadmin.Admin) (string, error) {
 	ms, err := admin.Members(ctx)
 	if err != nil {
 		return "", err
@@ -198,11 +198,11 @@ func (r *run) takePlace(ctx context.Context, admin *etcdadmin.Admin) (string, er
 	switch {
 	case r.cfg.InPlaceOf != "":
 		return r.takeOver(ctx, admin)
-	case hasPlace(ms, r.cluster, r.self, wasMember):
+	case hasSlot(ms, r.cluster, r.self, wasMember):
 	case wasMember:
-		return "", exitcode.Errorf(exitcode.Refused, "a spare has taken the place of %s", r.self.Name).WithHint("hactl reset, then hactl join, makes this machine a spare")
+		return "", exitcode.Errorf(exitcode.Refused, "a spare has replaced %s", r.self.Name).WithHint("hactl reset, then hactl join, makes this machine a spare")
 	default:
-		return "", errNoPlace
+		return "", errNoSlot
 	}
 	steps, err := etcdadmin.MakeRoom(ms, etcdconf.Peers(r.cluster))
 	if err != nil {
@@ -229,7 +229,7 @@ func (r *run) takePlace(ctx context.Context, admin *etcdadmin.Admin) (string, er
 	}
 	note := "this machine joins the cluster as a learner"
 	if slices.ContainsFunc(done.Steps, func(s etcdadmin.Step) bool { return s.Kind == etcdadmin.Remove }) {
-		note += ", and replaces the member of the same name, whose data are lost"
+		note += ", and replaces the member of the same name, whose data is lost"
 	}
 	if len(removed) > 0 {
 		note += "; removed before, since dead and not in the configuration: " + list(removed)
@@ -245,7 +245,7 @@ func duplicate(ms []etcdadmin.MemberStatus, name, peerURL string) error {
 			continue
 		}
 		if m.Name == name || slices.Contains(m.PeerURLs, peerURL) {
-			return exitcode.Errorf(exitcode.Refused, "another machine is already the member %s at %s, and answers", m.Name, strings.Join(m.PeerURLs, ", ")).
+			return exitcode.Errorf(exitcode.Refused, "another machine is already the member %s at %s, and responds", m.Name, strings.Join(m.PeerURLs, ", ")).
 				WithHint("give this machine its own name and address in cluster.yaml; to replace the other one, stop it first")
 		}
 	}

@@ -93,7 +93,7 @@ func TestLeaveKeepsAQuorum(t *testing.T) {
 	}
 }
 
-// If all masters got new addresses at once, they cannot find each other, and the message says
+// If all masters got new addresses simultaneously, they cannot find each other, and the message says
 // what to do.
 func TestWhyTheOthersDoNotKnowAnAddress(t *testing.T) {
 	for _, c := range []struct {
@@ -156,7 +156,7 @@ func TestALateMemberIsNamedOnce(t *testing.T) {
 	for range 2 {
 		r.sayLate("https://127.93.0.2:2379")
 	}
-	if strings.Count(b.String(), "\n") != 1 || !strings.HasSuffix(b.String(), "waiting: no answer yet from the etcd member of m2 (https://127.93.0.2:2379)\n") {
+	if strings.Count(b.String(), "\n") != 1 || !strings.HasSuffix(b.String(), "waiting: no response yet from the etcd member of m2 (https://127.93.0.2:2379)\n") {
 		t.Errorf("got %q", b.String())
 	}
 }

@@ -29,7 +29,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 		_, err := r.agree(ctx) // returns the reason why it may not come back
 		return "", err
 	}
-	if err := r.check(ctx, nil); err != nil { // reports every problem with its cure
+	if err := r.check(ctx, nil); err != nil { // reports every problem with its fix
 		return "", err
 	}
 	programs := r.programs()
@@ -85,7 +85,7 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 	for _, f := range report.Findings {
 		if key := f.Check + durations.ReplaceAllString(f.Problem, ""); !c.shown[key] {
 			c.shown[key] = true
-			fmt.Fprintf(r.cfg.Progress, "         %s %s: %s\n           cure: %s\n", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
+			fmt.Fprintf(r.cfg.Progress, "         %s %s: %s\n           try: %s\n", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
 		}
 	}
 	return report.Err()

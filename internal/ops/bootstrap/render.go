@@ -90,7 +90,7 @@ func agentSecrets(c *config.Cluster, l layout.Layout) []string {
 	return hidden
 }
 
-// agentFolders are the folders outside hactl's own that the agent writes to, according to the
+// agentFolders are the directories outside hactl's own that the agent writes to, according to the
 // configuration: the token's, and those of backups.
 func agentFolders(c *config.Cluster, l layout.Layout) []string {
 	folders := []string{filepath.Dir(l.Under(c.Token.File))}

@@ -32,7 +32,7 @@ func TestWhichMastersAreMissingAndWhy(t *testing.T) {
 	}{
 		{[]rendezvous.Unmet{notYet}, "", false},
 		{[]rendezvous.Unmet{notYet, blocked}, firewall, true},
-		{[]rendezvous.Unmet{stranger, blocked}, "at 10.0.0.3:7947 a machine answers that has another token, or another cluster name; " + firewall, true},
+		{[]rendezvous.Unmet{stranger, blocked}, "at 10.0.0.3:7947 a machine responds that has another token, or another cluster name; " + firewall, true},
 	} {
 		r := newRun(Config{})
 		r.self, r.rendezvous = config.Master{Name: m1}, unmetOnly{unmet: c.unmet}

@@ -174,7 +174,7 @@ func keyPaths(l layout.Layout) []string {
 	return append(append(paths, kube.EncryptionFile(l)), kube.OwnFiles(l)...)
 }
 
-// keyFolders are the folder of keys, and those into which restores moved other keys.
+// keyFolders are the directory of keys, and those into which restores moved other keys.
 func keyFolders(l layout.Layout) []string {
 	aside, _ := filepath.Glob(master.SecretsAsidePattern(l))
 	return append([]string{l.PKI()}, aside...)

@@ -84,7 +84,7 @@ var apiServerUnit, etcdUnit = systemd.FileName(master.APIServer), systemd.FileNa
 // upgraded, it comes first.
 func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if address := r.cluster.EtcdLocalAddress(r.self); backstop.Free(address) != nil {
-		return exitcode.Errorf(exitcode.Refused, "another program listens on %s, where the API server connects to etcd", address).
+		return exitcode.Errorf(exitcode.Refused, "another process listens on %s, where the API server connects to etcd", address).
 			WithHint("find it with `ss -ltnp`, and end it; then run the same command again")
 	}
 	all, _, err := r.unitFiles(ctx)

@@ -18,7 +18,7 @@ const (
 	StepSecrets   = "secrets"   // the CAs and shared keys are created or fetched
 	StepFiles     = "files"     // certificates, kubeconfigs and Kubernetes' own files are written
 	StepUnits     = "units"     // unit files are installed
-	StepIntent    = "intent"    // this machine may create the cluster, or has a place in it
+	StepIntent    = "intent"    // this machine may create the cluster, or has a slot in it
 	StepEtcd      = "etcd"      // the units are enabled, the member runs
 	StepVote      = "vote"      // the member is a voter
 	StepStart     = "start"     // everything else runs

@@ -111,7 +111,7 @@ func notServing(r *status.Report, self string) []string {
 	return waits
 }
 
-// outOfSpace reports whether etcd refuses all writes, so that no singleton can get a term. That
+// outOfSpace reports whether etcd refuses all writes, so that no singleton can get a lease. That
 // lasts until every master has a larger quota: waiting for it here would keep the next master
 // from getting its own.
 func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }

@@ -65,12 +65,12 @@ func (r *run) checkInPlaceOf() error {
 	return nil
 }
 
-// errNoPlace means that the cluster has as many members as it should have.
-var errNoPlace = errors.New("all places are taken")
+// errNoSlot means that the cluster has as many members as it should have.
+var errNoSlot = errors.New("all member slots are taken")
 
-// hasPlace reports whether self may become a member now: it has a place already, or one is free
+// hasSlot reports whether self may become a member now: it has a slot already, or one is free
 // and self is not configured as a spare, or was a member before.
-func hasPlace(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, wasMember bool) bool {
+func hasSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, wasMember bool) bool {
 	if !c.HasSpares() {
 		return true
 	}
@@ -97,7 +97,7 @@ func (r *run) standBy(ctx context.Context) (string, error) {
 	if report, err := r.cfg.Report(ctx, r.cluster); err == nil {
 		r.awaitOthers(ctx, report)
 	}
-	return "all places are taken: this machine is a spare", nil
+	return "all member slots are taken: this machine is a spare", nil
 }
 
 // takeOver replaces a lost master. It holds the restart lock, so that meanwhile nobody restarts a
@@ -117,7 +117,7 @@ func (r *run) takeOver(ctx context.Context, admin *etcdadmin.Admin) (string, err
 	if err != nil {
 		return "", err
 	}
-	remove, err := freePlace(ms, r.cluster, r.self, r.cfg.InPlaceOf)
+	remove, err := freeSlot(ms, r.cluster, r.self, r.cfg.InPlaceOf)
 	if err == nil && remove != nil {
 		err = r.remove(ctx, admin, ms, *remove)
 	}
@@ -147,7 +147,7 @@ func (r *run) remove(ctx context.Context, admin *etcdadmin.Admin, ms []etcdadmin
 	return err
 }
 
-// removeWithin is how long the observation that a master did not answer stays valid.
+// removeWithin is how long the observation that a master did not respond stays valid.
 const removeWithin = 10 * time.Second
 
 // lostFor returns an error unless the other masters have not seen the master lost for at least d.
@@ -162,9 +162,9 @@ func lostFor(w api.Witnesses, ms []etcdadmin.MemberStatus, lost string, d time.D
 	return nil
 }
 
-// freePlace returns the step that frees the lost master's place for self; nil if the place is free
+// freeSlot returns the step that frees the lost master's slot for self; nil if it is free
 // already. It refuses to remove a master that answers, or without which self could not join.
-func freePlace(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, lost string) (remove *etcdadmin.Step, err error) {
+func freeSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, lost string) (remove *etcdadmin.Step, err error) {
 	mine, others := etcdadmin.Seated(ms, c, self.Name)
 	if mine {
 		return nil, nil // a previous run was interrupted after it had joined
@@ -172,9 +172,9 @@ func freePlace(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Maste
 	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && !m.Unlisted && m.Name == lost })
 	switch {
 	case i < 0 && others >= c.Seats():
-		return nil, exitcode.Errorf(exitcode.Refused, "%s is not an etcd member, and all %d places are taken: no master is missing", lost, c.Seats()).WithHint("hactl status")
+		return nil, exitcode.Errorf(exitcode.Refused, "%s is not an etcd member, and all %d member slots are taken: no master is missing", lost, c.Seats()).WithHint("hactl status")
 	case i >= 0 && ms[i].Reachable:
-		return nil, exitcode.Errorf(exitcode.Refused, "the etcd member of %s answers: it is not lost", lost).
+		return nil, exitcode.Errorf(exitcode.Refused, "the etcd member of %s responds: it is not lost", lost).
 			WithHint("hactl status; to remove it anyway, on %s: hactl leave", lost)
 	case i >= 0:
 		remove = &etcdadmin.Step{

@@ -70,13 +70,13 @@ func TestWhichMastersAreMembers(t *testing.T) {
 	} {
 		cluster := withSpare()
 		self, _ := cluster.MasterByName(c.self)
-		if got := hasPlace(c.ms, cluster, self, c.was); got != c.want {
+		if got := hasSlot(c.ms, cluster, self, c.was); got != c.want {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}
 	alone := withSpare()
 	alone.Masters = alone.Masters[:3]
-	if !hasPlace(all, alone, config.Master{Name: "m9"}, false) {
+	if !hasSlot(all, alone, config.Master{Name: "m9"}, false) {
 		t.Error("without spares nobody counts places")
 	}
 }
@@ -103,7 +103,7 @@ func learner(m etcdadmin.MemberStatus) etcdadmin.MemberStatus {
 	return m
 }
 
-// vacancy contains everything that freePlace uses.
+// vacancy contains everything that freeSlot uses.
 type vacancy struct {
 	ms      []etcdadmin.MemberStatus
 	cluster *config.Cluster
@@ -135,7 +135,7 @@ func vacateFault(i int, mistake func(*vacancy)) string {
 	v.cluster.Masters = append(v.cluster.Masters, config.Master{Name: "m5", Address: "10.0.0.5", Spare: true})
 	self, _ := v.cluster.MasterByName("m4")
 	mistake(&v)
-	remove, err := freePlace(v.ms, v.cluster, self, m2)
+	remove, err := freeSlot(v.ms, v.cluster, self, m2)
 	if (remove != nil) != c.remove || (err != nil) != (c.err != "") || err != nil && !strings.Contains(err.Error(), c.err) {
 		return fmt.Sprintf("%s: %v, %v", c.what, remove, err)
 	}

@@ -106,7 +106,7 @@ func (r *run) restart(ctx context.Context, name string) error {
 		return r.journal.restarted(name)
 	}
 	// So the socket is stopped as well, as it must be if its own address changed. Refused clients
-	// go to another master's front door at once.
+	// go to another master's balancer immediately.
 	for _, step := range []struct {
 		do   func(context.Context, string) error
 		unit string

@@ -16,7 +16,7 @@ import (
 // Unit files that are not services.
 const (
 	Target = "hactl.target"    // starts, stops and restarts all units
-	Socket = "hactl-lb.socket" // keeps accepting connections to the front door while its balancer restarts
+	Socket = "hactl-lb.socket" // keeps accepting connections while the balancer restarts
 )
 
 // unitFiles renders this master's units for its host, and returns them with their starting order.
@@ -57,7 +57,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, folder := range agentFolders(r.cluster, r.cfg.Layout) {
-		// The agent can only write to folders that exist when it starts. If one cannot be created,
+		// The agent can only write to directories that exist when it starts. If one cannot be created,
 		// the first backup to it reports why.
 		if err := os.MkdirAll(folder, 0o700); err != nil {
 			r.Say("%v", err)

@@ -87,7 +87,7 @@ func TestPlacedSecretsAreHidden(t *testing.T) {
 	}
 }
 
-// A user's program may generate code at run time, like Java, and has its own folder. Kubernetes'
+// A user's program may generate code at run time, like Java, and has its own directory. Kubernetes'
 // programs need neither.
 func TestUserProgramsHaveAWritableFolder(t *testing.T) {
 	units := render(t, func(c *config.Cluster) {
@@ -139,7 +139,7 @@ func TestAUnitChangesWithItsConfiguration(t *testing.T) {
 	}
 }
 
-// Files that Kubernetes' programs read only at the start affect their unit: those that their
+// Files that Kubernetes' binaries read only at the start affect their unit: those that their
 // command line names, except files that they read again or write.
 func TestAUnitChangesWithTheFilesThatItReads(t *testing.T) {
 	dir := t.TempDir()
@@ -193,7 +193,7 @@ func (r *runner) Reload(_ context.Context, name string) error {
 	return nil
 }
 
-// If possible, a balancer reloads a changed configuration. If it must restart, its front door
+// If possible, a balancer reloads a changed configuration. If it must restart, its socket
 // closes in the meantime, unless it is the only one.
 func TestBalancersAreUpgradedInPlace(t *testing.T) {
 	const (

@@ -189,3 +189,18 @@ func TestALeaderWithoutFollowers(t *testing.T) {
 		}
 	}
 }
+
+// systemd does not run the masters of hactl dev.
+func TestRecoverHintsForDev(t *testing.T) {
+	whole := etcddata.Holding{State: etcddata.DataWhole}
+	ms := []Master{{Name: "m1", Answers: true, Holding: whole}, {Name: "m2", Answers: true, Holding: whole}, {Name: "m3"}}
+	for dir, want := range map[string]string{
+		"":   "start etcd on each of them: systemctl start hactl-etcd; hactl status",
+		"/d": "start etcd on each of them: hactl dev start MASTER --dir /d; hactl dev status --dir /d",
+	} {
+		var got *exitcode.Error
+		if _, err := Assess(ms, nil, layout.Commands{DevDir: dir}); !errors.As(err, &got) || got.Hint != want || got.Code != exitcode.Refused {
+			t.Errorf("%q: %+v, want %q", dir, got, want)
+		}
+	}
+}

@@ -19,7 +19,7 @@ import (
 )
 
 // Client controls a Supervisor in another process. It implements units.Manager. Each call
-// waits for its result, so use a context with a deadline. If nobody answers, it returns
+// waits for its result, so use a context with a deadline. If nobody responds, it returns
 // ErrUnreachable.
 type Client struct {
 	socket string
@@ -103,7 +103,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 		}
 		_ = conn.Close()
 		if !sleep.For(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("shut down: the supervisor still answers on %s: %w", c.socket, ctx.Err())
+			return fmt.Errorf("shut down: the supervisor still responds on %s: %w", c.socket, ctx.Err())
 		}
 	}
 }

@@ -11,6 +11,6 @@ var (
 	ErrUnkillable = errors.New("did not end after SIGKILL")
 	// ErrNoProcess is returned if no unit has a process with the given name.
 	ErrNoProcess = errors.New("no such process")
-	// ErrUnreachable is returned by Client if nobody answers on the socket.
-	ErrUnreachable = errors.New("no supervisor answers")
+	// ErrUnreachable is returned by Client if nobody responds on the socket.
+	ErrUnreachable = errors.New("no supervisor responds")
 )

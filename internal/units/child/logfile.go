@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// openLog opens path for appending, and creates its folder. If the file has reached limit bytes,
+// openLog opens path for appending, and creates its directory. If the file has reached limit bytes,
 // it is first renamed to path.1, which replaces an older one.
 func openLog(path string, limit int64) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/unitstest"
 )
 
@@ -23,7 +22,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// shortDir is a temporary folder whose path fits into a socket's address.
+// shortDir is a temporary directory whose path fits into a socket's address.
 func shortDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "child")

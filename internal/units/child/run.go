@@ -90,7 +90,7 @@ func (u *unit) runOnce(l *life) string {
 }
 
 // launch starts the process. It holds the unit's mutex until run is set, so that a notification
-// that is sent at once finds it.
+// that is sent immediately finds it.
 func (u *unit) launch() (*run, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

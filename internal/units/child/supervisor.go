@@ -73,7 +73,7 @@ func (s *Supervisor) list() []*unit {
 func (s *Supervisor) Run(ctx context.Context) error {
 	for _, path := range []string{s.cfg.Socket, s.cfg.NotifySocket} {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return fmt.Errorf("make folder of %s: %w", path, err)
+			return fmt.Errorf("create the directory of %s: %w", path, err)
 		}
 	}
 	unlock, err := lockFile(ctx, s.cfg.Socket+".lock")

@@ -139,7 +139,7 @@ func (u *unit) wanted() bool {
 
 // end ends the unit's life. It waits until its processes are gone or cannot be killed, or until
 // ctx ends, in which case the unit is still being stopped. With force, the processes get SIGKILL
-// at once. The caller holds the lock.
+// immediately. The caller holds the lock.
 func (u *unit) end(ctx context.Context, force bool) error {
 	u.mu.Lock()
 	l := u.life

@@ -35,7 +35,7 @@ func NewFuse() (*Fuse, error) {
 const sigevSignal = 0 // SIGEV_SIGNAL: the process, not a thread, gets the signal
 
 // Light sets the moment on CLOCK_BOOTTIME at which the process is killed, and replaces an
-// earlier one. If t has passed, the process is killed at once. Zero puts the fuse out.
+// earlier one. If t has passed, the process is killed immediately. Zero puts the fuse out.
 func (f *Fuse) Light(t time.Duration) error {
 	spec := &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
 	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(f.id), unix.TFD_TIMER_ABSTIME, uintptr(unsafe.Pointer(spec)), 0, 0, 0)

@@ -26,7 +26,7 @@ type Config struct {
 	Path string   // program; without a slash it is looked up in PATH
 	Args []string // arguments after the program's name
 	Env  []string // KEY=value; nil: the caller's environment
-	Dir  string   // working folder; empty: the caller's
+	Dir  string   // working directory; empty: the caller's
 
 	Stdin, Stdout, Stderr *os.File   // nil: /dev/null
 	ExtraFiles            []*os.File // the child's descriptors 3, 4, …

@@ -51,7 +51,7 @@ type Target struct {
 	File  string `json:"file"`  // the permit
 }
 
-// The folders of permits and of drop-ins. Both are empty after a boot.
+// The directories of permits and of drop-ins. Both are empty after a boot.
 const (
 	permitDir = "/run/podmaster"
 	dropInDir = "/run/systemd/system"

@@ -14,7 +14,7 @@
 //   - They only depend on each other when they start, so each keeps running while others restart.
 //   - They see only the secrets that their command line names; the agent sees all. Only the API
 //     server and the agent write logs.
-//   - They have no capabilities, can write only to the given folders, and do not see other
+//   - They have no capabilities, can write only to the given directories, and do not see other
 //     processes. `systemd-analyze security` rates their exposure at 2.0 or less.
 //
 // Render neither installs nor enables the units. After= only affects units that start in the same

@@ -171,7 +171,7 @@ func EndOthers(ctx context.Context, group string) error {
 	}
 }
 
-// hierarchies are the folders in which systemd keeps its control groups: unified, hybrid, legacy.
+// hierarchies are the directories in which systemd keeps its control groups: unified, hybrid, legacy.
 var hierarchies = []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"}
 
 // groupPIDs lists the processes in a control group and in those below it.

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// UnitDir is the folder of a machine's own unit files.
+// UnitDir is the directory of a machine's own unit files.
 const UnitDir = "/etc/systemd/system"
 
 // NewInstaller returns a Manager for any unit.

@@ -19,7 +19,7 @@ import (
 )
 
 // ErrNoSystemd is returned if systemd cannot be reached.
-var ErrNoSystemd = errors.New("systemd does not answer")
+var ErrNoSystemd = errors.New("systemd does not respond")
 
 // Config describes which units a Manager controls.
 type Config struct {
@@ -123,7 +123,7 @@ func connect(ctx context.Context, dial func(context.Context) (*dbus.Conn, error)
 			a.conn.Close()
 		}
 	}()
-	return nil, fmt.Errorf("connect: no answer: %w", context.DeadlineExceeded)
+	return nil, fmt.Errorf("connect: no response: %w", context.DeadlineExceeded)
 }
 
 // Units returns the state of every unit.

@@ -306,8 +306,8 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 	r.set("SystemCallErrorNumber", "EPERM")
 }
 
-// protectSystem makes the system's folders read-only, except those that contain one of Places:
-// such a place may be new, or on a share, and a separate mount for it would look like its own
+// protectSystem makes the system's directories read-only, except those that contain one of Places:
+// such a destination may be new, or on a share, and a separate mount for it would look like its own
 // file system.
 func (r *renderer) protectSystem(box Sandbox) {
 	if !box.Shares {
@@ -369,7 +369,7 @@ func names(arg, path string) bool {
 	}
 }
 
-// under returns a function that reports whether a path is in one of the folders.
+// under returns a function that reports whether a path is in one of the directories.
 func under(folders ...string) func(path string) bool {
 	return func(path string) bool {
 		return slices.ContainsFunc(folders, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })

@@ -12,17 +12,17 @@ import (
 // Sandbox describes what a unit can do besides computing and using TCP. With the zero value it
 // cannot write any files.
 type Sandbox struct {
-	// ReadWrite lists folders that it can write. They need not exist yet.
+	// ReadWrite lists directories that it can write. They need not exist yet.
 	ReadWrite []string
 	// Reads lists files that it needs although its command line does not name them.
 	Reads []string
-	// Hidden lists files and folders that it cannot see, unless its command line names them. They
+	// Hidden lists files and directories that it cannot see, unless its command line names them. They
 	// need not exist yet.
 	Hidden []Hidden
-	// State is a folder below /var/lib that systemd creates for the unit with mode 0700, and that
+	// State is a directory below /var/lib that systemd creates for the unit with mode 0700, and that
 	// it can write. Empty: none.
 	State string
-	// Memory is a folder that is in memory and can be written. It is empty when the unit starts, ends
+	// Memory is a directory that is in memory and can be written. It is empty when the unit starts, ends
 	// with it, and only this unit sees it. Empty: none.
 	Memory string
 	// SystemBus: it calls systemd over D-Bus, for which it must be the host's root, and sees the
@@ -35,11 +35,11 @@ type Sandbox struct {
 	MakesCode bool
 	// Capabilities lists those that it keeps. Empty: none.
 	Capabilities string
-	// Shares: it works in folders on servers that may be unavailable. Making these folders
-	// read-only or writable would block its start forever, so only the system's own folders are
+	// Shares: it works in directories on servers that may be unavailable. Making these directories
+	// read-only or writable would block its start forever, so only the system's own directories are
 	// made read-only, except those that contain one of Places.
 	Shares bool
-	// Places lists the folders that it can write with Shares. They need not exist yet.
+	// Places lists the directories that it can write with Shares. They need not exist yet.
 	Places []string
 	// Chown: its log rotation sets the new file's owner to the old one's.
 	Chown bool
@@ -49,7 +49,7 @@ type Sandbox struct {
 	OOMScoreAdjust int
 	// MemoryMax limits its memory, in systemd's notation. Empty: no limit.
 	MemoryMax string
-	// WorkingDir is its working directory. Empty: the root folder, which it cannot write.
+	// WorkingDir is its working directory. Empty: the root directory, which it cannot write.
 	WorkingDir string
 	// Prepare is a command that runs before each start of the unit, as the host's root and outside
 	// the sandbox. If it fails, the unit still starts.
@@ -90,9 +90,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 			Hidden:     hide(logs, balancerState(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
 			WorkingDir: l.State(), Nice: -10, OOMScoreAdjust: -900,
 		}
-		if l.Root == "" {
-			box.State = "hactl/rehearsal" // hidden from the units that start later, once it exists
-		}
+		box.State = stateDirectory(l, "hactl/rehearsal") // hidden from the units that start later, once it exists
 		return box
 	case unit == unitAPIServer:
 		return Sandbox{ReadWrite: []string{logs}, Hidden: hide(l.State()).powers().secrets(l), Chown: true, OOMScoreAdjust: -800}
@@ -102,9 +100,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 			ReadWrite: []string{balancerState(l), run}, Hidden: hide(logs, filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
 			Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
 		}
-		if l.Root == "" {
-			box.State = "hactl/lb"
-		}
+		box.State = stateDirectory(l, "hactl/lb")
 		return box
 	case unit == unitAgent:
 		return Sandbox{
@@ -115,18 +111,25 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 	case strings.HasPrefix(unit, podmasters):
 		box := Sandbox{ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l)).data(l).powers().secrets(l), Children: true, OOMScoreAdjust: -700}
 		if unit != podmasters+"kube-scheduler" && unit != podmasters+"kube-controller-manager" {
-			// A user's program gets its own folder, and sees the kubeconfig for people, which a
+			// A user's program gets its own directory, and sees the kubeconfig for people, which a
 			// script may use without a flag. It can also start units and containers.
 			box.ReadWrite, box.Hidden = append(box.ReadWrite, logs), hide(balancerState(l)).data(l).secrets(l, "admin.conf")
 			box.MakesCode = true
-			if l.Root == "" {
-				box.State = "podmaster/" + strings.TrimPrefix(unit, podmasters)
-			}
+			box.State = stateDirectory(l, "podmaster/"+strings.TrimPrefix(unit, podmasters))
 		}
 		return box
 	default:
 		return Sandbox{ReadWrite: []string{logs}}
 	}
+}
+
+// stateDirectory returns name if systemd can create it for l: StateDirectory= is always relative to
+// the machine's own /var/lib.
+func stateDirectory(l layout.Layout, name string) string {
+	if l.Under("/var/lib") != "/var/lib" {
+		return ""
+	}
+	return name
 }
 
 func balancerState(l layout.Layout) string { return filepath.Dir(l.BackendsFile()) }
@@ -141,7 +144,7 @@ func hide(paths ...string) hiding {
 	return h
 }
 
-// data adds the folders with copies of all of the cluster's data: etcd's, and that of test
+// data adds the directories with copies of all of the cluster's data: etcd's, and that of test
 // restores.
 func (h hiding) data(l layout.Layout) hiding {
 	return append(h, hide(l.EtcdData(), l.Rehearsal())...)
@@ -149,7 +152,7 @@ func (h hiding) data(l layout.Layout) hiding {
 
 // powers adds the sockets of programs that can do anything on the host, and obey root: systemd
 // and container runtimes. Every unit runs as root, although without capabilities. If possible
-// these are folders, because a program creates a new socket each time it starts.
+// these are directories, because a program creates a new socket each time it starts.
 func (h hiding) powers() hiding {
 	return append(h, hide(
 		"/run/dbus", "/run/systemd/private",
@@ -159,7 +162,7 @@ func (h hiding) powers() hiding {
 }
 
 // secrets adds all key files of a master, except those that the unit uses without naming them,
-// given relative to the folder of kubeconfigs.
+// given relative to the directory of kubeconfigs.
 //
 // A file remains hidden as long as it is the same file; see pki.WriteSecret.
 func (h hiding) secrets(l layout.Layout, uses ...string) []Hidden {

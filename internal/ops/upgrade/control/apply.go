@@ -61,7 +61,7 @@ const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master fro
 
 // beginKubernetes stores the binaries where the other masters fetch them, and writes the record.
 func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
-	if s.Layout.Root != "" && !s.DryRun {
+	if s.Elsewhere && !s.DryRun {
 		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up --kube-bin DIR")
 	}
 	dir, done, err := s.openBinaries(ctx)
@@ -96,7 +96,7 @@ func (s *session) beginHactl(ctx context.Context) (begun bool, err error) {
 	if proceed, err := s.show(p); !proceed {
 		return false, err
 	}
-	if s.Layout.Root != "" {
+	if s.Elsewhere {
 		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up, with the new binary")
 	}
 	r := *p.Record
