@@ -14,10 +14,11 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -137,10 +138,8 @@ func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
 			f, err := r.assess(ctx, ms)
 			return ms, f, err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, servesEvery) {
 			return nil, Finding{}, ctx.Err()
-		case <-time.After(servesEvery):
 		}
 	}
 }
@@ -199,9 +198,9 @@ func (j journal) interruption(l layout.Layout) interruption {
 	return notInterrupted
 }
 
-func journalFile(l layout.Layout) string { return filepath.Join(l.State(), "recover.json") }
+func journalFile(l layout.Layout) string { return filepath.Join(l.State(), layout.RecoverJournalName) }
 
-func scratchDir(l layout.Layout) string { return filepath.Join(l.State(), "recover") }
+func scratchDir(l layout.Layout) string { return filepath.Join(l.State(), layout.RecoverScratchName) }
 
 // Run makes this master, which must have the newest data, the first member of a new cluster. If
 // it returns an error before the old data is moved, everything is as it was.
@@ -434,22 +433,20 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf, Logger: zap.NewNop()})
+	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf})
 	if err != nil {
 		return "", err
 	}
 	defer client.Close()
 	for {
 		asked, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err := client.Get(asked, "/hactl/probe", clientv3.WithCountOnly())
+		_, err := client.Get(asked, layout.KeyProbe, clientv3.WithCountOnly())
 		cancel()
 		if err == nil {
 			return "", nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, servesEvery) {
 			return "", errors.Join(ctx.Err(), err)
-		case <-time.After(servesEvery):
 		}
 	}
 }
