@@ -1,4 +1,4 @@
-// Package recovery restarts a cluster that has lost most of its masters for good, from the data
+// Package recovery restarts a cluster that has permanently lost most of its masters, from the data
 // on a surviving one. It needs no backup.
 //
 //	ask every master ──▶ Assess: who has the newest data? is it refused? ──▶ on that master:
