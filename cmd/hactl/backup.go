@@ -59,7 +59,7 @@ func backupCommand(e *env) *cli.Command {
 					&cli.BoolFlag{Name: "restore", EnvVars: []string{"HACTL_RESTORE"}, Usage: "also do a test restore"},
 					&cli.DurationFlag{Name: "calm", EnvVars: []string{"HACTL_CALM"}, Usage: "with --gentle, use hardly any CPU time for this long; scheduled test restores do this"},
 					&cli.StringFlag{Name: "id", Usage: "the newest backup with this `ID`, which follows the cluster's name in a backup's name"},
-					&cli.StringFlag{Name: "scratch", TakesFile: true, EnvVars: []string{"HACTL_SCRATCH"}, Usage: "`DIR` for the test restore; default: hactl's own, beside etcd's data"},
+					&cli.StringFlag{Name: "scratch", TakesFile: true, EnvVars: []string{"HACTL_SCRATCH"}, Usage: "`DIR` for the test restore; default: hactl's own, next to etcd's data"},
 				),
 				Action: func(c *cli.Context) error { return backupVerify(c, e) },
 			},

@@ -39,7 +39,7 @@ func bootstrapCommand(e *env) *cli.Command {
 			"Exit codes: 0 this machine is a master; 2 the configuration is wrong; 3 refused (another machine has this name, this\n" +
 			"one was removed, the configurations differ); 4 the machine fails a check (hactl preflight); 6 timed out waiting\n" +
 			"for the other masters.\n\n" +
-			"    hactl token create > /etc/hactl/token         # once; copy it and cluster.yaml to all masters\n" +
+			"    (umask 077 && hactl token create > /etc/hactl/token)   # once; copy it and cluster.yaml to all masters\n" +
 			"    hactl bootstrap --config cluster.yaml",
 		Flags: append(bootstrapFlags(),
 			&cli.StringSliceFlag{Name: "without", EnvVars: []string{"HACTL_WITHOUT"}, Usage: "create the cluster without master `NAME`, which is not available now and may join later (repeatable)"},
@@ -85,7 +85,7 @@ func bootstrapFlags() []cli.Flag {
 		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
 		ignorePreflightFlag(),
 		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
-		&cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "say what would be done, and change nothing"},
+		dryRunFlag(),
 		jsonFlag("table"),
 		rootFlag(),
 		warningsFlag(),

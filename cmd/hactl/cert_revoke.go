@@ -12,7 +12,7 @@ import (
 func certRevokeNodeCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:      "revoke-node",
-		Usage:     "shut out a worker whose machine or certificate was stolen",
+		Usage:     "revoke the access of a worker whose machine or certificate was stolen",
 		ArgsUsage: "NAME",
 		Description: "Runs on any master. The API servers deny every write of the node, so it can neither register again nor renew its\n" +
 			"certificate. The node and its pods are deleted. It lists them, and asks; without a terminal and without --yes it\n" +

@@ -43,16 +43,16 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 				},
 			},
 			{
-				Name: "run", Usage: "cause one, repair it, and report", ArgsUsage: "NAME|random",
+				Name: "run", Usage: "cause a failure, repair it, and report what clients noticed", ArgsUsage: "NAME|random",
 				Description: "Clients read, write, watch and create pods in their own namespace; then the failure hits one master. It is repaired after\n" +
 					"--for, even if this command is killed. Exit code 3: refused, since the cluster is not healthy or has no redundancy\n" +
-					"left; 1: a client waited longer than --max-gap, or the cluster was not healthy again within 3 minutes.\n" +
+					"left; 1: a write was lost, a client waited longer than --max-gap, or the cluster was not healthy again within 3 minutes.\n" +
 					"random causes one failure after another, each on a healthy cluster.",
 				Flags: []cli.Flag{
 					where,
 					&cli.StringFlag{Name: "on", EnvVars: []string{"HACTL_ON"}, Usage: "the `MASTER` on which to cause it; default: the last suitable one"},
-					&cli.StringFlag{Name: "singleton", EnvVars: []string{"HACTL_SINGLETON"}, Usage: "the singleton whose program or podmaster alone is to fail, by its `NAME` in cluster.yaml; default: " + config.KubeScheduler},
-					&cli.DurationFlag{Name: "for", Value: 15 * time.Second, EnvVars: []string{"HACTL_FOR"}, Usage: "how long the failure lasts; with random: how long to go on, by default 1h"},
+					&cli.StringFlag{Name: "singleton", EnvVars: []string{"HACTL_SINGLETON"}, Usage: "the singleton whose process or podmaster alone is to fail, by its `NAME` in cluster.yaml; default: " + config.KubeScheduler},
+					&cli.DurationFlag{Name: "for", Value: 15 * time.Second, EnvVars: []string{"HACTL_FOR"}, Usage: "how long the failure lasts; with random: how long to continue, by default 1h"},
 					&cli.StringFlag{Name: "at", EnvVars: []string{"HACTL_AT"}, Usage: "ask now, and begin at this `TIME`: 02:30 (the next one, local time), 2027-01-31T02:30:00Z, or 10m from now"},
 					&cli.Uint64Flag{Name: "seed", EnvVars: []string{"HACTL_SEED"}, Usage: "with random: the number that an earlier run printed, to repeat its failures in the same order"},
 					&cli.DurationFlag{Name: "max-gap", EnvVars: []string{"HACTL_MAX_GAP"}, Usage: "the longest time that a client may wait; 0: no limit"},

@@ -22,9 +22,9 @@ func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOption
 	return &cli.Command{
 		Name:  "events",
 		Usage: "show what happened on the masters, and why",
-		Description: "Asks the agents of all masters and prints their events in order of time: decisions of the watchdog and\n" +
-			"their results, processes that ended or started, and who typed which command, with its --reason. Each master\n" +
-			"keeps its own last 4000 to 8000 events in its /var/lib/hactl/events.jsonl. Masters that did not answer are named\n" +
+		Description: "Asks the agents of all masters and prints their events chronologically: decisions of the watchdog and\n" +
+			"their results, processes that exited or started, and who typed which command, with its --reason. Each master\n" +
+			"keeps its own last 4000 to 8000 events in its /var/lib/hactl/events.jsonl. Unreachable masters are named\n" +
 			"on stderr; this machine's own events are read even without its agent.\n\n" +
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{

@@ -12,11 +12,11 @@ import (
 
 // Flags that several commands have.
 
-// rootFlag places all files of a master under one folder.
+// rootFlag places all files of a master under one directory.
 func rootFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: "root", EnvVars: []string{"HACTL_ROOT"}, TakesFile: true,
-		Usage: "folder that holds all of the master's files (etc, var, run); empty: the machine's own",
+		Usage: "`DIR` below which all of the master's files are (etc, var, run); empty: this machine's own",
 	}
 }
 

@@ -36,10 +36,13 @@ var synonyms = map[string]string{"ls": "list", "list": "ls", "rm": "remove", "re
 // superseded commands keep working, but the help does not list them: another one does the same.
 var superseded = []string{"config import kubeadm", "dev dashboard", "dev drill", "dev events"}
 
-// present gives a command the names and the form of help that all commands have.
+// present gives a command the names, the flags and the form of help that all commands have.
 func present(path string, c *cli.Command) {
 	if other, ok := synonyms[c.Name]; ok && !c.HasName(other) {
 		c.Aliases = append(c.Aliases, other)
+	}
+	if hasFlag(c, "dry-run") && !hasFlag(c, "yes") { // also if it never asks: a script need not know which do
+		c.Flags = append(c.Flags, yesFlag())
 	}
 	c.Hidden = c.Hidden || slices.Contains(superseded, path)
 	if len(c.Subcommands) > 0 && c.ArgsUsage == "" {

@@ -53,3 +53,40 @@ func TestListsNameCommandsThatExist(t *testing.T) {
 		}
 	}
 }
+
+func TestChangingCommandsTakeYesAndDryRun(t *testing.T) {
+	walk("", testApp().Commands, func(path string, c *cli.Command) {
+		if !slices.Contains(changing, path) && !hasFlag(c, "dry-run") {
+			return
+		}
+		for _, flag := range []string{"dry-run", "yes", "y"} {
+			if !hasFlag(c, flag) {
+				t.Errorf("%s lacks the flag %s", path, flag)
+			}
+		}
+	})
+}
+
+var (
+	privateWords = regexp.MustCompile(`(?i)\b(folders?|rehears\w*|front door|programs?|in order[.,;:]|(stop|stops|shut down) in order|for good|by itself|verdict|processors?|data are|beside)(\W|$)`)
+	// Released names stay: JSON fields are quoted.
+	quoted = regexp.MustCompile(`"\w+"`)
+)
+
+func TestHelpUsesStandardWords(t *testing.T) {
+	app := testApp()
+	check := func(path string, texts ...string) {
+		for _, text := range texts {
+			if word := privateWords.FindString(quoted.ReplaceAllString(text, "")); word != "" {
+				t.Errorf("hactl %s: %q in %q", path, word, text)
+			}
+		}
+	}
+	check("", app.Usage, app.Description)
+	walk("", app.Commands, func(path string, c *cli.Command) {
+		check(path, c.Usage, c.ArgsUsage, c.Description)
+		for _, f := range c.Flags {
+			check(path, f.String())
+		}
+	})
+}

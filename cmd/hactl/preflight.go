@@ -35,7 +35,7 @@ func preflightCommand(e *env) *cli.Command {
 			"Which master this is: --name, or the one with an address of this machine, or else with its host name.\n" +
 			"On a worker, and with --worker, it runs the checks of hactl join --worker instead.\n" +
 			"\n" +
-			"Exit code 0: no errors (there may be warnings); 4: errors; 2: wrong use.\n" +
+			"Exit code 0: no errors (there may be warnings); 4: errors; 2: usage error.\n" +
 			"\n" +
 			"hactl preflight --ignore-preflight DiskFsync --ignore-preflight Port-6443",
 		Flags: []cli.Flag{

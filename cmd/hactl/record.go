@@ -16,8 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// changing are the commands with which people change a cluster. Each takes --reason and --yes,
-// and is recorded as an event on the master where it was typed.
+// changing are the commands with which people change a cluster. Each takes --reason, --dry-run and
+// --yes, and is recorded as an event on the master where it was typed.
 var changing = []string{
 	"backup prune", "backup save", "bootstrap", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
 	"dev down", "dev drill run", "dev kill", "dev pause", "dev recover", "dev resume", "dev start", "dev stop", "dev up", "drill run",
@@ -29,14 +29,11 @@ var changing = []string{
 
 const maxReason = 500
 
-// recorded gives a command that changes a cluster its common flags, and makes it write an event
+// recorded gives a command that changes a cluster --reason, and makes it write an event
 // when it ends.
 func recorded(e *env, path string, c *cli.Command) {
 	if !slices.Contains(changing, path) {
 		return
-	}
-	if !hasFlag(c, "yes") {
-		c.Flags = append(c.Flags, yesFlag())
 	}
 	c.Flags = append(c.Flags, &cli.StringFlag{Name: "reason", EnvVars: []string{"HACTL_REASON"}, Usage: "`TEXT` that hactl events and the dashboard show with this command"})
 	action := c.Action

@@ -14,13 +14,13 @@ func renderMonitoringCommand(e *env) *cli.Command {
 		Name:  "render-monitoring",
 		Usage: "print the Prometheus and Grafana configuration to monitor this cluster",
 		Description: "Prints a Prometheus configuration, alerts and a Grafana dashboard, each after a line with its name. With --dir, on a\n" +
-			"master as root, it writes them into the folder, with a new client certificate that is valid for a year and can only\n" +
-			"read: metrics, health and the dashboard. Then copy the folder to another machine, and there:\n" +
+			"master as root, it writes them into the directory, with a new client certificate that is valid for a year and can only\n" +
+			"read: metrics, health and the dashboard. Then copy the directory to another machine, and there:\n" +
 			"    prometheus --config.file=DIR/prometheus.yml\n" +
 			"docs/monitoring.md lists the alerts, and says how to add this to an existing Prometheus.",
 		Flags: []cli.Flag{
 			rootFlag(),
-			&cli.StringFlag{Name: "dir", EnvVars: []string{"HACTL_DIR"}, TakesFile: true, Usage: "write the files, and a certificate, into `FOLDER`"},
+			&cli.StringFlag{Name: "dir", EnvVars: []string{"HACTL_DIR"}, TakesFile: true, Usage: "write the files, and a certificate, into `DIR`"},
 		},
 		Action: func(c *cli.Context) error { return renderMonitoring(c, e) },
 	}

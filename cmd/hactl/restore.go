@@ -29,7 +29,7 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup; default: this master's recovery key"},
 			&cli.StringSliceFlag{Name: "without", EnvVars: []string{"HACTL_WITHOUT"}, Usage: "start without master `NAME`, which is not available now and may join later (repeatable)"},
 			&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this master's"},
-			&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or beside --pki"},
+			&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki"},
 			&cli.BoolFlag{Name: "force-foreign", EnvVars: []string{"HACTL_FORCE_FOREIGN"}, Usage: "restore another cluster's backup here; this machine's keys are moved aside"},
 			&cli.BoolFlag{Name: "again", EnvVars: []string{"HACTL_AGAIN"}, Usage: "restore the same backup again; everything written since is lost"},
 			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},

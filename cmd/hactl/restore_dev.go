@@ -19,7 +19,7 @@ func devRestoreFlags() []cli.Flag {
 		&cli.StringFlag{Name: "restore", TakesFile: true, EnvVars: []string{"HACTL_RESTORE"}, Usage: "start a new cluster from a backup: `FILE`, dir:///directory, s3://bucket/prefix or an etcd snapshot"},
 		&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup"},
 		&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this machine's"},
-		&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or beside --pki"},
+		&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki"},
 		skipTestFlag(),
 	}
 }

@@ -42,7 +42,7 @@ func certRotateTokensCommand(e *env) *cli.Command {
 		Flags: append(rotateFlags(time.Hour),
 			&cli.DurationFlag{
 				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"},
-				Usage: "how long the new public key is published before the new key signs, for programs that keep a copy of /openid/v1/jwks",
+				Usage: "how long the new public key is published before the new key signs, for clients that keep a copy of /openid/v1/jwks",
 			},
 			&cli.BoolFlag{
 				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},

@@ -24,17 +24,17 @@ import (
 func singletonCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "singleton",
-		Usage: "list and control what runs only once in the cluster",
+		Usage: "list and control what runs on one master at a time, such as the scheduler",
 		Subcommands: []*cli.Command{
 			{
-				Name: "ls", Usage: "list every singleton with its holder, token and candidates", ArgsUsage: "[NAME…]",
+				Name: "ls", Usage: "list every singleton with its holder, fencing token and candidates", ArgsUsage: "[NAME…]",
 				Flags: append(singletonFlags(), jsonFlag("table"), &cli.BoolFlag{
 					Name: "stale", EnvVars: []string{"HACTL_STALE"}, Usage: "show what the nearest etcd member knows, even without a quorum",
 				}),
 				Action: func(c *cli.Context) error { return singletonLs(c, e) },
 			},
 			{
-				Name: "move", Usage: "move a singleton to another master, without two running at once", ArgsUsage: "NAME",
+				Name: "move", Usage: "move a singleton to another master, without ever running two instances", ArgsUsage: "NAME",
 				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag(), &cli.StringFlag{
 					Name: "to", EnvVars: []string{"HACTL_TO"}, Usage: "candidate that should hold it; default: the first one in line",
 				}),

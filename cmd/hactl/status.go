@@ -55,13 +55,13 @@ func statusFlags() []cli.Flag {
 func statusCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "status",
-		Usage: "show one verdict about the cluster, with its reasons",
+		Usage: "show the cluster's health, and what to do about each problem",
 		Description: "Asks every part of the cluster directly, within 3 seconds; it needs neither the local agent nor a quorum of etcd.\n" +
 			"On a worker it reports on that node.\n" +
-			"Exit code 0: healthy; 4: degraded or down; 5: nothing answered.",
+			"Exit code 0: healthy; 4: degraded or down; 5: nothing is reachable.",
 		Flags: append(statusFlags(), rootFlag(), &cli.StringFlag{
 			Name: "front-door", EnvVars: []string{"HACTL_FRONT_DOOR"},
-			Usage: "host:port that all clients use; empty: the one in the configuration",
+			Usage: "the control-plane endpoint, as `HOST:PORT`; empty: the one in the configuration",
 		}),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {

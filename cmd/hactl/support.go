@@ -21,7 +21,7 @@ import (
 func supportCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:      "support",
-		Usage:     "pack what somebody else needs to diagnose this cluster, without its secrets",
+		Usage:     "collect a support bundle for this cluster, without its secrets",
 		ArgsUsage: "[FILE]",
 		Description: "Collects state, events, metrics, command lines and the last log lines of all masters, and writes them into one archive,\n" +
 			"by default hactl-support-CLUSTER-TIME.tar.gz here; - is stdout. It lists what it packed and what it could not get;\n" +

@@ -35,7 +35,7 @@ func upgradeCommand(e *env) *cli.Command {
 			},
 			{
 				Name:  "apply",
-				Usage: "do what plan says, one master after the other; run it again to continue after a pause or a failure",
+				Usage: "upgrade one master after the other; run it again to continue after a pause or a failure",
 				Description: "The other masters fetch the binaries from this one. First all API servers are upgraded, then kube-controller-manager and\n" +
 					"kube-scheduler. The first master is the canary: the others wait for --canary. Each one must serve and accept a write\n" +
 					"before the next one starts. If one does not, it is rolled back, and no other master starts.\n\n" +

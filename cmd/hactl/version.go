@@ -12,7 +12,7 @@ func versionCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
 		Usage: "print the version, and the commit that it was built from",
-		Description: "A program that `go install` built from a tag does not know its commit. With -o json, prints all that is known\n" +
+		Description: "A binary that `go install` built from a tag does not know its commit. With -o json, prints all that is known\n" +
 			`as {"version", "commit", "modified", "go", "platform"}.`,
 		// Not from the environment: HACTL_OUTPUT is meant for tables, and scripts parse this line.
 		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "text or json"}},

@@ -27,7 +27,7 @@ func watchdogCommand(e *env) *cli.Command {
 				Name: "status", Usage: "show what the watchdog would do with each unit of this master, and why",
 				Description: "One line for each unit: what it would do, the reason, the current failures, and the restarts within\n" +
 					"the window; then problems that it cannot solve, such as a nearly full disk or clocks that differ. Exit code 0 if\n" +
-					"the watchdogs answered, whatever they say; 5 if none did.",
+					"the watchdogs responded, whatever they say; 5 if none did.",
 				Flags: append(watchdogFlags(), jsonFlag("table")),
 				Action: func(c *cli.Context) error {
 					return watchdogDo(c, e, "", func(ctx context.Context, a *api.Client) (*api.WatchdogStatus, error) { return a.Watchdog(ctx) })
