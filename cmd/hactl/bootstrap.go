@@ -153,7 +153,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	if err != nil {
 		return bootstrap.Config{}, nil, err
 	}
-	units, err := systemd.NewInstaller("", nil)
+	units, err := systemd.New(systemd.Config{})
 	if err != nil {
 		return bootstrap.Config{}, nil, err
 	}
@@ -170,7 +170,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	return bootstrap.Config{
 		File: file, Layout: l, Name: c.String("name"),
 		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: !systemdRuns(l),
-		Hactl: self, Podmaster: podmaster, Systemd: units,
+		Hactl: self, Podmaster: podmaster, Host: units,
 		Checks: &bootstrap.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
 			return api.ClusterReport(ctx, cluster, l)

@@ -99,12 +99,12 @@ func workerConfig(c *cli.Context, e *env) (worker.Config, func(), error) {
 	if err != nil {
 		return fail(err)
 	}
-	units, err := systemd.NewInstaller("", nil)
+	units, err := systemd.New(systemd.Config{})
 	if err != nil {
 		return fail(err)
 	}
 	return worker.Config{
-		Layout: l, DryRun: c.Bool("dry-run"), Hactl: self, Ignore: ignore, Systemd: units,
+		Layout: l, DryRun: c.Bool("dry-run"), Hactl: self, Ignore: ignore, Host: units,
 		Balancer: func(ctx context.Context, cluster *config.Cluster, listen string) (map[string][]byte, error) {
 			version, err := units.Version(ctx)
 			if err != nil {
@@ -222,7 +222,7 @@ func configFetchCommand(e *env) *cli.Command {
 			if err := noArguments(c); err != nil {
 				return err
 			}
-			units, err := systemd.NewInstaller("", nil)
+			units, err := systemd.New(systemd.Config{})
 			if err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ func workerStatus(ctx context.Context, e *env, o statusOptions) error {
 	if err != nil {
 		return exitcode.Errorf(exitcode.Failed, "this machine is a worker: %w", err).WithHint("run it as root")
 	}
-	units, err := systemd.NewInstaller("", nil)
+	units, err := systemd.New(systemd.Config{})
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func rejoin(ctx context.Context, cfg bootstrap.Config) error {
 func (f *Folder) bootstrapConfig(name string, cfg Config) bootstrap.Config {
 	return bootstrap.Config{
 		Layout: f.Layout(name), Name: name, Hactl: cfg.Programs.Hactl, Podmaster: cfg.Programs.Podmaster,
-		Systemd: child.NewHost(f.Layout(name), func(ctx context.Context) error {
+		Host: child.NewHost(f.Layout(name), func(ctx context.Context) error {
 			return f.startHost(ctx, name, cfg.Programs.Hactl, "--idle")
 		}),
 		Report:   func(ctx context.Context, _ *config.Cluster) (*status.Report, error) { return cfg.Report(ctx, f) },

@@ -47,7 +47,7 @@ type Config struct {
 	Confirm func(question string) (bool, error)
 
 	Hactl, Podmaster string     // the paths of this program and of podmaster
-	Systemd          units.Host // runs the units
+	Host             units.Host // runs the units
 	Checks           *Checks    // nil: skip the checks
 	// Report asks the whole cluster for its status.
 	Report func(context.Context, *config.Cluster) (*status.Report, error)

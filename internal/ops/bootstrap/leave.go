@@ -99,7 +99,7 @@ func (r *leaving) undo(ctx context.Context, step string) error {
 	r.Say("this machine stays a master: starting again what was stopped")
 	units := append([]string{systemd.FileName(master.APIServer)}, r.podmasters()...)
 	for _, name := range append(units, systemd.FileName(master.Agent)) {
-		if err := r.cfg.Systemd.Start(ctx, name); err != nil {
+		if err := r.cfg.Host.Start(ctx, name); err != nil {
 			return fmt.Errorf("start %s again: %w", name, err)
 		}
 	}

@@ -97,7 +97,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, Config) {
 	}
 	write(filepath.Join(l.State(), "etcd-intent.json"), text)
 	sd := &recorder{}
-	return etcd, sd, Config{Layout: l, Systemd: sd}
+	return etcd, sd, Config{Layout: l, Host: sd}
 }
 
 // If a member dies while another one leaves, the other one is needed again. So the leave is

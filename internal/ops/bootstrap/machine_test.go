@@ -26,7 +26,7 @@ var errCut = errors.New("cut")
 func (m *machine) run(ctx context.Context, cfg Config, until string) (result *Result, err error) {
 	bin := m.Cluster.Kubernetes.BinDir
 	cfg.Layout, cfg.Name, cfg.Hactl, cfg.Podmaster = m.Layout, m.Name, filepath.Join(bin, "hactl"), filepath.Join(bin, "podmaster")
-	cfg.Systemd, cfg.Progress = m, m.T.Output()
+	cfg.Host, cfg.Progress = m, m.T.Output()
 	cfg.Report = func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errCut }
 	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
 		cfg.Journaled = hook

@@ -257,13 +257,13 @@ func (r *run) etcd(ctx context.Context) (string, error) {
 	if r.cluster.HasSpares() { // until now only the agent would have started at boot
 		want, _, err := r.unitFiles(ctx)
 		if err == nil {
-			err = r.cfg.Systemd.Install(ctx, want)
+			err = r.cfg.Host.Install(ctx, want)
 		}
 		if err != nil {
 			return "", err
 		}
 	}
-	if err := r.cfg.Systemd.Enable(ctx, r.order...); err != nil {
+	if err := r.cfg.Host.Enable(ctx, r.order...); err != nil {
 		return "", err
 	}
 	finishAnnouncing := r.announceAddress(ctx)

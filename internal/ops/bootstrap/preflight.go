@@ -40,7 +40,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 	if r.host, err = master.New(r.cluster, r.self.Name, r.cfg.Layout, programs); err != nil {
 		return "", err
 	}
-	if _, whole := r.cfg.Systemd.(machineHost); whole && os.Getuid() != 0 {
+	if _, whole := r.cfg.Host.(machineHost); whole && os.Getuid() != 0 {
 		return "", exitcode.Errorf(exitcode.Failed, "only root can do this").WithHint("sudo hactl bootstrap")
 	}
 	return "the machine passes the checks", nil

@@ -164,7 +164,7 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 		}
 	}
 	paths = append(paths, r.interruptedWrites()...)
-	units, err = r.cfg.Systemd.Rendered()
+	units, err = r.cfg.Host.Rendered()
 	return paths, units, err
 }
 
@@ -263,16 +263,16 @@ func (r *resetting) backupDirs() (dirs []string) {
 }
 
 func (r *resetting) removeUnits(ctx context.Context) (string, error) {
-	if machine, whole := r.cfg.Systemd.(machineHost); whole {
+	if machine, whole := r.cfg.Host.(machineHost); whole {
 		if err := machine.LeaveHardwareWatchdog(ctx); err != nil {
 			return "", err
 		}
 	}
-	names, err := r.cfg.Systemd.Rendered()
+	names, err := r.cfg.Host.Rendered()
 	if err != nil || len(names) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("%d unit files are removed", len(names)), r.cfg.Systemd.Remove(ctx, names...)
+	return fmt.Sprintf("%d unit files are removed", len(names)), r.cfg.Host.Remove(ctx, names...)
 }
 
 // removeState removes everything except the journal, which records that.

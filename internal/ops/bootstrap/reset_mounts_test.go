@@ -30,7 +30,7 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said bytes.Buffer
-	if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Systemd: bare{}, Progress: &said}, Force: true}); err != nil {
+	if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Host: bare{}, Progress: &said}, Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(data); err == nil {

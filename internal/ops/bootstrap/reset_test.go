@@ -56,7 +56,7 @@ func TestResetLeavesNoKey(t *testing.T) {
 			write(l.Under(path), secret)
 		}
 		var said bytes.Buffer
-		if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Systemd: bare{}, Progress: &said}, Force: true}); err != nil {
+		if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Host: bare{}, Progress: &said}, Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		err := filepath.WalkDir(l.Root, func(path string, d fs.DirEntry, err error) error {
@@ -90,7 +90,7 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 	}
 	asked := ""
 	_, err := Reset(t.Context(), ResetConfig{
-		Config: Config{Layout: l, Systemd: bare{}, Confirm: func(question string) (bool, error) { asked = question; return false, nil }},
+		Config: Config{Layout: l, Host: bare{}, Confirm: func(question string) (bool, error) { asked = question; return false, nil }},
 		Force:  true,
 	})
 	if err != nil || !strings.Contains(asked, "copy "+key+" and "+former) {

@@ -91,7 +91,7 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if err != nil {
 		return err
 	}
-	outdated, err := r.cfg.Systemd.Outdated(map[string][]byte{etcdUnit: all[etcdUnit]})
+	outdated, err := r.cfg.Host.Outdated(map[string][]byte{etcdUnit: all[etcdUnit]})
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if err := r.restartLater(units); err != nil {
 		return err
 	}
-	return r.cfg.Systemd.Install(ctx, want)
+	return r.cfg.Host.Install(ctx, want)
 }
 
 // restartLater records that the units must be restarted.

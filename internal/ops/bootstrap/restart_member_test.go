@@ -55,7 +55,7 @@ func TestTheMemberRestartsBeforeTheAPIServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		sd := &installer{outdated: c.outdated}
-		r := newRun(Config{Layout: l, Systemd: sd, Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"})
+		r := newRun(Config{Layout: l, Host: sd, Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"})
 		r.cluster = config.Default()
 		r.cluster.Name, r.cluster.Masters = "prod", []config.Master{{Name: m1, Address: "127.0.9.1"}}
 		r.self = r.cluster.Masters[0]

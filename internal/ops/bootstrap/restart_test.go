@@ -21,7 +21,7 @@ import (
 func TestRestartOfNamedUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
-		r := newRun(Config{Layout: l, Systemd: sd})
+		r := newRun(Config{Layout: l, Host: sd})
 		r.cluster = &config.Cluster{Masters: make([]config.Master, 3)}
 		r.takeTurn = func(_ context.Context, unit string) (func(), error) {
 			sd.calls = append(sd.calls, "turn of "+unit)
@@ -85,7 +85,7 @@ func TestNoRestartAfterLeave(t *testing.T) {
 	if err := etcddata.MarkRemoved(l.State()); err != nil {
 		t.Fatal(err)
 	}
-	err = Restart(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Systemd: sd}, "podmaster@a.service")
+	err = Restart(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, "podmaster@a.service")
 	if _, begun := ReadJournal(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
 		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
 	}

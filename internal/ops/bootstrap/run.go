@@ -172,7 +172,7 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed, err := r.cfg.Systemd.Outdated(want)
+	changed, err := r.cfg.Host.Outdated(want)
 	if err != nil {
 		return err
 	}

@@ -146,7 +146,7 @@ func (r *run) checkWithout() error {
 
 // checkAddress refuses a machine that does not have its master's address.
 func (r *run) checkAddress() error {
-	if _, whole := r.cfg.Systemd.(machineHost); !whole || r.cfg.Elsewhere {
+	if _, whole := r.cfg.Host.(machineHost); !whole || r.cfg.Elsewhere {
 		return nil
 	}
 	self, err := netip.ParseAddr(r.self.Address)

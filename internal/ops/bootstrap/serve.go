@@ -120,12 +120,12 @@ func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }
 // machine is not a node, and its runtime is left alone.
 func (r *run) node(ctx context.Context) (string, error) {
 	const kubelet = "kubelet.service"
-	if _, err := r.cfg.Systemd.State(ctx, kubelet); errors.Is(err, units.ErrNoUnit) {
+	if _, err := r.cfg.Host.State(ctx, kubelet); errors.Is(err, units.ErrNoUnit) {
 		return "", nil
 	} else if err != nil {
 		return "", err
 	}
-	started, err := systemd.StartInstalled(ctx, r.cfg.Systemd, append(systemd.ContainerRuntimes(), kubelet)...)
+	started, err := systemd.StartInstalled(ctx, r.cfg.Host, append(systemd.ContainerRuntimes(), kubelet)...)
 	if err != nil {
 		return "", err
 	}

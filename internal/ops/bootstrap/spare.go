@@ -87,7 +87,7 @@ func (r *run) standBy(ctx context.Context) (string, error) {
 		return "", err
 	}
 	agent := systemd.FileName(master.Agent)
-	if err := r.cfg.Systemd.Enable(ctx, agent, Target); err != nil {
+	if err := r.cfg.Host.Enable(ctx, agent, Target); err != nil {
 		return "", err
 	}
 	if err := r.bringUp(ctx, agent); err != nil {

@@ -177,7 +177,7 @@ func TestASpareIsKnownBeforeItsAgentStarts(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	known := false
 	r := newRun(Config{
-		Layout: l, Systemd: starting{told: func(string) { known = ReadSpare(l) != nil }},
+		Layout: l, Host: starting{told: func(string) { known = ReadSpare(l) != nil }},
 		Report: func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errCut },
 	})
 	j, _ := open(t, l, CommandBootstrap)

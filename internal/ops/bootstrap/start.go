@@ -22,7 +22,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 	// First restart the running units that changed, one after the other; then start the rest
 	// together.
 	for _, name := range r.order {
-		s, err := r.cfg.Systemd.State(ctx, name)
+		s, err := r.cfg.Host.State(ctx, name)
 		if err != nil {
 			return "", err
 		}
@@ -42,7 +42,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	if err := r.cfg.Systemd.Start(ctx, Target); err != nil {
+	if err := r.cfg.Host.Start(ctx, Target); err != nil {
 		return "", err
 	}
 	return "all units are running", r.awaitActive(ctx)
@@ -63,7 +63,7 @@ func (r *run) settleRestore() error {
 
 // bringUp makes one unit run with its current file, and returns when it is active.
 func (r *run) bringUp(ctx context.Context, name string) error {
-	s, err := r.cfg.Systemd.State(ctx, name)
+	s, err := r.cfg.Host.State(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -71,13 +71,13 @@ func (r *run) bringUp(ctx context.Context, name string) error {
 	defer stopPrinting()
 	// A unit that is still starting uses the old file, and may never become active.
 	if !slices.Contains(r.journal.Restart, name) || s.Active != units.Active && s.Active != units.Activating {
-		if err := r.cfg.Systemd.Start(ctx, name); err != nil {
+		if err := r.cfg.Host.Start(ctx, name); err != nil {
 			return r.unitError(ctx, name, err)
 		}
 		return r.journal.restarted(name)
 	}
 	if slices.Contains(r.journal.InPlace, name) && s.Active == units.Active {
-		err := systemd.Succeed(ctx, r.cfg.Systemd, name)
+		err := systemd.Succeed(ctx, r.cfg.Host, name)
 		if err == nil {
 			r.Say("%s switched to the new settings without a restart", name)
 			return r.journal.restarted(name)
@@ -100,7 +100,7 @@ func (r *run) restart(ctx context.Context, name string) error {
 	// would keep accepting new ones, which would wait that long.
 	otherFrontDoors := len(r.cluster.Masters) > 1
 	if name != Socket && (name != service || !otherFrontDoors) {
-		if err := r.cfg.Systemd.Restart(ctx, name, false); err != nil {
+		if err := r.cfg.Host.Restart(ctx, name, false); err != nil {
 			return r.unitError(ctx, name, err)
 		}
 		return r.journal.restarted(name)
@@ -110,7 +110,7 @@ func (r *run) restart(ctx context.Context, name string) error {
 	for _, step := range []struct {
 		do   func(context.Context, string) error
 		unit string
-	}{{r.cfg.Systemd.Stop, Socket}, {r.cfg.Systemd.Stop, service}, {r.cfg.Systemd.Start, Socket}, {r.cfg.Systemd.Start, service}} {
+	}{{r.cfg.Host.Stop, Socket}, {r.cfg.Host.Stop, service}, {r.cfg.Host.Start, Socket}, {r.cfg.Host.Start, service}} {
 		if err := step.do(ctx, step.unit); err != nil {
 			return r.unitError(ctx, step.unit, err)
 		}
@@ -127,7 +127,7 @@ func (r *run) unitError(ctx context.Context, name string, err error) error {
 		why := name + " is not active"
 		short, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
-		if s, serr := r.cfg.Systemd.State(short, name); serr == nil && s.Status != "" {
+		if s, serr := r.cfg.Host.State(short, name); serr == nil && s.Status != "" {
 			why += ": " + s.Status
 		}
 		return timedOut(ctx, why, "journalctl -u "+name)
@@ -148,7 +148,7 @@ func (r *run) printStatus(ctx context.Context, name string) (stop func()) {
 				return
 			case <-time.After(2 * time.Second):
 			}
-			if s, err := r.cfg.Systemd.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
+			if s, err := r.cfg.Host.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
 				last = s.Status
 				r.Say("%s: %s", name, s.Status)
 			}
@@ -163,7 +163,7 @@ func (r *run) awaitActive(ctx context.Context) error {
 	for {
 		var last string
 		for _, name := range slices.Clone(waiting) {
-			s, err := r.cfg.Systemd.State(ctx, name)
+			s, err := r.cfg.Host.State(ctx, name)
 			switch {
 			case err != nil && ctx.Err() == nil:
 				return err
@@ -179,7 +179,7 @@ func (r *run) awaitActive(ctx context.Context) error {
 				continue
 			case err == nil && (s.Active == units.Inactive || s.Active == units.Failed):
 				// The target has been started, so this unit's job failed or was cancelled.
-				if err := r.cfg.Systemd.Start(ctx, name); err != nil {
+				if err := r.cfg.Host.Start(ctx, name); err != nil {
 					r.cfg.Logger.Debug("a unit does not start yet", "unit", name, "err", err)
 				}
 			}

@@ -13,13 +13,13 @@ import (
 
 // stop stops units, one after the other.
 func (c *command) stop(ctx context.Context, names ...string) error {
-	return units.StopInstalled(ctx, c.cfg.Systemd, names...)
+	return units.StopInstalled(ctx, c.cfg.Host, names...)
 }
 
 // stopAll stops every unit of hactl. The socket goes first, since it would start its service
 // again.
 func (c *command) stopAll(ctx context.Context) (string, error) {
-	names, err := c.cfg.Systemd.Rendered()
+	names, err := c.cfg.Host.Rendered()
 	if err != nil {
 		return "", err
 	}
@@ -40,11 +40,11 @@ func stopRank(name string) int {
 
 // disable keeps the units from starting at the next boot.
 func (c *command) disable(ctx context.Context) (string, error) {
-	names, err := c.cfg.Systemd.Rendered()
+	names, err := c.cfg.Host.Rendered()
 	if err != nil || len(names) == 0 {
 		return "", err
 	}
-	return "nothing starts at the next boot", c.cfg.Systemd.Disable(ctx, names...)
+	return "nothing starts at the next boot", c.cfg.Host.Disable(ctx, names...)
 }
 
 // drainTime is how long an API server may take to end before it is killed.
@@ -54,7 +54,7 @@ const drainTime = 15 * time.Second
 // note for a step.
 func Quiesce(ctx context.Context, cfg Config) (string, error) {
 	c := newCommand(cfg)
-	names, err := c.cfg.Systemd.Rendered()
+	names, err := c.cfg.Host.Rendered()
 	if err != nil || len(names) == 0 {
 		return "", err
 	}
@@ -69,7 +69,7 @@ func Quiesce(ctx context.Context, cfg Config) (string, error) {
 			case <-stopping.Done():
 				return
 			case <-time.After(drainTime):
-				_ = c.cfg.Systemd.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
+				_ = c.cfg.Host.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
 			}
 		}
 	}()

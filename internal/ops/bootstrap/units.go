@@ -29,7 +29,7 @@ func (r *run) unitFiles(ctx context.Context) (map[string][]byte, []string, error
 		// It may turn out to be a spare, whose boot must not start a member.
 		plan.Description, plan.Only = "hactl: a spare of cluster "+r.cluster.Name, []string{master.Agent}
 	}
-	files, err := r.cfg.Systemd.Render(ctx, plan)
+	files, err := r.cfg.Host.Render(ctx, plan)
 	var order []string
 	for _, f := range files {
 		order = append(order, f.Name)
@@ -49,7 +49,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 	if err := r.pinKubernetes(ctx); err != nil {
 		return "", err
 	}
-	changed, err := r.cfg.Systemd.Outdated(want)
+	changed, err := r.cfg.Host.Outdated(want)
 	if err != nil {
 		return "", err
 	}
@@ -68,7 +68,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("apiServer.extraArgs.audit-log-path: %w", err)
 		}
 	}
-	if err := r.cfg.Systemd.Install(ctx, want); err != nil {
+	if err := r.cfg.Host.Install(ctx, want); err != nil {
 		return "", err
 	}
 	for _, kept := range append(atomicfile.Copies(r.cfg.Layout.Kubernetes()), atomicfile.Copies(r.cfg.Layout.Under(systemd.UnitDir))...) {
@@ -78,7 +78,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 	if len(changed) == 0 {
 		note = fmt.Sprintf("%d unit files are as they should be", len(want))
 	}
-	machine, whole := r.cfg.Systemd.(machineHost)
+	machine, whole := r.cfg.Host.(machineHost)
 	if !whole {
 		return note, nil
 	}
@@ -93,7 +93,7 @@ func (r *run) units(ctx context.Context) (string, error) {
 // without a restart.
 func (r *run) record(changed []string, want map[string][]byte) error {
 	for _, name := range changed {
-		have, err := r.cfg.Systemd.Installed(name)
+		have, err := r.cfg.Host.Installed(name)
 		if err != nil {
 			return err
 		}

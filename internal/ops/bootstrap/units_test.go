@@ -218,7 +218,7 @@ func TestBalancersAreUpgradedInPlace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
 			sd := &runner{stubborn: c.stubborn}
-			r := newRun(Config{Layout: l, Systemd: sd})
+			r := newRun(Config{Layout: l, Host: sd})
 			r.cluster = &config.Cluster{Masters: make([]config.Master, c.masters)}
 			r.takeTurn = func(context.Context, string) (func(), error) { return func() {}, nil }
 			j, _ := open(t, l, CommandBootstrap)
@@ -262,7 +262,7 @@ func TestPodmastersDoNotBlockBootstrapWithoutSpace(t *testing.T) {
 	for alarm, done := range map[string]bool{"NOSPACE": true, "": false} {
 		synctest.Test(t, func(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
-			r := newRun(Config{Layout: l, Systemd: &full{}, Report: func(context.Context, *config.Cluster) (*status.Report, error) {
+			r := newRun(Config{Layout: l, Host: &full{}, Report: func(context.Context, *config.Cluster) (*status.Report, error) {
 				return &status.Report{Etcd: status.Etcd{Members: []status.Member{{Name: m1, Alarms: []string{alarm}}}}}, nil
 			}})
 			r.cluster = &config.Cluster{Masters: make([]config.Master, 3)}

@@ -65,7 +65,7 @@ func Units(ctx context.Context, o UnitsOptions) (files []units.File, who string,
 func systemdVersion(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	in, err := systemd.NewInstaller("", nil)
+	in, err := systemd.New(systemd.Config{})
 	if err != nil {
 		return 0
 	}

@@ -48,7 +48,7 @@ func (m *machine) config(hook func(step, state string)) bootstrap.Config {
 	bin := m.Cluster.Kubernetes.BinDir
 	return bootstrap.Config{
 		Layout: m.Layout, Name: m.Name, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster"),
-		Systemd: m, Progress: m.T.Output(), Journaled: hook,
+		Host: m, Progress: m.T.Output(), Journaled: hook,
 	}
 }
 

@@ -117,7 +117,7 @@ func (r *run) port() int {
 
 // runtime starts the container runtime, and asks it for what the kubelet must know.
 func (r *run) runtime(ctx context.Context) (string, error) {
-	if _, err := systemd.StartInstalled(ctx, r.cfg.Systemd, systemd.ContainerRuntimes()...); err != nil {
+	if _, err := systemd.StartInstalled(ctx, r.cfg.Host, systemd.ContainerRuntimes()...); err != nil {
 		return "", err
 	}
 	return r.askRuntime(ctx)
@@ -188,22 +188,22 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	changed, err := r.cfg.Systemd.Outdated(units)
+	changed, err := r.cfg.Host.Outdated(units)
 	if err != nil {
 		return "", err
 	}
-	if err := r.cfg.Systemd.Install(ctx, units); err != nil {
+	if err := r.cfg.Host.Install(ctx, units); err != nil {
 		return "", err
 	}
 	started := []string{balancerName + ".socket", balancerName + ".service"}
-	if err := r.cfg.Systemd.Enable(ctx, started...); err != nil {
+	if err := r.cfg.Host.Enable(ctx, started...); err != nil {
 		return "", err
 	}
 	for _, name := range started {
 		if name == balancerName+".service" && slices.Contains(changed, name) {
-			err = r.cfg.Systemd.Restart(ctx, name, false) // no connection is refused, because the socket stays open
+			err = r.cfg.Host.Restart(ctx, name, false) // no connection is refused, because the socket stays open
 		} else {
-			err = r.cfg.Systemd.Start(ctx, name)
+			err = r.cfg.Host.Start(ctx, name)
 		}
 		if err != nil {
 			return "", err
@@ -222,13 +222,13 @@ func (r *run) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.cfg.Systemd.Install(ctx, map[string][]byte{follower + ".service": service, follower + ".timer": timer}); err != nil {
+	if err := r.cfg.Host.Install(ctx, map[string][]byte{follower + ".service": service, follower + ".timer": timer}); err != nil {
 		return err
 	}
-	if err := r.cfg.Systemd.Enable(ctx, follower+".timer"); err != nil {
+	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
 		return err
 	}
-	return r.cfg.Systemd.Start(ctx, follower+".timer")
+	return r.cfg.Host.Start(ctx, follower+".timer")
 }
 
 // startKubelet writes the kubelet's files and starts it, or restarts it if it runs with older
@@ -260,28 +260,28 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	all := map[string][]byte{}
-	if _, err := r.cfg.Systemd.State(ctx, kubeletUnit); errors.Is(err, units.ErrNoUnit) {
+	if _, err := r.cfg.Host.State(ctx, kubeletUnit); errors.Is(err, units.ErrNoUnit) {
 		all[kubeletUnit] = unit(r.kubelet)
 	} else if err != nil {
 		return "", err
 	}
-	if err := r.cfg.Systemd.Install(ctx, all); err != nil { // also makes systemd read the drop-in
+	if err := r.cfg.Host.Install(ctx, all); err != nil { // also makes systemd read the drop-in
 		return "", err
 	}
 	if err := os.MkdirAll(l.Under("/etc/kubernetes/manifests"), 0o755); err != nil {
 		return "", err
 	}
-	if err := r.cfg.Systemd.Enable(ctx, kubeletUnit); err != nil {
+	if err := r.cfg.Host.Enable(ctx, kubeletUnit); err != nil {
 		return "", err
 	}
-	s, err := r.cfg.Systemd.State(ctx, kubeletUnit)
+	s, err := r.cfg.Host.State(ctx, kubeletUnit)
 	if err != nil {
 		return "", err
 	}
 	if s.Active != units.Inactive && changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")) {
-		return "restarted: its configuration changed", r.cfg.Systemd.Restart(ctx, kubeletUnit, false)
+		return "restarted: its configuration changed", r.cfg.Host.Restart(ctx, kubeletUnit, false)
 	}
-	return r.kubelet + " " + r.version + " runs", r.cfg.Systemd.Start(ctx, kubeletUnit)
+	return r.kubelet + " " + r.version + " runs", r.cfg.Host.Start(ctx, kubeletUnit)
 }
 
 func (r *run) kubeletText() ([]byte, error) {

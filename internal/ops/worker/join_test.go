@@ -79,7 +79,7 @@ func newWorld(t *testing.T) *world {
 	w.ticket = joining.Ticket{Cluster: "prod", Token: token, Servers: []string{"127.0.0.1:1", server.Listener.Addr().String()}, CA: ca}
 	w.cfg = Config{
 		Layout: layout.Layout{Root: t.TempDir()}, Ticket: &w.ticket, Name: "w1", Socket: w.runtime(), Hactl: "/usr/bin/hactl", Ignore: []string{"all"},
-		Systemd: w, Progress: &w.talk,
+		Host: w, Progress: &w.talk,
 		Balancer: func(_ context.Context, c *config.Cluster, listen string) (map[string][]byte, error) {
 			return map[string][]byte{"hactl-lb.service": []byte(c.Name + " " + listen), "hactl-lb.socket": []byte(listen)}, nil
 		},

@@ -55,10 +55,10 @@ func (r *run) leaving() []steps.Step {
 
 // stop stops the kubelet, which would restart pods, and then the pods.
 func (r *run) stop(ctx context.Context) (string, error) {
-	if err := units.StopInstalled(ctx, r.cfg.Systemd, kubeletUnit); err != nil {
+	if err := units.StopInstalled(ctx, r.cfg.Host, kubeletUnit); err != nil {
 		return "", err
 	}
-	if err := r.cfg.Systemd.Disable(ctx, kubeletUnit); err != nil {
+	if err := r.cfg.Host.Disable(ctx, kubeletUnit); err != nil {
 		return "", err
 	}
 	if _, err := os.Stat(r.record.Socket); err != nil {
@@ -110,11 +110,11 @@ func (r *run) stopBalancer(ctx context.Context) (string, error) {
 		names = append(names, balancerName+".socket", balancerName+".service")
 	}
 	for _, name := range names {
-		if err := units.StopInstalled(ctx, r.cfg.Systemd, name); err != nil {
+		if err := units.StopInstalled(ctx, r.cfg.Host, name); err != nil {
 			return "", err
 		}
 	}
-	if err := r.cfg.Systemd.Disable(ctx, names...); err != nil {
+	if err := r.cfg.Host.Disable(ctx, names...); err != nil {
 		return "", err
 	}
 	if r.record.Master {
@@ -171,9 +171,9 @@ func (r *run) ownFiles() (paths []string) {
 
 func (r *run) wipe(ctx context.Context, paths []string) error {
 	if !r.record.Master {
-		names, err := r.cfg.Systemd.Rendered()
+		names, err := r.cfg.Host.Rendered()
 		if err == nil {
-			err = r.cfg.Systemd.Remove(ctx, names...)
+			err = r.cfg.Host.Remove(ctx, names...)
 		}
 		if err != nil {
 			return err
@@ -182,5 +182,5 @@ func (r *run) wipe(ctx context.Context, paths []string) error {
 	if err := removeFiles(r.cfg.Layout, paths); err != nil {
 		return err
 	}
-	return r.cfg.Systemd.Install(ctx, nil) // makes systemd forget the drop-in
+	return r.cfg.Host.Install(ctx, nil) // makes systemd forget the drop-in
 }

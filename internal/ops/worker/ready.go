@@ -97,7 +97,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 
 // kubeletWaits says why the kubelet has not registered the node yet.
 func (r *run) kubeletWaits(ctx context.Context) string {
-	s, err := r.cfg.Systemd.State(ctx, kubeletUnit)
+	s, err := r.cfg.Host.State(ctx, kubeletUnit)
 	if err != nil || s.Active == units.Active && s.LastExit == "" {
 		return "kubelet has not registered the node yet"
 	}

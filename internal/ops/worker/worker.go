@@ -49,9 +49,9 @@ type Config struct {
 	Drain          bool // Leave evicts the pods first
 	DryRun         bool // say what would be done, and change nothing
 
-	Hactl   string   // the path of this program
-	Ignore  []string // names of checks whose errors are ignored
-	Systemd units.Host
+	Hactl  string   // the path of this program
+	Ignore []string // names of checks whose errors are ignored
+	Host   units.Host
 	// Balancer renders the units of a balancer that listens on the given address.
 	Balancer func(ctx context.Context, c *config.Cluster, listen string) (map[string][]byte, error)
 

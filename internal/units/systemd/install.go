@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -22,11 +21,6 @@ import (
 
 // UnitDir is the directory of a machine's own unit files.
 const UnitDir = "/etc/systemd/system"
-
-// NewInstaller returns a Manager for any unit.
-func NewInstaller(dir string, log *slog.Logger) (*Manager, error) {
-	return New(Config{Dir: dir, Logger: log})
-}
 
 // Version returns systemd's major version, such as 252.
 func (m *Manager) Version(ctx context.Context) (int, error) {
@@ -63,7 +57,7 @@ func MajorVersion(version string) int {
 func (m *Manager) Outdated(want map[string][]byte) ([]string, error) {
 	var changed []string
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		have, err := os.ReadFile(filepath.Join(m.dir, name))
+		have, err := os.ReadFile(filepath.Join(UnitDir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -76,7 +70,7 @@ func (m *Manager) Outdated(want map[string][]byte) ([]string, error) {
 
 // Installed returns the unit file with that name, or nil if there is none.
 func (m *Manager) Installed(name string) ([]byte, error) {
-	text, err := os.ReadFile(filepath.Join(m.dir, name))
+	text, err := os.ReadFile(filepath.Join(UnitDir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -88,7 +82,7 @@ const rendered = "Rendered by hactl; changes are lost."
 
 // Rendered lists the unit files that were rendered by this package, by name.
 func (m *Manager) Rendered() ([]string, error) {
-	entries, err := os.ReadDir(m.dir)
+	entries, err := os.ReadDir(UnitDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -97,7 +91,7 @@ func (m *Manager) Rendered() ([]string, error) {
 		if !e.Type().IsRegular() {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(m.dir, e.Name()))
+		text, err := os.ReadFile(filepath.Join(UnitDir, e.Name()))
 		if err != nil {
 			return nil, err
 		}
@@ -115,7 +109,7 @@ func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
 		return err
 	}
 	for _, name := range changed {
-		if err := WriteUnit(filepath.Join(m.dir, name), want[name]); err != nil {
+		if err := WriteUnit(filepath.Join(UnitDir, name), want[name]); err != nil {
 			return fmt.Errorf("install %s: %w", name, err)
 		}
 	}
@@ -178,7 +172,7 @@ func (m *Manager) Remove(ctx context.Context, names ...string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := os.Remove(filepath.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(filepath.Join(UnitDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

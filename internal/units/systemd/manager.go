@@ -1,7 +1,6 @@
 package systemd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,6 @@ var ErrNoSystemd = errors.New("systemd does not respond")
 // Config describes which units a Manager controls.
 type Config struct {
 	Units  []string     // names without ".service", in the order of Units' answer
-	Dir    string       // of the unit files; empty: UnitDir
 	Logger *slog.Logger // nil: nothing is logged
 }
 
@@ -40,7 +38,6 @@ type Config struct {
 // systemd itself forgets it.
 type Manager struct {
 	units []string
-	dir   string
 	log   *slog.Logger
 
 	mu      sync.Mutex
@@ -55,7 +52,7 @@ func New(cfg Config) (*Manager, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = logging.Discard()
 	}
-	m := &Manager{units: cfg.Units, dir: cmp.Or(cfg.Dir, UnitDir), log: cfg.Logger, last: map[string]string{}}
+	m := &Manager{units: cfg.Units, log: cfg.Logger, last: map[string]string{}}
 	for _, u := range cfg.Units {
 		if !unitName.MatchString(u) {
 			return nil, fmt.Errorf("unit %q: not a unit's name", u)

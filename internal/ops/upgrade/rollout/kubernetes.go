@@ -134,7 +134,7 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 	}
 	return bootstrap.Restart(ctx, bootstrap.Config{
 		Hactl: m.Hactl, Podmaster: filepath.Join(filepath.Dir(m.Hactl), "podmaster"),
-		Layout: m.Layout, Name: m.self.Name, AllowEven: true, Systemd: m.units,
+		Layout: m.Layout, Name: m.self.Name, AllowEven: true, Host: m.units,
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
 			return api.ClusterReport(ctx, cluster, m.Layout)
 		},

@@ -54,7 +54,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	m.spare, m.peers = bootstrap.ReadSpare(o.Layout) != nil, artifacts.PeersOf(o.Layout, cluster, m.self.Name)
-	if m.units, err = systemd.NewInstaller("", nil); err != nil {
+	if m.units, err = systemd.New(systemd.Config{}); err != nil {
 		return err
 	}
 	defer m.units.Close()
