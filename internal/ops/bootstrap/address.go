@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -71,7 +72,7 @@ func (r *run) announceUntilKnown(ctx context.Context) error {
 			said = true
 		}
 		r.cfg.Logger.Debug("the others do not know this member's address yet", "err", err)
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return exitcode.Errorf(exitcode.TimedOut, "the other members still expect this one at its old address: %w", err).
 				WithHint("hactl status; then run the same command again to continue")
 		}

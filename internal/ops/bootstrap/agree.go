@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 )
@@ -132,7 +133,7 @@ func (r *run) participants(ctx context.Context) ([]rendezvous.Seen, <-chan struc
 		}
 		if rendezvous.MayPass(err) && time.Since(began) < replacedGrace {
 			r.SayWaiting(err.Error() + "; one of them may be gone")
-			if pause(ctx) {
+			if sleep.For(ctx, pauseTime) {
 				continue
 			}
 			return nil, nil, timedOut(ctx, err.Error(), "")

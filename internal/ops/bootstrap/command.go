@@ -118,16 +118,6 @@ func timedOut(ctx context.Context, why, hint string) error {
 // pauseTime is the pause between two attempts at something that depends on others.
 const pauseTime = 300 * time.Millisecond
 
-// pause waits for pauseTime. It returns false if ctx ends.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pauseTime):
-		return true
-	}
-}
-
 func (c *command) etcdTLS() (*tls.Config, error) {
 	files := etcdconf.ClientFiles(c.cfg.Layout)
 	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -160,7 +161,7 @@ func (r *run) join(ctx context.Context) (string, error) {
 			return "", err
 		}
 		r.SayWaiting(why(err))
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return "", waitError(ctx, err)
 		}
 	}
@@ -298,7 +299,7 @@ func (r *run) vote(ctx context.Context) (string, error) {
 			}
 		}
 		r.cfg.Logger.Debug("the member does not vote yet", "err", err)
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return "", waitError(ctx, err)
 		}
 	}

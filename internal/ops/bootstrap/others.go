@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -32,7 +33,7 @@ func (r *run) awaitOthers(ctx context.Context, report *status.Report) {
 			lastStarting = time.Now()
 			r.SayWaiting("still starting: " + list(r.result.Starting))
 		}
-		if report.Verdict == status.Healthy || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !pause(ctx) {
+		if report.Verdict == status.Healthy || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !sleep.For(ctx, pauseTime) {
 			return
 		}
 		var err error

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
@@ -71,7 +72,7 @@ func (r *run) awaitJournal(ctx context.Context) error {
 			return err
 		}
 		r.SayWaiting(err.Error())
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return err
 		}
 	}

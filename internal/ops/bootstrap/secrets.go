@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 )
@@ -36,7 +37,7 @@ func (r *run) secrets(ctx context.Context) (string, error) {
 			}
 			if err != nil {
 				r.SayWaiting(err.Error())
-				if !pause(ctx) {
+				if !sleep.For(ctx, pauseTime) {
 					return "", timedOut(ctx, err.Error(), n.Hint)
 				}
 				continue

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/status"
@@ -41,7 +42,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			if ready.IsZero() {
 				ready = time.Now()
 			}
-			if notUsedYet(report, r.self.Name) && time.Since(ready) < settle && pause(ctx) {
+			if notUsedYet(report, r.self.Name) && time.Since(ready) < settle && sleep.For(ctx, pauseTime) {
 				continue
 			}
 			r.awaitOthers(ctx, report)
@@ -55,7 +56,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			return "API server, balancer and singletons serve", nil
 		}
 		r.SayWaiting(strings.Join(waits, "; "))
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return "", timedOut(ctx, strings.Join(waits, "; "), "hactl status")
 		}
 	}

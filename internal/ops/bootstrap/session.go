@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -115,7 +116,7 @@ func (s *Session) AwaitCluster(ctx context.Context) error {
 			return nil
 		}
 		s.r.SayWaiting(why(err))
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return waitError(ctx, err)
 		}
 	}

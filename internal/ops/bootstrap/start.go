@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -143,10 +144,8 @@ func (r *run) printStatus(ctx context.Context, name string) (stop func()) {
 		defer close(done)
 		last := ""
 		for {
-			select {
-			case <-ctx.Done():
+			if !sleep.For(ctx, 2*time.Second) {
 				return
-			case <-time.After(2 * time.Second):
 			}
 			if s, err := r.cfg.Host.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
 				last = s.Status
@@ -193,7 +192,7 @@ func (r *run) awaitActive(ctx context.Context) error {
 		if len(waiting) == 0 {
 			return nil
 		}
-		if !pause(ctx) {
+		if !sleep.For(ctx, pauseTime) {
 			return timedOut(ctx, last, "journalctl -u "+waiting[0])
 		}
 	}
