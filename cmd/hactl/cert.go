@@ -48,7 +48,7 @@ func certCommand(e *env) *cli.Command {
 	}
 }
 
-// certReport is `cert ls -o json`: a contract, see docs/pki.md.
+// certReport is `cert ls -o json`: a contract, see docs/reference/json.md.
 type certReport struct {
 	Certificates []certRow `json:"certificates"`
 }

@@ -52,7 +52,7 @@ func configCommand(e *env) *cli.Command {
 				Description: "kube-bench checks a master against the CIS Kubernetes benchmark. On a master, as root:\n" +
 					"    hactl config cis > /root/hactl-cis.yaml\n" +
 					"    kube-bench run --config /root/hactl-cis.yaml --config-dir CFG --benchmark cis-1.12 --targets master,etcd,controlplane\n" +
-					"CFG is the directory with kube-bench's own rules. docs/cis.md lists the results by id.",
+					"CFG is the directory with kube-bench's own rules. docs/reference/cis.md lists the results by id.",
 				Flags:  []cli.Flag{rootFlag()},
 				Action: func(c *cli.Context) error { return configCIS(c, e) },
 			},

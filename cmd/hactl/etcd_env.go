@@ -29,7 +29,7 @@ func etcdEnvCommand(e *env) *cli.Command {
 	}
 }
 
-// etcdEnvJSON is the shape of env -o json (docs/etcd.md).
+// etcdEnvJSON is the shape of env -o json (docs/reference/json.md).
 type etcdEnvJSON struct {
 	Endpoints []string `json:"endpoints"`
 	CACert    string   `json:"cacert"`

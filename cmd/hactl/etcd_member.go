@@ -57,7 +57,7 @@ func etcdMemberCommand(e *env) *cli.Command {
 	}
 }
 
-// etcdMembersJSON is the shape of member list -o json (docs/etcd.md).
+// etcdMembersJSON is the shape of member list -o json (docs/reference/json.md).
 type etcdMembersJSON struct {
 	Quorum  bool                     `json:"quorum"`           // enough voters answer and follow one leader
 	Leader  string                   `json:"leader,omitempty"` // its name

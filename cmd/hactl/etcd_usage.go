@@ -21,7 +21,7 @@ func etcdUsageCommand(e *env) *cli.Command {
 	}
 }
 
-// etcdUsageJSON is the shape of usage -o json (docs/etcd.md).
+// etcdUsageJSON is the shape of usage -o json (docs/reference/json.md).
 type etcdUsageJSON struct {
 	Member string            `json:"member"`
 	InUse  int64             `json:"inUseBytes"` // history included

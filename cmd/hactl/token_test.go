@@ -189,7 +189,7 @@ func TestTokenWithoutEtcd(t *testing.T) {
 	}
 }
 
-// The format is stable; docs/pki.md shows it.
+// The format is stable; docs/reference/json.md shows it.
 func TestTokenJSON(t *testing.T) {
 	until := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	var out bytes.Buffer

@@ -227,7 +227,7 @@ func (b *syncBuffer) String() string {
 	return b.b.String()
 }
 
-// The format of -o json is stable (docs/watchdog.md).
+// The format of -o json is stable (docs/reference/json.md).
 func TestWatchdogJSON(t *testing.T) {
 	at := func(s int) time.Time { return time.Date(2026, 11, 22, 12, 0, s, 0, time.UTC) }
 	hung := watchdog.Action{Kind: watchdog.Restart, Reason: watchdog.NoAnswer, Detail: "3 of 3"}

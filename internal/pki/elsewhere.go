@@ -74,7 +74,7 @@ func Usable(err error) bool {
 // unsignedHint adds what to do about a certificate that has to be signed.
 func (s *Store) unsignedHint(err error) error {
 	return exitcode.Errorf(exitcode.Refused, "%w", err).
-		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/pki.md)", s.file(RequestsDir))
+		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)", s.file(RequestsDir))
 }
 
 // ask returns the certificate, in PEM, that the CA's owner has signed for key, or requests one.

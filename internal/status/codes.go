@@ -1,6 +1,6 @@
 package status
 
-// Codes of reasons: stable, for scripts and alerts. docs/status.md lists them with their levels.
+// Codes of reasons: stable, for scripts and alerts. docs/reference/status.md lists them with their levels.
 const (
 	CodeNothingAnswers    = "nothing-answers"    // no part of the cluster answered
 	CodeMasterUnreachable = "master-unreachable" // nothing on a master answers; replaces the reasons for its parts

@@ -11,6 +11,6 @@
 //   - What could not be asked is Unknown, with the reason, and unknown never counts as healthy.
 //   - Every reason names its object and, where there is one, the next command.
 //
-// The JSON and YAML formats are a contract (docs/status.md), with golden files in testdata.
+// The JSON and YAML formats are a contract (docs/reference/status.md), with golden files in testdata.
 // Fields are added, never renamed.
 package status

@@ -462,13 +462,13 @@ func TestEveryCodeIsTestedAndDocumented(t *testing.T) {
 	if len(codes) < 30 {
 		t.Fatalf("only %d codes found in codes.go", len(codes))
 	}
-	doc, err := os.ReadFile("../../docs/status.md")
+	doc, err := os.ReadFile("../../docs/reference/status.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for code := range codes {
 		if !strings.Contains(string(doc), "`"+code+"`") {
-			t.Errorf("docs/status.md does not mention `%s`", code)
+			t.Errorf("docs/reference/status.md does not mention `%s`", code)
 		}
 	}
 	for _, c := range rules {

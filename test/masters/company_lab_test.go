@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 )
 
-// signRequests does what docs/pki.md tells the owner of a CA.
+// signRequests does what docs/certificates.md tells the owner of a CA.
 const signRequests = `cd /etc/kubernetes/pki/requests && for r in *.csr; do
 openssl x509 -req -in $r -CA /root/company/ca.crt -CAkey /root/company/ca.key -days 365 -copy_extensions copyall -out ${r%.csr}.crt || exit; done`
 

@@ -6,7 +6,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 )
 
-// register registers the metrics that docs/backup.md lists.
+// register registers the metrics that docs/reference/metrics.md lists.
 func (b *Scheduler) register() {
 	gauge := func(name, help string, value func(ledger.State) float64) {
 		b.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(*b.state.Load()) }))

@@ -1,7 +1,7 @@
 // Package exitcode holds the exit codes that hactl and podmaster share, and an
 // error that carries one together with the next command to type.
 //
-// The codes are a contract: scripts branch on them. docs/exit-codes.md lists
+// The codes are a contract: scripts branch on them. docs/reference/exit-codes.md lists
 // them for users.
 package exitcode
 

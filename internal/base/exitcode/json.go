@@ -16,7 +16,7 @@ const FormatEnv = "HACTL_ERROR_FORMAT"
 // Reason tells apart failures that share an exit code. Like the codes, reasons are a contract.
 type Reason string
 
-// The reasons that docs/exit-codes.md lists.
+// The reasons that docs/reference/exit-codes.md lists.
 const (
 	BackupBusy     Reason = "backup-busy"      // another master is making the backup, or has just made it
 	BackupNotFound Reason = "backup-not-found" // every destination was listed, and none has the backup

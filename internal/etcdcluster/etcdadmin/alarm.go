@@ -124,7 +124,7 @@ func (a *Admin) SettleCorrupt(ctx context.Context) (raised, ended []Alarm, err e
 	if len(c.Majority) == 0 {
 		return nil, nil, &RefusedError{
 			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "no majority of the voters has the same data, so nobody can tell which is damaged",
-			Safe: "start the members that are down; if that is impossible, see docs/etcd.md, Damaged data",
+			Safe: "start the members that are down; if that is impossible, see docs/self-healing.md, Damaged data",
 		}
 	}
 	if ms, err = a.Members(ctx); err != nil { // the comparison took time

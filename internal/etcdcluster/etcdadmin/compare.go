@@ -149,7 +149,7 @@ func (a *Admin) checkSource(ctx context.Context, ms []MemberStatus, cfg etcdconf
 	case len(damaged) > 0 && len(c.Majority) > 0:
 		return refused(repairFirst(damaged[0]), "the data of %s is damaged; a new member might copy it", strings.Join(damaged, " and "))
 	case c.Differ || len(damaged) > 0:
-		return refused(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/etcd.md, Damaged data", cfg.Name),
+		return refused(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/self-healing.md, Damaged data", cfg.Name),
 			"the other members' data differs, and no majority can tell which is damaged; a new member might copy it")
 	case !c.Complete && etcddata.HasData(cfg.DataDir):
 		return refused("run the same command again; hactl etcd member list shows who is behind", "the other members' data could not be compared")

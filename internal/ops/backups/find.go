@@ -32,7 +32,7 @@ type Finder struct {
 	Stdin io.Reader // the backup called "-"
 }
 
-// Listing is what `backup ls -o json` prints: a contract, see docs/backup.md.
+// Listing is what `backup ls -o json` prints: a contract, see docs/reference/json.md.
 type Listing struct {
 	Backups  []Stored  `json:"backups"`
 	Problems []Problem `json:"problems"`

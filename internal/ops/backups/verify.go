@@ -34,7 +34,7 @@ type VerifyOptions struct {
 	Pace    job.Pace // of the test restore
 }
 
-// Verified is what `backup verify -o json` prints: a contract, see docs/backup.md.
+// Verified is what `backup verify -o json` prints: a contract, see docs/reference/json.md.
 type Verified struct {
 	Backup   string          `json:"backup"`
 	Manifest backup.Manifest `json:"manifest"`

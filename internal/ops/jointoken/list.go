@@ -24,7 +24,7 @@ const (
 	Replaced = "replaced" // etcd has another token, or none
 )
 
-// Info is one row of `token ls -o json`: a contract, see docs/pki.md.
+// Info is one row of `token ls -o json`: a contract, see docs/reference/json.md.
 type Info struct {
 	File        string     `json:"file"`
 	Fingerprint string     `json:"fingerprint"`     // empty without a usable file

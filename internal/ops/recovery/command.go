@@ -27,7 +27,7 @@ type Options struct {
 	Connect func(context.Context, layout.Layout) (Manager, func(), error)
 }
 
-// Report is what `recover -o json` prints: a contract, see docs/backup.md.
+// Report is what `recover -o json` prints: a contract, see docs/reference/json.md.
 type Report struct {
 	Masters []Master `json:"masters"`
 	Finding
@@ -104,7 +104,7 @@ func question(f Finding, named []string) string {
 	return fmt.Sprintf("Are these permanently lost, and not only unreachable: %s? Continue with the data of %s?", strings.Join(named, ", "), f.Newest)
 }
 
-// MergeReport is what `recover --keep -o json` prints: a contract, see docs/backup.md.
+// MergeReport is what `recover --keep -o json` prints: a contract, see docs/reference/json.md.
 type MergeReport struct {
 	Masters []Master `json:"masters"`
 	Choice

@@ -44,7 +44,7 @@ type Options struct {
 	generations func(context.Context) []etcddata.Generation
 }
 
-// Result is what `restore -o json` prints: a contract, see docs/backup.md.
+// Result is what `restore -o json` prints: a contract, see docs/reference/json.md.
 type Result struct {
 	Backup   string               `json:"backup"`
 	Manifest backup.Manifest      `json:"manifest"`

@@ -32,7 +32,7 @@ type Options struct {
 }
 
 // Report is what the commands that change a shared key print with -o json: a contract, see
-// docs/pki.md.
+// docs/reference/json.md.
 type Report struct {
 	Rotation    string         `json:"rotation"` // what is changed
 	Cluster     string         `json:"cluster"`

@@ -8,7 +8,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: no master responds Prometheus"
+          summary: "{{ $labels.cluster }}: no master responds to Prometheus"
           description: "All masters are down, or cut off from Prometheus. On any master: hactl status"
 
       - alert: HactlMasterSilent
@@ -16,7 +16,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.master }} does not respond Prometheus"
+          summary: "{{ $labels.cluster }}: {{ $labels.master }} does not respond to Prometheus"
           description: "The machine or its agent is down, or cut off from Prometheus. On another master: hactl status"
 
       - alert: HactlProgramSilent
