@@ -65,7 +65,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, program: podmaster@kube-scheduler}
             exp_annotations:
-              summary: "c: no master runs the program of podmaster@kube-scheduler"
+              summary: "c: no master runs the singleton of podmaster@kube-scheduler"
               description: "It was paused, or no candidate can start it. hactl singleton ls"
 
   - name: a program fails its probes and is left alone
