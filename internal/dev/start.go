@@ -25,6 +25,7 @@ import (
 // real machines, and all other hosts only boot. If restores is set, the first master restores the
 // backup instead, and the timeout only begins once that has been read.
 func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]setUp, restores bool, cfg Config) error {
+	cfg.Report = shareReports(cfg.Report)
 	g, all := errgroup.WithContext(ctx)
 	hosts := f.Hosts()
 	if restores {
@@ -52,6 +53,34 @@ func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]s
 		return f.notReady(limited, cfg, nil, nil, err)
 	}
 	return err
+}
+
+// reportFunc asks the whole cluster for its status.
+type reportFunc func(context.Context, *Folder) (*status.Report, error)
+
+// reportMaxAge is how long masters that wait simultaneously share a report. Making one takes CPU
+// time from the API servers that they wait for.
+const reportMaxAge = 500 * time.Millisecond
+
+// shareReports returns a reportFunc that reuses recent results of ask.
+func shareReports(ask reportFunc) reportFunc {
+	var (
+		mu   sync.Mutex
+		last *status.Report
+		made time.Time
+	)
+	return func(ctx context.Context, f *Folder) (*status.Report, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if last != nil && time.Since(made) < reportMaxAge {
+			return last, nil
+		}
+		report, err := ask(ctx, f)
+		if err == nil && ctx.Err() == nil { // otherwise it describes the cancellation
+			last, made = report, time.Now()
+		}
+		return report, err
+	}
 }
 
 // setUp is a command that makes a machine a master.

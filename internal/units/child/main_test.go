@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/unitstest"
 )
 
