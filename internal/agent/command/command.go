@@ -1,8 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"os"
 	"os/exec"
@@ -18,7 +20,7 @@ import (
 // limit is how long a hactl command may run.
 const limit = 2 * time.Hour
 
-// Func runs hactl with arguments and returns its stdout. Its error is an *exitcode.Error if the
+// Func runs hactl with arguments and returns its stdout. Its error wraps an *exitcode.Error if the
 // command has said why it failed.
 type Func func(ctx context.Context, args ...string) ([]byte, error)
 
@@ -52,7 +54,7 @@ func Hactl(underSystemd bool, properties func(self string, args []string) ([]str
 // errorsAsJSON makes hactl print its error in the form that exitcode.Parse reads.
 const errorsAsJSON = exitcode.FormatEnv + "=json"
 
-// output runs a command. Its error is an *exitcode.Error, or an *exec.ExitError if it ended without
+// output runs a command. Its error wraps an *exitcode.Error, or is an *exec.ExitError if it ended without
 // a word, as it does when it is killed.
 func output(cmd *exec.Cmd) ([]byte, error) {
 	cmd.Env = append(cmd.Environ(), errorsAsJSON)
@@ -60,7 +62,32 @@ func output(cmd *exec.Cmd) ([]byte, error) {
 	out, err := cmd.Output()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && len(ended.Stderr) > 0 {
-		return out, exitcode.Parse(ended.ExitCode(), ended.Stderr)
+		return out, &failure{exitcode.Parse(ended.ExitCode(), ended.Stderr), ended.Stderr}
 	}
 	return out, err
+}
+
+// failure is the error of a command, with everything that it wrote to stderr.
+type failure struct {
+	error
+	stderr []byte
+}
+
+func (f *failure) Unwrap() error { return f.error }
+
+// Details returns the message of a Func's error on one line, after what the command printed before it,
+// such as the findings of preflight. It is for display only.
+func Details(err error) string {
+	var words []string
+	if f, ok := errors.AsType[*failure](err); ok {
+		for line := range bytes.Lines(f.stderr) {
+			if !json.Valid(line) {
+				words = append(words, strings.Fields(string(line))...)
+			}
+		}
+	}
+	if message := strings.Fields(err.Error()); !slices.Equal(words, message) { // without JSON, they are the same
+		words = append(words, message...)
+	}
+	return strings.Join(words, " ")
 }

@@ -17,7 +17,11 @@ func TestLastLineOfACommand(t *testing.T) {
 	if !errors.As(err, &coded) || coded.Code != exitcode.Refused || coded.Hint != "another disk" || err.Error() != "no room\nin two lines" {
 		t.Errorf("%q became %q, %+v", printed.String(), err, coded)
 	}
-	if _, err := output(exec.Command("sh", "-c", "echo Failed to connect to bus >&2; exit 1")); err == nil || err.Error() != "Failed to connect to bus" {
+	if got := Details(err); got != "working no room in two lines" {
+		t.Errorf("the details are %q", got)
+	}
+	_, err = output(exec.Command("sh", "-c", "echo Failed to connect to bus >&2; exit 1"))
+	if err == nil || err.Error() != "Failed to connect to bus" || Details(err) != err.Error() {
 		t.Error(err)
 	}
 }

@@ -160,7 +160,7 @@ func (s *Standby) checkFit(ctx context.Context) {
 	}
 	s.checked, s.unfit = time.Now(), ""
 	if err != nil {
-		s.unfit = strings.Join(strings.Fields(err.Error()), " ")
+		s.unfit = command.Details(err) // the message only counts the failed checks
 	}
 }
 
