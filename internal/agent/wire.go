@@ -191,7 +191,7 @@ func (a *Agent) wireJobs() error {
 	}
 	p.upgrade = &upgrades.Follower{
 		Name: a.self.Name, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
-		Start: func(ctx context.Context) error { return upgrades.Start(ctx, underSystemd, a.self.Name) }, Logger: log,
+		Start: func(ctx context.Context) error { return upgrades.Start(ctx, underSystemd, l, a.self.Name) }, Logger: log,
 	}
 	p.drills = a.newDrills()
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -40,9 +41,10 @@ const upgradeUnit = "hactl-upgrade.service"
 
 // Start runs the command that upgrades the named master in its own unit, unless it is
 // already running.
-func Start(ctx context.Context, underSystemd bool, name string) error {
-	if !underSystemd { // a restored backup of a real cluster may contain its upgrade
-		return errors.New("masters that systemd does not run are not upgraded: the command would upgrade this machine itself")
+func Start(ctx context.Context, underSystemd bool, l layout.Layout, name string) error {
+	// The command takes no --root, and a restored backup of a real cluster may contain its upgrade.
+	if !underSystemd || len(l.RootArgs()) > 0 {
+		return errors.New("masters without systemd or with --root are not upgraded: the command would upgrade this machine itself")
 	}
 	if exec.CommandContext(ctx, "systemctl", "--quiet", "is-active", upgradeUnit).Run() == nil {
 		return nil

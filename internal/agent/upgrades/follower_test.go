@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -104,8 +105,10 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 		}
 	}
 	t.Setenv("PATH", dir)
-	err := Start(t.Context(), false, "m1")
-	if _, missing := os.Stat(called); err == nil || missing == nil {
-		t.Errorf("%v; systemd was asked: %v", err, missing == nil)
+	for underSystemd, l := range map[bool]layout.Layout{false: {}, true: {Root: dir}} {
+		err := Start(t.Context(), underSystemd, l, "m1")
+		if _, missing := os.Stat(called); err == nil || missing == nil {
+			t.Errorf("root %q: %v; systemd was asked: %v", l.Root, err, missing == nil)
+		}
 	}
 }
