@@ -30,10 +30,16 @@ func MoveSecretsAside(l layout.Layout) (string, error) {
 	return aside, MoveSecretsTo(l, aside)
 }
 
+// MovedWithSecrets lists the files outside the directory of keys that are moved aside with it. They
+// are first moved into that directory, and are the last to leave it when it is put back.
+func MovedWithSecrets(l layout.Layout) []string {
+	return append(pki.Kubeconfigs(l.Kubernetes()), kube.EncryptionFile(l))
+}
+
 // MoveSecretsTo moves this machine's keys, and what was made with them, to the directory aside. If it
 // was interrupted, calling it again completes it.
 func MoveSecretsTo(l layout.Layout, aside string) error {
-	for _, file := range append(pki.Kubeconfigs(l.Kubernetes()), kube.EncryptionFile(l)) {
+	for _, file := range MovedWithSecrets(l) {
 		err := os.Rename(file, filepath.Join(l.PKI(), filepath.Base(file)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("move the keys aside: %w", err)
@@ -60,7 +66,7 @@ func PutSecretsBack(l layout.Layout, aside string) (now string, err error) {
 	if err := errors.Join(os.Chmod(aside, 0o700), os.Rename(aside, l.PKI())); err != nil {
 		return now, fmt.Errorf("put back the keys: %w", err)
 	}
-	for _, file := range append(pki.Kubeconfigs(l.Kubernetes()), kube.EncryptionFile(l)) {
+	for _, file := range MovedWithSecrets(l) {
 		err := os.Rename(filepath.Join(l.PKI(), filepath.Base(file)), file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return now, fmt.Errorf("put back the keys: %w", err)

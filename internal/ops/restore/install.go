@@ -70,7 +70,7 @@ func (s session) releaseKeys() error {
 // the command needs to start over: the recovery key, and those that only this machine has.
 func (s session) settleKeys() error {
 	held := heldKeys(s.layout)
-	if _, err := os.Lstat(held); err != nil {
+	if _, err := os.Lstat(held); err != nil && len(strayKeys(s.layout)) == 0 {
 		return nil //nolint:nilerr // nothing was interrupted
 	}
 	unlock, err := steps.Lock(s.layout.State())
@@ -78,8 +78,13 @@ func (s session) settleKeys() error {
 		return err
 	}
 	defer unlock()
+	for from, to := range strayKeys(s.layout) {
+		if err := os.Rename(from, to); err != nil {
+			return err
+		}
+	}
 	if _, err := os.Lstat(held); err != nil {
-		return nil //nolint:nilerr // the command that had the lock has completed its install
+		return nil //nolint:nilerr // they were not moved yet, or the command that had the lock has completed its install
 	}
 	if change, pending := checkpoint.Pending(s.layout); !pending || change.Stage != checkpoint.Restoring {
 		return s.releaseKeys() // that restore was abandoned, and the machine has moved on
@@ -90,6 +95,27 @@ func (s session) settleKeys() error {
 		return s.releaseKeys()
 	}
 	return err
+}
+
+// strayKeys returns the files that an interrupted move of the keys has left in their directory, with
+// their proper paths. The copy for an undo tells them from a user's files of the same name.
+func strayKeys(l layout.Layout) map[string]string {
+	change, pending := checkpoint.Pending(l)
+	if !pending || change.Stage != checkpoint.Restoring || change.Saved == "" {
+		return nil
+	}
+	saved, strays := layout.Layout{Root: checkpoint.Dir(l, change.Saved)}, map[string]string{}
+	for _, file := range master.MovedWithSecrets(layout.Layout{}) {
+		if _, err := os.Lstat(l.Under(file)); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		stray := filepath.Join(l.PKI(), filepath.Base(file))
+		have, err := os.ReadFile(stray)
+		if was, err2 := os.ReadFile(saved.Under(file)); err == nil && err2 == nil && bytes.Equal(have, was) {
+			strays[stray] = l.Under(file)
+		}
+	}
+	return strays
 }
 
 // keepConfig copies the installed configuration to a new file beside it, before the one in next

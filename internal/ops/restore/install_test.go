@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -45,6 +46,46 @@ func TestInterruptedWhileReplacingTheKeys(t *testing.T) {
 	}
 	if err := Undo(t.Context(), o); err != nil || contentOf(kube.EncryptionFile(l)) != key {
 		t.Errorf("the undo did not put back the key: %v", err)
+	}
+}
+
+// A restore is killed when it has moved the key for Secrets into the directory of keys, but not yet that
+// directory. The same command still notices that the key was rotated, and keeps it with the old ones.
+func TestInterruptedWhileMovingTheKeysAside(t *testing.T) {
+	t.Parallel()
+	o, key, clusterID := rotatedMaster(t, databaseOf(t, 1))
+	l := o.Machine.Layout
+	stray := filepath.Join(l.PKI(), layout.EncryptionName)
+	if err := errors.Join(checkpoint.Begin(l, clusterID, o.Source.ID), os.Rename(kube.EncryptionFile(l), stray)); err != nil {
+		t.Fatal(err)
+	}
+	result, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(result.Rotated) != 1 || contentOf(stray) != "" {
+		t.Errorf("rotated keys: %v; the old key is among the new ones: %t", result.Rotated, contentOf(stray) != "")
+	}
+	if aside := filesAside(l); len(aside) != 1 || contentOf(filepath.Join(aside[0], layout.EncryptionName)) != key {
+		t.Errorf("the old key is not in %v", aside)
+	}
+}
+
+func TestKeysAreNotPutBackWhileTheMemberRuns(t *testing.T) {
+	m := newMachines(t, 1)[0]
+	_, err := master.EnsureSecrets(m.Layout, m.Cluster)
+	aside, err2 := master.MoveSecretsAside(m.Layout)
+	unlock, err3 := etcddata.Lock(m.Layout.State())
+	if err := errors.Join(err, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	o := Options{Machine: bootstrap.Config{Layout: m.Layout, Name: m.Name, Elsewhere: true}}
+	if err := PutBack(t.Context(), o, aside); exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
+		t.Errorf("while it runs: %v", err)
+	}
+	unlock()
+	if err := PutBack(t.Context(), o, aside); err != nil {
+		t.Errorf("once it is stopped: %v", err)
 	}
 }
 

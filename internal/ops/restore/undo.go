@@ -35,7 +35,7 @@ func PutBack(ctx context.Context, o Options, aside string) error {
 	s, aside := newSession(o), filepath.Clean(aside)
 	switch {
 	case strings.HasPrefix(aside, s.layout.PKI()+asideMark):
-		return unlessDeclined(s.putBackFiles(aside, "the keys", master.PutSecretsBack))
+		return unlessDeclined(s.putBackFiles(aside, "the keys", s.putKeysBack))
 	case strings.HasPrefix(aside, s.layout.ConfigFile()+asideMark):
 		return unlessDeclined(s.putBackFiles(aside, "the configuration", putConfigBack))
 	}
@@ -110,7 +110,7 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 			return false, err
 		}
 	}
-	member := etcdconf.Config{Name: cmp.Or(s.Machine.Name, "this master"), StateDir: l.State(), DataDir: l.EtcdData()}
+	member := s.oldMember()
 	if err := etcdrestore.CheckStopped(member, "put back"); err != nil {
 		return false, err
 	}
@@ -130,6 +130,12 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 		return needsBootstrap, err
 	}
 	return needsBootstrap, checkpoint.Drop(l, u.back)
+}
+
+// oldMember describes this machine's member without its configuration, which may be about to change.
+func (s session) oldMember() etcdconf.Config {
+	l := s.layout
+	return etcdconf.Config{Name: cmp.Or(s.Machine.Name, "this master"), StateDir: l.State(), DataDir: l.EtcdData(), Commands: l.Commands()}
 }
 
 var errPlanOutdated = exitcode.Errorf(exitcode.Refused, "another command has replaced this machine's data in the meantime").WithHint("the same command again")
@@ -227,6 +233,14 @@ func (s session) putBackFiles(aside, what string, do func(layout.Layout, string)
 		s.say("%s from before the restore: put back; what was here is kept in %s", what, kept)
 	}
 	return err
+}
+
+// putKeysBack refuses while the member runs: it would load certificates that its peers do not trust.
+func (s session) putKeysBack(l layout.Layout, aside string) (string, error) {
+	if err := etcdrestore.CheckStopped(s.oldMember(), "put back"); err != nil {
+		return "", err
+	}
+	return master.PutSecretsBack(l, aside)
 }
 
 func putConfigBack(l layout.Layout, aside string) (string, error) {
