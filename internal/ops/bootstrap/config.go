@@ -34,7 +34,7 @@ type Config struct {
 	// becomes a spare.
 	InPlaceOf string
 	// LostFor is how long all other masters must not have seen that master. 0: it is enough that
-	// its etcd member does not respond this machine.
+	// its etcd member does not respond to this machine.
 	LostFor time.Duration
 	// Witnesses asks the other masters when they last saw each master; nil: api.AskWitnesses.
 	Witnesses func(context.Context, *config.Cluster) api.Witnesses

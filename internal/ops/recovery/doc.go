@@ -8,7 +8,7 @@
 //
 //   - Nothing is done while a quorum is still possible: every missing voter must have reported
 //     that its data is lost, or the user must have said so.
-//   - The newest data is those whose last log entry has the highest term and, within it, the
+//   - The newest data is that whose last log entry has the highest term and, within it, the
 //     highest index. The whole log counts, even entries that the member did not know to be
 //     committed: the lost leader may have confirmed them to a client.
 //   - The old data is moved aside, never deleted.

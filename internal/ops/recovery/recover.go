@@ -44,7 +44,7 @@ type Config struct {
 	Manager Manager
 	// Lost are the masters that, according to the user, are permanently lost.
 	Lost []string
-	// UseDamaged accepts this master's data although they differ from those of other members.
+	// UseDamaged accepts this master's data although it differs from that of other members.
 	UseDamaged bool
 	// BackupWait is how long a backup of the old data may take before the recovery continues
 	// without it. Zero: make none.
@@ -145,7 +145,7 @@ func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
 }
 
 // leadsWithoutQuorum reports whether a master follows a leader although those that answer with
-// their data is not a quorum.
+// their data are not a quorum.
 func leadsWithoutQuorum(ms []Master) bool {
 	led, here, all := false, 0, 0
 	for _, m := range ms {
@@ -183,8 +183,8 @@ type interruption int
 
 const (
 	notInterrupted interruption = iota // nothing was moved, or the recovery finished: the journal may be old
-	whileMoving                        // the old data was moved aside, but the new ones are not in place
-	beforeStart                        // the new data is in place, and as far as is known nobody has joined them
+	whileMoving                        // the old data was moved aside, but the new data is not in place
+	beforeStart                        // the new data is in place, and as far as is known nobody has joined it
 )
 
 func (j journal) interruption(l layout.Layout) interruption {
