@@ -187,7 +187,7 @@ bench: build kube ## print the measures
 	$(GO) run ./bench/dev
 
 .PHONY: bench-failover
-bench-failover: build kube ## what clients notice of each single failure, 50 times each, on three systemd hosts, and of the same with stock etcd, HAProxy and keepalived; writes the tables in README.md and docs/failover.md (a night; root, Debian packages); BENCH='-repeats 5 -readme'
+bench-failover: build kube ## what clients notice of each single failure, 50 times each, on three systemd hosts, and of the same with stock etcd, HAProxy and keepalived; writes the table in docs/benchmarks.md (a night; root, Debian packages); BENCH='-repeats 5 -only killed'
 	@$(KUBEBIN) peers >/dev/null
 	$(GO) run ./bench/failover -write -peers "$$($(KUBEBIN) --where peers)" $(BENCH)
 

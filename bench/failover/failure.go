@@ -38,28 +38,27 @@ type failure struct {
 	part string // part of the master; empty: all of it
 	// at chooses the master: the one that is the leader or holder of this part. Empty: the second
 	// master.
-	at     string
-	readme string // its name in README.md; empty: not in that table
+	at string
 }
 
 func failures() []failure {
 	return []failure{
 		{name: "nothing (the control)"},
-		{name: "etcd's leader killed", what: killed, part: etcdPart, at: etcdPart, readme: "etcd's leader (SIGKILL)"},
+		{name: "etcd's leader killed", what: killed, part: etcdPart, at: etcdPart},
 		{name: "etcd's leader frozen", what: frozen, part: etcdPart, at: etcdPart},
 		// Before the next one, because it should not have just started.
-		{name: "API server frozen", what: frozen, part: apiServerPart, readme: "an API server that hangs (SIGSTOP)"},
-		{name: "API server killed", what: killed, part: apiServerPart, readme: "an API server (SIGKILL)"},
+		{name: "API server frozen", what: frozen, part: apiServerPart},
+		{name: "API server killed", what: killed, part: apiServerPart},
 		{name: "balancer killed", what: killed, part: balancerPart, at: balancerPart},
 		{name: "scheduler killed", what: killed, part: schedulerPart, at: schedulerPart},
 		{name: "scheduler's podmaster killed", what: killed, part: podmasterPart, at: schedulerPart},
-		{name: "scheduler's host without power", what: silent, at: schedulerPart, readme: "the scheduler's host (no power): until a new pod has a node"},
-		{name: "host of etcd's leader without power", what: silent, at: etcdPart, readme: "the host of etcd's leader (no power)"},
+		{name: "scheduler's host without power", what: silent, at: schedulerPart},
+		{name: "host of etcd's leader without power", what: silent, at: etcdPart},
 		{name: "host of etcd's leader cut off from the others", what: cutOff, at: etcdPart},
 		{name: "host of etcd's leader loses a fifth of its packets", what: lossy, at: etcdPart},
 		{name: "disk of etcd's leader hangs", what: stalled, part: etcdPart, at: etcdPart},
-		{name: "host of etcd's leader shut down in order", what: stopped, at: etcdPart},
-		{name: "API server restarted in order", what: restarted, part: apiServerPart},
+		{name: "host of etcd's leader shut down gracefully", what: stopped, at: etcdPart},
+		{name: "API server restarted gracefully", what: restarted, part: apiServerPart},
 	}
 }
 
@@ -79,9 +78,6 @@ func (f failure) lasts() time.Duration {
 func (f failure) sparesData() bool {
 	return slices.Contains([]event{"", cutOff, lossy, stalled}, f.what) || f.part != "" && f.part != etcdPart && f.part != apiServerPart
 }
-
-// takesTerm reports whether the result is the time until another scheduler works.
-func (f failure) takesTerm() bool { return f.part == "" && f.at == schedulerPart }
 
 // host returns the host where the failure is to happen now.
 func (f failure) host(ctx context.Context, p *plane) (string, error) {

@@ -3,10 +3,11 @@
 // for its node. It does the same to a control plane that is built like in kubeadm's guide, with
 // stock etcd, HAProxy, keepalived and the components' own leader elections.
 //
-// It keeps all results in a file, and adds to those of earlier runs. From them it makes README.md's
-// table, and the tables and pictures of docs/failover.md. It does not check the results.
+// It keeps all results in a file, and adds to those of earlier runs. From them it makes the table and
+// the picture in docs/benchmarks.md, and the full table in the README.md beside it. It does not check
+// the results.
 //
-//	make bench-failover BENCH='-readme -time 50m'
+//	make bench-failover BENCH='-only killed -time 50m'
 package main
 
 import (
@@ -28,7 +29,7 @@ type options struct {
 	repeats, total, writes, watches int
 	time, patience                  time.Duration
 	only, plane                     *regexp.Regexp
-	readme, write                   bool
+	write                           bool
 }
 
 func (o options) setting() setting {
@@ -50,9 +51,8 @@ func main() {
 	flag.IntVar(&o.watches, "watches", 0, "watches that are open besides, as those of kubelets, and beside hactl a real informer")
 	only := flag.String("only", "", "only failures whose name this regular expression matches")
 	plane := flag.String("plane", "", "only control planes whose name ("+ours+" or "+theirs+") this regular expression matches")
-	flag.BoolVar(&o.readme, "readme", false, "only the failures of README.md")
 	flag.StringVar(&o.results, "results", "bench/failover/results.jsonl", "where each repeat is kept; what is there counts, too")
-	flag.BoolVar(&o.write, "write", false, "write the tables and pictures into README.md and docs/; with -repeats 0 nothing else happens")
+	flag.BoolVar(&o.write, "write", false, "update docs/benchmarks.md, its picture and bench/failover/README.md; with -repeats 0 nothing else happens")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -76,13 +76,13 @@ func report(o options) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	fmt.Printf("\n%s\n%s", wholeTable(all), readmeTable(all))
+	fmt.Printf("\n%s\n%s", wholeTable(all), summaryTable(all))
 	if !o.write {
 		return nil
 	}
 	return errors.Join(
-		replaceTable("docs/failover.md", wholeTable(all)),
-		replaceTable("README.md", readmeTable(all)),
+		replaceTable("bench/failover/README.md", wholeTable(all)),
+		replaceTable("docs/benchmarks.md", summaryTable(all)),
 		os.WriteFile("docs/failover.svg", picture(all), 0o644),
 	)
 }
@@ -146,7 +146,7 @@ func (p *plane) rounds(ctx context.Context, o options, turn *sync.Mutex) error {
 	}
 	for i := range o.repeats {
 		for _, f := range failures() {
-			if o.total > 0 && times[f.name] >= o.total || !o.only.MatchString(f.name) || o.readme && f.readme == "" || f.part != "" && p.parts[f.part] == "" {
+			if o.total > 0 && times[f.name] >= o.total || !o.only.MatchString(f.name) || f.part != "" && p.parts[f.part] == "" {
 				continue
 			}
 			if o.time > 0 && time.Since(began) > o.time {

@@ -132,7 +132,7 @@ func (s sample) watcher() gap { return gap{s.Event, slices.Contains(s.Unserved, 
 func (s sample) pod() gap     { return gap{s.Bound, slices.Contains(s.Unserved, "pod")} }
 func (s sample) slowest() gap { return gap{Duration: s.Slow} }
 
-// wholeTable returns the table for docs/failover.md.
+// wholeTable returns the table for bench/failover/README.md.
 func wholeTable(all []sample) string {
 	var t strings.Builder
 	t.WriteString("| failure | | times | reader | writer | watcher | new pod | slowest request | failed requests |\n|" + strings.Repeat("---|", 9) + "\n")
@@ -157,46 +157,63 @@ func wholeTable(all []sample) string {
 	return t.String()
 }
 
-// readmeTable returns the table for README.md.
-func readmeTable(all []sample) string {
+// summaryTable returns the table for docs/benchmarks.md: every failure under the usual clients. Failed
+// requests are counted per incident, because clients run until they are served again, so that the
+// totals of two control planes have different denominators.
+func summaryTable(all []sample) string {
 	var t strings.Builder
-	t.WriteString("| lost | hactl | stock etcd, HAProxy, keepalived, the components' own elections |\n|---|---|---|\n")
+	t.WriteString("| failure | API pause: hactl | stock | new pod: hactl | stock | failed requests: hactl | stock |\n|" + strings.Repeat("---|", 7) + "\n")
+	columns := []func([]sample) string{
+		func(some []sample) string { return medianAndWorst(some, sample.pause) },
+		func(some []sample) string { return medianAndWorst(some, sample.pod) },
+		failedPerIncident,
+	}
 	for _, f := range failures() {
-		if f.readme == "" {
-			continue
-		}
-		fmt.Fprintf(&t, "| %s |", f.readme)
-		for _, plane := range []string{ours, theirs} {
-			fmt.Fprintf(&t, " %s |", inShort(of(all, plane, f.name, setting{}), f))
+		fmt.Fprintf(&t, "| %s |", f.name)
+		for _, column := range columns {
+			for _, plane := range []string{ours, theirs} {
+				cell := "–"
+				if some := of(all, plane, f.name, setting{}); len(some) > 0 {
+					cell = column(some)
+				}
+				fmt.Fprintf(&t, " %s |", cell)
+			}
 		}
 		t.WriteString("\n")
 	}
 	return t.String()
 }
 
-// noticed returns what users notice of this failure: for how long nobody could read or write, or no
-// pod got a node.
-func (f failure) noticed(s sample) gap {
-	if f.takesTerm() {
-		return s.pod()
-	}
+// pause returns the longer of the reader's and the writer's gap.
+func (s sample) pause() gap {
 	if s.Read > s.Write {
 		return s.reader()
 	}
 	return s.writer()
 }
 
-func inShort(some []sample, f failure) string {
-	if len(some) == 0 {
-		return "–"
+// noticed returns what users notice of this failure: the wait of a new pod if it hits the scheduler,
+// and otherwise the pause of the API.
+func (f failure) noticed(s sample) gap {
+	if f.at == schedulerPart {
+		return s.pod()
 	}
-	gaps := sorted(some, f.noticed)
-	text := fmt.Sprintf("%s s, longest %s s", gaps[len(gaps)/2].seconds(), gaps[len(gaps)-1].seconds())
-	if f.takesTerm() {
-		return text
+	return s.pause()
+}
+
+func medianAndWorst(some []sample, by func(sample) gap) string {
+	gaps := sorted(some, by)
+	return fmt.Sprintf("%s (%s)", gaps[len(gaps)/2].seconds(), gaps[len(gaps)-1].seconds())
+}
+
+// failedPerIncident returns the median and the maximum of the failed requests.
+func failedPerIncident(some []sample) string {
+	var failed []int
+	for _, s := range some {
+		failed = append(failed, s.Failed)
 	}
-	failed, sent := requests(some)
-	return fmt.Sprintf("%s; %s of %s requests failed", text, thousands(failed), thousands(sent))
+	slices.Sort(failed)
+	return fmt.Sprintf("%s (%s)", thousands(failed[len(failed)/2]), thousands(failed[len(failed)-1]))
 }
 
 func thousands(n int) string {

@@ -25,8 +25,8 @@ func TestTables(t *testing.T) {
 	if table := wholeTable(all); !strings.Contains(table, "| hactl | 3 | 2.00 / > 3.00 / > 3.00 | 0.00 / 0.00 / 0.00 |") || !strings.Contains(table, "| 3 of 300 |") {
 		t.Errorf("the table is\n%s", table)
 	}
-	if table := readmeTable(all); !strings.Contains(table, "| 2.00 s, longest > 3.00 s; 3 of 300 requests failed | – |") {
-		t.Errorf("README.md's table is\n%s", table)
+	if table := summaryTable(all); !strings.Contains(table, "| 2.00 (> 3.00) | – | 0.00 (0.00) | – | 1 (2) | – |") {
+		t.Errorf("the summary is\n%s", table)
 	}
 }
 
@@ -47,9 +47,9 @@ func TestPictureIsXML(t *testing.T) {
 func TestOtherClientsHaveRowsOfTheirOwn(t *testing.T) {
 	f := failures()[1]
 	usual := sample{Plane: ours, Failure: f.name, setting: options{writes: usualWrites}.setting(), Sent: 100}
-	more := sample{Plane: ours, Failure: f.name, setting: options{writes: 500}.setting(), Sent: 500}
-	if got, want := readmeTable([]sample{usual, more}), readmeTable([]sample{usual}); got != want || !strings.Contains(got, "0 of 100") {
-		t.Errorf("README.md gets\n%s\nwant\n%s", got, want)
+	more := sample{Plane: ours, Failure: f.name, setting: options{writes: 500}.setting(), Sent: 500, Failed: 7}
+	if got, want := summaryTable([]sample{usual, more}), summaryTable([]sample{usual}); got != want || !strings.Contains(got, "| 0 (0) |") {
+		t.Errorf("the summary is\n%s\nwant\n%s", got, want)
 	}
 	if got := wholeTable([]sample{usual, more}); !strings.Contains(got, f.name+", 500 writes a second") || !strings.Contains(got, "0 of 100") {
 		t.Errorf("got\n%s", got)

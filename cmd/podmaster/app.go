@@ -26,8 +26,8 @@ podmaster --etcd-servers URLS --key NAME [options] --unit UNIT.service
 podmaster --etcd-servers URLS --key NAME [options] --source-file MANIFEST --dest-file MANIFEST`
 
 const description = `Of all podmasters with the same --key one holds the lock and runs COMMAND; the
-others wait. COMMAND is dead before another one may start it, whatever is killed,
-frozen, slow or cut off: docs/guarantees.md lists the assumptions. It finds
+others wait. At most one COMMAND runs at a time, also when processes are killed,
+frozen, slow or cut off; docs/guarantees.md lists the exceptions. COMMAND finds
 PODMASTER_TOKEN, PODMASTER_KEY and PODMASTER_HOLDER in its environment.
 
 Exit codes: 0 stopped · 1 failed · 2 wrong usage · 3 refused: another process has
