@@ -64,7 +64,7 @@ func (h hactl) where(ctx context.Context, part string) (string, error) {
 	return "", errors.Join(err, fmt.Errorf("nobody holds %s", part))
 }
 
-// settle waits until the scheduler's lease is a short one (docs/guarantees.md), as it is ten seconds
+// settle waits until the scheduler's lease is a short one (docs/podmaster.md), as it is ten seconds
 // after it began, but not forever: on a busy machine etcd may be too slow for that.
 func (h hactl) settle(ctx context.Context) error {
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); pause(ctx, time.Second/2) {

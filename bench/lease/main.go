@@ -10,7 +10,7 @@
 //
 // `go run ./tools/kubebin --where peers` (or kube) prints where the programs are.
 // -list shows the rows and how long each takes; -only and -repeats measure less. With -quick,
-// podmaster has quick terms, as hactl sets them for kube-scheduler (docs/guarantees.md).
+// podmaster has quick terms, as hactl sets them for kube-scheduler (docs/podmaster.md).
 //
 // Most of the time is spent waiting. So several groups of three candidates, each with its own
 // key, are measured in parallel, with failures at different times. If the result depends on CPU

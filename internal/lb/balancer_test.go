@@ -615,13 +615,13 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("metrics: %v", got)
 	}
 	// Each metric is in the manual.
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "load-balancer.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name := range got {
 		if !strings.Contains(string(page), "`"+strings.TrimPrefix(name, "hactl_lb_")) {
-			t.Errorf("docs/load-balancer.md does not name %s", name)
+			t.Errorf("docs/reference/metrics.md does not name %s", name)
 		}
 	}
 	if err := r.Drain("a"); err != nil {

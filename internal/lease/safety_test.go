@@ -155,7 +155,7 @@ func (w *world) deleteOnceSeen(ctx context.Context, after time.Duration, parties
 }
 
 // restoreOnceKnown restores the lock from a backup. If that changes the store's ID, it may
-// happen at any time; else only while each party knows the latest lease: see docs/guarantees.md.
+// happen at any time; else only while each party knows the latest lease: see internal/lease/FENCING.md.
 func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []*party) {
 	age, after := time.Duration(rng.Int64N(int64(chaos/3))), time.Duration(rng.Int64N(int64(chaos/3)))
 	raise, another := rng.Int64N(2)*1000, rng.IntN(2) == 0

@@ -33,5 +33,5 @@
 //
 // One case is not covered: a process that daemonized and was frozen together with podmaster and
 // the supervisor is not killed in time. It does no harm if it works through the gate, or if the
-// service that it uses checks tokens. See docs/guarantees.md.
+// service that it uses checks tokens. See internal/lease/FENCING.md.
 package singleton
