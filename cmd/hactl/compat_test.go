@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/preview"
+	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/compat"
 )
@@ -83,7 +84,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		}{},
 		"hactl status":          status.Report{},
 		"hactl token ls":        jointoken.Report{},
-		"hactl watchdog status": watchdogReport{},
+		"hactl watchdog status": watchdogs.Report{},
 	}
 	for command, fields := range compat.RecordedFields() {
 		v, known := printed[command]

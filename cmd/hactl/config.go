@@ -1,17 +1,13 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/preview"
@@ -112,7 +108,7 @@ func configValidate(c *cli.Context, e *env) error {
 		return err
 	}
 	l := layoutOf(c)
-	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: c.Args().Slice(), Member: isMember(l)})
+	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: c.Args().Slice(), Member: etcddata.MayHaveIntent(l.State())})
 	if err != nil {
 		return err
 	}
@@ -139,12 +135,6 @@ func configValidate(c *cli.Context, e *env) error {
 		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", v.File, v.Cluster.Name, mastersInWords(v.Cluster))
 	}
 	return nil
-}
-
-// isMember reports whether this machine is a master, or may be one whose state only root can read.
-func isMember(l layout.Layout) bool {
-	_, err := os.Stat(etcddata.IntentFile(l.State()))
-	return !errors.Is(err, fs.ErrNotExist)
 }
 
 func mastersInWords(c *config.Cluster) string {

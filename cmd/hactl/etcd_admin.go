@@ -65,7 +65,7 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 		}
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
-		return hintsBelow(l.Root, etcdadmin.Explain(f(ctx, etcdTool{
+		return l.RootHints(etcdadmin.Explain(f(ctx, etcdTool{
 			Admin: etcdadmin.New(etcdadmin.Config{
 				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
 			}),

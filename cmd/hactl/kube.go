@@ -2,24 +2,18 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/kubedir"
 )
 
 func kubeCommand(e *env) *cli.Command {
@@ -57,78 +51,18 @@ func kubeCommand(e *env) *cli.Command {
 	}
 }
 
-// clusterOrDefault is the machine's configuration, or the defaults if it has none.
-func clusterOrDefault(c *cli.Context) (cluster *config.Cluster, there bool, err error) {
-	cluster, err = config.Load(layoutOf(c))
-	if errors.Is(err, fs.ErrNotExist) {
-		return config.Default(), false, nil
-	}
-	return cluster, err == nil, err
-}
-
-// mastersKube is the directory of the masters' binaries: kubernetes.binDir, always below --root.
-func mastersKube(c *cli.Context, cluster *config.Cluster) (string, error) {
-	dir := cluster.Kubernetes.BinDir
-	if c.String("root") == "" {
-		return dir, nil
-	}
-	root, err := filepath.Abs(c.String("root"))
-	if err != nil {
-		return "", err
-	}
-	if inside, err := filepath.Rel(root, dir); err == nil && filepath.IsLocal(inside) {
-		return dir, nil
-	}
-	return layout.Layout{Root: root}.Under(dir), nil
-}
-
-// ownKube is where users other than root keep Kubernetes' binaries (XDG base directories).
-func ownKube(getenv func(string) string) string {
-	data := cmp.Or(getenv("XDG_DATA_HOME"), filepath.Join(getenv("HOME"), ".local", "share"))
-	return filepath.Join(data, "hactl", "kube")
-}
-
-// devKube is the directory from which `dev up` takes Kubernetes' binaries. It is the first one that
-// has them: the directory kube beside hactl, then the user's own, then the masters'.
-func devKube(hactl string, getenv func(string) string) string {
-	masters := config.Default().Kubernetes
-	folders := []string{filepath.Join(filepath.Dir(hactl), "kube"), ownKube(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version)}
-	for _, dir := range folders {
-		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
-			return dir
-		}
-	}
-	return folders[0]
-}
-
 func kubeGet(c *cli.Context, e *env) error {
 	if c.NArg() > 1 {
 		return exitcode.Errorf(exitcode.Usage, "one version at a time, got %q", c.Args().Slice()).WithHint("hactl kube get --help")
 	}
-	cluster, there, err := clusterOrDefault(c)
+	m, err := kubedir.Open(layoutOf(c), e.getenv)
 	if err != nil {
 		return err
 	}
-	o := binaries.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")}
-	if o.Version == "" && (o.From == "" || o.Remote()) {
-		o.Version = cluster.Kubernetes.Version
-	}
-	switch {
-	case o.To != "":
-		o.To, err = filepath.Abs(o.To)
-	case c.String("root") != "" || os.Geteuid() == 0:
-		o.To, err = mastersKube(c, cluster)
-	default:
-		o.To, err = filepath.Abs(ownKube(e.getenv))
-	}
+	o, err := m.Complete(binaries.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")})
 	if err != nil {
 		return err
 	}
-	if err := o.Check(); err != nil {
-		return err
-	}
-	l := layoutOf(c)
-	o.ByVersion = there && sameDir(o.To, cluster.Kubernetes.BinDir) && (isMember(l) || bootstrap.ReadSpare(l) != nil)
 	if c.Bool("dry-run") {
 		if o.ByVersion {
 			o.To = binaries.Kept(o.To, cmp.Or(o.Version, "VERSION"))
@@ -147,31 +81,18 @@ func kubeGet(c *cli.Context, e *env) error {
 	}
 	fmt.Fprintf(e.stderr, "Kubernetes %s is in %s\n", version, o.To)
 	switch {
-	case o.ByVersion && version == cluster.Kubernetes.Version:
+	case o.ByVersion && version == m.Cluster.Kubernetes.Version:
 		fmt.Fprintln(e.stderr, "nothing was restarted; if this master lacked these binaries: hactl bootstrap")
 	case o.ByVersion:
-		fmt.Fprintf(e.stderr, "this master keeps %s; to upgrade the cluster: hactl upgrade plan --from %s\n", cluster.Kubernetes.Version, plain.Word(o.To))
-	case there && o.To == cluster.Kubernetes.BinDir && version != cluster.Kubernetes.Version:
-		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n", cluster.Kubernetes.Version, version)
+		fmt.Fprintf(e.stderr, "this master keeps %s; to upgrade the cluster: hactl upgrade plan --from %s\n", m.Cluster.Kubernetes.Version, plain.Word(o.To))
+	case m.Configured && o.To == m.Cluster.Kubernetes.BinDir && version != m.Cluster.Kubernetes.Version:
+		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n", m.Cluster.Kubernetes.Version, version)
 	}
-	if c.String("to") == "" && c.String("root") != "" && !o.ByVersion && o.To != cluster.Kubernetes.BinDir {
+	if c.String("to") == "" && c.String("root") != "" && !o.ByVersion && o.To != m.Cluster.Kubernetes.BinDir {
 		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this directory; hactl dev up takes it as --kube-bin")
 	}
 	_, err = fmt.Fprintln(e.stdout, o.To)
 	return err
-}
-
-// sameDir reports whether two paths name one directory, which need not exist.
-func sameDir(a, b string) bool {
-	fa, errA := os.Stat(a)
-	fb, errB := os.Stat(b)
-	return filepath.Clean(a) == filepath.Clean(b) || errA == nil && errB == nil && os.SameFile(fa, fb)
-}
-
-// kubeFolder is one directory of `kube ls -o json`: a contract.
-type kubeFolder struct {
-	binaries.Folder
-	UsedBy []string `json:"usedBy"` // bootstrap, dev
 }
 
 func kubeLs(c *cli.Context, e *env) error {
@@ -182,11 +103,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	cluster, there, err := clusterOrDefault(c)
-	if err != nil {
-		return err
-	}
-	masters, err := mastersKube(c, cluster)
+	m, err := kubedir.Open(layoutOf(c), e.getenv)
 	if err != nil {
 		return err
 	}
@@ -194,29 +111,9 @@ func kubeLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	dev := devKube(self, e.getenv)
-	folders := []string{masters, dev, filepath.Join(filepath.Dir(self), "kube"), ownKube(e.getenv)}
-	if there { // the master runs the binaries that cluster.yaml names, even outside --root
-		folders = slices.Insert(folders, 0, cluster.Kubernetes.BinDir)
-	}
-	for _, version := range binaries.Versions(folders[0]) {
-		folders = append(folders, binaries.Kept(folders[0], version))
-	}
-	found := []kubeFolder{}
-	for i, dir := range folders {
-		if slices.ContainsFunc(found, func(f kubeFolder) bool { return f.Path == dir }) {
-			continue
-		}
-		f := kubeFolder{Folder: binaries.Look(c.Context, dir), UsedBy: []string{}}
-		if dir == cluster.Kubernetes.BinDir {
-			f.UsedBy = append(f.UsedBy, "bootstrap")
-		}
-		if dir == dev {
-			f.UsedBy = append(f.UsedBy, "dev")
-		}
-		if len(f.Programs) > 0 || i == 0 {
-			found = append(found, f)
-		}
+	found, err := m.List(c.Context, self)
+	if err != nil {
+		return err
 	}
 	if asJSON {
 		return writeJSON(e.stdout, map[string]any{"folders": found})
@@ -230,7 +127,7 @@ func kubeLs(c *cli.Context, e *env) error {
 }
 
 // kubeNote says what is wrong with a directory.
-func kubeNote(f kubeFolder) string {
+func kubeNote(f kubedir.Entry) string {
 	var notes []string
 	switch {
 	case len(f.Programs) == 0:

@@ -3,17 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"regexp"
-	"time"
+	"sync"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -36,86 +32,40 @@ func leaveCommand(e *env) *cli.Command {
 	}
 }
 
-// errDeclined ends a command whose user has answered no.
-var errDeclined = errors.New("declined")
-
 func runLeave(c *cli.Context, e *env) error {
-	confirm := confirmer(c, e, proceedUnattended)
-	leaveNode := func(ctx context.Context, cfg worker.Config) (*worker.Result, error) {
-		if !cfg.DryRun {
-			if yes, err := confirm("Remove this machine from its cluster? Its pods are stopped, and its node is deleted."); err != nil || !yes {
-				return nil, cmp.Or(err, errDeclined)
-			}
-			confirm = nil // a master that is also a node is asked once
-		}
-		return worker.Leave(ctx, cfg)
-	}
-	done, err := endWorker(c, e, leaveNode, func(ctx context.Context, cfg bootstrap.Config) error {
-		_, err := bootstrap.Leave(ctx, cfg)
-		return err
+	return runRetire(c, e, retire.Leave, proceedUnattended, func(r *bootstrap.Result) string {
+		return fmt.Sprintf("%s has left cluster %s. Next: remove it from cluster.yaml on the other masters", r.Master, r.Cluster)
 	})
-	if errors.Is(err, errDeclined) {
-		return nil
-	}
-	if done || err != nil {
-		return err
-	}
-	asJSON, ctx, cfg, end, err := endConfig(c, e)
-	if err != nil {
-		return err
-	}
-	defer end()
-	cfg.Confirm = confirm
-	result, err := bootstrap.Leave(ctx, cfg)
-	if err != nil || result == nil {
-		return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(err))
-	}
-	if asJSON {
-		return writeJSON(e.stdout, result)
-	}
-	if !result.DryRun {
-		fmt.Fprintf(e.stderr, "%s has left cluster %s. Next: remove it from cluster.yaml on the other masters\n", result.Master, result.Cluster)
-	}
-	return nil
 }
 
-// endConfig reads the flags that leave and reset have in common.
-func endConfig(c *cli.Context, e *env) (asJSON bool, _ context.Context, _ bootstrap.Config, done func(), err error) {
-	fail := func(err error) (bool, context.Context, bootstrap.Config, func(), error) {
-		return false, nil, bootstrap.Config{}, nil, err
-	}
-	if err := noArguments(c); err != nil {
-		return fail(err)
-	}
-	if asJSON, err = wantsJSON(c, "text"); err != nil {
-		return fail(err)
+// runRetire runs leave or reset. farewell is what it says afterwards about a master.
+func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error), otherwise unattended, farewell func(*bootstrap.Result) string) error {
+	asJSON, err := wantsJSON(c, "text")
+	if err != nil {
+		return err
 	}
 	l := layoutOf(c)
-	if err := needsSystemd(c, "for masters of hactl dev: hactl dev stop NAME, or hactl dev down"); err != nil {
-		return fail(err)
-	}
-	cfg, closeSystemd, err := bootstrapConfig(c, e, l)
-	if err != nil {
-		return fail(err)
-	}
-	timeout := c.Duration("timeout")
-	if timeout <= 0 {
-		timeout = 10 * time.Minute
-	}
-	ctx, cancel := context.WithTimeout(c.Context, timeout)
-	return asJSON, ctx, cfg, func() { cancel(); closeSystemd() }, nil
-}
-
-// acceptsRoot matches the commands in hints that take --root.
-var acceptsRoot = regexp.MustCompile(`\bhactl (leave|reset|join|bootstrap|status|etcd member list)\b`)
-
-// hintsBelow adds --root to the commands in err's hint, so that they work on the same files as
-// the command that failed, and not on the machine's own.
-func hintsBelow(root string, err error) error {
-	var coded *exitcode.Error
-	if root == "" || !errors.As(err, &coded) {
+	r, err := do(c.Context, retire.Options{
+		Layout: l, DryRun: c.Bool("dry-run"), Drain: c.Bool("drain"), Timeout: c.Duration("timeout"),
+		Confirm: confirmer(c, e, otherwise),
+		Force:   sync.OnceValue(func() bool { return overrides(c, e, "force") }),
+		Node:    func() (worker.Config, func(), error) { return workerConfig(c, e) },
+		Master: func() (bootstrap.Config, func(), error) {
+			if err := cmp.Or(noArguments(c), needsSystemd(c, "for masters of hactl dev: hactl dev stop NAME, or hactl dev down")); err != nil {
+				return bootstrap.Config{}, nil, err
+			}
+			return bootstrapConfig(c, e, l)
+		},
+	})
+	switch {
+	case err != nil:
 		return err
+	case asJSON && r.Master != nil:
+		return writeJSON(e.stdout, r.Master)
+	case asJSON && r.Worker != nil:
+		return writeJSON(e.stdout, r.Worker)
+	case r.Master != nil && !r.Master.DryRun:
+		fmt.Fprintln(e.stderr, farewell(r.Master))
 	}
-	hint := acceptsRoot.ReplaceAllStringFunc(coded.Hint, func(command string) string { return command + " --root " + plain.Word(root) })
-	return exitcode.Errorf(coded.Code, "%w", err).WithHint("%s", hint)
+	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/ops/singleton"
+	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -42,8 +43,8 @@ func TestOthersTextStaysText(t *testing.T) {
 			return printMembers(b, []etcdadmin.MemberStatus{{Name: evil, Error: evil}})
 		},
 		"watchdogs": func(b *strings.Builder) error {
-			return printWatchdogs(b, watchdogReport{
-				Watchdogs: []*api.WatchdogStatus{{}}, Unreachable: []silentAgent{{Master: evil, Error: evil}},
+			return printWatchdogs(b, watchdogs.Report{
+				Watchdogs: []*api.WatchdogStatus{{}}, Unreachable: []watchdogs.Unreachable{{Master: evil, Error: evil}},
 			}, false, now)
 		},
 	} {

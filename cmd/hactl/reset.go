@@ -1,12 +1,10 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/retire"
 )
 
 func resetCommand(e *env) *cli.Command {
@@ -27,24 +25,7 @@ func resetCommand(e *env) *cli.Command {
 }
 
 func runReset(c *cli.Context, e *env) error {
-	if done, err := resetWorker(c, e); done || err != nil {
-		return err
-	}
-	asJSON, ctx, cfg, done, err := endConfig(c, e)
-	if err != nil {
-		return err
-	}
-	defer done()
-	cfg.Confirm = confirmer(c, e, refuseUnattended)
-	result, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: overrides(c, e, "force")})
-	if err != nil || result == nil {
-		return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(err))
-	}
-	if asJSON {
-		return writeJSON(e.stdout, result)
-	}
-	if !result.DryRun {
-		fmt.Fprintln(e.stderr, "this machine is no longer a master; its configuration and token are kept in /etc/hactl")
-	}
-	return nil
+	return runRetire(c, e, retire.Reset, refuseUnattended, func(*bootstrap.Result) string {
+		return "this machine is no longer a master; its configuration and token are kept in /etc/hactl"
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
@@ -99,7 +100,7 @@ func TestWatchdogCommands(t *testing.T) {
 	if out := hactl("watchdog", "pause", root, "--all"); strings.Count(out, "paused by ada on") != 2 {
 		t.Errorf("pause of all:\n%s", out)
 	}
-	var r watchdogReport
+	var r watchdogs.Report
 	if err := json.Unmarshal([]byte(hactl("watchdog", "status", root, "-o", "json")), &r); err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +233,7 @@ func TestWatchdogJSON(t *testing.T) {
 	at := func(s int) time.Time { return time.Date(2026, 11, 22, 12, 0, s, 0, time.UTC) }
 	hung := watchdog.Action{Kind: watchdog.Restart, Reason: watchdog.NoAnswer, Detail: "3 of 3"}
 	paused := watchdog.Pause{Since: at(1), Until: at(31), By: "root@m1"}
-	r := watchdogReport{
+	r := watchdogs.Report{
 		Watchdogs: []*api.WatchdogStatus{
 			{Master: "m1", Status: watchdog.Status{
 				Pauses: map[string]watchdog.Pause{"hactl-lb": paused},
@@ -252,7 +253,7 @@ func TestWatchdogJSON(t *testing.T) {
 				Units: []watchdog.TargetStatus{{Unit: "hactl-etcd", Action: watchdog.Action{Kind: watchdog.Hold, Reason: watchdog.Crashing, Detail: "5 ends within 4s"}, Since: at(6), Paused: true}},
 			}},
 		},
-		Unreachable: []silentAgent{{Master: "m3", Error: "connection refused"}},
+		Unreachable: []watchdogs.Unreachable{{Master: "m3", Error: "connection refused"}},
 	}
 	var out strings.Builder
 	if err := printWatchdogs(&out, r, true, at(20)); err != nil {

@@ -11,11 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -105,18 +101,7 @@ func workerConfig(c *cli.Context, e *env) (worker.Config, func(), error) {
 	}
 	return worker.Config{
 		Layout: l, DryRun: c.Bool("dry-run"), Hactl: self, Ignore: ignore, Host: units,
-		Balancer: func(ctx context.Context, cluster *config.Cluster, listen string) (map[string][]byte, error) {
-			version, err := units.Version(ctx)
-			if err != nil {
-				return nil, err
-			}
-			files, err := bootstrap.RenderWorker(cluster, l, master.Programs{Hactl: self}, listen, systemd.Options{Version: version, NoUserNamespaces: systemd.NoUserNamespaces("")})
-			want := map[string][]byte{}
-			for _, f := range files {
-				want[f.Name] = f.Text
-			}
-			return want, err
-		},
+		Balancer:  worker.SystemdBalancer(units, l, self),
 		Journaled: killAt(e), Progress: e.stderr,
 	}, units.Close, nil
 }
@@ -148,67 +133,6 @@ func givenTicket(c *cli.Context, e *env) (*joining.Ticket, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "the token: %w", err).WithHint("hactl token create --worker, on a master")
 	}
 	return &t, nil
-}
-
-// endWorker ends this machine's role as a node by calling end (worker.Leave or worker.Reset). If
-// the machine is also a master, it first tries endMaster without changing anything, and gives up if
-// that refuses. done means that the machine was only a worker, so nothing is left to do.
-func endWorker(c *cli.Context, e *env, end func(context.Context, worker.Config) (*worker.Result, error), endMaster func(context.Context, bootstrap.Config) error) (done bool, err error) {
-	here, err := worker.Here(layoutOf(c))
-	if here == nil || err != nil {
-		return false, err
-	}
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return false, err
-	}
-	if here.Master {
-		if err := tryEnd(c, e, endMaster); err != nil {
-			return false, err
-		}
-	}
-	cfg, closeSystemd, err := workerConfig(c, e)
-	if err != nil {
-		return false, err
-	}
-	defer closeSystemd()
-	cfg.Drain = c.Bool("drain")
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-	defer cancel()
-	result, err := end(ctx, cfg)
-	if err == nil && asJSON && !here.Master {
-		err = writeJSON(e.stdout, result)
-	}
-	return !here.Master, err
-}
-
-// tryEnd is a dry run of end: it returns the error with which end would refuse.
-func tryEnd(c *cli.Context, e *env, end func(context.Context, bootstrap.Config) error) error {
-	_, ctx, cfg, done, err := endConfig(c, e)
-	if err != nil {
-		return err
-	}
-	defer done()
-	cfg.DryRun, cfg.Progress = true, io.Discard
-	return hintsBelow(cfg.Layout.Root, etcdadmin.Explain(end(ctx, cfg)))
-}
-
-// resetWorker is endWorker for hactl reset, which asks for confirmation.
-func resetWorker(c *cli.Context, e *env) (done bool, err error) {
-	here, err := worker.Here(layoutOf(c))
-	if here == nil || err != nil {
-		return false, err
-	}
-	if !c.Bool("dry-run") {
-		yes, err := confirmer(c, e, refuseUnattended)(fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster))
-		if err != nil || !yes {
-			return true, err
-		}
-	}
-	return endWorker(c, e, worker.Reset, func(ctx context.Context, cfg bootstrap.Config) error {
-		_, err := bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: overrides(c, e, "force")})
-		return err
-	})
 }
 
 func configFetchCommand(e *env) *cli.Command {

@@ -4,14 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
@@ -37,25 +35,18 @@ func workerStatus(ctx context.Context, e *env, o statusOptions) error {
 		return err
 	}
 	defer units.Close()
-	var last *worker.Status
-	for {
-		s := worker.Check(ctx, o.layout, r, units)
-		if ctx.Err() == nil && (last == nil || !slices.Equal(last.Reasons, s.Reasons)) {
-			if err := printWorkerStatus(e, o, s); err != nil {
-				return err
-			}
-		}
-		switch last = s; {
-		case o.watch:
-			if !sleep.For(ctx, o.every) {
-				return nil //nolint:nilerr // users stop watching with Ctrl-C
-			}
-		case ctx.Err() == nil && s.Verdict != status.Healthy:
-			return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
-		default:
-			return ctx.Err()
-		}
+	show := func(s *worker.Status) error { return printWorkerStatus(e, o, s) }
+	if o.watch {
+		return worker.Watch(ctx, o.layout, r, units, o.every, show)
 	}
+	s := worker.Check(ctx, o.layout, r, units)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := show(s); err != nil || s.Verdict == status.Healthy {
+		return err
+	}
+	return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
 }
 
 func printWorkerStatus(e *env, o statusOptions, s *worker.Status) error {

@@ -150,7 +150,7 @@ func (a *Agent) wireRepair() (err error) {
 	p.quarantine = &repair.Quarantine{
 		Client: a.etcd.Cluster, Marks: &etcdconn.Changes{Client: a.etcd.Cluster, Prefix: layout.KeyQuarantined},
 		Self: a.self.Name, Masters: func() int { return a.etcd.Present(c.Seats()) },
-		File: l.Under("/var/lib/hactl/mark.json"), StateDir: l.State(),
+		File: l.QuarantineFile(), StateDir: l.State(),
 		Units: p.watchdog.Units, Manager: a.cfg.Manager, Balancer: a.balancer, RebootAfter: a.cfg.RebootAfter, Record: a.events.Record,
 		Outsider: &repair.Outsider{
 			Layout: l, Units: master.UnitNames(c), Client: a.etcd.Cluster, Manager: a.cfg.Manager, Follows: p.rejoiner.Follows, Record: a.events.Record,

@@ -53,7 +53,7 @@ func New(cfg Config) *Job { return &Job{cfg} }
 func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	s := c.Etcd.Backup.S3
 	return backup.Options{
-		Memory: l.Under("/var/lib/hactl/backup-folders.json"), KeepFree: []string{l.EtcdData(), l.State()},
+		Memory: l.BackupDirsFile(), KeepFree: []string{l.EtcdData(), l.State()},
 		S3: backup.S3{
 			Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, Proxy: s.Proxy, CredentialsFile: s.CredentialsFile,
 			PathStyle: s.Addressing == config.S3PathStyle, HostStyle: s.Addressing == config.S3HostStyle,

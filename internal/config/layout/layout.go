@@ -57,6 +57,12 @@ func (l Layout) EventsFile() string { return l.path("var/lib/hactl/events.jsonl"
 // TrendsFile has this master's metrics of the last week.
 func (l Layout) TrendsFile() string { return l.path("var/lib/hactl/trends.json") }
 
+// QuarantineFile records that this master has quarantined itself.
+func (l Layout) QuarantineFile() string { return l.path("var/lib/hactl/mark.json") }
+
+// BackupDirsFile lists the directories that this master has used as backup destinations.
+func (l Layout) BackupDirsFile() string { return l.path("var/lib/hactl/backup-folders.json") }
+
 // BoundFile exists once this master has seen that the cluster's role bindings work.
 func (l Layout) BoundFile() string { return l.path("var/lib/hactl/bound") }
 

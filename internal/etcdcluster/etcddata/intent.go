@@ -264,3 +264,9 @@ func ClusterOf(stateDir string) (uint64, error) {
 	_, cluster, err := in.IDs()
 	return cluster, err
 }
+
+// MayHaveIntent reports whether the machine is a master, or may be one whose state only root can read.
+func MayHaveIntent(stateDir string) bool {
+	_, err := os.Stat(IntentFile(stateDir))
+	return !errors.Is(err, fs.ErrNotExist)
+}

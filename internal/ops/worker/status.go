@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -57,6 +59,24 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 }
 
 // add adds a reason. The most serious ones must come first.
+// Watch checks the worker at an interval until ctx ends, which is not an error. It calls show with
+// the first status, and whenever the reasons change.
+func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every time.Duration, show func(*Status) error) error {
+	var last *Status
+	for {
+		s := Check(ctx, l, r, units)
+		if ctx.Err() == nil && (last == nil || !slices.Equal(last.Reasons, s.Reasons)) {
+			if err := show(s); err != nil {
+				return err
+			}
+		}
+		last = s
+		if !sleep.For(ctx, every) {
+			return nil //nolint:nilerr // users stop watching with Ctrl-C
+		}
+	}
+}
+
 func (s *Status) add(level status.Level, code, hint, format string, args ...any) {
 	s.Reasons = append(s.Reasons, status.Reason{Level: level, Code: code, Object: s.Node, Hint: hint, Text: fmt.Sprintf(format, args...)})
 	if s.Verdict = status.Degraded; s.Reasons[0].Level == status.LevelDown {

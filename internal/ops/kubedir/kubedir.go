@@ -1,0 +1,144 @@
+package kubedir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+)
+
+// Machine is a machine as one user sees it.
+type Machine struct {
+	Cluster    *config.Cluster // its configuration, or the defaults
+	Configured bool            // it has a cluster.yaml
+
+	layout layout.Layout
+	getenv func(string) string
+}
+
+// Open reads the machine's configuration, if it has one.
+func Open(l layout.Layout, getenv func(string) string) (Machine, error) {
+	cluster, err := config.Load(l)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Machine{Cluster: config.Default(), layout: l, getenv: getenv}, nil
+	}
+	return Machine{Cluster: cluster, Configured: true, layout: l, getenv: getenv}, err
+}
+
+// Complete fills in the version and the directory that the user left out, and checks the order. On a
+// master or spare, the binaries go beside those in use instead of replacing them.
+func (m Machine) Complete(o binaries.Order) (_ binaries.Order, err error) {
+	kube, l := m.Cluster.Kubernetes, m.layout
+	if o.Version == "" && (o.From == "" || o.Remote()) {
+		o.Version = kube.Version
+	}
+	switch {
+	case o.To != "":
+		o.To, err = filepath.Abs(o.To)
+	case l.Root != "" || os.Geteuid() == 0: // whoever names a root can write below it
+		o.To, err = m.masters()
+	default:
+		o.To, err = filepath.Abs(own(m.getenv))
+	}
+	if err != nil {
+		return o, err
+	}
+	if err := o.Check(); err != nil {
+		return o, err
+	}
+	o.ByVersion = m.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || bootstrap.ReadSpare(l) != nil)
+	return o, nil
+}
+
+// Entry is one directory of `kube ls -o json`: a contract.
+type Entry struct {
+	binaries.Folder
+	UsedBy []string `json:"usedBy"` // bootstrap, dev
+}
+
+// List returns the masters' directory, and the other known ones that have binaries. hactl is the
+// path of this binary.
+func (m Machine) List(ctx context.Context, hactl string) ([]Entry, error) {
+	masters, err := m.masters()
+	if err != nil {
+		return nil, err
+	}
+	dev, binDir := Dev(hactl, m.getenv), m.Cluster.Kubernetes.BinDir
+	dirs := []string{masters, dev, bundled(hactl), own(m.getenv)}
+	if m.Configured { // the master runs the binaries that cluster.yaml names, even outside the root
+		dirs = slices.Insert(dirs, 0, binDir)
+	}
+	for _, version := range binaries.Versions(dirs[0]) {
+		dirs = append(dirs, binaries.Kept(dirs[0], version))
+	}
+	found := []Entry{}
+	for i, dir := range dirs {
+		if slices.ContainsFunc(found, func(e Entry) bool { return e.Path == dir }) {
+			continue
+		}
+		e := Entry{Folder: binaries.Look(ctx, dir), UsedBy: []string{}}
+		if dir == binDir {
+			e.UsedBy = append(e.UsedBy, "bootstrap")
+		}
+		if dir == dev {
+			e.UsedBy = append(e.UsedBy, "dev")
+		}
+		if len(e.Programs) > 0 || i == 0 {
+			found = append(found, e)
+		}
+	}
+	return found, nil
+}
+
+// Dev is the directory from which `dev up` takes Kubernetes' binaries. It is the first one that has
+// them: the directory kube beside hactl, then the user's own, then the masters'.
+func Dev(hactl string, getenv func(string) string) string {
+	masters := config.Default().Kubernetes
+	dirs := []string{bundled(hactl), own(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version)}
+	for _, dir := range dirs {
+		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
+			return dir
+		}
+	}
+	return dirs[0]
+}
+
+// masters is the directory of the masters' binaries: kubernetes.binDir, always below the root.
+func (m Machine) masters() (string, error) {
+	dir := m.Cluster.Kubernetes.BinDir
+	if m.layout.Root == "" {
+		return dir, nil
+	}
+	root, err := filepath.Abs(m.layout.Root)
+	if err != nil {
+		return "", err
+	}
+	if inside, err := filepath.Rel(root, dir); err == nil && filepath.IsLocal(inside) {
+		return dir, nil
+	}
+	return layout.Layout{Root: root}.Under(dir), nil
+}
+
+func bundled(hactl string) string { return filepath.Join(filepath.Dir(hactl), "kube") }
+
+// own is where users other than root keep Kubernetes' binaries (XDG base directories).
+func own(getenv func(string) string) string {
+	data := cmp.Or(getenv("XDG_DATA_HOME"), filepath.Join(getenv("HOME"), ".local", "share"))
+	return filepath.Join(data, "hactl", "kube")
+}
+
+// sameDir reports whether two paths name one directory, which need not exist.
+func sameDir(a, b string) bool {
+	fa, errA := os.Stat(a)
+	fb, errB := os.Stat(b)
+	return filepath.Clean(a) == filepath.Clean(b) || errA == nil && errB == nil && os.SameFile(fa, fb)
+}
