@@ -146,7 +146,7 @@ func printSaved(e *env, r *job.Result, asJSON bool) error {
 		return writeJSON(e.stdout, r)
 	}
 	rows := plain.Rows{{"NAME", "SIZE", "REVISION", "KEYS", "DESTINATION", "RESULT"}}
-	for _, p := range r.Places {
+	for _, p := range r.Destinations {
 		result := "stored"
 		if len(p.Pruned) > 0 {
 			result += fmt.Sprintf(", %d old ones removed", len(p.Pruned))
@@ -154,9 +154,9 @@ func printSaved(e *env, r *job.Result, asJSON bool) error {
 		if p.Unpruned != "" {
 			result += "; old ones were not removed: " + p.Unpruned
 		}
-		rows.Add(r.Name, etcdBytes(r.Size), r.Manifest.Revision, r.Manifest.Keys, p.Place, cmp.Or(p.Error, result))
+		rows.Add(r.Name, etcdBytes(r.Size), r.Manifest.Revision, r.Manifest.Keys, p.Destination, cmp.Or(p.Error, result))
 		if p.Hint != "" {
-			fmt.Fprintln(e.stderr, plain.Text(p.Place+": try: "+p.Hint))
+			fmt.Fprintln(e.stderr, plain.Text(p.Destination+": try: "+p.Hint))
 		}
 	}
 	return plain.Table(e.stdout, rows)

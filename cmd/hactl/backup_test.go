@@ -61,16 +61,16 @@ func TestPrune(t *testing.T) {
 			return out, talk
 		}
 		var saved job.Result
-		if out, _ := run("save", "--name", "m1", "-o", "json"); json.Unmarshal([]byte(out), &saved) != nil || len(saved.Places) != 1 {
+		if out, _ := run("save", "--name", "m1", "-o", "json"); json.Unmarshal([]byte(out), &saved) != nil || len(saved.Destinations) != 1 {
 			t.Fatalf("saved: %s", out)
 		}
-		place := saved.Places[0].Place
+		place := saved.Destinations[0].Destination
 		if out, _ := run("ls"); !strings.Contains(out, " "+place+" ") {
 			t.Errorf("saved in %s, and listed are\n%s", place, out)
 		}
 		run("verify", place+"/"+saved.Name) // as printed
-		for folder, created := range map[string]bool{filepath.Join(t.TempDir(), "typo"): true, t.TempDir(): false} {
-			if _, talk := run("save", "dir://"+folder, "--name", "m1"); strings.Contains(talk, folder+" did not exist, and was created") != created {
+		for dir, created := range map[string]bool{filepath.Join(t.TempDir(), "typo"): true, t.TempDir(): false} {
+			if _, talk := run("save", "dir://"+dir, "--name", "m1"); strings.Contains(talk, dir+" did not exist, and was created") != created {
 				t.Errorf("a folder that is created (%v): %s", created, talk)
 			}
 		}

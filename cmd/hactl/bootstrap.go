@@ -141,7 +141,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 
 // bootstrapConfig reads the flags. ignore names preflight checks whose errors are ignored.
 func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) (bootstrap.Config, func(), error) {
-	self, err := hactlProgram()
+	self, err := hactlBinary()
 	if err != nil {
 		return bootstrap.Config{}, nil, err
 	}
@@ -194,8 +194,8 @@ func killAt(e *env) func(step, state string) {
 	}
 }
 
-// hactlProgram is the path of this program, as unit files will name it.
-func hactlProgram() (string, error) {
+// hactlBinary is the path of this binary, as unit files will name it.
+func hactlBinary() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return "", fmt.Errorf("find hactl's own binary: %w", err)

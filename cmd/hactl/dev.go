@@ -59,7 +59,7 @@ func defaultDevDir(e *env) string { return dev.DefaultDir(e.getenv) }
 // directory.
 func devDir(c *cli.Context) (string, error) { return filepath.Abs(c.String("dir")) }
 
-func openDev(c *cli.Context) (*dev.Folder, error) {
+func openDev(c *cli.Context) (*dev.Directory, error) {
 	dir, err := devDir(c)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func devUp(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			programs, err := programsOf(c, e)
+			programs, err := binariesOf(c, e)
 			if err != nil {
 				return err
 			}
@@ -103,7 +103,7 @@ func devUp(e *env) *cli.Command {
 				Dir: dir, Masters: c.Int("masters"), Network: c.String("network"), FrontDoor: c.String("front-door"),
 				DropIn: c.String("drop-in"), Programs: programs, Timeout: c.Duration("timeout"), Progress: e.stderr,
 				Restore: restore,
-				Report: func(ctx context.Context, f *dev.Folder) (*status.Report, error) {
+				Report: func(ctx context.Context, f *dev.Directory) (*status.Report, error) {
 					o, err := devStatusOptions(e, f)
 					if err != nil {
 						return nil, err
@@ -148,21 +148,21 @@ func devFault(masters []string) string {
 }
 
 // dirHint is the --dir that a suggested command needs, if any.
-func dirHint(f *dev.Folder, e *env) string {
+func dirHint(f *dev.Directory, e *env) string {
 	if f.Dir == defaultDevDir(e) {
 		return ""
 	}
 	return " --dir " + plain.Word(f.Dir)
 }
 
-// programsOf finds the programs that the masters run: podmaster beside this hactl, and
+// binariesOf finds the binaries that the masters run: podmaster beside this hactl, and
 // Kubernetes' binaries by --kube-bin or in their usual places.
-func programsOf(c *cli.Context, e *env) (master.Programs, error) {
+func binariesOf(c *cli.Context, e *env) (master.Binaries, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return master.Programs{}, fmt.Errorf("find hactl itself: %w", err)
+		return master.Binaries{}, fmt.Errorf("find hactl itself: %w", err)
 	}
-	p := master.Programs{Hactl: self, Podmaster: filepath.Join(filepath.Dir(self), "podmaster"), KubeBin: c.String("kube-bin")}
+	p := master.Binaries{Hactl: self, Podmaster: filepath.Join(filepath.Dir(self), "podmaster"), KubeBin: c.String("kube-bin")}
 	if p.KubeBin == "" {
 		p.KubeBin = kubedir.Dev(self, e.getenv)
 	}
@@ -255,7 +255,7 @@ func openDevStatus(c *cli.Context, e *env) (statusOptions, error) {
 
 // devStatusOptions selects all masters of a dev directory, to be asked with the certificates of the
 // first one that has its files.
-func devStatusOptions(e *env, f *dev.Folder) (statusOptions, error) {
+func devStatusOptions(e *env, f *dev.Directory) (statusOptions, error) {
 	names := f.MasterNames()
 	l := f.Layout(names[max(0, slices.IndexFunc(names, func(name string) bool {
 		has, _ := there(f.Layout(name).ConfigFile())
@@ -271,7 +271,7 @@ func devStatusOptions(e *env, f *dev.Folder) (statusOptions, error) {
 // withDev adds what is different for a master of hactl dev: all others are on this machine, too,
 // and hints name them differently.
 func (o statusOptions) withDev(e *env) statusOptions {
-	f, _ := devFolder(o.layout)
+	f, _ := devDirectory(o.layout)
 	if f == nil {
 		return o
 	}
@@ -321,9 +321,9 @@ func devRootHint(ctx context.Context, e *env, args []string) string {
 	return fmt.Sprintf("for the cluster of hactl dev, the same command with --root %s; or hactl dev status%s", plain.Word(f.Layout(master).Root), dirHint(f, e))
 }
 
-// devFolder returns the directory of hactl dev to which a master's files belong, and the master's
+// devDirectory returns the directory of hactl dev to which a master's files belong, and the master's
 // name; nil: they belong to none.
-func devFolder(l layout.Layout) (f *dev.Folder, master string) {
+func devDirectory(l layout.Layout) (f *dev.Directory, master string) {
 	dir := l.Commands().DevDir
 	if dir == "" {
 		return nil, ""
@@ -495,7 +495,7 @@ func devSupervise(e *env) *cli.Command {
 }
 
 // devArgs opens the directory and takes exactly the named arguments.
-func devArgs(c *cli.Context, names ...string) (*dev.Folder, []string, error) {
+func devArgs(c *cli.Context, names ...string) (*dev.Directory, []string, error) {
 	args := c.Args().Slice()
 	if len(args) != len(names) {
 		dir, _ := devDir(c)

@@ -66,7 +66,7 @@ func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 
 // A master that has lost its directory does not keep hactl dev status from showing the others.
 func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
-	f := &dev.Folder{Dir: t.TempDir(), Info: dev.Info{Masters: 3}}
+	f := &dev.Directory{Dir: t.TempDir(), Info: dev.Info{Masters: 3}}
 	e := &env{getenv: func(string) string { return "" }}
 	var coded *exitcode.Error
 	if _, err := devStatusOptions(e, f); !errors.As(err, &coded) || coded.Hint != "hactl dev up --dir "+f.Dir {

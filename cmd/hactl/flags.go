@@ -21,7 +21,7 @@ func rootFlag() cli.Flag {
 }
 
 // rootNeedsDryRun answers --root for a command that works through systemd.
-const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master from another root folder"
+const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master from another root directory"
 
 // nameFlag names the master on which the command runs.
 func nameFlag() cli.Flag {

@@ -107,7 +107,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	self, err := hactlProgram()
+	self, err := hactlBinary()
 	if err != nil {
 		return err
 	}

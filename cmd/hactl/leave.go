@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/urfave/cli/v2"
 
@@ -48,7 +47,7 @@ func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) 
 	r, err := do(c.Context, retire.Options{
 		Layout: l, DryRun: c.Bool("dry-run"), Drain: c.Bool("drain"), Timeout: c.Duration("timeout"),
 		Confirm: confirmer(c, e, otherwise),
-		Force:   sync.OnceValue(func() bool { return overrides(c, e, "force") }),
+		Force:   func() bool { return overrides(c, e, "force") },
 		Node:    func() (worker.Config, func(), error) { return workerConfig(c, e) },
 		Master: func() (bootstrap.Config, func(), error) {
 			if err := cmp.Or(noArguments(c), needsSystemd(c, "for masters of hactl dev: hactl dev stop NAME, or hactl dev down")); err != nil {

@@ -81,7 +81,7 @@ func record(c *cli.Context, e *env, name string, began time.Time, err error) {
 }
 
 // devLayout is the layout of the named master, or else of the first.
-func devLayout(f *dev.Folder, name string) layout.Layout {
+func devLayout(f *dev.Directory, name string) layout.Layout {
 	names := f.MasterNames()
 	if !slices.Contains(names, name) {
 		name = names[0]

@@ -40,7 +40,7 @@ func renderUnits(c *cli.Context, e *env) error {
 		Hactl: c.String("hactl"), SystemdVersion: c.Int("systemd-version"),
 	}
 	if o.Hactl == "" {
-		self, err := hactlProgram()
+		self, err := hactlBinary()
 		if err != nil {
 			return err
 		}

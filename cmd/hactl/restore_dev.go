@@ -49,7 +49,7 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 // devMaster returns the master of hactl dev whose files are below l, and the --dir that commands
 // for it need. An empty name means that there is none.
 func devMaster(l layout.Layout, e *env) (name, dir string) {
-	f, name := devFolder(l)
+	f, name := devDirectory(l)
 	if f == nil {
 		return "", ""
 	}

@@ -75,7 +75,7 @@ func (m onlyMaster) member() etcdconf.Config {
 // run runs the member while do uses it.
 func (m onlyMaster) run(do func(*clientv3.Client)) {
 	m.Helper()
-	host, err := master.New(m.cluster, "m1", m.layout, master.Programs{})
+	host, err := master.New(m.cluster, "m1", m.layout, master.Binaries{})
 	if err == nil {
 		err = host.WriteFiles()
 	}
@@ -420,7 +420,7 @@ func devTakesASnapshotWithoutAKey(t *testing.T, file string) {
 	}
 }
 
-// restoreSnapshot restores a snapshot into an empty folder without any of hactl's own keys, as
+// restoreSnapshot restores a snapshot into an empty directory without any of hactl's own keys, as
 // for a former kubeadm cluster.
 func (m onlyMaster) restoreSnapshot(file string) {
 	m.Helper()

@@ -127,7 +127,7 @@ func (o statusOptions) collector() (*collect.Collector, error) { return o.view()
 // that was found.
 func statusOptionsAt(c *cli.Context, e *env) (statusOptions, error) {
 	o := statusOptions{layout: layoutOf(c)}
-	if f, _ := devFolder(o.layout); e.foundDev && f != nil {
+	if f, _ := devDirectory(o.layout); e.foundDev && f != nil {
 		return devStatusOptions(e, f)
 	}
 	err := mastersOnly(o.layout, "run it on a master; a dashboard also runs here: hactl dashboard --help")

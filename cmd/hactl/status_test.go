@@ -60,7 +60,7 @@ func agentOf(t *testing.T, l layout.Layout, address string) int {
 	return n
 }
 
-// masterRoot returns the folder of master m1, where nothing runs.
+// masterRoot returns the directory of master m1, where nothing runs.
 func masterRoot(t *testing.T, address string) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}

@@ -126,7 +126,7 @@ func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	if o.Canary < 0 || o.Between < 0 {
 		return o, exitcode.Errorf(exitcode.Usage, "--canary and --pause-between cannot be less than 0").WithHint("hactl upgrade apply --help")
 	}
-	o.Executable, err = hactlProgram()
+	o.Executable, err = hactlBinary()
 	return o, err
 }
 
@@ -185,7 +185,7 @@ func upgradeStatus(c *cli.Context, e *env) error {
 }
 
 func upgradeWork(c *cli.Context, e *env) error {
-	self, err := hactlProgram()
+	self, err := hactlBinary()
 	if err = cmp.Or(noArguments(c), err); err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func workerConfig(c *cli.Context, e *env) (worker.Config, func(), error) {
 	if err := preflight.CheckIgnore(ignore); err != nil {
 		return fail(exitcode.Errorf(exitcode.Usage, "--ignore-preflight: %w", err))
 	}
-	self, err := hactlProgram()
+	self, err := hactlBinary()
 	if err != nil {
 		return fail(err)
 	}

@@ -37,7 +37,7 @@ import (
 // wireShared issues missing certificates, and creates the connections that need them.
 func (a *Agent) wireShared() error {
 	c, l := a.cfg.Cluster, a.cfg.Layout
-	host, err := master.New(c, a.self.Name, l, master.Programs{})
+	host, err := master.New(c, a.self.Name, l, master.Binaries{})
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 // Package backup stores everything that makes up a cluster in one file, and manages the destinations
 // where such files are kept.
 //
-//	snapshot, secrets, configuration ──tar──▶ zstd ──▶ age ──▶ folders, S3, a pipe
+//	snapshot, secrets, configuration ──tar──▶ zstd ──▶ age ──▶ directories, S3, a pipe
 //	                                                     └──▶ NewReader: manifest, files, snapshot
 //
 // Guarantees:

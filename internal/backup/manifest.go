@@ -55,7 +55,7 @@ type Member struct {
 	PeerURLs []string `json:"peerURLs"`
 }
 
-// Versions are the versions of the cluster's programs.
+// Versions are the versions of the cluster's binaries.
 type Versions struct {
 	Hactl      string `json:"hactl"`
 	Etcd       string `json:"etcd"`

@@ -26,7 +26,7 @@ func (d *dir) checkMounted() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.explain(err)
 	}
-	was, used := d.usedFolders()[d.path]
+	was, used := d.usedDirs()[d.path]
 	if !used {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (d *dir) prepare() error {
 	if err := d.checkMounted(); err != nil {
 		return err
 	}
-	if _, used := d.usedFolders()[d.path]; !used {
+	if _, used := d.usedDirs()[d.path]; !used {
 		fstab, _ := os.ReadFile("/etc/fstab") // there may be none
 		mounts, err := os.ReadFile(mountinfo)
 		if err != nil {
@@ -88,37 +88,37 @@ func (d *dir) prepare() error {
 	}
 	path := filepath.Join(d.path, marker)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		text := "hactl keeps backups in this folder. Without this file, it assumes that the folder's file system is not mounted.\n"
+		text := "hactl keeps backups in this directory. Without this file, it assumes that the directory's file system is not mounted.\n"
 		if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
 			return d.explain(err)
 		}
 	}
-	return d.recordFolder()
+	return d.recordDir()
 }
 
-// usedFolders returns the directories that this machine has used, with their mount points; an empty
+// usedDirs returns the directories that this machine has used, with their mount points; an empty
 // mount point is unknown.
-func (d *dir) usedFolders() map[string]string {
+func (d *dir) usedDirs() map[string]string {
 	text, err := os.ReadFile(d.memory)
 	if err != nil {
 		return map[string]string{}
 	}
-	var folders map[string]string
-	if json.Unmarshal(text, &folders) == nil && folders != nil {
-		return folders
+	var dirs map[string]string
+	if json.Unmarshal(text, &dirs) == nil && dirs != nil {
+		return dirs
 	}
 	// Older releases only recorded the directories. A damaged file counts as empty.
 	var names []string
 	_ = json.Unmarshal(text, &names)
-	folders = map[string]string{}
+	dirs = map[string]string{}
 	for _, n := range names {
-		folders[n] = ""
+		dirs[n] = ""
 	}
-	return folders
+	return dirs
 }
 
-// recordFolder adds the directory to those of usedFolders.
-func (d *dir) recordFolder() error {
+// recordDir adds the directory to those of usedDirs.
+func (d *dir) recordDir() error {
 	if d.memory == "" {
 		return nil
 	}
@@ -126,12 +126,12 @@ func (d *dir) recordFolder() error {
 	if err != nil {
 		return d.explain(err)
 	}
-	folders := d.usedFolders()
-	if was, used := folders[d.path]; used && was == now {
+	dirs := d.usedDirs()
+	if was, used := dirs[d.path]; used && was == now {
 		return nil
 	}
-	folders[d.path] = now
-	text, err := json.Marshal(folders)
+	dirs[d.path] = now
+	text, err := json.Marshal(dirs)
 	if err != nil {
 		return err
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-func place(t *testing.T, folder, memory string) Target {
+func place(t *testing.T, directory, memory string) Target {
 	t.Helper()
-	d, err := NewTarget("dir://"+folder, Options{Memory: memory})
+	d, err := NewTarget("dir://"+directory, Options{Memory: memory})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,9 +81,9 @@ type readerAt struct{ io.Reader }
 func (r readerAt) ReadAt(p []byte, _ int64) (int, error) { return r.Read(p) }
 
 func TestFolder(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), "with space, größe")
-	conform(t, place(t, folder, ""))
-	files, err := os.ReadDir(folder)
+	directory := filepath.Join(t.TempDir(), "with space, größe")
+	conform(t, place(t, directory, ""))
+	files, err := os.ReadDir(directory)
 	if err != nil || len(files) != 3 { // two backups and the marker
 		t.Errorf("in the folder: %v, %v", files, err)
 	}
@@ -121,8 +121,8 @@ func TestChoose(t *testing.T) {
 
 // Files of a killed program are removed after an hour, and no others.
 func TestLeftoversGo(t *testing.T) {
-	folder := t.TempDir()
-	old, fresh, foreign := filepath.Join(folder, "."+nameAt(1)+".tmp-1"), filepath.Join(folder, "."+nameAt(1)+".tmp-2"), filepath.Join(folder, ".tmp-3")
+	directory := t.TempDir()
+	old, fresh, foreign := filepath.Join(directory, "."+nameAt(1)+".tmp-1"), filepath.Join(directory, "."+nameAt(1)+".tmp-2"), filepath.Join(directory, ".tmp-3")
 	for _, f := range []string{old, fresh, foreign} {
 		if err := os.WriteFile(f, nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -133,7 +133,7 @@ func TestLeftoversGo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := place(t, folder, "").Put(t.Context(), nameAt(2), strings.NewReader("x"), 1); err != nil {
+	if err := place(t, directory, "").Put(t.Context(), nameAt(2), strings.NewReader("x"), 1); err != nil {
 		t.Fatal(err)
 	}
 	for f, want := range map[string]bool{old: false, fresh: true, foreign: true} {
@@ -143,16 +143,16 @@ func TestLeftoversGo(t *testing.T) {
 	}
 }
 
-// If a share is no longer mounted, its empty folder must not be filled.
+// If a share is no longer mounted, its empty directory must not be filled.
 func TestAFolderThatIsNotMounted(t *testing.T) {
 	root := t.TempDir()
-	folder, memory := filepath.Join(root, "share"), filepath.Join(root, "state", "folders.json")
-	p := place(t, folder, memory)
+	directory, memory := filepath.Join(root, "share"), filepath.Join(root, "state", "folders.json")
+	p := place(t, directory, memory)
 	put := func() error { return p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1) }
 	if err := put(); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.Rename(folder, folder+".away"), os.Mkdir(folder, 0o700)); err != nil {
+	if err := errors.Join(os.Rename(directory, directory+".away"), os.Mkdir(directory, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if err := put(); !errors.Is(err, ErrNotMounted) || exitcode.Of(err) != exitcode.Refused {
@@ -161,11 +161,11 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 	if _, err := p.List(t.Context()); !errors.Is(err, ErrNotMounted) {
 		t.Errorf("listed what is below the mount point: %v", err)
 	}
-	if files, err := os.ReadDir(folder); err != nil || len(files) > 0 {
+	if files, err := os.ReadDir(directory); err != nil || len(files) > 0 {
 		t.Errorf("something was written: %v, %v", files, err)
 	}
 	// The solution that the hint suggests.
-	if err := os.WriteFile(filepath.Join(folder, marker), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(directory, marker), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := put(); err != nil {
@@ -177,20 +177,20 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 // was mounted.
 func TestAFolderBelowItsMountPoint(t *testing.T) {
 	root := t.TempDir()
-	folder, memory := filepath.Join(root, "share"), filepath.Join(root, "folders.json")
-	p := place(t, folder, memory)
+	directory, memory := filepath.Join(root, "share"), filepath.Join(root, "folders.json")
+	p := place(t, directory, memory)
 	put := func() error { return p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1) }
 	for text, ok := range map[string]bool{
-		`["` + folder + `"]`:                  true, // from an earlier release
-		`{"` + folder + `":"/"}`:              true, // it is now a separate file system
-		`{"` + folder + `":"` + folder + `"}`: false,
-		`{"` + folder:                         true,
+		`["` + directory + `"]`:                     true, // from an earlier release
+		`{"` + directory + `":"/"}`:                 true, // it is now a separate file system
+		`{"` + directory + `":"` + directory + `"}`: false,
+		`{"` + directory:                            true,
 	} {
-		if err := errors.Join(os.MkdirAll(folder, 0o700), os.WriteFile(filepath.Join(folder, marker), nil, 0o600), os.WriteFile(memory, []byte(text), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(directory, 0o700), os.WriteFile(filepath.Join(directory, marker), nil, 0o600), os.WriteFile(memory, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		var coded *exitcode.Error
-		if err := put(); (err == nil) != ok || !ok && (!errors.Is(err, ErrNotMounted) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "mount "+folder)) {
+		if err := put(); (err == nil) != ok || !ok && (!errors.Is(err, ErrNotMounted) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "mount "+directory)) {
 			t.Errorf("remembered %s: %v", text, err)
 		}
 	}
@@ -223,14 +223,14 @@ func TestUnmounted(t *testing.T) {
 
 // Errors of the disk come with a hint.
 func TestFolderRefuses(t *testing.T) {
-	folder := t.TempDir()
-	d := place(t, folder, "").(*dir)
+	directory := t.TempDir()
+	d := place(t, directory, "").(*dir)
 	for cause, hint := range map[error]string{
 		syscall.EROFS: "root can write to it", syscall.EACCES: "root can write to it", syscall.ENOSPC: "etcd.backup.keep", syscall.EDQUOT: "etcd.backup.keep", syscall.EIO: "ls -ld",
 	} {
 		var coded *exitcode.Error
-		err := d.explain(&fs.PathError{Op: "write", Path: folder, Err: cause})
-		if !errors.As(err, &coded) || !errors.Is(err, cause) || !strings.Contains(coded.Hint, hint) || !strings.Contains(err.Error(), folder) {
+		err := d.explain(&fs.PathError{Op: "write", Path: directory, Err: cause})
+		if !errors.As(err, &coded) || !errors.Is(err, cause) || !strings.Contains(coded.Hint, hint) || !strings.Contains(err.Error(), directory) {
 			t.Errorf("%v: %v; want a hint with %q", cause, err, hint)
 		}
 	}
@@ -273,19 +273,19 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// Ten thousand backups in one folder are not a problem.
+// Ten thousand backups in one directory are not a problem.
 func TestManyBackups(t *testing.T) {
-	folder := t.TempDir()
+	directory := t.TempDir()
 	for i := range 10_000 {
-		if err := os.WriteFile(filepath.Join(folder, nameAt(i)), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(directory, nameAt(i)), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	all, err := place(t, folder, "").List(t.Context())
+	all, err := place(t, directory, "").List(t.Context())
 	if err != nil || len(all) != 10_000 || all[0].Name != nameAt(9_999) {
 		t.Errorf("%d listed, %v", len(all), err)
 	}
-	if _, err := Newest(t.Context(), place(t, folder, ""), ""); !errors.Is(err, ErrNotFound) {
+	if _, err := Newest(t.Context(), place(t, directory, ""), ""); !errors.Is(err, ErrNotFound) {
 		t.Errorf("all are empty, and the newest is there: %v", err)
 	}
 }

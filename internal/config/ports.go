@@ -118,9 +118,9 @@ func (c *Cluster) EtcdClientURLs() []string {
 	return urls
 }
 
-// FrontDoorAddress is the host:port that clients use. Without frontDoor.host it is the balancer
+// EndpointAddress is the host:port that clients use. Without frontDoor.host it is the balancer
 // of m.
-func (c *Cluster) FrontDoorAddress(m Master) string {
+func (c *Cluster) EndpointAddress(m Master) string {
 	if c.FrontDoor.Host != "" {
 		return hostPort(c.FrontDoor.Host, c.FrontDoor.Port)
 	}

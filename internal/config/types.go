@@ -77,7 +77,7 @@ type FrontDoor struct {
 	Virtual bool `yaml:"virtual,omitempty"`
 }
 
-// Kubernetes is the version of Kubernetes, and the path of its programs.
+// Kubernetes is the version of Kubernetes, and the path of its binaries.
 type Kubernetes struct {
 	Version     string `yaml:"version"`     // default v1.36.3
 	BinDir      string `yaml:"binDir"`      // default /opt/hactl/kube
@@ -101,7 +101,7 @@ func (k Kubernetes) Minor() int {
 	return n
 }
 
-// APIServer conmetrics kube-apiserver.
+// APIServer configures kube-apiserver.
 type APIServer struct {
 	Port int `yaml:"port"` // default 6444; the control-plane endpoint has 6443
 	// AuthorizationModes are the authorizers in order; default Node, RBAC. ABAC needs
@@ -162,7 +162,7 @@ type Singleton struct {
 	ExtraArgs map[string]string `yaml:"extraArgs,omitempty"` // kube-scheduler and kube-controller-manager only
 }
 
-// Etcd conmetrics the embedded members.
+// Etcd configures the embedded members.
 type Etcd struct {
 	Heartbeat time.Duration `yaml:"heartbeat"` // default 100ms; 0.5 to 1.5 times the round trip between masters
 	Election  time.Duration `yaml:"election"`  // default 1s; at least 5 times Heartbeat
@@ -223,8 +223,8 @@ type Backup struct {
 // RehearseNever is the value of Backup.Rehearse that turns it off.
 const RehearseNever = "never"
 
-// RehearseEvery returns Rehearse as a duration; 0: never.
-func (b Backup) RehearseEvery() (time.Duration, error) {
+// TestRestoreEvery returns Rehearse as a duration; 0: never.
+func (b Backup) TestRestoreEvery() (time.Duration, error) {
 	switch b.Rehearse {
 	case "":
 		return 24 * time.Hour, nil
@@ -253,7 +253,7 @@ const (
 	S3HostStyle = "host"
 )
 
-// LoadBalancer conmetrics the balancer on every master.
+// LoadBalancer configures the balancer on every master.
 type LoadBalancer struct {
 	Check Check `yaml:"check"`
 }
@@ -266,14 +266,14 @@ type Check struct {
 	Fall    int           `yaml:"fall"`    // failed checks that eject it; default 2
 }
 
-// Agent conmetrics hactl agent.
+// Agent configures hactl agent.
 type Agent struct {
 	Port       int `yaml:"port"`       // API; default 9443
 	GossipPort int `yaml:"gossipPort"` // memberlist; default 7946
 	JoinPort   int `yaml:"joinPort"`   // for the rendezvous of machines with the token; default 7947
 }
 
-// Watchdog conmetrics when hung processes are restarted.
+// Watchdog configures when hung processes are restarted.
 type Watchdog struct {
 	Every   time.Duration `yaml:"every"`   // between two probes of one process; default 1s
 	Timeout time.Duration `yaml:"timeout"` // a probe that takes longer has failed; default 2s

@@ -52,7 +52,7 @@ func TestDurationsInDays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if every, err := c.Etcd.Backup.RehearseEvery(); err != nil || every != 7*24*time.Hour || c.Etcd.Backup.Every != 24*time.Hour {
+	if every, err := c.Etcd.Backup.TestRestoreEvery(); err != nil || every != 7*24*time.Hour || c.Etcd.Backup.Every != 24*time.Hour {
 		t.Errorf("%+v: %v, %v", c.Etcd.Backup, every, err)
 	}
 }

@@ -150,11 +150,11 @@ func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
 		}
 	}
 	const most = 16 // the maximum difference between the prefix lengths of an IPv6 range and its parts
-	cure := fmt.Sprintf("singletons[%d].extraArgs.%s gives them another size", i, flag)
+	fix := fmt.Sprintf("singletons[%d].extraArgs.%s gives them another size", i, flag)
 	switch {
 	case pods.Bits() > part:
-		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too small: kube-controller-manager gives each node a /%d of it; %s", part, cure)
+		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too small: kube-controller-manager gives each node a /%d of it; %s", part, fix)
 	case pods.Addr().Is6() && part-pods.Bits() > most:
-		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too large: kube-controller-manager gives each node a /%d of it, and takes at most a /%d then; %s", part, part-most, cure)
+		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too large: kube-controller-manager gives each node a /%d of it, and takes at most a /%d then; %s", part, part-most, fix)
 	}
 }

@@ -80,7 +80,7 @@ func (k *checker) backupMore(b Backup) {
 			k.bad(fmt.Sprintf("etcd.backup.recipients[%d]", i), r, "must be a public key of age's, as age-keygen prints it: age1 and 58 letters and digits")
 		}
 	}
-	if every, err := b.RehearseEvery(); err != nil || every != 0 && every < time.Hour || every == 0 && b.Rehearse != RehearseNever {
+	if every, err := b.TestRestoreEvery(); err != nil || every != 0 && every < time.Hour || every == 0 && b.Rehearse != RehearseNever {
 		k.bad("etcd.backup.rehearse", b.Rehearse, "must be a duration of at least 1h, or %s", RehearseNever)
 	}
 	if p := b.S3.Proxy; strings.Contains(p, "@") { // do not print it

@@ -479,13 +479,13 @@ func TestAddresses(t *testing.T) {
 	if _, none := c.MasterByName("m9"); !ok || none {
 		t.Error("MasterByName")
 	}
-	got := []string{c.APIServerAddress(m), c.BalancerAddress(m), c.AgentAddress(m), c.GossipAddress(m), c.RendezvousAddress(m), m.EtcdPeerURL(), c.PodmasterMetricsAddress(m, 1), c.FrontDoorAddress(m)}
+	got := []string{c.APIServerAddress(m), c.BalancerAddress(m), c.AgentAddress(m), c.GossipAddress(m), c.RendezvousAddress(m), m.EtcdPeerURL(), c.PodmasterMetricsAddress(m, 1), c.EndpointAddress(m)}
 	want := []string{"10.245.1.12:6444", "10.245.1.12:6443", "10.245.1.12:9443", "10.245.1.12:7946", "10.245.1.12:7947", "https://10.245.1.12:2380", "127.0.0.1:9451", "10.245.1.12:6443"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
 	c.FrontDoor.Host = "k8s.example.com"
-	if got := c.FrontDoorAddress(m); got != "k8s.example.com:6443" {
+	if got := c.EndpointAddress(m); got != "k8s.example.com:6443" {
 		t.Error(got)
 	}
 	if urls := c.EtcdClientURLs(); len(urls) != 3 || urls[2] != "https://10.245.1.13:2379" {

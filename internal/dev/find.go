@@ -13,7 +13,7 @@ import (
 // Find returns the dev cluster in dir if it is the only cluster that a command on this machine can
 // mean; otherwise nil. A machine that is or was a real master or worker has none: a command that
 // was meant for the real cluster must fail, and not report on or change another one.
-func Find(machine layout.Layout, dir string) *Folder {
+func Find(machine layout.Layout, dir string) *Directory {
 	// hactl reset keeps the configuration, the token and the logs.
 	for _, trace := range []string{machine.ConfigFile(), machine.TokenFile(), machine.State(), machine.Run(), machine.Logs(), machine.Kubernetes()} {
 		if _, err := os.Lstat(trace); !errors.Is(err, fs.ErrNotExist) {
@@ -29,7 +29,7 @@ func Find(machine layout.Layout, dir string) *Folder {
 
 // Pick returns the master on which a command acts: the named one or, without a name, the first that
 // runs, or else the first.
-func (f *Folder) Pick(ctx context.Context, name string) (string, error) {
+func (f *Directory) Pick(ctx context.Context, name string) (string, error) {
 	if name != "" {
 		return name, f.host(name)
 	}

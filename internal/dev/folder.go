@@ -28,8 +28,8 @@ import (
 // their files and processes differ.
 const format = 1
 
-// FrontDoorHost is the name of the host that runs only the control-plane endpoint.
-const FrontDoorHost = "front-door"
+// EndpointHost is the name of the host that runs only the control-plane endpoint.
+const EndpointHost = "front-door"
 
 // Info is the content of dev.json, which does not change after the directory was created.
 type Info struct {
@@ -51,7 +51,7 @@ func DefaultDir(getenv func(string) string) string {
 	return filepath.Join(getenv("HOME"), ".local", "state", "hactl", "dev")
 }
 
-// Command is a `hactl dev` command for the folder at dir, as a hint.
+// Command is a `hactl dev` command for the directory at dir, as a hint.
 func Command(dir, words string) string {
 	if dir == DefaultDir(os.Getenv) {
 		return "hactl dev " + words
@@ -59,8 +59,8 @@ func Command(dir, words string) string {
 	return "hactl dev " + words + " --dir " + plain.Word(dir)
 }
 
-// Folder is an opened dev directory.
-type Folder struct {
+// Directory is an opened dev directory.
+type Directory struct {
 	Dir  string
 	Info Info
 	// DryRun makes Stop, Start and Signal check what they can, and change nothing.
@@ -72,7 +72,7 @@ type Folder struct {
 
 // Open reads the directory at dir. It returns an error with a hint if there is none, or one with
 // another format.
-func Open(dir string) (*Folder, error) {
+func Open(dir string) (*Directory, error) {
 	data, err := os.ReadFile(infoFile(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, exitcode.Errorf(exitcode.Failed, "no dev cluster in %s", dir).WithHint("%s", Command(dir, "up"))
@@ -80,7 +80,7 @@ func Open(dir string) (*Folder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open dev directory: %w", err)
 	}
-	f := &Folder{Dir: dir}
+	f := &Directory{Dir: dir}
 	if err := json.Unmarshal(data, &f.Info); err != nil {
 		return nil, exitcode.Errorf(exitcode.Failed, "%s/dev.json is damaged: %w", dir, err).WithHint("%s", Command(dir, "down --purge"))
 	}
@@ -91,7 +91,7 @@ func Open(dir string) (*Folder, error) {
 	return f, nil
 }
 
-func (f *Folder) save() error {
+func (f *Directory) save() error {
 	data, err := json.MarshalIndent(f.Info, "", "  ")
 	if err != nil {
 		return err
@@ -102,10 +102,10 @@ func (f *Folder) save() error {
 func infoFile(dir string) string { return filepath.Join(dir, layout.DevInfoName) }
 
 // Kubeconfig is the path of the admin kubeconfig, which uses the control-plane endpoint.
-func (f *Folder) Kubeconfig() string { return filepath.Join(f.Dir, "kubeconfig") }
+func (f *Directory) Kubeconfig() string { return filepath.Join(f.Dir, "kubeconfig") }
 
 // MasterNames returns m1 … mN.
-func (f *Folder) MasterNames() []string {
+func (f *Directory) MasterNames() []string {
 	names := make([]string, f.Info.Masters)
 	for i := range names {
 		names[i] = "m" + strconv.Itoa(i+1)
@@ -114,26 +114,26 @@ func (f *Folder) MasterNames() []string {
 }
 
 // Hosts returns the masters and the control-plane endpoint, in starting order.
-func (f *Folder) Hosts() []string { return append(f.MasterNames(), FrontDoorHost) }
+func (f *Directory) Hosts() []string { return append(f.MasterNames(), EndpointHost) }
 
 // Layout is the file layout of one host.
-func (f *Folder) Layout(host string) layout.Layout {
+func (f *Directory) Layout(host string) layout.Layout {
 	return layout.Layout{Root: filepath.Join(f.Dir, host)}
 }
 
 // Address returns the loopback address of master number i, counted from 0.
-func (f *Folder) Address(i int) string {
+func (f *Directory) Address(i int) string {
 	base := netip.MustParseAddr(f.Info.Network).As4()
 	base[3] = byte(i + 1)
 	return netip.AddrFrom4(base).String()
 }
 
 // host validates a name that the user typed.
-func (f *Folder) host(name string) error {
+func (f *Directory) host(name string) error {
 	if slices.Contains(f.Hosts(), name) {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Usage, "no master %q here, only %s; %s runs one more balancer", name, strings.Join(f.MasterNames(), ", "), FrontDoorHost).
+	return exitcode.Errorf(exitcode.Usage, "no master %q here, only %s; %s runs one more balancer", name, strings.Join(f.MasterNames(), ", "), EndpointHost).
 		WithHint("%s", Command(f.Dir, "status"))
 }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-func testFolder(t *testing.T) *Folder {
+func testDirectory(t *testing.T) *Directory {
 	t.Helper()
-	f := &Folder{Dir: t.TempDir(), Info: Info{Format: format, Masters: 3, Network: "127.0.1.0", FrontDoor: "127.0.0.1:6443"}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Format: format, Masters: 3, Network: "127.0.1.0", FrontDoor: "127.0.0.1:6443"}}
 	if err := f.save(); err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func testFolder(t *testing.T) *Folder {
 }
 
 func TestOpen(t *testing.T) {
-	f := testFolder(t)
+	f := testDirectory(t)
 	got, err := Open(f.Dir)
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestSecondLockNamesTheFirst(t *testing.T) {
 
 // An interrupted up still stops what it started when the user types down.
 func TestDownWaitsForAnotherCommand(t *testing.T) {
-	f := testFolder(t)
+	f := testDirectory(t)
 	unlock, err := lock(f.Dir)
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 func TestAWrongNameGetsTheRightOnes(t *testing.T) {
-	f := testFolder(t)
+	f := testDirectory(t)
 	err := f.host("m4")
 	var e *exitcode.Error
 	if !errors.As(err, &e) || err.Error() != `no master "m4" here, only m1, m2, m3; front-door runs one more balancer` || e.Hint != "hactl dev status --dir "+f.Dir {

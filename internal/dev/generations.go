@@ -18,7 +18,7 @@ import (
 
 // generations returns the generation of the cluster to which each master's member belongs.
 // Masters that were never members are missing.
-func (f *Folder) generations() (map[string]etcddata.Generation, error) {
+func (f *Directory) generations() (map[string]etcddata.Generation, error) {
 	all := map[string]etcddata.Generation{}
 	for _, name := range f.MasterNames() {
 		g, err := etcddata.ReadGeneration(f.Layout(name).State())
@@ -34,22 +34,22 @@ func (f *Folder) generations() (map[string]etcddata.Generation, error) {
 }
 
 // hasIntent reports whether a master is, or may become, an etcd member.
-func (f *Folder) hasIntent(name string) bool {
+func (f *Directory) hasIntent(name string) bool {
 	_, err := etcddata.ReadIntent(f.Layout(name).State())
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // founded reports whether the directory has a cluster.
-func (f *Folder) founded() bool { return slices.ContainsFunc(f.MasterNames(), f.hasIntent) }
+func (f *Directory) founded() bool { return slices.ContainsFunc(f.MasterNames(), f.hasIntent) }
 
 // interrupted reports whether bootstrap or restore has begun on a master, and not finished.
-func (f *Folder) interrupted(name string) bool {
+func (f *Directory) interrupted(name string) bool {
 	last, err := bootstrap.ReadJournal(f.Layout(name))
 	return err == nil && last.InterruptedAt() != ""
 }
 
 // setUps returns the command for each master that cannot simply boot.
-func (f *Folder) setUps(who joining) map[string]setUp {
+func (f *Directory) setUps(who joining) map[string]setUp {
 	all, founded := map[string]setUp{}, f.founded()
 	for _, name := range f.MasterNames() {
 		switch {
@@ -124,7 +124,7 @@ func whoJoins(names, empty []string, all map[string]etcddata.Generation) (joinin
 }
 
 // joining is whoJoins for this directory. A master that has to join must be one of those in stopped.
-func (f *Folder) joining(stopped []string) (joining, error) {
+func (f *Directory) joining(stopped []string) (joining, error) {
 	all, err := f.generations()
 	if err != nil {
 		return joining{}, err
@@ -154,14 +154,14 @@ func (f *Folder) joining(stopped []string) (joining, error) {
 
 // anew returns the commands with which a master joins the others as an empty one. They keep its
 // old directory.
-func (f *Folder) anew(name string) string {
-	folder := filepath.Join(f.Dir, name)
-	return fmt.Sprintf("%s; mv %s %s; %s", Command(f.Dir, "down"), plain.Word(folder), plain.Word(folder+".old"), Command(f.Dir, "up"))
+func (f *Directory) anew(name string) string {
+	dir := filepath.Join(f.Dir, name)
+	return fmt.Sprintf("%s; mv %s %s; %s", Command(f.Dir, "down"), plain.Word(dir), plain.Word(dir+".old"), Command(f.Dir, "up"))
 }
 
 // checkQuorum refuses if masters have to join others that are no quorum without them: nobody could let
 // them in.
-func (f *Folder) checkQuorum(stopped []string) error {
+func (f *Directory) checkQuorum(stopped []string) error {
 	who, err := f.joining(stopped)
 	if err != nil || len(who.joins) == 0 {
 		return nil //nolint:nilerr // prepare finds the same error, after it has tried to mend the files
@@ -198,7 +198,7 @@ func quorate(held []etcddata.Holding) bool {
 
 // warnOfLostData says immediately if so many members have lost their data that etcd cannot work. Up would
 // wait for it until its timeout. A restored or recovered cluster needs only one master's data.
-func (f *Folder) warnOfLostData(who joining, progress io.Writer) {
+func (f *Directory) warnOfLostData(who joining, progress io.Writer) {
 	if who.to.Cause == etcddata.Restoring || who.to.Cause == etcddata.Recovering {
 		return
 	}

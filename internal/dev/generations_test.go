@@ -97,18 +97,18 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 // A master that was about to join when dev up was interrupted has lost nothing, even if the first
 // one is the only member.
 func TestWhichMastersRunBootstrap(t *testing.T) {
-	cutOff := func(t *testing.T, f *Folder, name string) {
+	cutOff := func(t *testing.T, f *Directory, name string) {
 		const journal = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
 		if err := os.WriteFile(bootstrap.JournalFile(f.Layout(name)), []byte(journal), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	noIntent := func(t *testing.T, f *Folder, name string) {
+	noIntent := func(t *testing.T, f *Directory, name string) {
 		if err := os.Remove(etcddata.IntentFile(f.Layout(name).State())); err != nil {
 			t.Fatal(err)
 		}
 	}
-	type change = func(*testing.T, *Folder, string)
+	type change = func(*testing.T, *Directory, string)
 	for _, c := range []struct {
 		what       string
 		m1, others []change
@@ -224,7 +224,7 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 }
 
 // wasMember records that a master was a member. It has no data.
-func wasMember(t *testing.T, f *Folder, name string) {
+func wasMember(t *testing.T, f *Directory, name string) {
 	t.Helper()
 	l := f.Layout(name)
 	in, err := etcddata.ReadIntent(l.State())

@@ -35,12 +35,12 @@ const stopTimeout = 90 * time.Second
 const lastDrain = 20 * time.Second
 
 // client returns a client for the supervisor of one host.
-func (f *Folder) client(host string) *child.Client {
+func (f *Directory) client(host string) *child.Client {
 	return child.NewClient(f.Layout(host).SupervisorSocket())
 }
 
 // running reports whether a host's supervisor responds.
-func (f *Folder) running(ctx context.Context, host string) (bool, error) {
+func (f *Directory) running(ctx context.Context, host string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	_, err := f.client(host).Units(ctx)
@@ -55,14 +55,14 @@ func (f *Folder) running(ctx context.Context, host string) (bool, error) {
 }
 
 // Runs reports whether any host of the cluster runs.
-func (f *Folder) Runs(ctx context.Context) bool {
+func (f *Directory) Runs(ctx context.Context) bool {
 	running, _ := f.which(ctx, f.Hosts(), true)
 	return len(running) > 0
 }
 
 // startHost starts a host's supervisor in its own session, so that it survives this command and
 // its terminal. flags are for hactl dev supervise.
-func (f *Folder) startHost(ctx context.Context, host, hactl string, flags ...string) error {
+func (f *Directory) startHost(ctx context.Context, host, hactl string, flags ...string) error {
 	l := f.Layout(host)
 	logPath := l.LogFile("supervisor")
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
@@ -115,7 +115,7 @@ func (f *Folder) startHost(ctx context.Context, host, hactl string, flags ...str
 
 // stopHosts stops hosts simultaneously, and ignores those that are not running. If no master
 // remains, the API servers are stopped first, while etcd has its quorum.
-func (f *Folder) stopHosts(ctx context.Context, hosts []string, progress io.Writer) error {
+func (f *Directory) stopHosts(ctx context.Context, hosts []string, progress io.Writer) error {
 	running, unknown := f.which(ctx, hosts, true)
 	others := slices.DeleteFunc(f.MasterNames(), func(m string) bool { return slices.Contains(hosts, m) })
 	if left, err := f.which(ctx, others, true); err == nil && len(left) == 0 {
@@ -136,12 +136,12 @@ func (f *Folder) stopHosts(ctx context.Context, hosts []string, progress io.Writ
 // endAPIServers stops the API servers of hosts. One that takes longer than lastDrain, because it
 // waits for its etcd or a watcher, is killed: it keeps no state. Failures are left to stopping
 // the hosts themselves.
-func (f *Folder) endAPIServers(ctx context.Context, hosts []string, progress io.Writer) {
+func (f *Directory) endAPIServers(ctx context.Context, hosts []string, progress io.Writer) {
 	limit := cmp.Or(f.lastDrain, lastDrain)
 	var g errgroup.Group
 	killed := make([]bool, len(hosts))
 	for i, h := range hosts {
-		if h == FrontDoorHost {
+		if h == EndpointHost {
 			continue
 		}
 		g.Go(func() error {
@@ -193,7 +193,7 @@ func renewCertificates(l layout.Layout, log *slog.Logger) {
 	c, err := config.Load(l)
 	if err == nil {
 		var host *master.Host
-		if host, err = master.New(c, filepath.Base(l.Root), l, master.Programs{}); err != nil {
+		if host, err = master.New(c, filepath.Base(l.Root), l, master.Binaries{}); err != nil {
 			return // the endpoint balancer's host has no certificates
 		}
 		_, err = host.EnsureCertificates(false)
@@ -264,7 +264,7 @@ func stopUnknown(ctx context.Context, dir string, progress io.Writer) error {
 	if err != nil {
 		return err
 	}
-	f := &Folder{Dir: dir}
+	f := &Directory{Dir: dir}
 	var hosts []string
 	for _, e := range entries {
 		if e.IsDir() && exists(f.Layout(e.Name()).SupervisorSocket()) {
@@ -276,7 +276,7 @@ func stopUnknown(ctx context.Context, dir string, progress io.Writer) error {
 }
 
 // Stop stops one host cleanly, as if its machine were shut down.
-func (f *Folder) Stop(ctx context.Context, host string, progress io.Writer) error {
+func (f *Directory) Stop(ctx context.Context, host string, progress io.Writer) error {
 	if err := f.host(host); err != nil {
 		return err
 	}
@@ -302,7 +302,7 @@ func (f *Folder) Stop(ctx context.Context, host string, progress io.Writer) erro
 
 // Start starts a host that was stopped. It returns once the supervisor runs; the other processes
 // start in the background.
-func (f *Folder) Start(ctx context.Context, host, hactl string) error {
+func (f *Directory) Start(ctx context.Context, host, hactl string) error {
 	if err := f.host(host); err != nil {
 		return err
 	}
@@ -329,7 +329,7 @@ func (f *Folder) Start(ctx context.Context, host, hactl string) error {
 
 // Wake starts all hosts that do not run, and does not wait until they serve. Those that have lost
 // their files stay off.
-func (f *Folder) Wake(ctx context.Context, hactl string, progress io.Writer) error {
+func (f *Directory) Wake(ctx context.Context, hactl string, progress io.Writer) error {
 	stopped, err := f.which(ctx, f.Hosts(), false)
 	for _, host := range stopped {
 		if l := f.Layout(host); !exists(l.UnitsFile()) {

@@ -22,7 +22,7 @@ import (
 // API servers that ignore SIGTERM, like one that waits for an etcd without a quorum, get their
 // time as long as another master runs. The last one is killed earlier.
 func TestTheLastAPIServerDoesNotWait(t *testing.T) {
-	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 2}, lastDrain: time.Second}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 2}, lastDrain: time.Second}
 	ended := make(chan error, 2)
 	for m, stopTimeout := range map[string]time.Duration{"m1": 3 * time.Second, "m2": 10 * time.Minute} {
 		l := f.Layout(m)
@@ -62,7 +62,7 @@ func TestTheLastAPIServerDoesNotWait(t *testing.T) {
 }
 
 // supervise runs the units on a master until the test ends.
-func supervise(t *testing.T, f *Folder, master string, all ...units.Unit) {
+func supervise(t *testing.T, f *Directory, master string, all ...units.Unit) {
 	t.Helper()
 	l := f.Layout(master)
 	s, err := child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler), Units: all})
@@ -79,7 +79,7 @@ func supervise(t *testing.T, f *Folder, master string, all ...units.Unit) {
 }
 
 func TestAProcessThatRunsElsewhere(t *testing.T) {
-	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 2}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 2}}
 	supervise(t, f, "m1", units.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}})
 	supervise(t, f, "m2", units.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
 	testwait.For(t, "the way to it", 30*time.Second, func() error {
@@ -93,7 +93,7 @@ func TestAProcessThatRunsElsewhere(t *testing.T) {
 }
 
 func TestPaused(t *testing.T) {
-	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 1}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 1}}
 	l := f.Layout("m1")
 	supervise(t, f, "m1", units.Unit{Name: master.Etcd, Exec: []string{"/bin/sleep", "600"}},
 		units.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
@@ -123,7 +123,7 @@ func TestPaused(t *testing.T) {
 }
 
 func TestStartAMasterWithoutFiles(t *testing.T) {
-	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 3}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 3}}
 	var coded *exitcode.Error
 	if err := f.Start(t.Context(), "m2", "hactl"); !errors.As(err, &coded) || coded.Hint != Command(f.Dir, "up") {
 		t.Errorf("%v, %+v; want a hint to hactl dev up", err, coded)

@@ -16,7 +16,7 @@ type LogOptions struct {
 }
 
 // Logs prints the logs of a host's processes.
-func (f *Folder) Logs(ctx context.Context, w io.Writer, opts LogOptions) error {
+func (f *Directory) Logs(ctx context.Context, w io.Writer, opts LogOptions) error {
 	if err := f.host(opts.Host); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestLogs(t *testing.T) {
-	f := testFolder(t)
+	f := testDirectory(t)
 	l := f.Layout("m1")
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)

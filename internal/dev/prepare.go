@@ -33,7 +33,7 @@ const dropInFile = "50-dev.yaml"
 // configuration and the token to each and, in an existing cluster, updates their files. It returns
 // the masters that have to join the others. stopped are the hosts that do not run. If it is
 // interrupted, it can be run again.
-func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joining, error) {
+func (f *Directory) prepare(ctx context.Context, stopped []string, cfg Config) (joining, error) {
 	names := f.MasterNames()
 	first := f.Layout(names[0])
 	if cfg.Restore == nil {
@@ -49,8 +49,8 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 	if err != nil {
 		return joining{}, err
 	}
-	if err := f.prepareFrontDoor(ctx, cfg.Programs); err != nil {
-		return joining{}, fmt.Errorf("prepare %s: %w", FrontDoorHost, err)
+	if err := f.prepareEndpoint(ctx, cfg.Programs); err != nil {
+		return joining{}, fmt.Errorf("prepare %s: %w", EndpointHost, err)
 	}
 	if restores, err := f.mustRestore(cfg); err != nil {
 		return joining{}, err
@@ -91,7 +91,7 @@ func (f *Folder) prepare(ctx context.Context, stopped []string, cfg Config) (joi
 }
 
 // writeCommon creates each host's directories, configuration and token.
-func (f *Folder) writeCommon(cfg Config) error {
+func (f *Directory) writeCommon(cfg Config) error {
 	token, err := f.token()
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (f *Folder) writeCommon(cfg Config) error {
 		if err := keep(l.ConfigFile(), text, 0o644); err != nil {
 			return err
 		}
-		if h == FrontDoorHost {
+		if h == EndpointHost {
 			continue // a worker has none of the masters' secrets
 		}
 		if err := keep(l.TokenFile(), []byte(token+"\n"), 0o600); err != nil {
@@ -134,7 +134,7 @@ func (f *Folder) writeCommon(cfg Config) error {
 }
 
 // checkDropIn refuses the user's file before it replaces a drop-in that works.
-func (f *Folder) checkDropIn(generated []byte, file string) error {
+func (f *Directory) checkDropIn(generated []byte, file string) error {
 	scratch, err := os.MkdirTemp("", "hactl-dev-")
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (f *Folder) checkDropIn(generated []byte, file string) error {
 
 // dropIn returns the content of file or, if that is empty, of the drop-in that the directory has; nil:
 // none.
-func (f *Folder) dropIn(file string) ([]byte, error) {
+func (f *Directory) dropIn(file string) ([]byte, error) {
 	if file != "" {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -185,7 +185,7 @@ func (f *Folder) dropIn(file string) ([]byte, error) {
 }
 
 // token returns the directory's token, which it creates if there is none.
-func (f *Folder) token() (string, error) {
+func (f *Directory) token() (string, error) {
 	for _, name := range f.MasterNames() {
 		token, err := pki.ReadToken(f.Layout(name).TokenFile())
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -197,7 +197,7 @@ func (f *Folder) token() (string, error) {
 
 // clusterConfig returns the cluster's configuration without drop-ins. kubeBin is the directory with
 // Kubernetes' binaries.
-func (f *Folder) clusterConfig(kubeBin string) *config.Cluster {
+func (f *Directory) clusterConfig(kubeBin string) *config.Cluster {
 	c := config.Default()
 	c.Name = "dev"
 	c.Masters = nil
@@ -205,7 +205,7 @@ func (f *Folder) clusterConfig(kubeBin string) *config.Cluster {
 		c.Masters = append(c.Masters, config.Master{Name: name, Address: f.Address(i)})
 	}
 	c.FrontDoor.Host, _, _ = net.SplitHostPort(f.Info.FrontDoor)
-	c.FrontDoor.Port = f.frontDoorPort()
+	c.FrontDoor.Port = f.endpointPort()
 	c.Kubernetes.Version = f.Info.Kube
 	c.Kubernetes.BinDir = kubeBin
 	if r := f.Info.Restored; r != nil {
@@ -217,7 +217,7 @@ func (f *Folder) clusterConfig(kubeBin string) *config.Cluster {
 // secrets returns the masters' shared secrets: from any master that has all of them, first from
 // those that the others join; otherwise they are created or completed on the first one. That also
 // upgrades directories of older versions, which had fewer secrets.
-func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, error) {
+func (f *Directory) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, error) {
 	names := f.MasterNames()
 	for _, name := range slices.Concat(who.in, names) {
 		s, err := master.ReadSecrets(f.Layout(name), c)
@@ -233,7 +233,7 @@ func (f *Folder) secrets(c *config.Cluster, who joining) (rendezvous.Secrets, er
 
 // prepareMaster updates the files of a master in an existing cluster. joins: it will become a new
 // member.
-func (f *Folder) prepareMaster(ctx context.Context, c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
+func (f *Directory) prepareMaster(ctx context.Context, c *config.Cluster, name string, secrets rendezvous.Secrets, joins bool, cfg Config) error {
 	l := f.Layout(name)
 	if err := keepForUndo(l, joins); err != nil {
 		return err
@@ -278,7 +278,7 @@ func keepForUndo(l layout.Layout, joins bool) error {
 
 // forgetHalfFounding removes the intents of an older release's dev up that was interrupted while it
 // wrote them. Those name all masters as peers, so nobody could join.
-func (f *Folder) forgetHalfFounding() error {
+func (f *Directory) forgetHalfFounding() error {
 	var files []string
 	for _, name := range f.MasterNames() {
 		l := f.Layout(name)
@@ -302,14 +302,14 @@ func (f *Folder) forgetHalfFounding() error {
 }
 
 // lost records that a master was a member of g, and has lost its files.
-func (f *Folder) lost(c *config.Cluster, name string, g etcddata.Generation) error {
+func (f *Directory) lost(c *config.Cluster, name string, g etcddata.Generation) error {
 	return etcddata.WriteLost(f.Layout(name).State(), etcddata.NewIntent(c.Name, name, etcdconf.Peers(c)), g.ClusterID)
 }
 
-// prepareFrontDoor prepares a balancer as on a worker: it has the Kubernetes CA, to verify the
+// prepareEndpoint prepares a balancer as on a worker: it has the Kubernetes CA, to verify the
 // API servers, but no secrets. While that CA is being replaced, it copies the first master's.
-func (f *Folder) prepareFrontDoor(ctx context.Context, p master.Programs) error {
-	l := f.Layout(FrontDoorHost)
+func (f *Directory) prepareEndpoint(ctx context.Context, p master.Binaries) error {
+	l := f.Layout(EndpointHost)
 	link := filepath.Join(l.PKI(), "ca.crt")
 	ca, err := filepath.Rel(l.PKI(), filepath.Join(f.Layout(f.MasterNames()[0]).PKI(), "ca.crt"))
 	if err != nil {
@@ -323,10 +323,10 @@ func (f *Folder) prepareFrontDoor(ctx context.Context, p master.Programs) error 
 			return err
 		}
 	}
-	return install(ctx, units.Plan{Layout: l, Services: []units.Service{{Unit: master.FrontDoor(l, p, f.Info.FrontDoor, f.frontDoorMetrics())}}})
+	return install(ctx, units.Plan{Layout: l, Services: []units.Service{{Unit: master.FrontDoor(l, p, f.Info.FrontDoor, f.endpointMetrics())}}})
 }
 
-func (f *Folder) writeKubeconfig(c *config.Cluster) error {
+func (f *Directory) writeKubeconfig(c *config.Cluster) error {
 	text, err := os.ReadFile(f.Layout(f.MasterNames()[0]).Kubeconfig("admin"))
 	if err != nil {
 		return err

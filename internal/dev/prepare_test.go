@@ -16,9 +16,9 @@ import (
 
 // prepared returns a directory as the releases left it before the first start: each master may
 // create the cluster together with the others.
-func prepared(t *testing.T) (*Folder, Config) {
+func prepared(t *testing.T) (*Directory, Config) {
 	t.Helper()
-	f := &Folder{Dir: t.TempDir(), Info: Info{Format: format, Kube: "v1.36.3", Masters: 3, Network: "127.0.91.0", FrontDoor: "127.0.91.100:6443"}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Format: format, Kube: "v1.36.3", Masters: 3, Network: "127.0.91.0", FrontDoor: "127.0.91.100:6443"}}
 	cfg := Config{Dir: f.Dir, Programs: fakePrograms(t), Progress: io.Discard}
 	c := f.clusterConfig("")
 	for _, name := range f.MasterNames() {
@@ -34,7 +34,7 @@ func prepared(t *testing.T) (*Folder, Config) {
 }
 
 // shared reads one file of every master, and reports whether all are the same.
-func shared(t *testing.T, f *Folder, name string) []byte {
+func shared(t *testing.T, f *Directory, name string) []byte {
 	t.Helper()
 	var first []byte
 	for i, m := range f.MasterNames() {
@@ -60,7 +60,7 @@ func TestAllMastersShareTheSecrets(t *testing.T) {
 	if !bytes.Equal(gossip, shared(t, f, pki.GossipKeyFile)) || !bytes.Equal(ca, shared(t, f, "ca.key")) {
 		t.Error("a second up made other secrets")
 	}
-	if _, err := os.Stat(filepath.Join(f.Layout(FrontDoorHost).PKI(), "ca.key")); err == nil {
+	if _, err := os.Stat(filepath.Join(f.Layout(EndpointHost).PKI(), "ca.key")); err == nil {
 		t.Error("the worker's balancer has a secret")
 	}
 }
@@ -106,11 +106,11 @@ func TestChangedDropInsAreKept(t *testing.T) {
 	}
 	up()
 	cfg.DropIn = ""
-	if err := errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(FrontDoorHost))); err != nil {
+	if err := errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(EndpointHost))); err != nil {
 		t.Fatal(err)
 	}
 	up()
-	for host, want := range map[string]string{"m1": given, "m2": changed, "m3": given, FrontDoorHost: ""} {
+	for host, want := range map[string]string{"m1": given, "m2": changed, "m3": given, EndpointHost: ""} {
 		if text, err := os.ReadFile(file(host)); string(text) != want || err != nil && want != "" {
 			t.Errorf("%s has %q, %v; want %q", host, text, err, want)
 		}

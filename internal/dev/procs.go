@@ -32,7 +32,7 @@ func Paused(ctx context.Context, l layout.Layout) []string {
 // Signal sends sig to a process of a host: to a unit's main process ("etcd",
 // "podmaster@kube-scheduler"), or to a program under podmaster ("kube-scheduler"). It returns the
 // process ids.
-func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Signal) ([]int, error) {
+func (f *Directory) Signal(ctx context.Context, host, proc string, sig syscall.Signal) ([]int, error) {
 	if err := f.host(host); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (f *Folder) Signal(ctx context.Context, host, proc string, sig syscall.Sign
 }
 
 // signal sends sig to the processes with that name or, in a dry run, only finds them.
-func (f *Folder) signal(ctx context.Context, host, name string, sig syscall.Signal) (pids []int, err error) {
+func (f *Directory) signal(ctx context.Context, host, name string, sig syscall.Signal) (pids []int, err error) {
 	if !f.DryRun {
 		return f.client(host).SignalProcess(ctx, name, sig)
 	}
@@ -73,7 +73,7 @@ func (f *Folder) signal(ctx context.Context, host, name string, sig syscall.Sign
 var signals = map[syscall.Signal]string{syscall.SIGKILL: "kill", syscall.SIGSTOP: "pause", syscall.SIGCONT: "resume"}
 
 // runs returns the master that runs a process with this name; empty: none does.
-func (f *Folder) runs(ctx context.Context, name string) string {
+func (f *Directory) runs(ctx context.Context, name string) string {
 	for _, host := range f.MasterNames() {
 		all, _ := f.client(host).Processes(ctx) // none if the master is stopped
 		if slices.ContainsFunc(all, func(p child.Process) bool { return p.Name == name }) {

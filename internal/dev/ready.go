@@ -15,7 +15,7 @@ import (
 
 // waitReady waits until the cluster is healthy, and prints a line for each unit that becomes
 // active, except on the masters in setUp, which have done that.
-func (f *Folder) waitReady(ctx context.Context, setUp map[string]setUp, cfg Config) (*status.Report, error) {
+func (f *Directory) waitReady(ctx context.Context, setUp map[string]setUp, cfg Config) (*status.Report, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
 	defer cancel()
 	began := time.Now()
@@ -53,7 +53,7 @@ const reportTimeout = 10 * time.Second
 var errNotReady = exitcode.Errorf(exitcode.TimedOut, "not everything was ready in time")
 
 // notReady says what is missing, and where to look.
-func (f *Folder) notReady(ctx context.Context, cfg Config, active map[string]bool, last *status.Report, err error) error {
+func (f *Directory) notReady(ctx context.Context, cfg Config, active map[string]bool, last *status.Report, err error) error {
 	if cause := context.Cause(ctx); cause != errNotReady { //nolint:errorlint // identity: was it our own limit?
 		return cause
 	}
@@ -86,7 +86,7 @@ func (f *Folder) notReady(ctx context.Context, cfg Config, active map[string]boo
 
 // progress asks every supervisor for its units, and records the active ones as "HOST UNIT". It
 // reports those that have become active, and whether all are.
-func (f *Folder) progress(ctx context.Context, active map[string]bool, became func(host, unit string)) (all bool, err error) {
+func (f *Directory) progress(ctx context.Context, active map[string]bool, became func(host, unit string)) (all bool, err error) {
 	all = true
 	for _, h := range f.Hosts() {
 		list, err := f.client(h).Units(ctx)

@@ -70,7 +70,7 @@ func (r *Restore) info() *Restored {
 
 // sameRestore refuses to restore over an existing cluster, except to continue an interrupted
 // restore.
-func (f *Folder) sameRestore(r *Restore) error {
+func (f *Directory) sameRestore(r *Restore) error {
 	if r == nil || f.Info.Restored != nil && f.Info.Restored.Backup == r.backup {
 		return nil
 	}
@@ -83,13 +83,13 @@ func (f *Folder) sameRestore(r *Restore) error {
 }
 
 // takeBack are the commands that restore a backup over an existing cluster.
-func (f *Folder) takeBack() string {
+func (f *Directory) takeBack() string {
 	return fmt.Sprintf("%s; hactl restore --root %s FILE; %s",
 		Command(f.Dir, "down"), plain.Word(filepath.Join(f.Dir, f.MasterNames()[0])), Command(f.Dir, "up"))
 }
 
 // neverRan reports whether no master has ever been an etcd member: there are no data to lose.
-func (f *Folder) neverRan() bool {
+func (f *Directory) neverRan() bool {
 	return !slices.ContainsFunc(f.MasterNames(), func(name string) bool {
 		return f.hasIntent(name) || exists(f.Layout(name).EtcdData())
 	})
@@ -97,7 +97,7 @@ func (f *Folder) neverRan() bool {
 
 // dropFailedRestore deletes the directory after a restore that failed before it began, so that the
 // next one can use it. A directory that was there before this command is kept.
-func (f *Folder) dropFailedRestore() error {
+func (f *Directory) dropFailedRestore() error {
 	if !f.created || !f.neverRan() {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (f *Folder) dropFailedRestore() error {
 }
 
 // mustRestore reports whether the backup has yet to be restored.
-func (f *Folder) mustRestore(cfg Config) (bool, error) {
+func (f *Directory) mustRestore(cfg Config) (bool, error) {
 	if f.Info.Restored == nil {
 		return false, nil
 	}
@@ -129,7 +129,7 @@ func (f *Folder) mustRestore(cfg Config) (bool, error) {
 }
 
 // restoreFirst restores the backup on the first master. It calls hasData once the others can join.
-func (f *Folder) restoreFirst(ctx context.Context, cfg Config, hasData func()) error {
+func (f *Directory) restoreFirst(ctx context.Context, cfg Config, hasData func()) error {
 	names := f.MasterNames()
 	machine := f.bootstrapConfig(names[0], cfg)
 	machine.Without = names[1:]

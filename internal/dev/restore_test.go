@@ -21,7 +21,7 @@ import (
 // A restore that was killed after it wrote the intent, but before the data was in their place,
 // does not count as done.
 func TestAnInterruptedRestore(t *testing.T) {
-	f := &Folder{Dir: t.TempDir(), Info: Info{Masters: 1, Restored: &Restored{Backup: "b1"}}}
+	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 1, Restored: &Restored{Backup: "b1"}}}
 	l := f.Layout("m1")
 	in := etcddata.NewIntent("dev", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
 	if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {

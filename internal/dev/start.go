@@ -24,7 +24,7 @@ import (
 // start starts the hosts in stopped, all simultaneously. The masters in setUp run bootstrap like
 // real machines, and all other hosts only boot. If restores is set, the first master restores the
 // backup instead, and the timeout only begins once that has been read.
-func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]setUp, restores bool, cfg Config) error {
+func (f *Directory) start(ctx context.Context, stopped []string, setUp map[string]setUp, restores bool, cfg Config) error {
 	cfg.Report = shareReports(cfg.Report)
 	g, all := errgroup.WithContext(ctx)
 	hosts := f.Hosts()
@@ -56,7 +56,7 @@ func (f *Folder) start(ctx context.Context, stopped []string, setUp map[string]s
 }
 
 // reportFunc asks the whole cluster for its status.
-type reportFunc func(context.Context, *Folder) (*status.Report, error)
+type reportFunc func(context.Context, *Directory) (*status.Report, error)
 
 // reportMaxAge is how long masters that wait simultaneously share a report. Making one takes CPU
 // time from the API servers that they wait for.
@@ -69,7 +69,7 @@ func shareReports(ask reportFunc) reportFunc {
 		last *status.Report
 		made time.Time
 	)
-	return func(ctx context.Context, f *Folder) (*status.Report, error) {
+	return func(ctx context.Context, f *Directory) (*status.Report, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if last != nil && time.Since(made) < reportMaxAge {
@@ -100,7 +100,7 @@ func rejoin(ctx context.Context, cfg bootstrap.Config) error {
 
 // bootstrapConfig is bootstrap's configuration for one master. There are no preflight checks: they
 // are about a machine of its own, with root and systemd.
-func (f *Folder) bootstrapConfig(name string, cfg Config) bootstrap.Config {
+func (f *Directory) bootstrapConfig(name string, cfg Config) bootstrap.Config {
 	return bootstrap.Config{
 		Layout: f.Layout(name), Name: name, Hactl: cfg.Programs.Hactl, Podmaster: cfg.Programs.Podmaster,
 		Host: child.NewHost(f.Layout(name), func(ctx context.Context) error {
@@ -113,8 +113,8 @@ func (f *Folder) bootstrapConfig(name string, cfg Config) bootstrap.Config {
 
 // boot starts a host's supervisor with all of its units. The endpoint's balancer first waits for
 // the CA, which a new cluster has yet to create.
-func (f *Folder) boot(ctx context.Context, host string, cfg Config) error {
-	for host == FrontDoorHost && !exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
+func (f *Directory) boot(ctx context.Context, host string, cfg Config) error {
+	for host == EndpointHost && !exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
 		if !sleep.For(ctx, 100*time.Millisecond) {
 			return context.Cause(ctx)
 		}

@@ -32,17 +32,17 @@ type Config struct {
 	// none, or as in the directory.
 	DropIn   string
 	Restore  *Restore // the backup for a new directory's cluster; nil: none
-	Programs master.Programs
+	Programs master.Binaries
 	Timeout  time.Duration // until everything serves; default 3m
 	Progress io.Writer     // gets one line for each step; nil: none
 	// Report asks the whole cluster for its status.
-	Report func(ctx context.Context, f *Folder) (*status.Report, error)
+	Report func(ctx context.Context, f *Directory) (*status.Report, error)
 }
 
 // Up starts what is missing of the cluster in cfg.Dir, and leaves the rest alone. It waits until
 // everything serves, and returns the last report. If it fails or ctx ends, it stops what it has
 // started.
-func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error) {
+func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err error) {
 	if cfg.Progress == nil {
 		cfg.Progress = io.Discard
 	}
@@ -106,7 +106,7 @@ func Up(ctx context.Context, cfg Config) (_ *Folder, _ *status.Report, err error
 // bind creates the role bindings without waiting for an agent, so that the kubeconfig, which gets
 // its rights from one of them, works as soon as the cluster is reported ready. If the cluster's
 // contents prevent that, it only warns, and the agents go on trying.
-func (f *Folder) bind(ctx context.Context, cfg Config) error {
+func (f *Directory) bind(ctx context.Context, cfg Config) error {
 	names := f.MasterNames()
 	c, err := config.Load(f.Layout(names[0]))
 	if err != nil {
@@ -136,7 +136,7 @@ type started struct {
 }
 
 // undo stops what an Up started, and nothing else.
-func (f *Folder) undo(ctx context.Context, u *started, progress io.Writer) error {
+func (f *Directory) undo(ctx context.Context, u *started, progress io.Writer) error {
 	errs := []error{f.stopHosts(ctx, u.hosts, progress)}
 	for _, hu := range u.units {
 		errs = append(errs, f.client(hu[0]).Stop(ctx, hu[1]))
@@ -153,7 +153,7 @@ func DryUp(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	f := &Folder{Dir: cfg.Dir, Info: want}
+	f := &Directory{Dir: cfg.Dir, Info: want}
 	if isNew {
 		fmt.Fprintf(cfg.Progress, "would create a cluster in %s\n", cfg.Dir)
 	} else if f, err = openSame(cfg, want); err != nil {
@@ -178,7 +178,7 @@ func (cfg Config) wanted() (want Info, isNew bool, err error) {
 	if exists(infoFile(cfg.Dir)) {
 		return want, false, nil
 	}
-	f := &Folder{Dir: cfg.Dir, Info: want.withDefaults()}
+	f := &Directory{Dir: cfg.Dir, Info: want.withDefaults()}
 	if err := errors.Join(f.Info.validate(), usable(cfg.Dir)); err != nil {
 		return want, true, err
 	}
@@ -186,7 +186,7 @@ func (cfg Config) wanted() (want Info, isNew bool, err error) {
 }
 
 // openSame opens the existing directory, and refuses if its cluster is not the wanted one.
-func openSame(cfg Config, want Info) (*Folder, error) {
+func openSame(cfg Config, want Info) (*Directory, error) {
 	f, err := Open(cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -195,7 +195,7 @@ func openSame(cfg Config, want Info) (*Folder, error) {
 }
 
 // openOrCreate returns the directory, locked.
-func openOrCreate(cfg Config) (_ *Folder, _ func(), err error) {
+func openOrCreate(cfg Config) (_ *Directory, _ func(), err error) {
 	created := !exists(cfg.Dir)
 	want, isNew, err := cfg.wanted()
 	if err != nil {
@@ -219,7 +219,7 @@ func openOrCreate(cfg Config) (_ *Folder, _ func(), err error) {
 		}
 	}()
 	if isNew && !exists(infoFile(cfg.Dir)) { // no other command was faster
-		f := &Folder{Dir: cfg.Dir, Info: want, created: created}
+		f := &Directory{Dir: cfg.Dir, Info: want, created: created}
 		return f, unlock, f.save()
 	}
 	f, err := openSame(cfg, want)
@@ -258,7 +258,7 @@ func usable(dir string) error {
 }
 
 // sameAs refuses to change the settings of an existing directory's cluster.
-func (f *Folder) sameAs(want Info) error {
+func (f *Directory) sameAs(want Info) error {
 	var errs []error
 	differs := func(flag, have, want string) {
 		if want != "" && want != have {
@@ -283,7 +283,7 @@ func (f *Folder) sameAs(want Info) error {
 
 // which returns the hosts whose supervisors run or, with running false, do not run. err lists
 // those that did not respond.
-func (f *Folder) which(ctx context.Context, hosts []string, running bool) (found []string, err error) {
+func (f *Directory) which(ctx context.Context, hosts []string, running bool) (found []string, err error) {
 	for _, h := range hosts {
 		up, unknown := f.running(ctx, h)
 		err = errors.Join(err, unknown)
@@ -295,15 +295,15 @@ func (f *Folder) which(ctx context.Context, hosts []string, running bool) (found
 }
 
 // checkPorts makes sure that no other process uses the ports of the hosts that will be started.
-func (f *Folder) checkPorts(hosts []string) error {
+func (f *Directory) checkPorts(hosts []string) error {
 	c := f.clusterConfig("")
 	if loaded, err := config.Load(f.Layout(f.MasterNames()[0])); err == nil {
 		c = loaded // including its drop-in
 	}
 	var addrs, shared []string
 	for _, h := range hosts {
-		if h == FrontDoorHost {
-			addrs = append(addrs, f.Info.FrontDoor, f.frontDoorMetrics())
+		if h == EndpointHost {
+			addrs = append(addrs, f.Info.FrontDoor, f.endpointMetrics())
 			continue
 		}
 		if m, ok := c.MasterByName(h); ok {
@@ -319,20 +319,20 @@ func (f *Folder) checkPorts(hosts []string) error {
 	return checkFree(addrs, shared)
 }
 
-// frontDoorMetrics is the address of the endpoint balancer's metrics.
-func (f *Folder) frontDoorMetrics() string {
+// endpointMetrics is the address of the endpoint balancer's metrics.
+func (f *Directory) endpointMetrics() string {
 	host, _, _ := net.SplitHostPort(f.Info.FrontDoor)
 	return net.JoinHostPort(host, strconv.Itoa(config.BalancerMetricsPort))
 }
 
-func (f *Folder) frontDoorPort() int {
+func (f *Directory) endpointPort() int {
 	_, port, _ := net.SplitHostPort(f.Info.FrontDoor)
 	n, _ := strconv.Atoi(port) // validated when the directory was created
 	return n
 }
 
 // startStopped starts stopped units on running hosts.
-func (f *Folder) startStopped(ctx context.Context, undo *started, progress io.Writer) error {
+func (f *Directory) startStopped(ctx context.Context, undo *started, progress io.Writer) error {
 	for _, h := range f.Hosts() {
 		all, err := f.client(h).Units(ctx)
 		if err != nil {

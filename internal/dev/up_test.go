@@ -14,7 +14,7 @@ import (
 
 // fakePrograms are scripts that only print a version. This is enough, because the errors come
 // before any program is really started.
-func fakePrograms(t *testing.T) master.Programs {
+func fakePrograms(t *testing.T) master.Binaries {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"hactl", "podmaster", "kube-apiserver", "kube-scheduler", "kube-controller-manager"} {
@@ -22,7 +22,7 @@ func fakePrograms(t *testing.T) master.Programs {
 			t.Fatal(err)
 		}
 	}
-	return master.Programs{Hactl: filepath.Join(dir, "hactl"), Podmaster: filepath.Join(dir, "podmaster"), KubeBin: dir}
+	return master.Binaries{Hactl: filepath.Join(dir, "hactl"), Podmaster: filepath.Join(dir, "podmaster"), KubeBin: dir}
 }
 
 func TestARefusedUpDoesNotBlockOtherCommands(t *testing.T) {

@@ -101,7 +101,7 @@ func TestACopyDoesNotStart(t *testing.T) {
 	if !strings.Contains(err.Error(), "copy") {
 		t.Errorf("it says %v", err)
 	}
-	// If the original is gone for good, the copy is the master at a new address.
+	// If the original is permanently gone, the copy is the master at a new address.
 	if err := original.Stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Refusal is the reason why one of Kubernetes' programs does not start.
+// Refusal is the reason why one of Kubernetes' binaries does not start.
 type Refusal struct {
 	Program string // its name
 	Why     string // from its own output
@@ -29,8 +29,8 @@ type Refusal struct {
 // MB have to be read from a slow disk.
 const askTimeout = 30 * time.Second
 
-// Ask checks the flags that c gives to Kubernetes' programs on master, and the files on their
-// command lines, with the programs themselves, before anything runs with them.
+// Ask checks the flags that c gives to Kubernetes' binaries on master, and the files on their
+// command lines, with the binaries themselves, before anything runs with them.
 //
 // Each program is started with all its flags, but without the certificate or kubeconfig that it
 // needs for its first connection. So it reads and checks everything and stops there, without
@@ -84,7 +84,7 @@ type question struct {
 	connect []string // the flags that it needs for its connections
 }
 
-// questionsOf returns the questions for the programs that c runs on master. If a command line
+// questionsOf returns the questions for the binaries that c runs on master. If a command line
 // cannot even be created, that is a refusal.
 func questionsOf(l layout.Layout, c *config.Cluster, master string) (questions []question, refusals []Refusal) {
 	client := []string{"kubeconfig", "authentication-kubeconfig", "authorization-kubeconfig"}

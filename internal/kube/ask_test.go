@@ -44,7 +44,7 @@ func FuzzLastWords(f *testing.F) {
 	})
 }
 
-// program replaces all of Kubernetes' programs with a shell script, which has the command line in
+// program replaces all of Kubernetes' binaries with a shell script, which has the command line in
 // $*.
 func program(t *testing.T, c *config.Cluster, script string) {
 	t.Helper()
@@ -54,7 +54,7 @@ func program(t *testing.T, c *config.Cluster, script string) {
 	}
 }
 
-// Programs that are asked cannot connect to anything, because the files that they would need do
+// Binaries that are asked cannot connect to anything, because the files that they would need do
 // not exist.
 func TestAskedProgramsCannotConnect(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// LastWords returns the reason why one of Kubernetes' programs exited, from all of its output. In
+// LastWords returns the reason why one of Kubernetes' binaries exited, from all of its output. In
 // a line such as
 //
 //	E1219 18:02:03.219216 4168 run.go:72] "command failed" err="no such thing"

@@ -115,7 +115,7 @@ func TestEveryFlagExists(t *testing.T) {
 	}
 }
 
-// All files of a dev master are in its directory, except the programs.
+// All files of a dev master are in its directory, except the binaries.
 func TestEveryPathIsUnderRoot(t *testing.T) {
 	const root = "/srv/dev/m2"
 	l := layout.Layout{Root: root}

@@ -28,7 +28,7 @@ func TestKubeBenchFindsTheProcesses(t *testing.T) {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
-	h, err := New(c, "m1", layout.Layout{}, Programs{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"})
+	h, err := New(c, "m1", layout.Layout{}, Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"})
 	if err != nil {
 		t.Fatal(err)
 	}

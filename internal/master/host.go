@@ -27,11 +27,11 @@ type Host struct {
 	config   *config.Cluster
 	self     config.Master
 	layout   layout.Layout
-	programs Programs
+	programs Binaries
 }
 
 // New returns the master called name. It returns an error if the configuration has none.
-func New(c *config.Cluster, name string, l layout.Layout, p Programs) (*Host, error) {
+func New(c *config.Cluster, name string, l layout.Layout, p Binaries) (*Host, error) {
 	self, ok := c.MasterByName(name)
 	if !ok {
 		return nil, fmt.Errorf("no master %q in the configuration", name)
@@ -180,7 +180,7 @@ func (h *Host) etcdServers() []string {
 
 // FrontDoor is an additional balancer in front of all API servers, as workers run it. It needs
 // none of the masters' secrets.
-func FrontDoor(l layout.Layout, p Programs, listen, metrics string) units.Unit {
+func FrontDoor(l layout.Layout, p Binaries, listen, metrics string) units.Unit {
 	args := []string{p.Hactl, "lb", "run"}
 	args = append(args, l.RootArgs()...)
 	return units.Unit{

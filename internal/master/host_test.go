@@ -24,7 +24,7 @@ func testHost(t *testing.T) *Host {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	h, err := New(c, "m2", l, Programs{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"})
+	h, err := New(c, "m2", l, Binaries{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,13 +150,13 @@ func TestWriteFilesTwiceChangesNothing(t *testing.T) {
 }
 
 func TestNewNeedsAKnownMaster(t *testing.T) {
-	if _, err := New(config.Default(), "m9", layout.Layout{}, Programs{}); err == nil || !strings.Contains(err.Error(), "m9") {
+	if _, err := New(config.Default(), "m9", layout.Layout{}, Binaries{}); err == nil || !strings.Contains(err.Error(), "m9") {
 		t.Errorf("err = %v", err)
 	}
 }
 
 func TestFindNamesEverythingThatIsMissing(t *testing.T) {
-	p := Programs{Hactl: "/nowhere/hactl", Podmaster: "/nowhere/podmaster", KubeBin: "/nowhere/kube"}
+	p := Binaries{Hactl: "/nowhere/hactl", Podmaster: "/nowhere/podmaster", KubeBin: "/nowhere/kube"}
 	err := p.Find(t.Context())
 	if err == nil {
 		t.Fatal("no error")

@@ -17,8 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// Programs are the paths of a master's components.
-type Programs struct {
+// Binaries are the paths of a master's components.
+type Binaries struct {
 	Hactl       string // path
 	Podmaster   string // path
 	KubeBin     string // directory of kube-apiserver, kube-scheduler, kube-controller-manager, kubectl
@@ -26,9 +26,9 @@ type Programs struct {
 }
 
 // CommandLines returns the units of the master called name for callers that read their command
-// lines without starting them: hactl's own programs have no path.
+// lines without starting them: hactl's own binaries have no path.
 func CommandLines(c *config.Cluster, name string, l layout.Layout) ([]units.Unit, error) {
-	h, err := New(c, name, l, Programs{Hactl: "hactl", Podmaster: "podmaster", KubeBin: c.Kubernetes.BinDir})
+	h, err := New(c, name, l, Binaries{Hactl: "hactl", Podmaster: "podmaster", KubeBin: c.Kubernetes.BinDir})
 	if err != nil {
 		return nil, err
 	}

@@ -14,20 +14,20 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// SecretsFromFolder reads a cluster's shared secrets from a directory like kubeadm's
+// SecretsFromDir reads a cluster's shared secrets from a directory like kubeadm's
 // /etc/kubernetes/pki. The key that encrypts Secrets is in the file encryption, or, if that is
 // empty, in an encryption.yaml in the directory or beside it. Only hactl's clusters always have that
 // key and a gossip key. Missing ones are derived from the CA's key, so that every machine with the
 // directory gets the same ones.
-func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
-	if _, err := os.Stat(filepath.Join(folder, "ca.crt")); err != nil {
-		if _, err := os.Stat(filepath.Join(folder, "pki", "ca.crt")); err == nil { // a copy of /etc/kubernetes
-			folder = filepath.Join(folder, "pki")
+func SecretsFromDir(dir, encryption string) (rendezvous.Secrets, error) {
+	if _, err := os.Stat(filepath.Join(dir, "ca.crt")); err != nil {
+		if _, err := os.Stat(filepath.Join(dir, "pki", "ca.crt")); err == nil { // a copy of /etc/kubernetes
+			dir = filepath.Join(dir, "pki")
 		}
 	}
 	s := rendezvous.Secrets{}
 	for _, name := range pki.SharedFiles() {
-		data, err := os.ReadFile(filepath.Join(folder, filepath.FromSlash(name)))
+		data, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(name)))
 		if errors.Is(err, fs.ErrNotExist) && name == pki.GossipKeyFile {
 			continue
 		}
@@ -47,7 +47,7 @@ func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
 		s[inPKI(pki.GossipKeyFile)] = pki.GossipKeyOf(key)
 	}
 	file := relative(kube.EncryptionFile(layout.Layout{}))
-	data, err := readEncryption(folder, encryption)
+	data, err := readEncryption(dir, encryption)
 	if errors.Is(err, fs.ErrNotExist) {
 		var key []byte
 		if key, err = derive("encryption key"); err == nil { // not key1, which Secrets of hactl's clusters are encrypted with
@@ -62,7 +62,7 @@ func SecretsFromFolder(folder, encryption string) (rendezvous.Secrets, error) {
 }
 
 // readEncryption reads the EncryptionFile of the cluster whose keys are in directory.
-func readEncryption(folder, file string) ([]byte, error) {
+func readEncryption(dir, file string) ([]byte, error) {
 	if file != "" {
 		data, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -71,9 +71,9 @@ func readEncryption(folder, file string) ([]byte, error) {
 		return data, err
 	}
 	name := filepath.Base(kube.EncryptionFile(layout.Layout{}))
-	data, err := os.ReadFile(filepath.Join(folder, name)) // as MoveSecretsAside leaves it
+	data, err := os.ReadFile(filepath.Join(dir, name)) // as MoveSecretsAside leaves it
 	if errors.Is(err, fs.ErrNotExist) {
-		data, err = os.ReadFile(filepath.Join(folder, "..", name))
+		data, err = os.ReadFile(filepath.Join(dir, "..", name))
 	}
 	return data, err
 }

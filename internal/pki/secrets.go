@@ -24,14 +24,14 @@ type Secret struct {
 // Secrets lists the files with keys among a master's files: below dir, the PKI directory, and
 // the kubeconfigs in directory.
 func Secrets(dir, directory string) []Secret {
-	own := filepath.Join(dir, ownFolder)
+	own := filepath.Join(dir, ownDir)
 	secrets := []Secret{{Path: own}}
 	names := []string{strings.TrimSuffix(saKey, ".key")}
 	for _, ca := range cas {
 		names = append(names, ca.name)
 	}
 	for _, name := range slices.Concat(names, leafNames) {
-		if !strings.HasPrefix(name, ownFolder+"/") {
+		if !strings.HasPrefix(name, ownDir+"/") {
 			secrets = append(secrets, Secret{Path: filepath.Join(dir, filepath.FromSlash(name)+".key")})
 		}
 	}

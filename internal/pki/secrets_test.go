@@ -30,7 +30,7 @@ func TestSecretsAreAllThatHoldKeys(t *testing.T) {
 		if at >= 0 {
 			used[secrets[at].Path] = true
 		}
-		if holds && at < 0 || !holds && at >= 0 && filepath.Base(secrets[at].Path) != ownFolder {
+		if holds && at < 0 || !holds && at >= 0 && filepath.Base(secrets[at].Path) != ownDir {
 			t.Errorf("%s: holds a key: %v, known as a secret: %v", name, holds, at >= 0)
 		}
 	}
@@ -100,7 +100,7 @@ func TestAHalfWrittenSecretIsReplaced(t *testing.T) {
 	mustEnsure(t, s, conf)
 	mustEnsure(t, o, other)
 	for _, x := range Secrets("pki", ".") {
-		if x.Path == "pki/"+ownFolder || slices.Contains(caFiles(), strings.TrimPrefix(x.Path, "pki/")) {
+		if x.Path == "pki/"+ownDir || slices.Contains(caFiles(), strings.TrimPrefix(x.Path, "pki/")) {
 			continue
 		}
 		path := filepath.Join(conf, x.Path)

@@ -91,11 +91,11 @@ func writeFile(path string, data []byte, perm fs.FileMode) error {
 	return atomicfile.Write(path, data, perm)
 }
 
-// ownFolder has files that only the agent and hactl's commands need.
-const ownFolder = "hactl"
+// ownDir has files that only the agent and hactl's commands need.
+const ownDir = "hactl"
 
 // directories are Dir itself and its subdirectories.
-var directories = []string{"", "etcd", ownFolder}
+var directories = []string{"", "etcd", ownDir}
 
 // lock creates the directories (0700), removes leftovers of interrupted writes, and excludes other
 // processes until the returned func is called.

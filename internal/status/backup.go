@@ -4,13 +4,13 @@ import "time"
 
 // Backups is the state of the cluster's backups, as the masters recorded it in etcd.
 type Backups struct {
-	Every     Seconds        `json:"everySeconds"` // how often one should be made
-	Began     time.Time      `json:"began,omitzero"`
-	Made      time.Time      `json:"made,omitzero"` // when the newest stored one was made; zero: there is none
-	Name      string         `json:"name,omitempty"`
-	Failed    *BackupFailure `json:"failed,omitempty"` // nil: the last one succeeded
-	Places    []BackupPlace  `json:"places"`
-	Rehearsal *Rehearsal     `json:"rehearsal,omitempty"` // nil: there has been none
+	Every        Seconds             `json:"everySeconds"` // how often one should be made
+	Began        time.Time           `json:"began,omitzero"`
+	Made         time.Time           `json:"made,omitzero"` // when the newest stored one was made; zero: there is none
+	Name         string              `json:"name,omitempty"`
+	Failed       *BackupFailure      `json:"failed,omitempty"` // nil: the last one succeeded
+	Destinations []BackupDestination `json:"places"`
+	TestRestore  *TestRestore        `json:"rehearsal,omitempty"` // nil: there has been none
 	// Uncopied says why masters lack a backup that only other masters' own disks have, by their names.
 	Uncopied map[string]*BackupFailure `json:"uncopied,omitempty"`
 	// KeyKept is true if somebody other than the masters can open the backups: the recovery key
@@ -18,8 +18,8 @@ type Backups struct {
 	KeyKept bool `json:"keyKept"`
 }
 
-// BackupPlace is a backup destination.
-type BackupPlace struct {
+// BackupDestination is a backup destination.
+type BackupDestination struct {
 	URL    string    `json:"url"`
 	Made   time.Time `json:"made,omitzero"`
 	Master string    `json:"master,omitempty"` // the master that stored the newest one there
@@ -37,8 +37,8 @@ type BackupFailure struct {
 	Hint  string    `json:"hint,omitempty"`
 }
 
-// Rehearsal is the last test restore.
-type Rehearsal struct {
+// TestRestore is the last test restore.
+type TestRestore struct {
 	At     time.Time `json:"at"`
 	Backup string    `json:"backup"`
 	Error  string    `json:"error,omitempty"` // empty: it worked

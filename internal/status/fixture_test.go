@@ -95,12 +95,12 @@ func replaced(r *Report) {
 func saved(change func(*Backups)) func(*Report) {
 	b := Backups{
 		Every: In(time.Hour), Began: now.AddDate(0, -1, 0), Made: now.Add(-25 * time.Minute), Name: "prod-1a2b3c4d-20261122T143500Z-r90210.tar.zst.age",
-		Places: []BackupPlace{
+		Destinations: []BackupDestination{
 			{URL: "dir:///var/backups/hactl", Made: now.Add(-25 * time.Minute), Master: "m1", Size: 6 << 20, OwnDisk: true},
 			{URL: "s3://backups/prod", Made: now.Add(-25 * time.Minute), Master: "m1", Size: 6 << 20},
 		},
-		Rehearsal: &Rehearsal{At: now.Add(-5 * time.Hour), Backup: "prod-1a2b3c4d-20261122T093500Z-r88000.tar.zst.age", Keys: 4100},
-		KeyKept:   true,
+		TestRestore: &TestRestore{At: now.Add(-5 * time.Hour), Backup: "prod-1a2b3c4d-20261122T093500Z-r88000.tar.zst.age", Keys: 4100},
+		KeyKept:     true,
 	}
 	return func(r *Report) {
 		r.Backups = &b
@@ -196,7 +196,7 @@ func endQuorum(r *Report) {
 	}
 }
 
-// inDev makes it a cluster of hactl dev, in the default folder.
+// inDev makes it a cluster of hactl dev, in the default directory.
 func inDev(r *Report) {
 	r.Dev = true
 	for i := range r.Masters {

@@ -25,7 +25,7 @@ func (j *judge) backups() {
 			"on a machine that is not a master: (umask 077 && ssh root@"+j.r.Masters[0].Address+" hactl backup key > recovery.key)",
 			"nobody has saved the recovery key: if the masters are lost, the backups cannot be opened")
 	}
-	if !slices.ContainsFunc(b.Places, func(p BackupPlace) bool { return !p.OwnDisk }) {
+	if !slices.ContainsFunc(b.Destinations, func(p BackupDestination) bool { return !p.OwnDisk }) {
 		j.add(Warning, CodeBackupOwnDisks, "backup", "name a mounted share or s3://bucket/prefix in etcd.backup.to, then hactl bootstrap on each master",
 			"backups are only on the masters' own disks, and would be lost with them")
 	}
@@ -47,7 +47,7 @@ func (j *judge) backupTroubles(b *Backups) {
 				"%s could not copy the newest backups for %s: %s", master, age(j.r.Time.Sub(f.Since)), f.Error)
 		}
 	}
-	if r := b.Rehearsal; r != nil && r.Error != "" {
+	if r := b.TestRestore; r != nil && r.Error != "" {
 		j.add(Warning, CodeBackupBroken, "backup", orElse(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
 			"%s failed its test restore %s ago: %s", orElse(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
 	}
@@ -62,7 +62,7 @@ func (j *judge) backupsFailing(b *Backups) {
 		}
 	}
 	fail(CodeBackupFailing, "backup", "no backup could be made", b.Failed)
-	for _, p := range b.Places {
+	for _, p := range b.Destinations {
 		fail(CodeBackupFailing, p.URL, "a backup destination has received no backup", p.Failed)
 		fail(CodeBackupUnpruned, p.URL, "old backups could not be removed", p.Unpruned)
 	}

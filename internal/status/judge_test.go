@@ -279,17 +279,17 @@ var rules = []struct {
 		b.Made, b.Failed = now.AddDate(0, 0, -1), &BackupFailure{Since: now.Add(-time.Hour), Error: "no voter"}
 	}), Healthy, []string{"backup-failing backup"}},
 	{"one place gets no backups", 3, saved(func(b *Backups) {
-		b.Places[1].Failed = &BackupFailure{Since: now.Add(-time.Hour), Error: "no bucket"}
+		b.Destinations[1].Failed = &BackupFailure{Since: now.Add(-time.Hour), Error: "no bucket"}
 	}), Healthy, []string{"backup-failing s3://backups/prod"}},
 	{"old backups stay", 3, saved(func(b *Backups) {
-		b.Places[1].Unpruned = &BackupFailure{Since: now.Add(-time.Hour), Error: "access denied"}
+		b.Destinations[1].Unpruned = &BackupFailure{Since: now.Add(-time.Hour), Error: "access denied"}
 	}), Healthy, []string{"backup-unpruned s3://backups/prod"}},
-	{"a backup that cannot be restored", 3, saved(func(b *Backups) { b.Rehearsal.Error = "it is damaged" }), Healthy, []string{"backup-broken backup"}},
+	{"a backup that cannot be restored", 3, saved(func(b *Backups) { b.TestRestore.Error = "it is damaged" }), Healthy, []string{"backup-broken backup"}},
 	{"nobody has the key", 3, saved(func(b *Backups) { b.KeyKept = false }), Healthy, []string{"backup-key backup"}},
-	{"backups on own disks", 3, saved(func(b *Backups) { b.Places = b.Places[:1] }), Healthy, []string{"backup-own-disks backup"}},
+	{"backups on own disks", 3, saved(func(b *Backups) { b.Destinations = b.Destinations[:1] }), Healthy, []string{"backup-own-disks backup"}},
 	{"backups of a trial cluster", 3, func(r *Report) {
 		r.Dev = true
-		saved(func(b *Backups) { b.KeyKept, b.Places = false, b.Places[:1] })(r)
+		saved(func(b *Backups) { b.KeyKept, b.Destinations = false, b.Destinations[:1] })(r)
 	}, Healthy, nil},
 
 	{"something unknown", 3, func(r *Report) {

@@ -99,7 +99,7 @@ func headline(b *strings.Builder, r *Report) {
 	}
 	if k := r.Backups; k != nil && !k.Made.IsZero() {
 		fmt.Fprintf(b, "\nlast backup: %s ago", age(r.Time.Sub(k.Made)))
-		if t := k.Rehearsal; t != nil && t.Error == "" {
+		if t := k.TestRestore; t != nil && t.Error == "" {
 			fmt.Fprintf(b, "; test restore %s ago", age(r.Time.Sub(t.At)))
 		}
 	}

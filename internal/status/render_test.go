@@ -90,8 +90,8 @@ var states = []struct {
 		r.Masters[2].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", State: "failing", Held: true, Reason: "budget spent: 5 restarts in 10m"}
 	}, ""},
 	{"backups", 3, saved(func(b *Backups) {
-		b.KeyKept, b.Places[1].Failed = false, &BackupFailure{Since: now.Add(-3 * time.Hour), Error: "s3://backups/prod: no bucket", Hint: "create the bucket backups"}
-		b.Rehearsal.Error = "the backup is damaged"
+		b.KeyKept, b.Destinations[1].Failed = false, &BackupFailure{Since: now.Add(-3 * time.Hour), Error: "s3://backups/prod: no bucket", Hint: "create the bucket backups"}
+		b.TestRestore.Error = "the backup is damaged"
 	}), "wide json"},
 	{"joining", 1, func(r *Report) {
 		r.Masters[0].Rendezvous = &Rendezvous{Why: "the token has expired"}

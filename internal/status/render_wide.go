@@ -50,11 +50,11 @@ func spareRows(b *strings.Builder, r *Report) {
 }
 
 func backupRows(b *strings.Builder, r *Report) {
-	if r.Backups == nil || len(r.Backups.Places) == 0 {
+	if r.Backups == nil || len(r.Backups.Destinations) == 0 {
 		return
 	}
 	rows := [][]string{{"BACKUPS", "NEWEST", "SIZE", "BY", "ERROR"}}
-	for _, p := range r.Backups.Places {
+	for _, p := range r.Backups.Destinations {
 		row := []string{p.URL, since(r.Time, p.Made), sizeOf(p.Size), orElse(p.Master, "-"), ""}
 		if p.Failed != nil {
 			row[4] = p.Failed.Error

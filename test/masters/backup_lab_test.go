@@ -48,12 +48,12 @@ func TestBackupsOnSchedule(t *testing.T) {
 		switch b := r.Backups; {
 		case b == nil || b.Made.IsZero():
 			return errors.New("no backup is there")
-		case b.Failed != nil || b.Places[0].Failed != nil:
+		case b.Failed != nil || b.Destinations[0].Failed != nil:
 			t.Fatalf("a backup failed: %+v", b)
-		case b.Rehearsal == nil:
+		case b.TestRestore == nil:
 			return errors.New("none was restored as a test")
-		case b.Rehearsal.Error != "" || b.Rehearsal.Keys == 0: // the backup may be older than Kubernetes' first key
-			t.Fatalf("the test restore: %+v", b.Rehearsal)
+		case b.TestRestore.Error != "" || b.TestRestore.Keys == 0: // the backup may be older than Kubernetes' first key
+			t.Fatalf("the test restore: %+v", b.TestRestore)
 		}
 		return nil
 	})

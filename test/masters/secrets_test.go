@@ -73,7 +73,7 @@ func TestSecretsAreHidden(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
 	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
-	programs := master.Programs{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"}
+	programs := master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"}
 	all := keyFiles(t, c, programs)
 	files, err := bootstrap.RenderUnits(c, "m1", layout.Layout{}, programs, systemd.Options{Version: 252})
 	if err != nil {
@@ -128,7 +128,7 @@ func TestMemberSeesItsKeys(t *testing.T) {
 }
 
 // keyFiles creates all files of a master and lists those with keys.
-func keyFiles(t *testing.T, c *config.Cluster, p master.Programs) []string {
+func keyFiles(t *testing.T, c *config.Cluster, p master.Binaries) []string {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
 	if _, err := master.EnsureSecrets(l, c); err != nil {

@@ -26,11 +26,11 @@ func TestOwnEncryptionKeyComesBack(t *testing.T) {
 	m.save(t, "m1")
 	testwait.For(t, "the scheduled test restore", 3*patience, func() error {
 		var r status.Report
-		if o := m.run(t.Context(), "m1", "status", "-o", "json"); json.Unmarshal([]byte(o.stdout), &r) != nil || r.Backups == nil || r.Backups.Rehearsal == nil {
+		if o := m.run(t.Context(), "m1", "status", "-o", "json"); json.Unmarshal([]byte(o.stdout), &r) != nil || r.Backups == nil || r.Backups.TestRestore == nil {
 			return errors.New("there was none")
 		}
-		if r.Backups.Rehearsal.Error != "" {
-			t.Fatalf("%+v", r.Backups.Rehearsal)
+		if r.Backups.TestRestore.Error != "" {
+			t.Fatalf("%+v", r.Backups.TestRestore)
 		}
 		return nil
 	})

@@ -19,7 +19,7 @@ func saveDue(s ledger.State, b config.Backup, now time.Time) bool {
 	pause := b.Every
 	// If one destination has the last backup, the others can wait: each further backup would push an old
 	// one out of it.
-	nowhere := len(s.Places) > 0 && !slices.ContainsFunc(s.Places, func(p ledger.Place) bool { return p.Failed == nil })
+	nowhere := len(s.Destinations) > 0 && !slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Failed == nil })
 	if s.Failed != nil || nowhere {
 		pause = min(pause, retryAfter)
 	}
@@ -29,27 +29,27 @@ func saveDue(s ledger.State, b config.Backup, now time.Time) bool {
 
 // testDue reports whether a test restore of the newest backup is due.
 func testDue(s ledger.State, b config.Backup, now time.Time) bool {
-	every, err := b.RehearseEvery()
+	every, err := b.TestRestoreEvery()
 	if err != nil || every == 0 || s.Last().IsZero() {
 		return false
 	}
-	if s.Rehearsal == nil {
+	if s.TestRestore == nil {
 		return now.Sub(s.Last()) >= 0
 	}
-	if s.Rehearsal.Error != "" {
+	if s.TestRestore.Error != "" {
 		every = min(every, testRetryAfter)
-		if s.Last().After(s.Rehearsal.At) {
+		if s.Last().After(s.TestRestore.At) {
 			every = min(every, retryAfter) // there is a new one to try
 		}
 	}
-	since := now.Sub(s.Rehearsal.Ended())
+	since := now.Sub(s.TestRestore.Ended())
 	return since >= every || since < -every
 }
 
 // proofNeeded reports whether the newest backup has to be test-restored early, because a spare
 // may only replace a lost master after that. A failed one is tried again later.
 func proofNeeded(s ledger.State, b config.Backup, now time.Time, lost []string) bool {
-	failed := s.Rehearsal != nil && s.Rehearsal.Error != "" && now.Sub(s.Rehearsal.Ended()).Abs() < retryAfter
+	failed := s.TestRestore != nil && s.TestRestore.Error != "" && now.Sub(s.TestRestore.Ended()).Abs() < retryAfter
 	if newest := s.Newest().Newest; newest == "" || newest == s.Proven || failed {
 		return false
 	}
@@ -64,7 +64,7 @@ func proofNeeded(s ledger.State, b config.Backup, now time.Time, lost []string) 
 // master.
 func Proven(s ledger.State, lost string) (made time.Time, there bool) {
 	e, ok := backup.ParseName(s.Proven, 0)
-	return e.Made, ok && slices.ContainsFunc(s.Places, func(p ledger.Place) bool {
+	return e.Made, ok && slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool {
 		if p.OwnDisk { // every master's directory only has that master's backups
 			return p.Master != lost && p.Newest == s.Proven
 		}

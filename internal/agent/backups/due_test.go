@@ -22,8 +22,8 @@ func TestWhenABackupIsDue(t *testing.T) {
 		"an hour ago":               {ledger.State{Tried: ago(time.Hour)}, true},
 		"failed just now":           {ledger.State{Tried: ago(time.Minute), Failed: broken}, false},
 		"failed a while ago":        {ledger.State{Tried: ago(11 * time.Minute), Failed: broken}, true},
-		"one place failed":          {ledger.State{Tried: ago(11 * time.Minute), Places: []ledger.Place{{}, {Failed: broken}}}, false},
-		"all places failed":         {ledger.State{Tried: ago(11 * time.Minute), Places: []ledger.Place{{Failed: broken}, {Failed: broken}}}, true},
+		"one place failed":          {ledger.State{Tried: ago(11 * time.Minute), Destinations: []ledger.Destination{{}, {Failed: broken}}}, false},
+		"all places failed":         {ledger.State{Tried: ago(11 * time.Minute), Destinations: []ledger.Destination{{Failed: broken}, {Failed: broken}}}, true},
 		"by a clock a little ahead": {ledger.State{Tried: ago(-time.Minute)}, false},
 		"by a clock a year ahead":   {ledger.State{Tried: ago(-8760 * time.Hour)}, true},
 	} {
@@ -34,7 +34,7 @@ func TestWhenABackupIsDue(t *testing.T) {
 	if saveDue(ledger.State{}, config.Backup{Every: time.Hour}, now) {
 		t.Error("due without a place to store it")
 	}
-	made := []ledger.Place{{Made: ago(time.Hour)}}
+	made := []ledger.Destination{{Made: ago(time.Hour)}}
 	never := plan
 	never.Rehearse = config.RehearseNever
 	for name, c := range map[string]struct {
@@ -43,16 +43,16 @@ func TestWhenABackupIsDue(t *testing.T) {
 		want  bool
 	}{
 		"no backup":       {ledger.State{}, plan, false},
-		"first backup":    {ledger.State{Places: made}, plan, true},
-		"an hour ago":     {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Hour)}}, plan, false},
-		"a day ago":       {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(24 * time.Hour)}}, plan, true},
-		"failed just now": {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Minute), Error: "damaged"}}, plan, false},
-		"failed before":   {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(time.Hour), Error: "damaged"}}, plan, true},
-		"another since":   {ledger.State{Places: []ledger.Place{{Made: ago(time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(11 * time.Minute), Error: "gone"}}, plan, true},
-		"made meanwhile":  {ledger.State{Places: []ledger.Place{{Made: ago(12 * time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(26 * time.Minute), Took: 900, Error: "gone"}}, plan, true},
-		"took long":       {ledger.State{Places: []ledger.Place{{Made: ago(12 * time.Minute)}}, Rehearsal: &ledger.Rehearsal{At: ago(16 * time.Minute), Took: 900, Error: "gone"}}, plan, false},
-		"not asked for":   {ledger.State{Places: made}, never, false},
-		"a year from now": {ledger.State{Places: made, Rehearsal: &ledger.Rehearsal{At: ago(-8760 * time.Hour)}}, plan, true},
+		"first backup":    {ledger.State{Destinations: made}, plan, true},
+		"an hour ago":     {ledger.State{Destinations: made, TestRestore: &ledger.TestRestore{At: ago(time.Hour)}}, plan, false},
+		"a day ago":       {ledger.State{Destinations: made, TestRestore: &ledger.TestRestore{At: ago(24 * time.Hour)}}, plan, true},
+		"failed just now": {ledger.State{Destinations: made, TestRestore: &ledger.TestRestore{At: ago(time.Minute), Error: "damaged"}}, plan, false},
+		"failed before":   {ledger.State{Destinations: made, TestRestore: &ledger.TestRestore{At: ago(time.Hour), Error: "damaged"}}, plan, true},
+		"another since":   {ledger.State{Destinations: []ledger.Destination{{Made: ago(time.Minute)}}, TestRestore: &ledger.TestRestore{At: ago(11 * time.Minute), Error: "gone"}}, plan, true},
+		"made meanwhile":  {ledger.State{Destinations: []ledger.Destination{{Made: ago(12 * time.Minute)}}, TestRestore: &ledger.TestRestore{At: ago(26 * time.Minute), Took: 900, Error: "gone"}}, plan, true},
+		"took long":       {ledger.State{Destinations: []ledger.Destination{{Made: ago(12 * time.Minute)}}, TestRestore: &ledger.TestRestore{At: ago(16 * time.Minute), Took: 900, Error: "gone"}}, plan, false},
+		"not asked for":   {ledger.State{Destinations: made}, never, false},
+		"a year from now": {ledger.State{Destinations: made, TestRestore: &ledger.TestRestore{At: ago(-8760 * time.Hour)}}, plan, true},
 	} {
 		if got := testDue(c.state, c.plan, now); got != c.want {
 			t.Errorf("rehearsal, %s: due %v", name, got)
@@ -65,22 +65,22 @@ func TestWhenABackupIsDue(t *testing.T) {
 func TestABackupIsTestedBeforeAReplacement(t *testing.T) {
 	now := time.Date(2026, 12, 19, 18, 0, 0, 0, time.UTC)
 	provenAt := func(ago time.Duration) ledger.State {
-		p := ledger.Place{Master: "m1", Made: now.Add(-ago), Revision: 7}
+		p := ledger.Destination{Master: "m1", Made: now.Add(-ago), Revision: 7}
 		p.Newest = "prod-1a2b3c4d-" + p.Made.Format("20060102T150405Z") + "-r7.tar.zst.age"
-		return ledger.State{Places: []ledger.Place{p}, Proven: p.Newest}
+		return ledger.State{Destinations: []ledger.Destination{p}, Proven: p.Newest}
 	}
 	plan := config.Backup{Every: time.Hour}
 	old := provenAt(3 * time.Hour)
 	newer := func(s ledger.State) ledger.State {
-		s.Places = provenAt(time.Minute).Places
+		s.Destinations = provenAt(time.Minute).Destinations
 		return s
 	}
 	failed := newer(old)
-	failed.Rehearsal = &ledger.Rehearsal{At: now.Add(-time.Minute), Error: "no room"}
+	failed.TestRestore = &ledger.TestRestore{At: now.Add(-time.Minute), Error: "no room"}
 	waited := newer(old)
-	waited.Rehearsal = &ledger.Rehearsal{At: now.Add(-retryAfter), Error: "no room"}
+	waited.TestRestore = &ledger.TestRestore{At: now.Add(-retryAfter), Error: "no room"}
 	proven := newer(old)
-	proven.Rehearsal = &ledger.Rehearsal{At: now.Add(-time.Minute)}
+	proven.TestRestore = &ledger.TestRestore{At: now.Add(-time.Minute)}
 	for _, c := range []struct {
 		what string
 		s    ledger.State

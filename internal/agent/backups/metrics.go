@@ -27,20 +27,20 @@ func (b *Scheduler) register() {
 		if s.Failed != nil {
 			return float64(len(b.Plan.To))
 		}
-		return count(s.Places, func(p ledger.Place) bool { return p.Failed != nil })
+		return count(s.Destinations, func(p ledger.Destination) bool { return p.Failed != nil })
 	})
 	gauge("hactl_backup_prune_failing", "Destinations in which old backups cannot be removed.", func(s ledger.State) float64 {
-		return count(s.Places, func(p ledger.Place) bool { return p.Unpruned != nil })
+		return count(s.Destinations, func(p ledger.Destination) bool { return p.Unpruned != nil })
 	})
 	gauge("hactl_backup_rehearsal_failing", "1 when the test restore of the newest backup failed.", func(s ledger.State) float64 {
-		if s.Rehearsal != nil && s.Rehearsal.Error != "" {
+		if s.TestRestore != nil && s.TestRestore.Error != "" {
 			return 1
 		}
 		return 0
 	})
 }
 
-func count(places []ledger.Place, which func(ledger.Place) bool) (n float64) {
+func count(places []ledger.Destination, which func(ledger.Destination) bool) (n float64) {
 	for _, p := range places {
 		if which(p) {
 			n++

@@ -47,12 +47,12 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 		for _, name := range pki.SharedFiles() {
 			needs = append(needs, filepath.Join(l.PKI(), filepath.FromSlash(name)))
 		}
-		hide = append(hide, l.Rehearsal())
+		hide = append(hide, l.TestRestoreDir())
 	case "copy":
 		box.ReadWrite, needs = nil, append(needs, etcdconf.ClientFiles(l).Key)
-		hide = append(hide, l.Rehearsal(), l.Under(c.Token.File), kube.EncryptionFile(l))
+		hide = append(hide, l.TestRestoreDir(), l.Under(c.Token.File), kube.EncryptionFile(l))
 	default:
-		box.ReadWrite, box.Memory = nil, l.RehearsalInMemory()
+		box.ReadWrite, box.Memory = nil, l.TestRestoreMemory()
 		box.Children = true // kube-apiserver
 		hide = append(hide, l.EtcdData(), l.Under(c.Token.File), kube.EncryptionFile(l))
 	}
@@ -66,7 +66,7 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	}
 	for _, to := range c.Etcd.Backup.To {
 		if u, err := url.Parse(to); err == nil && u.Scheme == "dir" {
-			box.Places = append(box.Places, backup.FollowLinks(l.Under(u.Path))...)
+			box.Destinations = append(box.Destinations, backup.FollowLinks(l.Under(u.Path))...)
 		}
 	}
 	s3 := c.Etcd.Backup.S3
@@ -76,7 +76,7 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	} else {
 		files = append(files, filepath.Join(c.Kubernetes.BinDir, master.APIServer))
 	}
-	named := slices.Clone(box.Places)
+	named := slices.Clone(box.Destinations)
 	for _, file := range files {
 		named = append(named, backup.FollowLinks(file)...)
 	}

@@ -61,7 +61,7 @@ func TestBackupUnits(t *testing.T) {
 			}
 		}
 	}
-	// An unavailable server blocks nothing unless its folder is used.
+	// An unavailable server blocks nothing unless its directory is used.
 	if args := unit("save"); slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "/mnt") }) {
 		t.Errorf("systemd is to look at a place: %q", args)
 	}
@@ -76,7 +76,7 @@ func TestBackupUnits(t *testing.T) {
 	}
 }
 
-// Paths in the configuration also work if a symbolic link leads to a folder that units usually
+// Paths in the configuration also work if a symbolic link leads to a directory that units usually
 // cannot see or write.
 func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")

@@ -121,7 +121,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 		return nil
 	}
 	has := false
-	for _, p := range s.Places {
+	for _, p := range s.Destinations {
 		has = has || p.Master == b.Name && p.Made.Equal(s.Last())
 	}
 	if testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-headStart))) {
@@ -175,7 +175,7 @@ func incomplete(out []byte) error {
 		return fmt.Errorf("its result cannot be read: %w", err)
 	}
 	var wrong []string
-	for _, p := range r.Places {
+	for _, p := range r.Destinations {
 		if p.Error != "" {
 			wrong = append(wrong, "not stored everywhere: "+p.Error)
 		}

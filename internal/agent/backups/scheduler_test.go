@@ -59,9 +59,9 @@ func TestBackupMetrics(t *testing.T) {
 	}{
 		{func(s *ledger.State) { s.Tried = time.Now() }, 0, 0, 0, 0},
 		{func(s *ledger.State) {
-			s.Places = []ledger.Place{{URL: "dir:///b", Made: made, Revision: 1, Unpruned: broken}, {URL: "s3://b", Failed: broken}, {URL: "s3://c"}}
+			s.Destinations = []ledger.Destination{{URL: "dir:///b", Made: made, Revision: 1, Unpruned: broken}, {URL: "s3://b", Failed: broken}, {URL: "s3://c"}}
 		}, float64(made.Unix()), 1, 1, 0},
-		{func(s *ledger.State) { s.Failed, s.Rehearsal = broken, &ledger.Rehearsal{Error: "damaged"} }, float64(made.Unix()), 3, 1, 1},
+		{func(s *ledger.State) { s.Failed, s.TestRestore = broken, &ledger.TestRestore{Error: "damaged"} }, float64(made.Unix()), 3, 1, 1},
 	} {
 		if err := errors.Join(book.Update(t.Context(), c.change), b.check(t.Context())); err != nil {
 			t.Fatal(err)
@@ -120,17 +120,17 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - headStart - time.Second) })
 	check(func(s *ledger.State) {
 		s.Tried = time.Now()
-		s.Places = []ledger.Place{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
+		s.Destinations = []ledger.Destination{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
 	})
 	if len(ran) != 2 || ran[0] != "save" || ran[1] != "verify" || len(told) != 2 || !strings.Contains(told[0].Result, "s3://b: away") || told[1].Result != "the backup is damaged" {
 		t.Errorf("ran %v, told %+v", ran, told)
 	}
-	if s, err := book.State(t.Context()); err != nil || s.Rehearsal == nil || s.Rehearsal.Error != "the backup is damaged" || s.Proven != "" || s.Began.IsZero() {
+	if s, err := book.State(t.Context()); err != nil || s.TestRestore == nil || s.TestRestore.Error != "the backup is damaged" || s.Proven != "" || s.Began.IsZero() {
 		t.Errorf("remembered: %+v, %v", s, err)
 	}
 	damaged = nil
-	check(func(s *ledger.State) { s.Rehearsal.At = time.Now().Add(-25 * time.Hour) })
-	if s, err := book.State(t.Context()); err != nil || s.Rehearsal.Error != "" || s.Rehearsal.Keys != 7 || s.Proven != "new" {
+	check(func(s *ledger.State) { s.TestRestore.At = time.Now().Add(-25 * time.Hour) })
+	if s, err := book.State(t.Context()); err != nil || s.TestRestore.Error != "" || s.TestRestore.Keys != 7 || s.Proven != "new" {
 		t.Errorf("after one that worked: %+v, %v", s, err)
 	}
 	check(func(*ledger.State) {})
@@ -147,7 +147,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	if err := atomicfile.MkdirWrite(collect.OutsideFile(b.Layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	left, old := filepath.Join(b.Layout.Rehearsal(), ".hactl-rehearsal-1"), time.Now().Add(-time.Hour)
+	left, old := filepath.Join(b.Layout.TestRestoreDir(), ".hactl-rehearsal-1"), time.Now().Add(-time.Hour)
 	if err := errors.Join(os.MkdirAll(left, 0o700), os.Chtimes(left, old, old)); err != nil {
 		t.Fatal(err)
 	}
@@ -213,14 +213,14 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 			},
 		}
 		err := book.Update(t.Context(), func(s *ledger.State) {
-			s.Places = []ledger.Place{{Newest: "prod-" + c.noted + "-20261218T120000Z-r9.tar.zst.age", Made: time.Now(), Revision: 9}}
+			s.Destinations = []ledger.Destination{{Newest: "prod-" + c.noted + "-20261218T120000Z-r9.tar.zst.age", Made: time.Now(), Revision: 9}}
 		})
 		if err := errors.Join(err, b.testRestore(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		s, err := book.State(t.Context())
-		if err != nil || (s.Rehearsal.Error == "") != (c.want == "") || !strings.Contains(s.Rehearsal.Error, c.want) {
-			t.Errorf("%s: %+v, %v; want the error %q", name, s.Rehearsal, err, c.want)
+		if err != nil || (s.TestRestore.Error == "") != (c.want == "") || !strings.Contains(s.TestRestore.Error, c.want) {
+			t.Errorf("%s: %+v, %v; want the error %q", name, s.TestRestore, err, c.want)
 		}
 	}
 }

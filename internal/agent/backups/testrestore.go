@@ -31,7 +31,7 @@ func (b *Scheduler) test(ctx context.Context) {
 }
 
 func (b *Scheduler) testRestore(ctx context.Context) error {
-	release, err := b.Ledger.Lock(ctx, ledger.Rehearsing)
+	release, err := b.Ledger.Lock(ctx, ledger.TestRestoring)
 	if errors.Is(err, ledger.ErrBusy) {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	var v struct {
 		Backup   string
 		Restored struct {
-			job.Rehearsed
+			job.TestRestoreResult
 			APIServer string
 		}
 	}
@@ -71,7 +71,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	if err == nil && v.Restored.APIServer == "" {
 		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Name)
 	}
-	r := &ledger.Rehearsal{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
+	r := &ledger.TestRestore{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
 	if err != nil {
 		r.Error = err.Error()
 		var coded *exitcode.Error
@@ -83,7 +83,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return b.Ledger.Update(short, func(s *ledger.State) {
-		s.Rehearsal, s.Testing = r, ""
+		s.TestRestore, s.Testing = r, ""
 		if r.Error == "" {
 			s.Proven = path.Base(r.Backup)
 		}
@@ -101,7 +101,7 @@ func (b *Scheduler) verify(ctx context.Context, id string) ([]byte, error) {
 	out, err := b.Hactl(ctx, args...)
 	var silent *exec.ExitError // a command that was not killed says why it ends
 	if errors.As(err, &silent) && ctx.Err() == nil {
-		return b.Hactl(ctx, append(args, "--scratch", b.Layout.Rehearsal())...)
+		return b.Hactl(ctx, append(args, "--scratch", b.Layout.TestRestoreDir())...)
 	}
 	return out, err
 }

@@ -16,7 +16,7 @@ func TestTroubleWithBackupsIsRecordedOnce(t *testing.T) {
 	plan := config.Backup{Every: time.Hour, To: []string{"dir:///b", "s3://b"}}
 	away := &ledger.Failure{Since: now, Error: "away"}
 	made := func(ago time.Duration, failed *ledger.Failure) ledger.State {
-		return ledger.State{Places: []ledger.Place{{URL: "dir:///b", Made: now.Add(-ago)}, {URL: "s3://b", Made: now.Add(-ago), Failed: failed}}}
+		return ledger.State{Destinations: []ledger.Destination{{URL: "dir:///b", Made: now.Add(-ago)}, {URL: "s3://b", Made: now.Add(-ago), Failed: failed}}}
 	}
 	var told []ledger.Trouble
 	for _, step := range []struct {
@@ -29,7 +29,7 @@ func TestTroubleWithBackupsIsRecordedOnce(t *testing.T) {
 		{"late", made(3*time.Hour, nil), plan, []string{"warn backup-late"}},
 		{"still late", made(4*time.Hour, nil), plan, nil},
 		{"a place fails", made(time.Hour, away), plan, []string{"warn backup-failing", "end backup-late"}},
-		{"all fail", ledger.State{Failed: away, Places: made(time.Hour, away).Places}, plan, []string{"warn backup-failing"}},
+		{"all fail", ledger.State{Failed: away, Destinations: made(time.Hour, away).Destinations}, plan, []string{"warn backup-failing"}},
 		{"switched off", made(time.Hour, away), config.Backup{Every: time.Hour}, []string{"end backup-failing", "end backup-failing"}},
 		{"and still", made(9*time.Hour, away), config.Backup{Every: time.Hour}, nil},
 	} {

@@ -21,7 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// newIssuer returns the certificates of m1 in a separate folder.
+// newIssuer returns the certificates of m1 in a separate directory.
 func newIssuer(t *testing.T, l layout.Layout) (*Certificates, *pki.Store, *[]event.Event) {
 	t.Helper()
 	c := config.Default()
@@ -33,7 +33,7 @@ func newIssuer(t *testing.T, l layout.Layout) (*Certificates, *pki.Store, *[]eve
 	if _, err := store.EnsureCAs(); err != nil {
 		t.Fatal(err)
 	}
-	host, err := master.New(c, "m1", l, master.Programs{})
+	host, err := master.New(c, "m1", l, master.Binaries{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestCertificatesForANewAddressStay(t *testing.T) {
 	if err := atomicfile.Write(l.ConfigFile(), text, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	host, err := master.New(moved, "m1", l, master.Programs{})
+	host, err := master.New(moved, "m1", l, master.Binaries{})
 	if err != nil {
 		t.Fatal(err)
 	}

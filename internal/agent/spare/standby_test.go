@@ -86,7 +86,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	see("there is no proof", "no backup", "m2")
 	at := time.Now().UTC()
 	backups.Proven = "prod-1a2b3c4d-" + at.Format("20060102T150405Z") + "-r7.tar.zst.age"
-	backups.Places = []ledger.Place{{URL: "s3://b", Newest: backups.Proven, Made: at, Master: "m2"}}
+	backups.Destinations = []ledger.Destination{{URL: "s3://b", Newest: backups.Proven, Made: at, Master: "m2"}}
 	busy = true
 	see("somebody restarts", "in progress", "m2")
 	busy = false

@@ -17,10 +17,10 @@ var vacancyNow = time.Date(2026, 12, 19, 18, 0, 0, 0, time.UTC)
 
 // provenAt returns the masters' record of a backup of this age that was restored as a test, and
 // is stored in a place like p.
-func provenAt(ago time.Duration, p ledger.Place) ledger.State {
+func provenAt(ago time.Duration, p ledger.Destination) ledger.State {
 	p.Made, p.Revision = vacancyNow.Add(-ago), 7
 	p.Newest = "prod-1a2b3c4d-" + p.Made.Format("20060102T150405Z") + "-r7.tar.zst.age"
-	return ledger.State{Places: []ledger.Place{p}, Proven: p.Newest}
+	return ledger.State{Destinations: []ledger.Destination{p}, Proven: p.Newest}
 }
 
 // lostForTwoHours is a cluster of three masters and the spare m4. m2 has been lost for two hours,
@@ -28,7 +28,7 @@ func provenAt(ago time.Duration, p ledger.Place) ledger.State {
 func lostForTwoHours() vacancy {
 	v := vacancy{
 		now: vacancyNow, after: time.Hour, every: time.Hour, slots: 3, masters: []string{"m1", "m2", "m3"}, config: "c",
-		self: etcddata.Peer{Name: "m4", URL: "https://10.0.0.4:2380"}, backups: provenAt(time.Hour, ledger.Place{Master: "m1"}),
+		self: etcddata.Peer{Name: "m4", URL: "https://10.0.0.4:2380"}, backups: provenAt(time.Hour, ledger.Destination{Master: "m1"}),
 		missing: api.Witnesses{
 			"m1": {Config: "c", For: map[string]status.Seconds{"m2": 7200}},
 			"m3": {Config: "c", For: map[string]status.Seconds{"m2": 7300}},
@@ -75,14 +75,14 @@ var vacancies = []struct {
 		v.members = append(v.members, etcdadmin.MemberStatus{IDText: "id-m5", Role: etcdadmin.Learner, PeerURLs: []string{"https://10.0.0.5:2380"}})
 	}, "m2", false, "still a learner"},
 	{"no backup was ever restored as a test", func(v *vacancy) { v.backups.Proven = "" }, "m2", false, "no backup"},
-	{"an old backup", func(v *vacancy) { v.backups = provenAt(3*time.Hour, ledger.Place{Master: "m1"}) }, "m2", false, "not within the last 2 hours"},
-	{"a backup of next year", func(v *vacancy) { v.backups = provenAt(-8760*time.Hour, ledger.Place{Master: "m1"}) }, "m2", false, "not within the last 2 hours"},
-	{"a backup on the lost master's disk", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Place{Master: "m2", OwnDisk: true}) }, "m2", false, "not available without m2"},
+	{"an old backup", func(v *vacancy) { v.backups = provenAt(3*time.Hour, ledger.Destination{Master: "m1"}) }, "m2", false, "not within the last 2 hours"},
+	{"a backup of next year", func(v *vacancy) { v.backups = provenAt(-8760*time.Hour, ledger.Destination{Master: "m1"}) }, "m2", false, "not within the last 2 hours"},
+	{"a backup on the lost master's disk", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m2", OwnDisk: true}) }, "m2", false, "not available without m2"},
 	{"a backup in a share that went with it", func(v *vacancy) {
-		v.backups = provenAt(time.Hour, ledger.Place{Master: "m1", Failed: &ledger.Failure{Error: "no answer"}})
+		v.backups = provenAt(time.Hour, ledger.Destination{Master: "m1", Failed: &ledger.Failure{Error: "no answer"}})
 	}, "m2", false, "not available without m2"},
-	{"a backup on another one's", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Place{Master: "m1", OwnDisk: true}) }, "m2", true, ""},
-	{"a backup that the lost master stored elsewhere", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Place{Master: "m2"}) }, "m2", true, ""},
+	{"a backup on another one's", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m1", OwnDisk: true}) }, "m2", true, ""},
+	{"a backup that the lost master stored elsewhere", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m2"}) }, "m2", true, ""},
 	{"somebody restarts", func(v *vacancy) { v.busy = true }, "m2", false, "in progress"},
 	{"another configuration", func(v *vacancy) { v.config = "old" }, "m2", false, "m1 has a different configuration"},
 	{"this machine is not fit", func(v *vacancy) { v.unfit = "no kube-apiserver" }, "m2", false, "no kube-apiserver"},
@@ -105,11 +105,11 @@ var vacancyMistakes = map[string]func(*vacancy){
 			}
 		}
 	},
-	"a backup need not have been restored as a test": func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Place{Master: "m1"}) },
+	"a backup need not have been restored as a test": func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m1"}) },
 	"nor be fresh": func(v *vacancy) { v.every = 100_000 * time.Hour },
 	"nor lie elsewhere than on the lost master": func(v *vacancy) {
-		for i := range v.backups.Places {
-			v.backups.Places[i].Master, v.backups.Places[i].Failed = "m1", nil
+		for i := range v.backups.Destinations {
+			v.backups.Destinations[i].Master, v.backups.Destinations[i].Failed = "m1", nil
 		}
 	},
 	"others may be at it":                       func(v *vacancy) { v.busy = false },

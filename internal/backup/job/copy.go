@@ -35,7 +35,7 @@ func (j *Job) Copy(ctx context.Context, peers []Peer) (copied []string, err erro
 	if err != nil {
 		return nil, err
 	}
-	targets, errs := Places(j.cfg.Cluster, j.cfg.Layout)
+	targets, errs := Destinations(j.cfg.Cluster, j.cfg.Layout)
 	for i, to := range j.cfg.Cluster.Etcd.Backup.To {
 		if !slices.Contains(s.OnlyOnOwnDisks(), to) {
 			errs[i] = nil

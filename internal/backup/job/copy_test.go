@@ -111,7 +111,7 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 
 	save(1)
 	err := m1.cfg.Ledger.Update(t.Context(), func(s *ledger.State) {
-		bucket := s.Places[0]
+		bucket := s.Destinations[0]
 		bucket.URL, bucket.OwnDisk = "s3://bucket", false
 		s.Note(bucket)
 	})

@@ -61,8 +61,8 @@ func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	}
 }
 
-// Places returns the configured destinations, and an error for each invalid one.
-func Places(c *config.Cluster, l layout.Layout) ([]backup.Target, []error) {
+// Destinations returns the configured destinations, and an error for each invalid one.
+func Destinations(c *config.Cluster, l layout.Layout) ([]backup.Target, []error) {
 	o := Options(c, l)
 	o.Under = l.Under
 	targets, errs := make([]backup.Target, len(c.Etcd.Backup.To)), make([]error, len(c.Etcd.Backup.To))
@@ -122,9 +122,9 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 
 // Stored is the result for one place.
 type Stored struct {
-	Place string `json:"place"`
-	Error string `json:"error,omitempty"` // empty: the backup is stored there
-	Hint  string `json:"hint,omitempty"`  // the next command
+	Destination string `json:"place"`
+	Error       string `json:"error,omitempty"` // empty: the backup is stored there
+	Hint        string `json:"hint,omitempty"`  // the next command
 	// Pruned are the names of backups that were removed to free space.
 	Pruned []string `json:"pruned,omitempty"`
 	// Unpruned is the reason why old backups could not be removed.
@@ -135,11 +135,11 @@ type Stored struct {
 
 // Result describes a backup and where it is stored.
 type Result struct {
-	Name     string          `json:"name"`
-	Size     int64           `json:"sizeBytes"`
-	Manifest backup.Manifest `json:"manifest"`
-	Took     float64         `json:"tookSeconds"`
-	Places   []Stored        `json:"places"`
+	Name         string          `json:"name"`
+	Size         int64           `json:"sizeBytes"`
+	Manifest     backup.Manifest `json:"manifest"`
+	Took         float64         `json:"tookSeconds"`
+	Destinations []Stored        `json:"places"`
 	// Warnings describe the named files that are not in it.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -156,7 +156,7 @@ func (j *Job) SaveDue(ctx context.Context, tried time.Time) (Result, error) {
 }
 
 func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
-	targets, errs := Places(j.cfg.Cluster, j.cfg.Layout)
+	targets, errs := Destinations(j.cfg.Cluster, j.cfg.Layout)
 	if len(targets) == 0 {
 		return Result{}, exitcode.Errorf(exitcode.Usage, "etcd.backup.to contains no backup destination").WithHint("hactl backup save FILE, or add a destination to the configuration")
 	}
@@ -176,22 +176,22 @@ func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
 	r, spool, err := j.spool(ctx)
 	if err == nil {
 		defer spool.Close()
-		r.Places = make([]Stored, len(targets))
+		r.Destinations = make([]Stored, len(targets))
 		var all sync.WaitGroup
 		for i, t := range targets {
 			all.Go(func() {
 				url := j.cfg.Cluster.Etcd.Backup.To[i]
 				newest := before.Shared(url, j.cfg.Master)
-				if folder, ok := t.(interface{ Shared(newest string) error }); ok && newest != "" {
-					_, errs[i] = withTimeout(ctx, t, func(context.Context) (struct{}, error) { return struct{}{}, folder.Shared(newest) })
+				if dir, ok := t.(interface{ Shared(newest string) error }); ok && newest != "" {
+					_, errs[i] = withTimeout(ctx, t, func(context.Context) (struct{}, error) { return struct{}{}, dir.Shared(newest) })
 				}
 				if errs[i] == nil {
-					r.Places[i], errs[i] = j.store(ctx, t, r, spool)
+					r.Destinations[i], errs[i] = j.store(ctx, t, r, spool)
 				}
-				r.Places[i].Place = url
+				r.Destinations[i].Destination = url
 				if errs[i] != nil {
 					f := failure(errs[i], began)
-					r.Places[i].Error, r.Places[i].Hint = f.Error, f.Hint
+					r.Destinations[i].Error, r.Destinations[i].Hint = f.Error, f.Hint
 				}
 			})
 		}
@@ -228,8 +228,8 @@ func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.Rea
 	if err != nil && len(s.Pruned) > 0 { // they had filled the destination
 		err = Put(ctx, t, r.Name, spool, r.Size)
 	}
-	if folder, ok := t.(interface{ OwnDisk() bool }); ok {
-		s.ownDisk = folder.OwnDisk()
+	if dir, ok := t.(interface{ OwnDisk() bool }); ok {
+		s.ownDisk = dir.OwnDisk()
 	}
 	return s, err
 }
@@ -281,7 +281,7 @@ func (j *Job) SaveTo(ctx context.Context, url string) (Result, error) {
 		return r, err
 	}
 	defer spool.Close()
-	r.Places = []Stored{{Place: url}}
+	r.Destinations = []Stored{{Destination: url}}
 	err = Put(ctx, t, r.Name, spool, r.Size)
 	r.Took = time.Since(began).Seconds()
 	return r, err

@@ -67,7 +67,7 @@ func newBench(t *testing.T, to ...string) *bench {
 // open reads the newest backup with the cluster's own key.
 func (b *bench) open(t *testing.T) *backup.Reader {
 	t.Helper()
-	targets, _ := Places(b.cfg.Cluster, b.cfg.Layout)
+	targets, _ := Destinations(b.cfg.Cluster, b.cfg.Layout)
 	newest, err := backup.Newest(t.Context(), targets[0], "")
 	if err != nil {
 		t.Fatal(err)
@@ -114,11 +114,11 @@ func TestSaveAndRehearse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Places) != 2 || r.Places[0].Error != "" || r.Places[1].Error == "" || r.Manifest.Keys < 1200 {
+	if len(r.Destinations) != 2 || r.Destinations[0].Error != "" || r.Destinations[1].Error == "" || r.Manifest.Keys < 1200 {
 		t.Errorf("result %+v", r)
 	}
 	state, err := b.cfg.Ledger.State(t.Context())
-	if err != nil || state.Last().IsZero() || state.Failed != nil || state.Places[0].Newest != r.Name || state.Places[1].Failed == nil {
+	if err != nil || state.Last().IsZero() || state.Failed != nil || state.Destinations[0].Newest != r.Name || state.Destinations[1].Failed == nil {
 		t.Errorf("the ledger says %+v, %v", state, err)
 	}
 	if entries, err := filepath.Glob(b.cfg.Layout.State() + "/.backup-*"); err != nil || len(entries) > 0 {
@@ -132,7 +132,7 @@ func TestSaveAndRehearse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fi, err := os.Stat(scratch.Folder); err != nil || fi.Mode().Perm() != 0o700 {
+	if fi, err := os.Stat(scratch.Dir); err != nil || fi.Mode().Perm() != 0o700 {
 		t.Errorf("others may read what is restored: %v, %v", fi, err)
 	}
 	stopped, stop := context.WithCancel(t.Context())
@@ -141,14 +141,14 @@ func TestSaveAndRehearse(t *testing.T) {
 		t.Errorf("a test restore goes on after Ctrl-C: %v", err)
 	}
 	judge := &refusing{}
-	got, err := Rehearse(t.Context(), opened, scratch, Pace{Gentle: true}, judge)
+	got, err := TestRestore(t.Context(), opened, scratch, Pace{Gentle: true}, judge)
 	if !errors.Is(err, errRefused) || judge.seen < got.Keys {
 		t.Fatalf("the judge saw %d of %d keys: %v", judge.seen, got.Keys, err)
 	}
 	if got.Keys != r.Manifest.Keys || got.Revision < r.Manifest.Revision {
 		t.Errorf("restored: %+v, saved were %d keys at revision %d", got, r.Manifest.Keys, r.Manifest.Revision)
 	}
-	if entries, err := os.ReadDir(scratch.Folder); err != nil || len(entries) > 0 {
+	if entries, err := os.ReadDir(scratch.Dir); err != nil || len(entries) > 0 {
 		t.Errorf("left of the rehearsal: %v, %v", entries, err)
 	}
 }
@@ -195,7 +195,7 @@ func TestOneAtATimeAndFailuresAreKept(t *testing.T) {
 func TestAShareThatWasNeverMounted(t *testing.T) {
 	b := newBench(t)
 	url := b.cfg.Cluster.Etcd.Backup.To[0]
-	if err := b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Note(ledger.Place{URL: url, Newest: "x", Master: "m2"}) }); err != nil {
+	if err := b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Note(ledger.Destination{URL: url, Newest: "x", Master: "m2"}) }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.job.Save(t.Context()); !errors.Is(err, backup.ErrNotMounted) {
@@ -218,14 +218,14 @@ func TestAShareThatWasNeverMounted(t *testing.T) {
 	}
 }
 
-// The master that exports the folder has the others' backups on its own disk.
+// The master that exports the directory has the others' backups on its own disk.
 func TestTheServerOfAShare(t *testing.T) {
 	b := newBench(t)
 	r, err := b.job.Save(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Places[0].Master, s.Places[0].OwnDisk = "m2", false })
+	err = b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Destinations[0].Master, s.Destinations[0].OwnDisk = "m2", false })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,10 +249,10 @@ func TestABackupThatIsRestoredStays(t *testing.T) {
 	}
 	old := save("")
 	next := save(old.Name)
-	if got := save(old.Name).Places[0].Pruned; !slices.Equal(got, []string{next.Name}) {
+	if got := save(old.Name).Destinations[0].Pruned; !slices.Equal(got, []string{next.Name}) {
 		t.Errorf("while %s is restored, %v are removed", old.Name, got)
 	}
-	if got := save("").Places[0].Pruned; !slices.Contains(got, old.Name) {
+	if got := save("").Destinations[0].Pruned; !slices.Contains(got, old.Name) {
 		t.Errorf("afterwards %v are removed", got)
 	}
 }
@@ -300,10 +300,10 @@ func TestRestoredClusterHasNoBackupsYet(t *testing.T) {
 	expect := func(what string, places int) {
 		t.Helper()
 		s, err := b.cfg.Ledger.State(t.Context())
-		if err != nil || len(s.Places) != places || (s.Rehearsal != nil) != (places > 0) || !s.KeyTaken.Equal(taken) || s.Proven != "proven" {
+		if err != nil || len(s.Destinations) != places || (s.TestRestore != nil) != (places > 0) || !s.KeyTaken.Equal(taken) || s.Proven != "proven" {
 			t.Errorf("%s: %+v, %v", what, s, err)
 		}
-		if r, _, err := ledger.Remembered(t.Context(), b.client); err != nil || len(r.Places) != places {
+		if r, _, err := ledger.Remembered(t.Context(), b.client); err != nil || len(r.Destinations) != places {
 			t.Errorf("%s, a member remembers %+v, %v", what, r, err)
 		}
 	}
@@ -314,7 +314,7 @@ func TestRestoredClusterHasNoBackupsYet(t *testing.T) {
 		}
 	}
 	made := func(s *ledger.State) {
-		s.Places, s.Rehearsal = []ledger.Place{{URL: "dir:///b", Newest: "x", Made: taken}}, &ledger.Rehearsal{At: taken}
+		s.Destinations, s.TestRestore = []ledger.Destination{{URL: "dir:///b", Newest: "x", Made: taken}}, &ledger.TestRestore{At: taken}
 	}
 	generation("a", "restored")
 	update(func(s *ledger.State) { made(s); s.KeyTaken, s.Proven = taken, "proven" })

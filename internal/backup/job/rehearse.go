@@ -17,8 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 )
 
-// Rehearsed is the result of a test restore.
-type Rehearsed struct {
+// TestRestoreResult is the result of a test restore.
+type TestRestoreResult struct {
 	Revision int64 `json:"revision"` // of the restored member; at least the manifest's
 	Keys     int64 `json:"keys"`     // the number of keys read from it
 }
@@ -38,24 +38,24 @@ type Judge interface {
 	Try(ctx context.Context, member *etcdrestore.TestMember, dir string) error
 }
 
-// Rehearse restores a backup into a temporary member, starts that member, reads all its keys, and lets
+// TestRestore restores a backup into a temporary member, starts that member, reads all its keys, and lets
 // judge try it. The member listens on no port, and is removed afterwards. etcd may exit on inconsistent
 // data, so call this in a separate program.
-func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, judge Judge) (Rehearsed, error) {
+func TestRestore(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, judge Judge) (TestRestoreResult, error) {
 	var p *pacer // nil: without pauses
 	if pace.Gentle {
 		p = newPacer(ctx, pace.Calm)
 	}
-	if err := clearScratch(where.Folder); err != nil {
-		return Rehearsed{}, fmt.Errorf("clean up after an older test restore: %w", err)
+	if err := clearScratch(where.Dir); err != nil {
+		return TestRestoreResult{}, fmt.Errorf("clean up after an older test restore: %w", err)
 	}
-	dir, err := where.folderFor(r.Manifest.Size)
+	dir, err := where.dirFor(r.Manifest.Size)
 	if err != nil {
-		return Rehearsed{}, err
+		return TestRestoreResult{}, err
 	}
 	scratch, remove, err := scratchIn(dir)
 	if err != nil {
-		return Rehearsed{}, err
+		return TestRestoreResult{}, err
 	}
 	defer func() {
 		if pace.Gentle && ctx.Err() == nil {
@@ -65,30 +65,30 @@ func Rehearse(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, j
 	}()
 	restored, err := restoreInto(ctx, scratch, r, p)
 	if err != nil {
-		return Rehearsed{}, err
+		return TestRestoreResult{}, err
 	}
 	member, err := etcdrestore.StartTestMember(ctx, filepath.Join(scratch, dataDir))
 	if err != nil {
-		return Rehearsed{}, err
+		return TestRestoreResult{}, err
 	}
 	defer member.Close()
-	out := Rehearsed{Revision: restored.Revision}
+	out := TestRestoreResult{Revision: restored.Revision}
 	if out.Keys, err = readMember(ctx, member, restored.Revision, p, judge); err != nil {
 		return out, err
 	}
 	return out, judge.Try(ctx, member, scratch)
 }
 
-// RehearsePrepared is the test restore that precedes a real one: judge tries a copy of p's data.
-func RehearsePrepared(ctx context.Context, p *etcdrestore.Prepared, l layout.Layout, judge Judge) error {
+// TestRestorePrepared is the test restore that precedes a real one: judge tries a copy of p's data.
+func TestRestorePrepared(ctx context.Context, p *etcdrestore.Prepared, l layout.Layout, judge Judge) error {
 	where, err := DefaultScratch(l)
 	if err == nil {
-		err = clearScratch(where.Folder)
+		err = clearScratch(where.Dir)
 	}
 	if err != nil {
 		return fmt.Errorf("prepare a test restore: %w", err)
 	}
-	scratch, remove, err := scratchIn(where.Folder)
+	scratch, remove, err := scratchIn(where.Dir)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ const scratchAge = time.Minute
 
 // Scratch is where test restores work.
 type Scratch struct {
-	Folder string
+	Dir string
 	// Memory is used instead for small data if a file system in memory is mounted there: writing to
 	// etcd's disk delays etcd, and thereby the API. Empty: none.
 	Memory string
@@ -43,25 +43,25 @@ type Scratch struct {
 
 // DefaultScratch creates the default directory for test restores.
 func DefaultScratch(l layout.Layout) (Scratch, error) {
-	s := Scratch{Folder: l.Rehearsal(), Memory: l.RehearsalInMemory()}
-	return s, errors.Join(os.MkdirAll(s.Folder, 0o700), os.Chmod(s.Folder, 0o700))
+	s := Scratch{Dir: l.TestRestoreDir(), Memory: l.TestRestoreMemory()}
+	return s, errors.Join(os.MkdirAll(s.Dir, 0o700), os.Chmod(s.Dir, 0o700))
 }
 
 // ClearScratch removes what interrupted test restores left on this machine: it can be large, is
 // on etcd's disk, and contains the cluster's secrets.
 func ClearScratch(l layout.Layout) error {
-	return errors.Join(clearScratch(l.Rehearsal()), clearScratch(l.RehearsalInMemory()), clearScratch(l.State())) // the last one is used by older releases
+	return errors.Join(clearScratch(l.TestRestoreDir()), clearScratch(l.TestRestoreMemory()), clearScratch(l.State())) // the last one is used by older releases
 }
 
-// folderFor returns the directory in which to restore a database of size bytes. It returns an error if
+// dirFor returns the directory in which to restore a database of size bytes. It returns an error if
 // no directory has enough space.
-func (s Scratch) folderFor(size int64) (string, error) {
+func (s Scratch) dirFor(size int64) (string, error) {
 	if isInMemory(s.Memory) && roomFor(s.Memory, size+besideData) == nil {
 		if available, err := availableMemory("/proc", "/sys/fs/cgroup"); err == nil && fitsIntoMemory(size, available) {
 			return s.Memory, nil
 		}
 	}
-	return s.Folder, roomFor(s.Folder, size+besideData)
+	return s.Dir, roomFor(s.Dir, size+besideData)
 }
 
 // fitsIntoMemory reports whether a restored database of size bytes is small compared with the
@@ -82,7 +82,7 @@ func clearScratch(dir string) error {
 		if fi, err := os.Stat(path); err != nil || time.Since(fi.ModTime()) < scratchAge {
 			continue
 		}
-		lock, err := lockFolder(path)
+		lock, err := lockDirectory(path)
 		if err != nil {
 			continue // it is in use
 		}
@@ -99,15 +99,15 @@ func scratchIn(dir string) (path string, remove func(), err error) {
 	if path, err = os.MkdirTemp(dir, scratchPrefix); err != nil {
 		return "", nil, fmt.Errorf("prepare a test restore: %w", err)
 	}
-	lock, err := lockFolder(path)
+	lock, err := lockDirectory(path)
 	if err != nil {
 		return "", nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), os.RemoveAll(path))
 	}
 	return path, func() { _ = errors.Join(os.RemoveAll(path), lock.Close()) }, nil
 }
 
-// lockFolder locks a directory until the returned file is closed or the program ends.
-func lockFolder(path string) (*os.File, error) {
+// lockDirectory locks a directory until the returned file is closed or the program ends.
+func lockDirectory(path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -31,12 +31,12 @@ func TestFitsIntoMemory(t *testing.T) {
 	}
 }
 
-// Only a file system in memory is used instead of the folder.
+// Only a file system in memory is used instead of the directory.
 func TestFolderFor(t *testing.T) {
-	s := Scratch{Folder: t.TempDir(), Memory: "/proc"}
+	s := Scratch{Dir: t.TempDir(), Memory: "/proc"}
 	for _, memory := range []string{"", "/proc", "/proc/nowhere"} {
 		s.Memory = memory
-		if got, err := s.folderFor(0); err != nil || got != s.Folder {
+		if got, err := s.dirFor(0); err != nil || got != s.Dir {
 			t.Errorf("with %q: %s, %v", memory, got, err)
 		}
 	}

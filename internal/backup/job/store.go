@@ -117,8 +117,8 @@ func (j *Job) record(ctx context.Context, began time.Time, r Result, err error) 
 			return
 		}
 		s.Failed = nil
-		for _, p := range r.Places {
-			place := ledger.Place{URL: p.Place}
+		for _, p := range r.Destinations {
+			place := ledger.Destination{URL: p.Destination}
 			if p.Unpruned != "" {
 				place.Unpruned = &ledger.Failure{Since: began, Error: p.Unpruned, Hint: "hactl backup prune"}
 			}

@@ -16,11 +16,11 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// The next test restore removes what a killed one left, but not the folder of one that is still
+// The next test restore removes what a killed one left, but not the directory of one that is still
 // running.
 func TestScratchIsRemoved(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	dir := l.Rehearsal()
+	dir := l.TestRestoreDir()
 	earlier := filepath.Join(l.State(), scratchPrefix+"1")
 	left, busy, fresh := filepath.Join(dir, scratchPrefix+"1"), filepath.Join(dir, scratchPrefix+"2"), filepath.Join(dir, scratchPrefix+"3")
 	for _, path := range []string{earlier, left, busy, fresh} {
@@ -32,7 +32,7 @@ func TestScratchIsRemoved(t *testing.T) {
 	if err := errors.Join(os.Chtimes(earlier, old, old), os.Chtimes(left, old, old), os.Chtimes(busy, old, old)); err != nil {
 		t.Fatal(err)
 	}
-	lock, err := lockFolder(busy)
+	lock, err := lockDirectory(busy)
 	if err != nil {
 		t.Fatal(err)
 	}

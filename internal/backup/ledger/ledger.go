@@ -37,8 +37,8 @@ const (
 
 // The keys for Lock: only one program at a time makes a backup, and only one restores one as a test.
 const (
-	Saving     = layout.KeyBackup + "lock"
-	Rehearsing = layout.KeyBackup + "rehearsal-lock"
+	Saving        = layout.KeyBackup + "lock"
+	TestRestoring = layout.KeyBackup + "rehearsal-lock"
 )
 
 // lockTTL is how long the lock remains after a program dies during a backup, in seconds.
@@ -228,7 +228,7 @@ func (l *Ledger) Update(ctx context.Context, change func(*State)) error {
 	}
 }
 
-// Lock excludes other programs that do the same, Saving or Rehearsing, until the returned func is called
+// Lock excludes other programs that do the same, Saving or TestRestoring, until the returned func is called
 // or the program dies. It returns ErrBusy if another program holds the lock.
 func (l *Ledger) Lock(ctx context.Context, key string) (release func(), err error) {
 	lease, err := l.client.Grant(ctx, lockTTL)

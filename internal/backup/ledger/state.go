@@ -7,16 +7,16 @@ import (
 
 // State has the results of the last backups.
 type State struct {
-	Places    []Place    `json:"places"`
-	Began     time.Time  `json:"began,omitzero"`   // when the masters started to make backups
-	Tried     time.Time  `json:"tried,omitzero"`   // when the last attempt began
-	Failed    *Failure   `json:"failed,omitempty"` // why the last one failed before it could be stored; nil: it did not
-	Rehearsal *Rehearsal `json:"rehearsal,omitempty"`
-	Proven    string     `json:"proven,omitempty"`    // the last one that was test-restored, which must stay
-	Testing   string     `json:"testing,omitempty"`   // the last one whose test began, which must stay until it ends
-	Restoring string     `json:"restoring,omitempty"` // the last one that a master started to restore, which must stay for the others
-	KeyTaken  time.Time  `json:"keyTaken,omitzero"`   // when somebody first printed the recovery key
-	Troubles  []Trouble  `json:"troubles,omitempty"`  // those about which there was an event, and which have not ended
+	Destinations []Destination `json:"places"`
+	Began        time.Time     `json:"began,omitzero"`   // when the masters started to make backups
+	Tried        time.Time     `json:"tried,omitzero"`   // when the last attempt began
+	Failed       *Failure      `json:"failed,omitempty"` // why the last one failed before it could be stored; nil: it did not
+	TestRestore  *TestRestore  `json:"rehearsal,omitempty"`
+	Proven       string        `json:"proven,omitempty"`    // the last one that was test-restored, which must stay
+	Testing      string        `json:"testing,omitempty"`   // the last one whose test began, which must stay until it ends
+	Restoring    string        `json:"restoring,omitempty"` // the last one that a master started to restore, which must stay for the others
+	KeyTaken     time.Time     `json:"keyTaken,omitzero"`   // when somebody first printed the recovery key
+	Troubles     []Trouble     `json:"troubles,omitempty"`  // those about which there was an event, and which have not ended
 	// Uncopied says why masters have no copy of a backup that only others' own disks have, by their names.
 	Uncopied map[string]*Failure `json:"uncopied,omitempty"`
 }
@@ -27,8 +27,8 @@ type Trouble struct {
 	Object string `json:"object"` // the place, or "backup"
 }
 
-// Place is the state of one of the configured destinations.
-type Place struct {
+// Destination is the state of one of the configured destinations.
+type Destination struct {
 	URL      string    `json:"url"`
 	Newest   string    `json:"newest,omitempty"` // the last complete backup that was stored there
 	Made     time.Time `json:"made,omitzero"`
@@ -47,19 +47,21 @@ type Failure struct {
 	Hint  string    `json:"hint,omitempty"` // the next command
 }
 
-// Rehearsal is the result of a test restore.
-type Rehearsal struct {
-	At     time.Time `json:"at"`
-	Backup string    `json:"backup"`
-	Place  string    `json:"place"`
-	Error  string    `json:"error,omitempty"` // empty: it succeeded
-	Hint   string    `json:"hint,omitempty"`
-	Keys   int64     `json:"keys,omitempty"` // the number of keys read
-	Took   float64   `json:"tookSeconds,omitempty"`
+// TestRestore is the result of a test restore.
+type TestRestore struct {
+	At          time.Time `json:"at"`
+	Backup      string    `json:"backup"`
+	Destination string    `json:"place"`
+	Error       string    `json:"error,omitempty"` // empty: it succeeded
+	Hint        string    `json:"hint,omitempty"`
+	Keys        int64     `json:"keys,omitempty"` // the number of keys read
+	Took        float64   `json:"tookSeconds,omitempty"`
 }
 
 // Ended is when the test restore had ended. It can take long, and backups are made meanwhile.
-func (r *Rehearsal) Ended() time.Time { return r.At.Add(time.Duration(r.Took * float64(time.Second))) }
+func (r *TestRestore) Ended() time.Time {
+	return r.At.Add(time.Duration(r.Took * float64(time.Second)))
+}
 
 // afterRestore returns what is still true after the cluster was restored from a backup that
 // contains s. The results are not: they are those of the old cluster at the time of the backup, and
@@ -71,10 +73,10 @@ func (s State) afterRestore() State {
 // Last is when the newest stored backup was made; zero: there is none.
 func (s State) Last() time.Time { return s.Newest().Made }
 
-// Newest returns the destination with the newest backup; the zero Place if there is none.
-func (s State) Newest() Place {
-	var newest Place
-	for _, p := range s.Places {
+// Newest returns the destination with the newest backup; the zero Destination if there is none.
+func (s State) Newest() Destination {
+	var newest Destination
+	for _, p := range s.Destinations {
 		if p.Revision > newest.Revision || p.Revision == newest.Revision && p.Made.After(newest.Made) {
 			newest = p
 		}
@@ -85,7 +87,7 @@ func (s State) Newest() Place {
 // Shared returns the newest backup in the destination if another master stored it, and not on its own
 // disk; otherwise it is empty.
 func (s State) Shared(url, master string) string {
-	for _, p := range s.Places {
+	for _, p := range s.Destinations {
 		if p.URL == url && p.Master != master && !p.OwnDisk {
 			return p.Newest
 		}
@@ -97,7 +99,7 @@ func (s State) Shared(url, master string) string {
 // bucket has it, too.
 func (s State) OnlyOnOwnDisks() (urls []string) {
 	newest := s.Newest().Newest
-	for _, p := range s.Places {
+	for _, p := range s.Destinations {
 		if p.Newest == "" || p.Newest != newest {
 			continue
 		}
@@ -122,24 +124,24 @@ func (s *State) NoteCopy(master string, failed *Failure) {
 }
 
 // Note updates a destination, and keeps the time since when it has been failing.
-func (s *State) Note(p Place) {
-	i := slices.IndexFunc(s.Places, func(old Place) bool { return old.URL == p.URL })
+func (s *State) Note(p Destination) {
+	i := slices.IndexFunc(s.Destinations, func(old Destination) bool { return old.URL == p.URL })
 	if i < 0 {
-		s.Places = append(s.Places, p)
+		s.Destinations = append(s.Destinations, p)
 		return
 	}
-	old := s.Places[i]
+	old := s.Destinations[i]
 	p.Unpruned = KeepSince(old.Unpruned, p.Unpruned)
 	if p.Failed != nil {
 		old.Failed, old.Unpruned = KeepSince(old.Failed, p.Failed), p.Unpruned
 		p = old
 	}
-	s.Places[i] = p
+	s.Destinations[i] = p
 }
 
 // Forget removes the destinations that are no longer configured.
 func (s *State) Forget(urls []string) {
-	s.Places = slices.DeleteFunc(s.Places, func(p Place) bool { return !slices.Contains(urls, p.URL) })
+	s.Destinations = slices.DeleteFunc(s.Destinations, func(p Destination) bool { return !slices.Contains(urls, p.URL) })
 }
 
 // KeepSince returns now with the time since when it has been failing, according to before.

@@ -46,12 +46,12 @@ func utf16Order(data []byte) binary.ByteOrder {
 // CheckEncoding returns an error for a file that Text would have to convert. It is for files that
 // other programs read.
 func CheckEncoding(data []byte) error {
-	const cure = "save it as UTF-8 without a byte order mark"
+	const fix = "save it as UTF-8 without a byte order mark"
 	switch {
 	case utf16Order(data) != nil:
-		return fmt.Errorf("it is in UTF-16; %s", cure)
+		return fmt.Errorf("it is in UTF-16; %s", fix)
 	case bytes.HasPrefix(data, []byte(utf8Mark)):
-		return fmt.Errorf("it begins with a byte order mark; %s", cure)
+		return fmt.Errorf("it begins with a byte order mark; %s", fix)
 	}
 	return nil
 }

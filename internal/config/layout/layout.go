@@ -44,12 +44,12 @@ func (l Layout) State() string { return l.path("var/lib/hactl") }
 // EtcdData is the etcd member's data directory.
 func (l Layout) EtcdData() string { return l.path("var/lib/hactl/etcd") }
 
-// Rehearsal is where a test restore runs. Meanwhile it contains all data of the cluster.
-func (l Layout) Rehearsal() string { return l.path("var/lib/hactl/rehearsal") }
+// TestRestoreDir is where a test restore runs. Meanwhile it contains all data of the cluster.
+func (l Layout) TestRestoreDir() string { return l.path("var/lib/hactl/rehearsal") }
 
-// RehearsalInMemory is where the agent's test restores have a file system in memory. Nobody else
+// TestRestoreMemory is where the agent's test restores have a file system in memory. Nobody else
 // sees it.
-func (l Layout) RehearsalInMemory() string { return l.path("var/lib/hactl/rehearsal/memory") }
+func (l Layout) TestRestoreMemory() string { return l.path("var/lib/hactl/rehearsal/memory") }
 
 // EventsFile has what happened on this master.
 func (l Layout) EventsFile() string { return l.path("var/lib/hactl/events.jsonl") }
@@ -115,7 +115,7 @@ func (l Layout) MkdirAll() error {
 		{l.Kubernetes(), 0o755},
 		{l.PKI(), 0o700},
 		{l.State(), 0o700},
-		{l.Rehearsal(), 0o700}, // the units' sandboxes can only hide what exists when they start
+		{l.TestRestoreDir(), 0o700}, // the units' sandboxes can only hide what exists when they start
 		{l.Run(), 0o755},
 		{l.Logs(), 0o750},
 	} {

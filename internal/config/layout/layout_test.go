@@ -29,7 +29,7 @@ func TestMkdirAllStaysUnderRoot(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	for path, perm := range map[string]os.FileMode{l.State(): 0o700, l.Rehearsal(): 0o700, l.PKI(): 0o700, l.Run(): 0o755} {
+	for path, perm := range map[string]os.FileMode{l.State(): 0o700, l.TestRestoreDir(): 0o700, l.PKI(): 0o700, l.Run(): 0o755} {
 		if !strings.HasPrefix(path, root+string(filepath.Separator)) {
 			t.Errorf("%s is not below %s", path, root)
 		}

@@ -47,7 +47,7 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 	case d.Cluster.Endpoint != "":
 		k.Server = "https://" + d.Cluster.Endpoint
 	case cluster.FrontDoor.Host != "":
-		k.Server = "https://" + cluster.FrontDoorAddress(config.Master{})
+		k.Server = "https://" + cluster.EndpointAddress(config.Master{})
 	}
 	orders, within := f.Orders(before, on), wellWithin
 	if f.Action == drill.CutPower {

@@ -235,9 +235,9 @@ var archivePlaces = []string{"", "kubernetes/server/bin", "server/bin"}
 // in it. If there are none, it returns from.
 func Unpacked(from string) string {
 	for _, place := range archivePlaces {
-		folder := filepath.Join(from, place)
-		if _, err := os.Stat(filepath.Join(folder, masterPrograms[0])); err == nil {
-			return folder
+		directory := filepath.Join(from, place)
+		if _, err := os.Stat(filepath.Join(directory, masterPrograms[0])); err == nil {
+			return directory
 		}
 	}
 	return from
@@ -251,25 +251,25 @@ func (s *Store) copyFrom(ctx context.Context, from, version, dir string) error {
 		places = append(places, filepath.Join(version, "bin", runtime.GOOS, s.cfg.Arch))
 	}
 	for _, place := range places {
-		folder := filepath.Join(from, place)
-		if _, err := os.Stat(filepath.Join(folder, masterPrograms[0])); err == nil {
-			return s.copyAll(ctx, folder, dir)
+		directory := filepath.Join(from, place)
+		if _, err := os.Stat(filepath.Join(directory, masterPrograms[0])); err == nil {
+			return s.copyAll(ctx, directory, dir)
 		}
 	}
 	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", masterPrograms[0], from, strings.Join(places[1:], ", ")).
 		WithHint("use --from with the directory that contains Kubernetes' binaries")
 }
 
-func (s *Store) copyAll(ctx context.Context, folder, dir string) error {
+func (s *Store) copyAll(ctx context.Context, directory, dir string) error {
 	for _, name := range masterPrograms {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		how, err := copyChecked(filepath.Join(folder, name), filepath.Join(dir, name))
+		how, err := copyChecked(filepath.Join(directory, name), filepath.Join(dir, name))
 		if err != nil {
-			return exitcode.Errorf(exitcode.Failed, "copy %s: %w", name, err).WithHint("all of %s must be in %s", strings.Join(masterPrograms, ", "), folder)
+			return exitcode.Errorf(exitcode.Failed, "copy %s: %w", name, err).WithHint("all of %s must be in %s", strings.Join(masterPrograms, ", "), directory)
 		}
-		s.out.Say("%s: copied from %s, %s", name, folder, how)
+		s.out.Say("%s: copied from %s, %s", name, directory, how)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func release(version, program string) map[string]http.HandlerFunc {
 }
 
 // directory fills a directory with the binaries.
-func folder(t *testing.T, dir, program string) string {
+func directory(t *testing.T, dir, program string) string {
 	t.Helper()
 	for _, name := range masterPrograms {
 		write(t, filepath.Join(dir, name), program, 0o755)
@@ -64,7 +64,7 @@ func TestGetCopies(t *testing.T) {
 	program := script("Kubernetes v1.2.3")
 	for _, place := range []string{"", "kubernetes/server/bin", "server/bin", "v1.2.3/bin/" + runtime.GOOS + "/" + runtime.GOARCH} {
 		from := t.TempDir()
-		dir := folder(t, filepath.Join(from, place), program)
+		dir := directory(t, filepath.Join(from, place), program)
 		write(t, filepath.Join(dir, "kubectl.sha256"), sum256(program)+"  kubectl\n", 0o644)
 		s, out := newStore(t, Config{})
 		to := t.TempDir()
@@ -100,22 +100,22 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 			return Order{Version: "v9.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
 		}, "404", exitcode.Failed},
 		"another version inside": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "v1.2.3", From: folder(t, t.TempDir(), script("Kubernetes v1.2.4"))}, Config{}
+			return Order{Version: "v1.2.3", From: directory(t, t.TempDir(), script("Kubernetes v1.2.4"))}, Config{}
 		}, `kube-apiserver: says "Kubernetes v1.2.4", want v1.2.3`, exitcode.Failed},
 		"versions mixed": {func(t *testing.T) (Order, Config) {
-			dir := folder(t, t.TempDir(), good)
+			dir := directory(t, t.TempDir(), good)
 			write(t, filepath.Join(dir, "kubectl"), script("Client Version: v1.2.4"), 0o755)
 			return Order{From: dir}, Config{}
 		}, `kubectl: says "Client Version: v1.2.4", want v1.2.3`, exitcode.Failed},
 		"one missing": {func(t *testing.T) (Order, Config) {
-			dir := folder(t, t.TempDir(), good)
+			dir := directory(t, t.TempDir(), good)
 			if err := os.Remove(filepath.Join(dir, "kubectl")); err != nil {
 				t.Fatal(err)
 			}
 			return Order{From: dir}, Config{}
 		}, "copy kubectl: ", exitcode.Failed},
 		"wrong checksum beside it": {func(t *testing.T) (Order, Config) {
-			dir := folder(t, t.TempDir(), good)
+			dir := directory(t, t.TempDir(), good)
 			write(t, filepath.Join(dir, "kubectl.sha512"), sum512("other"), 0o644)
 			return Order{From: dir}, Config{}
 		}, "its checksum file says", exitcode.Failed},
@@ -123,7 +123,7 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 			return Order{From: t.TempDir()}, Config{}
 		}, "no kube-apiserver in ", exitcode.Usage},
 		"no program": {func(t *testing.T) (Order, Config) {
-			return Order{From: folder(t, t.TempDir(), "\x7fELF of another machine")}, Config{}
+			return Order{From: directory(t, t.TempDir(), "\x7fELF of another machine")}, Config{}
 		}, "kube-apiserver: --version: ", exitcode.Failed},
 		"http": {func(t *testing.T) (Order, Config) {
 			srv := httptest.NewServer(http.NotFoundHandler())
@@ -131,14 +131,14 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 			return Order{Version: "v1.2.3", From: srv.URL}, Config{}
 		}, "want an https address", exitcode.Usage},
 		"half a version": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "1.36", From: folder(t, t.TempDir(), good)}, Config{}
+			return Order{Version: "1.36", From: directory(t, t.TempDir(), good)}, Config{}
 		}, "want a full version, such as v1.36.3", exitcode.Usage},
 		"a path for a version": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "v1.2.3/../../x", From: folder(t, t.TempDir(), good)}, Config{}
+			return Order{Version: "v1.2.3/../../x", From: directory(t, t.TempDir(), good)}, Config{}
 		}, "want a full version", exitcode.Usage},
 	} {
 		t.Run(name, func(t *testing.T) {
-			to := folder(t, t.TempDir(), script("Kubernetes v1.1.1"))
+			to := directory(t, t.TempDir(), script("Kubernetes v1.1.1"))
 			o, cfg := tc.order(t)
 			o.To = to
 			s, _ := newStore(t, cfg)
@@ -155,7 +155,7 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 }
 
 func TestOnlyOneGetAtATime(t *testing.T) {
-	from, to := folder(t, t.TempDir(), script("Kubernetes v1.2.3")), t.TempDir()
+	from, to := directory(t, t.TempDir(), script("Kubernetes v1.2.3")), t.TempDir()
 	write(t, filepath.Join(to, ".new-1", "kubectl"), "half", 0o755) // left by a killed process
 	unlock, err := alone(to)
 	if err != nil {
@@ -181,7 +181,7 @@ func TestNoexecIsNamed(t *testing.T) {
 }
 
 func TestLook(t *testing.T) {
-	dir := folder(t, t.TempDir(), script("Kubernetes v1.2.3"))
+	dir := directory(t, t.TempDir(), script("Kubernetes v1.2.3"))
 	write(t, filepath.Join(dir, "kubectl"), script("Client Version: v1.2.4"), 0o755)
 	if f := Look(t.Context(), dir); f.Version() != "" || len(f.Missing) != 0 || f.Programs[3].Version != "v1.2.4" {
 		t.Errorf("mixed: %+v", f)

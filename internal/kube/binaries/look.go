@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 )
 
-// Folder describes Kubernetes' binaries in a directory.
-type Folder struct {
-	Path     string          `json:"folder"`
-	Programs []FolderProgram `json:"programs"` // those that exist
-	Missing  []string        `json:"missing"`
+// Directory describes Kubernetes' binaries in a directory.
+type Directory struct {
+	Path     string   `json:"folder"`
+	Programs []Binary `json:"programs"` // those that exist
+	Missing  []string `json:"missing"`
 }
 
-// FolderProgram is one of the binaries in a Folder.
-type FolderProgram struct {
+// Binary is one of the binaries in a Directory.
+type Binary struct {
 	Name    string `json:"name"`
 	Version string `json:"version"` // as it reports it; empty: see problem
 	Problem string `json:"problem"`
@@ -24,7 +24,7 @@ type FolderProgram struct {
 
 // Version returns the version that all binaries of a complete directory have; empty if there is
 // none.
-func (f Folder) Version() string {
+func (f Directory) Version() string {
 	if len(f.Missing) > 0 || len(f.Programs) == 0 {
 		return ""
 	}
@@ -37,15 +37,15 @@ func (f Folder) Version() string {
 }
 
 // Look asks the binaries in dir for their versions.
-func Look(ctx context.Context, dir string) Folder {
-	f := Folder{Path: dir, Programs: []FolderProgram{}, Missing: []string{}}
+func Look(ctx context.Context, dir string) Directory {
+	f := Directory{Path: dir, Programs: []Binary{}, Missing: []string{}}
 	for _, name := range masterPrograms {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			f.Missing = append(f.Missing, name)
 			continue
 		}
-		found := FolderProgram{Name: name}
+		found := Binary{Name: name}
 		version, err := Component(name).version(ctx, path)
 		if err != nil {
 			found.Problem = err.Error()

@@ -12,7 +12,7 @@ const older, current, newer = "v1.35.4", "v1.36.3", "v1.37.0"
 
 func binaries(t *testing.T, dir, version string) string {
 	t.Helper()
-	return folder(t, dir, script("Kubernetes "+version))
+	return directory(t, dir, script("Kubernetes "+version))
 }
 
 // installed returns a directory with the current version, as files or as links to the package's.

@@ -56,11 +56,11 @@ type configMap struct {
 type CA struct{ Trusted, Signer []byte }
 
 // ReadCA reads the CAs from a master's PKI directory.
-func ReadCA(folder string) (ca CA, err error) {
-	if ca.Trusted, err = os.ReadFile(filepath.Join(folder, "ca.crt")); err != nil {
+func ReadCA(dir string) (ca CA, err error) {
+	if ca.Trusted, err = os.ReadFile(filepath.Join(dir, "ca.crt")); err != nil {
 		return ca, err
 	}
-	ca.Signer, err = os.ReadFile(filepath.Join(folder, pki.SignerFile))
+	ca.Signer, err = os.ReadFile(filepath.Join(dir, pki.SignerFile))
 	if errors.Is(err, fs.ErrNotExist) { // the agent is from an older release
 		ca.Signer, err = ca.Trusted, nil
 	}
@@ -201,7 +201,7 @@ func kubeadmConfiguration(c *config.Cluster) object {
 		"networking": object{"dnsDomain": "cluster.local", "serviceSubnet": c.Kubernetes.ServiceCIDR, "podSubnet": c.Kubernetes.ClusterCIDR},
 	}
 	if c.FrontDoor.Host != "" {
-		o["controlPlaneEndpoint"] = c.FrontDoorAddress(config.Master{})
+		o["controlPlaneEndpoint"] = c.EndpointAddress(config.Master{})
 	}
 	return o
 }

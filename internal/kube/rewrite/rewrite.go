@@ -30,7 +30,7 @@ const (
 // Secrets are a cluster's Secrets.
 type Secrets struct {
 	Etcd   *clientv3.Client
-	Folder string // of the Secrets in etcd, such as /registry/secrets/
+	Prefix string // of the Secrets in etcd, such as /registry/secrets/
 	// API is a client that may write every Secret through the server at URL.
 	API *http.Client
 	URL string
@@ -41,7 +41,7 @@ type Secrets struct {
 // Run rewrites every Secret whose value in etcd does not have the prefix as. It returns the etcd
 // revision since which all of them have it.
 func (s *Secrets) Run(ctx context.Context, as string) (revision int64, err error) {
-	from, end := s.Folder, clientv3.GetPrefixRangeEnd(s.Folder)
+	from, end := s.Prefix, clientv3.GetPrefixRangeEnd(s.Prefix)
 	var last []string
 	for {
 		resp, err := s.Etcd.Get(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(page))
@@ -79,7 +79,7 @@ func (s *Secrets) write(ctx context.Context, keys []string) error {
 	group.SetLimit(writers)
 	for _, key := range keys {
 		group.Go(func() error {
-			namespace, name, ok := strings.Cut(strings.TrimPrefix(key, s.Folder), "/")
+			namespace, name, ok := strings.Cut(strings.TrimPrefix(key, s.Prefix), "/")
 			if !ok {
 				return fmt.Errorf("%s in etcd is not the key of a Secret", key)
 			}
@@ -101,7 +101,7 @@ func (s *Secrets) write(ctx context.Context, keys []string) error {
 // Forgotten reports whether etcd has compacted everything before the revision. Until then,
 // clients that read a long list page by page may still get the old values.
 func (s *Secrets) Forgotten(ctx context.Context, revision int64) (bool, error) {
-	_, err := s.Etcd.Get(ctx, s.Folder, clientv3.WithRev(revision-1), clientv3.WithCountOnly())
+	_, err := s.Etcd.Get(ctx, s.Prefix, clientv3.WithRev(revision-1), clientv3.WithCountOnly())
 	if errors.Is(err, rpctypes.ErrCompacted) {
 		return true, nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 )
 
-const folder = "/registry/secrets/"
+const prefix = "/registry/secrets/"
 
 // apiServer stores a rewritten Secret like one that uses the new key. The end-to-end tests use a
 // real one.
@@ -26,7 +26,7 @@ type apiServer struct {
 
 func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	parts := strings.Split(strings.TrimPrefix(r.URL.Path, "/api/v1/namespaces/"), "/")
-	key := folder + parts[0] + "/" + parts[2]
+	key := prefix + parts[0] + "/" + parts[2]
 	switch {
 	case r.Method != http.MethodPatch || parts[1] != "secrets":
 		w.WriteHeader(http.StatusMethodNotAllowed)
@@ -47,18 +47,18 @@ func secrets(t *testing.T, a *apiServer, n int) *Secrets {
 	t.Helper()
 	a.etcd = etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	for i := range n {
-		if _, err := a.etcd.Put(t.Context(), fmt.Sprintf("%sdefault/s%03d", folder, i), "old:"); err != nil {
+		if _, err := a.etcd.Put(t.Context(), fmt.Sprintf("%sdefault/s%03d", prefix, i), "old:"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for key, value := range map[string]string{folder + "kube-system/gone": "old:", folder + "kube-system/right": "new:", "/registry/configmaps/default/x": "plain"} {
+	for key, value := range map[string]string{prefix + "kube-system/gone": "old:", prefix + "kube-system/right": "new:", "/registry/configmaps/default/x": "plain"} {
 		if _, err := a.etcd.Put(t.Context(), key, value); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s := httptest.NewTLSServer(a)
 	t.Cleanup(s.Close)
-	return &Secrets{Etcd: a.etcd, Folder: folder, API: s.Client(), URL: s.URL}
+	return &Secrets{Etcd: a.etcd, Prefix: prefix, API: s.Client(), URL: s.URL}
 }
 
 func TestEverySecretIsRewritten(t *testing.T) {
@@ -68,7 +68,7 @@ func TestEverySecretIsRewritten(t *testing.T) {
 	if err != nil || a.writes.Load() != 2*page+7 {
 		t.Fatalf("%d written, %v", a.writes.Load(), err)
 	}
-	all, err := a.etcd.Get(t.Context(), folder, clientv3.WithPrefix(), clientv3.WithRev(revision))
+	all, err := a.etcd.Get(t.Context(), prefix, clientv3.WithPrefix(), clientv3.WithRev(revision))
 	if err != nil || len(all.Kvs) != 2*page+8 {
 		t.Fatalf("%d Secrets, %v", len(all.Kvs), err)
 	}

@@ -290,8 +290,8 @@ func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, e
 
 // credentials returns the ids of the certificates with which this machine's kubelet
 // authenticates, as API servers write them, including former ones.
-func credentials(folder string) (ids []string, err error) {
-	files, err := filepath.Glob(filepath.Join(folder, "kubelet-client-*.pem"))
+func credentials(dir string) (ids []string, err error) {
+	files, err := filepath.Glob(filepath.Join(dir, "kubelet-client-*.pem"))
 	for _, file := range files {
 		text, rerr := os.ReadFile(file)
 		err = errors.Join(err, rerr)

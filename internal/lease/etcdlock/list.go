@@ -111,20 +111,20 @@ func Parse(kvs []*mvccpb.KeyValue) []Info {
 // split splits a full key into the singleton's name and the key below its prefix. A candidate
 // may have any name, even "term".
 func split(full string) (name, key string, ok bool) {
-	folder, last := path.Split(full)
-	if singleton, ok := waitingFor(folder); ok {
+	dir, last := path.Split(full)
+	if singleton, ok := waitingFor(dir); ok {
 		return nameOf(singleton), keyWaiting + last, true
 	}
 	switch last {
 	case keyTerm, keyBeat, keyOrder:
-		return nameOf(folder), last, true
+		return nameOf(dir), last, true
 	}
 	return "", "", false
 }
 
 // waitingFor returns the singleton whose candidates are listed in directory, if there is one.
-func waitingFor(folder string) (singleton string, ok bool) {
-	singleton, ok = strings.CutSuffix(folder, "/"+keyWaiting)
+func waitingFor(dir string) (singleton string, ok bool) {
+	singleton, ok = strings.CutSuffix(dir, "/"+keyWaiting)
 	if ok {
 		_, err := Prefix(singleton)
 		ok = err == nil

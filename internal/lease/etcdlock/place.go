@@ -25,7 +25,7 @@ func Usable(name string) error {
 	if err != nil {
 		return err
 	}
-	in := func(folder string) bool { return strings.HasPrefix(prefix, folder) }
+	in := func(dir string) bool { return strings.HasPrefix(prefix, dir) }
 	switch {
 	case in("/registry/"):
 		return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in /registry; give a name without a slash, or another path", name, ErrNotOurs)
@@ -45,11 +45,11 @@ func (l *Lock) CheckPlace(ctx context.Context) error {
 		return nil
 	}
 	req := &etcdserverpb.TxnRequest{}
-	var folders []string
-	for folder := path.Clean(l.prefix); folder != "/"; folder = path.Dir(folder) {
-		folders = append(folders, folder)
+	var dirs []string
+	for dir := path.Clean(l.prefix); dir != "/"; dir = path.Dir(dir) {
+		dirs = append(dirs, dir)
 		req.Success = append(req.Success, &etcdserverpb.RequestOp{Request: &etcdserverpb.RequestOp_RequestRange{
-			RequestRange: &etcdserverpb.RangeRequest{Key: []byte(folder + "/namespaces/kube-system"), CountOnly: true},
+			RequestRange: &etcdserverpb.RangeRequest{Key: []byte(dir + "/namespaces/kube-system"), CountOnly: true},
 		}})
 	}
 	resp, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
@@ -63,7 +63,7 @@ func (l *Lock) CheckPlace(ctx context.Context) error {
 	}
 	for i, r := range resp.Responses {
 		if r.GetResponseRange().GetCount() > 0 {
-			return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in %s", l.name, ErrNotOurs, folders[i])
+			return fmt.Errorf("key %q: %w: Kubernetes keeps its objects in %s", l.name, ErrNotOurs, dirs[i])
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byt
 	if server == "" {
 		switch cluster, err := config.Load(l); {
 		case err == nil && cluster.FrontDoor.Host != "":
-			server = "https://" + cluster.FrontDoorAddress(config.Master{})
+			server = "https://" + cluster.EndpointAddress(config.Master{})
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}

@@ -96,7 +96,7 @@ func (c *Client) saveFile(ctx context.Context, path string) (job.Result, error) 
 	if err != nil {
 		return job.Result{}, err
 	}
-	return job.Result{Name: filepath.Base(path), Size: fi.Size(), Manifest: m, Places: []job.Stored{{Place: path}}}, nil
+	return job.Result{Name: filepath.Base(path), Size: fi.Size(), Manifest: m, Destinations: []job.Stored{{Destination: path}}}, nil
 }
 
 func (c *Client) saveTo(ctx context.Context, destination string) (job.Result, error) {
@@ -118,8 +118,8 @@ func (c *Client) saveConfigured(ctx context.Context, due *time.Time) (r job.Resu
 	if errors.Is(err, ledger.ErrBusy) {
 		return r, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("hactl backup ls shows it once it is complete").WithReason(exitcode.BackupBusy)
 	}
-	for i := range r.Places {
-		r.Places[i].Place = belowRoot(c.cfg.Layout, r.Places[i].Place)
+	for i := range r.Destinations {
+		r.Destinations[i].Destination = belowRoot(c.cfg.Layout, r.Destinations[i].Destination)
 	}
 	return r, err
 }

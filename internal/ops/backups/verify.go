@@ -45,7 +45,7 @@ type Verified struct {
 
 // TestRestored is the result of a test restore.
 type TestRestored struct {
-	job.Rehearsed
+	job.TestRestoreResult
 	testrestore.Result
 }
 
@@ -61,7 +61,7 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := verifier{VerifyOptions: o, ids: ids, scratch: job.Scratch{Folder: o.Scratch}}
+	v := verifier{VerifyOptions: o, ids: ids, scratch: job.Scratch{Dir: o.Scratch}}
 	if o.Restore {
 		cluster, err := o.cluster()
 		if err != nil { // a file or a pipe needs no configuration
@@ -71,7 +71,7 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 	}
 	if l := o.Layout; o.Restore && o.Scratch == "" {
 		if !exists(l.State()) { // not a master: leave nothing behind. Remove only deletes empty directories.
-			defer func() { _ = errors.Join(os.Remove(l.Rehearsal()), os.Remove(l.State())) }()
+			defer func() { _ = errors.Join(os.Remove(l.TestRestoreDir()), os.Remove(l.State())) }()
 		}
 		if v.scratch, err = job.DefaultScratch(l); err != nil {
 			return nil, fmt.Errorf("make room for a test restore: %w", err)
@@ -129,7 +129,7 @@ func (v verifier) testRestore(ctx context.Context, r *backup.Reader) (*TestResto
 	if err != nil {
 		return nil, err
 	}
-	read, err := job.Rehearse(ctx, r, v.scratch, v.Pace, test)
+	read, err := job.TestRestore(ctx, r, v.scratch, v.Pace, test)
 	return &TestRestored{read, test.Result}, err
 }
 

@@ -85,7 +85,7 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 	for _, f := range report.Findings {
 		if key := f.Check + durations.ReplaceAllString(f.Problem, ""); !c.shown[key] {
 			c.shown[key] = true
-			fmt.Fprintf(r.cfg.Progress, "         %s %s: %s\n           try: %s\n", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
+			fmt.Fprintf(r.cfg.Progress, "         %s %s: %s\n           try: %s\n", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Fix))
 		}
 	}
 	return report.Err()

@@ -16,7 +16,7 @@ import (
 )
 
 // Plan returns everything that the master called name runs.
-func Plan(c *config.Cluster, name string, l layout.Layout, p master.Programs) (units.Plan, error) {
+func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (units.Plan, error) {
 	h, err := master.New(c, name, l, p)
 	if err != nil {
 		return units.Plan{}, err
@@ -35,7 +35,7 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Programs) (u
 		case master.APIServer:
 			s.Writes = auditLogDirs(c)
 		case master.Agent:
-			s.Reads, s.Writes, s.Hidden = []string{c.APIServer.OwnAuthorization()}, agentFolders(c, l), nil
+			s.Reads, s.Writes, s.Hidden = []string{c.APIServer.OwnAuthorization()}, agentDirs(c, l), nil
 		case master.Balancer:
 			s.Socket = &units.Socket{Description: "hactl front door", Addresses: []string{c.BalancerAddress(self)}}
 			if virtual := c.VirtualAddress(); virtual != "" {
@@ -49,7 +49,7 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Programs) (u
 
 // RenderUnits returns the systemd unit files of Plan, for the systemd and kernel that on describes.
 // Bootstrap installs the same files.
-func RenderUnits(c *config.Cluster, name string, l layout.Layout, p master.Programs, on systemd.Options) ([]units.File, error) {
+func RenderUnits(c *config.Cluster, name string, l layout.Layout, p master.Binaries, on systemd.Options) ([]units.File, error) {
 	plan, err := Plan(c, name, l, p)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func RenderUnits(c *config.Cluster, name string, l layout.Layout, p master.Progr
 // RenderWorker returns the unit files of a balancer on a machine that is not a master. It listens
 // on listen (IP:PORT; an empty host is every address), and needs the configuration and the
 // certificate of the Kubernetes CA, but no secrets.
-func RenderWorker(c *config.Cluster, l layout.Layout, p master.Programs, listen string, on systemd.Options) ([]units.File, error) {
+func RenderWorker(c *config.Cluster, l layout.Layout, p master.Binaries, listen string, on systemd.Options) ([]units.File, error) {
 	metrics := net.JoinHostPort(config.MetricsAddress(""), strconv.Itoa(config.BalancerMetricsPort))
 	u := master.FrontDoor(l, p, listen, metrics)
 	u.Description = "hactl front door of cluster " + c.Name
@@ -90,14 +90,14 @@ func agentSecrets(c *config.Cluster, l layout.Layout) []string {
 	return hidden
 }
 
-// agentFolders are the directories outside hactl's own that the agent writes to, according to the
+// agentDirs are the directories outside hactl's own that the agent writes to, according to the
 // configuration: the token's, and those of backups.
-func agentFolders(c *config.Cluster, l layout.Layout) []string {
-	folders := []string{filepath.Dir(l.Under(c.Token.File))}
+func agentDirs(c *config.Cluster, l layout.Layout) []string {
+	dirs := []string{filepath.Dir(l.Under(c.Token.File))}
 	for _, place := range c.Etcd.Backup.To {
 		if u, err := url.Parse(place); err == nil && u.Scheme == "dir" {
-			folders = append(folders, l.Under(u.Path))
+			dirs = append(dirs, l.Under(u.Path))
 		}
 	}
-	return folders
+	return dirs
 }

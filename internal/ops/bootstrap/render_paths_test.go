@@ -23,7 +23,7 @@ func TestTheSandboxHasThePathsOfFlags(t *testing.T) {
 		cluster := config.Default()
 		cluster.Name, cluster.Masters = "prod", []config.Master{{Name: "m1", Address: "192.0.2.21"}}
 		cluster.APIServer.ExtraArgs = map[string]string{c.flag: c.value}
-		files, err := RenderUnits(cluster, "m1", layout.Layout{}, master.Programs{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{Version: 252})
+		files, err := RenderUnits(cluster, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{Version: 252})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -170,12 +170,12 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 
 // keyPaths are the certificates and keys, and the files that hactl wrote beside them.
 func keyPaths(l layout.Layout) []string {
-	paths := append(keyFolders(l), pki.Kubeconfigs(l.Kubernetes())...)
+	paths := append(keyDirs(l), pki.Kubeconfigs(l.Kubernetes())...)
 	return append(append(paths, kube.EncryptionFile(l)), kube.OwnFiles(l)...)
 }
 
-// keyFolders are the directory of keys, and those into which restores moved other keys.
-func keyFolders(l layout.Layout) []string {
+// keyDirs are the directory of keys, and those into which restores moved other keys.
+func keyDirs(l layout.Layout) []string {
 	aside, _ := filepath.Glob(master.SecretsAsidePattern(l))
 	return append([]string{l.PKI()}, aside...)
 }
@@ -183,8 +183,8 @@ func keyFolders(l layout.Layout) []string {
 // recoveryKeyWarning warns if keys that open backups are removed: they may be the last copies.
 func recoveryKeyWarning(l layout.Layout) string {
 	var files []string
-	for _, folder := range keyFolders(l) {
-		file := filepath.Join(folder, pki.RecoveryKeyFile)
+	for _, dir := range keyDirs(l) {
+		file := filepath.Join(dir, pki.RecoveryKeyFile)
 		if _, err := os.Stat(file); err == nil {
 			files = append(files, file)
 		}
@@ -237,7 +237,7 @@ func (r *resetting) removeAll(paths []string) error {
 	var errs []error
 	for _, p := range paths {
 		remove := mounts.RemoveAll
-		if slices.Contains([]string{l.EtcdData(), l.Rehearsal(), l.PKI(), l.Run()}, p) {
+		if slices.Contains([]string{l.EtcdData(), l.TestRestoreDir(), l.PKI(), l.Run()}, p) {
 			remove = mounts.Wipe
 		}
 		kept, err := remove(p, r.backupDirs()...)

@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Restart restarts units of this master whose programs were replaced, each in its turn, and
+// Restart restarts units of this master whose binaries were replaced, each in its turn, and
 // returns when this master serves. It first waits for any other command that changes this machine.
 // Then it rewrites Kubernetes' own files and the API server's unit, because an older program may not
 // know a newer one's flags. If it is interrupted, it can be run again.

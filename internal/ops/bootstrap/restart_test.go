@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// The named units restart with the new programs, one at a time, and the others keep running.
+// The named units restart with the new binaries, one at a time, and the others keep running.
 func TestRestartOfNamedUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, sd := layout.Layout{Root: t.TempDir()}, &runner{}

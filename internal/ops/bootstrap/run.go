@@ -124,8 +124,8 @@ func (r *run) close() {
 	r.journal.close()
 }
 
-func (r *run) programs() master.Programs {
-	return master.Programs{Hactl: r.cfg.Hactl, Podmaster: r.cfg.Podmaster, KubeBin: r.cluster.Kubernetes.BinDir}
+func (r *run) programs() master.Binaries {
+	return master.Binaries{Hactl: r.cfg.Hactl, Podmaster: r.cfg.Podmaster, KubeBin: r.cluster.Kubernetes.BinDir}
 }
 
 // files writes the master's certificates, and the files that its programs read.

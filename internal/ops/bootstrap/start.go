@@ -99,8 +99,8 @@ func (r *run) restart(ctx context.Context, name string) error {
 	service := systemd.FileName(master.Balancer)
 	// A balancer that stops first finishes its connections, for up to ten seconds. Its socket
 	// would keep accepting new ones, which would wait that long.
-	otherFrontDoors := len(r.cluster.Masters) > 1
-	if name != Socket && (name != service || !otherFrontDoors) {
+	otherEndpoints := len(r.cluster.Masters) > 1
+	if name != Socket && (name != service || !otherEndpoints) {
 		if err := r.cfg.Host.Restart(ctx, name, false); err != nil {
 			return r.unitError(ctx, name, err)
 		}

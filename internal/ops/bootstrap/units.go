@@ -56,10 +56,10 @@ func (r *run) units(ctx context.Context) (string, error) {
 	if err := r.record(running(changed), want); err != nil {
 		return "", err
 	}
-	for _, folder := range agentFolders(r.cluster, r.cfg.Layout) {
+	for _, directory := range agentDirs(r.cluster, r.cfg.Layout) {
 		// The agent can only write to directories that exist when it starts. If one cannot be created,
 		// the first backup to it reports why.
-		if err := os.MkdirAll(folder, 0o700); err != nil {
+		if err := os.MkdirAll(directory, 0o700); err != nil {
 			r.Say("%v", err)
 		}
 	}

@@ -26,7 +26,7 @@ func render(t *testing.T, change func(*config.Cluster)) map[string]string {
 	if change != nil {
 		change(c)
 	}
-	files, err := RenderUnits(c, m1, layout.Layout{}, master.Programs{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"}, systemd.Options{Version: 252})
+	files, err := RenderUnits(c, m1, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"}, systemd.Options{Version: 252})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +285,7 @@ func TestPodmastersDoNotBlockBootstrapWithoutSpace(t *testing.T) {
 	}
 }
 
-// After an upgrade the same command starts the new programs, but what podmasters run continues.
+// After an upgrade the same command starts the new binaries, but what podmasters run continues.
 func TestAnotherProgramNeedsANewProcess(t *testing.T) {
 	c := config.Default()
 	for name, changes := range map[string]bool{master.Etcd: true, master.Balancer: true, master.Agent: true, master.APIServer: false, "podmaster@kube-scheduler": false, "podmaster@own": false} {

@@ -14,7 +14,7 @@ func TestAWorkersBalancer(t *testing.T) {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.245.1.11"}}
-	files, err := RenderWorker(c, layout.Layout{}, master.Programs{Hactl: "/opt/hactl/bin/hactl"}, ":6443", systemd.Options{Version: 252})
+	files, err := RenderWorker(c, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl"}, ":6443", systemd.Options{Version: 252})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestAWorkersBalancer(t *testing.T) {
 	if strings.Contains(string(files[1].Text), "--root") {
 		t.Errorf("a machine's own paths need no --root:\n%s", files[1].Text)
 	}
-	if _, err := RenderWorker(c, layout.Layout{}, master.Programs{Hactl: "/h"}, "nowhere", systemd.Options{Version: 252}); err == nil {
+	if _, err := RenderWorker(c, layout.Layout{}, master.Binaries{Hactl: "/h"}, "nowhere", systemd.Options{Version: 252}); err == nil {
 		t.Error("no error for an address that is none")
 	}
 }

@@ -113,7 +113,7 @@ func (o Options) host() (*master.Host, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").
 			WithHint("hactl cert renew --name m1%s", o.Layout.RootFlag())
 	}
-	return master.New(cluster, name, o.Layout, master.Programs{})
+	return master.New(cluster, name, o.Layout, master.Binaries{})
 }
 
 func (o Options) store(host *master.Host) (*pki.Store, error) {

@@ -1,4 +1,4 @@
-// Package finding represents problems found by checks, with their cures. hactl preflight and
+// Package finding represents problems found by checks, with their fixes. hactl preflight and
 // hactl upgrade plan use it to print them and to let users ignore checks.
 package finding
 
@@ -25,7 +25,7 @@ type Finding struct {
 	Level   string `json:"level"`             // Error or Warning
 	Ignored bool   `json:"ignored,omitempty"` // an error that the user chose to treat as a warning
 	Problem string `json:"problem"`
-	Cure    string `json:"cure"` // the next command to type, or what to do
+	Fix     string `json:"cure"` // the next command to type, or what to do
 }
 
 // Verdict collects the findings of one check.
@@ -35,8 +35,8 @@ type Verdict struct {
 }
 
 // Add adds a finding with a formatted problem.
-func (v *Verdict) Add(level, cure, format string, args ...any) {
-	v.Findings = append(v.Findings, Finding{Check: v.Check, Level: level, Problem: fmt.Sprintf(format, args...), Cure: cure})
+func (v *Verdict) Add(level, fix, format string, args ...any) {
+	v.Findings = append(v.Findings, Finding{Check: v.Check, Level: level, Problem: fmt.Sprintf(format, args...), Fix: fix})
 }
 
 // List is a list of findings in the order in which they are printed.
@@ -97,7 +97,7 @@ func (l List) String() string {
 			note = " (an error, ignored)"
 		}
 		fmt.Fprintf(&b, "%-7s  %-*s  %s%s\n", f.Level, width, f.Check, plain.Text(f.Problem), note)
-		fmt.Fprintf(&b, "%-7s  %-*s  try: %s\n", "", width, "", plain.Text(f.Cure))
+		fmt.Fprintf(&b, "%-7s  %-*s  try: %s\n", "", width, "", plain.Text(f.Fix))
 	}
 	return b.String()
 }

@@ -43,7 +43,7 @@ func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, un
 		t.Until = until.UTC().Truncate(time.Second)
 	}
 	if cluster.FrontDoor.Host != "" {
-		t.Servers = append(t.Servers, cluster.FrontDoorAddress(config.Master{}))
+		t.Servers = append(t.Servers, cluster.EndpointAddress(config.Master{}))
 	}
 	for _, m := range cluster.Masters {
 		t.Servers = append(t.Servers, cluster.BalancerAddress(m))

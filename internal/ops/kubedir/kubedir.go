@@ -61,7 +61,7 @@ func (m Machine) Complete(o binaries.Order) (_ binaries.Order, err error) {
 
 // Entry is one directory of `kube ls -o json`: a contract.
 type Entry struct {
-	binaries.Folder
+	binaries.Directory
 	UsedBy []string `json:"usedBy"` // bootstrap, dev
 }
 
@@ -85,7 +85,7 @@ func (m Machine) List(ctx context.Context, hactl string) ([]Entry, error) {
 		if slices.ContainsFunc(found, func(e Entry) bool { return e.Path == dir }) {
 			continue
 		}
-		e := Entry{Folder: binaries.Look(ctx, dir), UsedBy: []string{}}
+		e := Entry{Directory: binaries.Look(ctx, dir), UsedBy: []string{}}
 		if dir == binDir {
 			e.UsedBy = append(e.UsedBy, "bootstrap")
 		}

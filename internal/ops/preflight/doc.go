@@ -1,5 +1,5 @@
 // Package preflight checks whether this machine can be a master, and reports all problems with
-// their cures before anything is changed.
+// their fixes before anything is changed.
 //
 //	Gather(ctx, Config) ─▶ Facts ─▶ NewReport(facts, ignore) ─▶ table, JSON, exit code
 //

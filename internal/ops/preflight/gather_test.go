@@ -473,7 +473,7 @@ func TestProgramsOnANoexecDisk(t *testing.T) {
 	var v []Finding
 	inside(t, "noexec", &v)
 	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return strings.Contains(x.Problem, "/mnt/kube/kube-apiserver cannot run: /mnt is mounted noexec") && strings.Contains(x.Cure, "remount,exec /mnt")
+		return strings.Contains(x.Problem, "/mnt/kube/kube-apiserver cannot run: /mnt is mounted noexec") && strings.Contains(x.Fix, "remount,exec /mnt")
 	}) {
 		t.Errorf("found %+v", v)
 	}

@@ -86,14 +86,14 @@ func judgeSpace(f *Facts, v *verdict) {
 }
 
 func judgeFiles(f *Facts, v *verdict) {
-	const cure = "raise fs.nr_open (sysctl), or in a container its limit of open files"
+	const fix = "raise fs.nr_open (sysctl), or in a container its limit of open files"
 	switch n := f.OpenFiles; {
 	case f.OpenFilesErr != nil:
 		unknown(v, f.OpenFilesErr)
 	case n < OpenFilesError:
-		v.Add(Error, cure, "a process can open %d files at most, and the API server needs %d to start working", n, OpenFilesError)
+		v.Add(Error, fix, "a process can open %d files at most, and the API server needs %d to start working", n, OpenFilesError)
 	case n < OpenFilesWarning:
-		v.Add(Warning, cure, "a process can open %d files at most: that is enough for about %d connections through the balancer", n, n/6)
+		v.Add(Warning, fix, "a process can open %d files at most: that is enough for about %d connections through the balancer", n, n/6)
 	}
 }
 

@@ -76,11 +76,11 @@ func (f *Facts) others() []Peer {
 func judgeAddress(f *Facts, v *verdict) {
 	m := f.Master
 	if !isLocal(m.Address, f.Addresses) {
-		cure := fmt.Sprintf("ip address add %s/… dev …, or correct masters in the configuration", m.Address)
+		fix := fmt.Sprintf("ip address add %s/… dev …, or correct masters in the configuration", m.Address)
 		if f.member() { // a copy must not get the original's address, which would take both down
-			cure = fmt.Sprintf("if the address of %s has changed, correct masters in the configuration; if this disk is a copy of its disk, give this machine its own name and address there, then hactl reset", m.Name)
+			fix = fmt.Sprintf("if the address of %s has changed, correct masters in the configuration; if this disk is a copy of its disk, give this machine its own name and address there, then hactl reset", m.Name)
 		}
-		v.Add(Error, cure,
+		v.Add(Error, fix,
 			"%s, the address of master %s, is on no interface of this machine (it has %s)", m.Address, m.Name, addressesInWords(f.Addresses))
 	}
 	for _, p := range f.others() {
@@ -196,18 +196,18 @@ func judgeOldCA(f *Facts, v *verdict) {
 // judgeIntent checks which etcd member this machine is, was, or should become.
 func judgeIntent(f *Facts, v *verdict) {
 	o, in := f.Old, f.Old.Intent
-	const cure = "if this machine's old membership is no longer needed: hactl reset"
+	const fix = "if this machine's old membership is no longer needed: hactl reset"
 	switch {
 	case o.IntentErr != nil:
-		v.Add(Error, cure, "the record of this machine's etcd membership cannot be read: %v", o.IntentErr)
+		v.Add(Error, fix, "the record of this machine's etcd membership cannot be read: %v", o.IntentErr)
 	case in == nil || f.Cluster == nil:
 	case in.Cluster != f.Cluster.Name:
-		v.Add(Error, cure, "this machine belongs to cluster %s (%s), but the configuration is for %s", in.Cluster, o.IntentFile, f.Cluster.Name)
+		v.Add(Error, fix, "this machine belongs to cluster %s (%s), but the configuration is for %s", in.Cluster, o.IntentFile, f.Cluster.Name)
 	case f.Master.Name != "" && in.Member != f.Master.Name && f.copied(in.Member):
 		v.Add(Error, fmt.Sprintf("hactl reset, then hactl join, makes this machine master %s, without any effect on %s", f.Master.Name, in.Member),
 			"this machine has a copy of the disk of master %s (%s)", in.Member, o.IntentFile)
 	case f.Master.Name != "" && in.Member != f.Master.Name:
-		v.Add(Error, "--name "+in.Member+"; "+cure, "this machine is master %s (%s), not %s", in.Member, o.IntentFile, f.Master.Name)
+		v.Add(Error, "--name "+in.Member+"; "+fix, "this machine is master %s (%s), not %s", in.Member, o.IntentFile, f.Master.Name)
 	case in.State == etcddata.Removed:
 		v.Add(Error, "to add it again as a new member: hactl reset, then hactl join",
 			"the cluster has removed this machine's member (%s)", o.IntentFile)
@@ -234,11 +234,11 @@ func judgePrograms(f *Facts, v *verdict) {
 		case errors.Is(p.Err, context.DeadlineExceeded): // nothing is known about it
 			v.Add(Warning, "find out what keeps the machine busy: uptime, top", "%v", p.Err)
 		case p.NoExec != "":
-			cure := "put hactl and podmaster elsewhere"
+			fix := "put hactl and podmaster elsewhere"
 			if p.Kubernetes {
-				cure = "put them elsewhere, and say where with kubernetes.binDir"
+				fix = "put them elsewhere, and say where with kubernetes.binDir"
 			}
-			v.Add(Error, fmt.Sprintf("mount -o remount,exec %s, and remove noexec from /etc/fstab; or %s", p.NoExec, cure), "%v", p.Err)
+			v.Add(Error, fmt.Sprintf("mount -o remount,exec %s, and remove noexec from /etc/fstab; or %s", p.NoExec, fix), "%v", p.Err)
 		case p.Err == nil && f.Kernel.SELinux && !systemdMayRun(p.Label):
 			v.Add(Error, fmt.Sprintf("restorecon -v %s; if that changes nothing, first semanage fcontext -a -t bin_t %[1]s", p.Path),
 				"SELinux prevents systemd from running %s, whose type is %s, probably because it was moved from a home directory", p.Path, p.Label)
@@ -273,13 +273,13 @@ func podmasterRuns(p Program) bool {
 
 func judgeKubernetes(f *Facts, v *verdict) {
 	want := f.Cluster.Kubernetes.Version
-	cure := "put " + want + " there, or correct kubernetes.version"
+	fix := "put " + want + " there, or correct kubernetes.version"
 	if f.member() && f.Serving != "" && f.Serving != want {
-		cure = "set kubernetes.version to " + f.Serving + ", which runs here; hactl upgrade apply changes a cluster's version"
+		fix = "set kubernetes.version to " + f.Serving + ", which runs here; hactl upgrade apply changes a cluster's version"
 	}
 	for _, p := range f.Programs {
 		if p.Kubernetes && p.Err == nil && p.Version != want {
-			v.Add(Error, cure, "%s is %s, but kubernetes.version is %s", p.Path, p.Version, want)
+			v.Add(Error, fix, "%s is %s, but kubernetes.version is %s", p.Path, p.Version, want)
 		}
 	}
 	now, next := minor(f.Serving), minor(want)
@@ -303,11 +303,11 @@ func judgeFlags(f *Facts, v *verdict) {
 		unknown(v, f.RefusalsErr)
 	}
 	for _, r := range f.Refusals {
-		cure := "correct apiServer in the configuration"
+		fix := "correct apiServer in the configuration"
 		if r.Program != "kube-apiserver" {
-			cure = "correct singletons[].extraArgs of " + r.Program + " in the configuration"
+			fix = "correct singletons[].extraArgs of " + r.Program + " in the configuration"
 		}
-		v.Add(Error, cure, "%s does not start with this configuration: %s", r.Program, r.Why)
+		v.Add(Error, fix, "%s does not start with this configuration: %s", r.Program, r.Why)
 	}
 }
 

@@ -77,7 +77,7 @@ type fault struct {
 	check   string
 	level   string
 	problem string // part of
-	cure    string // part of
+	fix     string // part of
 }
 
 // faults contains one problem at a time, and the only finding that it must cause.
@@ -227,8 +227,8 @@ func TestEachFaultIsFoundAndNothingElse(t *testing.T) {
 				t.Fatalf("%d findings, want one: %+v", len(got), got)
 			}
 			x := got[0]
-			if x.Check != c.check || x.Level != c.level || !strings.Contains(x.Problem, c.problem) || !strings.Contains(x.Cure, c.cure) {
-				t.Errorf("got %+v\nwant %s %s with %q, cured by %q", x, c.level, c.check, c.problem, c.cure)
+			if x.Check != c.check || x.Level != c.level || !strings.Contains(x.Problem, c.problem) || !strings.Contains(x.Fix, c.fix) {
+				t.Errorf("got %+v\nwant %s %s with %q, cured by %q", x, c.level, c.check, c.problem, c.fix)
 			}
 		})
 	}
@@ -318,7 +318,7 @@ func TestOwnUnitsAreTheMasters(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(l.Root, "etc"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	h, err := master.New(c, "m1", l, master.Programs{Hactl: "/opt/hactl", Podmaster: "/opt/podmaster"})
+	h, err := master.New(c, "m1", l, master.Binaries{Hactl: "/opt/hactl", Podmaster: "/opt/podmaster"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func (r *Report) Err() error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Unhealthy, "preflight: %s on %s", plural(r.Findings.Count(Error), "error"), r.who()).
-		WithHint("follow the cures above, or insist with --ignore-preflight %s", strings.Join(r.Findings.Errors(), ","))
+		WithHint("apply the fixes above, or insist with --ignore-preflight %s", strings.Join(r.Findings.Errors(), ","))
 }
 
 func (r *Report) who() string {

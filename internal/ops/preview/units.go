@@ -35,7 +35,7 @@ func Units(ctx context.Context, o UnitsOptions) (files []units.File, who string,
 	if o.SystemdVersion == 0 {
 		o.SystemdVersion = systemdVersion(ctx)
 	}
-	p := master.Programs{Hactl: o.Hactl, Podmaster: filepath.Join(filepath.Dir(o.Hactl), "podmaster"), KubeBin: cluster.Kubernetes.BinDir}
+	p := master.Binaries{Hactl: o.Hactl, Podmaster: filepath.Join(filepath.Dir(o.Hactl), "podmaster"), KubeBin: cluster.Kubernetes.BinDir}
 	on := systemd.Options{Version: o.SystemdVersion, NoUserNamespaces: systemd.NoUserNamespaces("")}
 	l, listen := o.Layout, o.Listen
 	if o.Worker {

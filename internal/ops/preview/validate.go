@@ -54,7 +54,7 @@ func unusable(cluster *config.Cluster) []*config.FieldError {
 	if len(faults) > 0 || len(cluster.Masters) == 0 {
 		return faults
 	}
-	programs := master.Programs{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
+	programs := master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
 	if _, err := bootstrap.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
 		return []*config.FieldError{{Err: err}}
 	}

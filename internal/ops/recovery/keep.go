@@ -135,7 +135,7 @@ func (r *run) dropCache(ctx context.Context) error {
 	if _, err := master.DropCache(ctx, m, e); err != nil {
 		return err
 	}
-	host, err := master.New(r.Cluster, r.Self, r.Layout, master.Programs{})
+	host, err := master.New(r.Cluster, r.Self, r.Layout, master.Binaries{})
 	if err == nil {
 		_, err = host.EnsureCertificates(false)
 	}

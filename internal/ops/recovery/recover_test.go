@@ -153,7 +153,7 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 		}
 		var m *master.Host
 		if err == nil {
-			m, err = master.New(c, h.name, h.l, master.Programs{})
+			m, err = master.New(c, h.name, h.l, master.Binaries{})
 		}
 		if err == nil {
 			_, err = m.EnsureCertificates(false)
@@ -468,7 +468,7 @@ type ended struct {
 	end     context.CancelFunc
 	scratch string
 	started int
-	left    error // if the member looks for the scratch folder when it starts
+	left    error // if the member looks for the scratch directory when it starts
 }
 
 func (m *ended) Stop(ctx context.Context, _ string) error {
@@ -502,7 +502,7 @@ func endedByItsUser(t *testing.T, cfg Config) {
 	}
 }
 
-// If a restore is running on this machine, it uses the same folder as a recovery.
+// If a restore is running on this machine, it uses the same directory as a recovery.
 func TestOneCommandAtATime(t *testing.T) {
 	c, l := config.Default(), layout.Layout{Root: t.TempDir()}
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.0.1"}}

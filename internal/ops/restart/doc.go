@@ -8,7 +8,7 @@
 //	bootstrap, upgrade  Await         waits for the lock, then for May
 //	upgrade, drill      May           on a status report, before they begin
 //
-// Defragmentation and a spare's takeover hold the lock, too. Changes of membership are for good, and
+// Defragmentation and a spare's takeover hold the lock, too. Changes of membership are permanent, and
 // have rules of their own in etcdcluster. design/decisions has the table of answers, and the reasons.
 //
 // The package restarts nothing itself.

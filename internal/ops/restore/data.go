@@ -75,7 +75,7 @@ func (s *Source) Test(ctx context.Context, p *etcdrestore.Prepared, c *config.Cl
 		APIServer: testrestore.FindAPIServer(ctx, c, l, s.from.KubeDir),
 	})
 	if err == nil {
-		err = job.RehearsePrepared(ctx, p, l, test)
+		err = job.TestRestorePrepared(ctx, p, l, test)
 	}
 	if ctx.Err() != nil {
 		return errors.Join(context.Cause(ctx), p.Discard())

@@ -255,7 +255,7 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 	if _, err := master.EnsureSecrets(m.Layout, m.Cluster); err != nil {
 		t.Fatal(err)
 	}
-	host, err := master.New(m.Cluster, m.Name, m.Layout, master.Programs{})
+	host, err := master.New(m.Cluster, m.Name, m.Layout, master.Binaries{})
 	if err == nil {
 		_, err = host.EnsureCertificates(false)
 	}

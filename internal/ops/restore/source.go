@@ -155,7 +155,7 @@ func (s *Source) readSnapshot(file *snapshot.File, l layout.Layout) (err error) 
 		return fmt.Errorf("read %s: %w", s.name, err)
 	}
 	dir := cmp.Or(s.from.PKI, l.PKI())
-	if s.Secrets, err = master.SecretsFromFolder(dir, s.from.EncryptionConfig); err != nil {
+	if s.Secrets, err = master.SecretsFromDir(dir, s.from.EncryptionConfig); err != nil {
 		return exitcode.Errorf(exitcode.Usage, "an etcd snapshot contains no keys, and %s does not have all of its cluster's: %w", dir, err).
 			WithHint("--pki DIR with the cluster's /etc/kubernetes/pki")
 	}

@@ -40,7 +40,7 @@ func Secrets(ctx context.Context, opts Options) (Report, error) {
 				}
 				defer written.API.CloseIdleConnections()
 				written.Etcd = r.etcd
-				written.Folder = path.Join("/", cmp.Or(r.cluster.APIServer.ExtraArgs["etcd-prefix"], "registry"), "secrets") + "/"
+				written.Prefix = path.Join("/", cmp.Or(r.cluster.APIServer.ExtraArgs["etcd-prefix"], "registry"), "secrets") + "/"
 				if clean, err = encryptAll(ctx, &written, o); err != nil {
 					return "", err
 				}

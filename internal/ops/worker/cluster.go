@@ -140,12 +140,12 @@ func followCA(ctx context.Context, l layout.Layout, api *apiclient.Client, signe
 	if err != nil {
 		return err
 	}
-	folder := l.Under("/var/lib/kubelet/pki")
-	if err := nodecert.Renew(ctx, api, folder, ca); err != nil {
+	dir := l.Under("/var/lib/kubelet/pki")
+	if err := nodecert.Renew(ctx, api, dir, ca); err != nil {
 		return err
 	}
 	s, err := all.State(ctx, kubeletUnit)
-	if err != nil || s.Active == units.Inactive || !changedSince(s.Since, append(nodecert.Renewed(folder), caFile(l))...) {
+	if err != nil || s.Active == units.Inactive || !changedSince(s.Since, append(nodecert.Renewed(dir), caFile(l))...) {
 		return err
 	}
 	return all.Restart(ctx, kubeletUnit, false) // its pods keep running

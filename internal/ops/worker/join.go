@@ -96,7 +96,7 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, f := range report.Findings {
-		r.Say("%s %s: %s\n  try: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Cure))
+		r.Say("%s %s: %s\n  try: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Fix))
 	}
 	return "the machine passes the checks", report.Err()
 }

@@ -39,8 +39,8 @@ const token = "abcdef.0123456789abcdef"
 type world struct {
 	*testing.T
 	units.Host        // the methods that workers do not use
-	pki        string // the cluster's folder
-	port       int    // of its front door
+	pki        string // the cluster's directory
+	port       int    // of its control-plane endpoint
 	ticket     joining.Ticket
 	cfg        Config
 	talk       bytes.Buffer

@@ -49,7 +49,7 @@ type Config struct {
 	Drain          bool // Leave evicts the pods first
 	DryRun         bool // say what would be done, and change nothing
 
-	Hactl  string   // the path of this program
+	Hactl  string   // the path of this binary
 	Ignore []string // names of checks whose errors are ignored
 	Host   units.Host
 	// Balancer renders the units of a balancer that listens on the given address.
@@ -96,7 +96,7 @@ func Read(l layout.Layout) (Record, error) {
 		return r, err
 	}
 	if err = json.Unmarshal(text, &r); err == nil && r.Version != recordVersion {
-		err = fmt.Errorf("version %d: this program knows version %d", r.Version, recordVersion)
+		err = fmt.Errorf("version %d: this binary knows version %d", r.Version, recordVersion)
 	}
 	if err != nil {
 		return r, exitcode.Errorf(exitcode.Failed, "%s: %w", recordFile(l), err).WithHint("remove the file; then hactl join --worker")

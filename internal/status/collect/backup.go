@@ -60,11 +60,11 @@ func BackupsOf(plan config.Backup, s ledger.State) *status.Backups {
 	failure := func(f *ledger.Failure) *status.BackupFailure { return (*status.BackupFailure)(f) }
 	newest := s.Newest()
 	b := &status.Backups{
-		Every: status.In(plan.Every), Began: s.Began, Made: newest.Made, Name: newest.Newest, Failed: failure(s.Failed), Places: []status.BackupPlace{},
+		Every: status.In(plan.Every), Began: s.Began, Made: newest.Made, Name: newest.Newest, Failed: failure(s.Failed), Destinations: []status.BackupDestination{},
 		KeyKept: !s.KeyTaken.IsZero() || len(plan.Recipients) > 0,
 	}
-	for _, p := range s.Places {
-		b.Places = append(b.Places, status.BackupPlace{
+	for _, p := range s.Destinations {
+		b.Destinations = append(b.Destinations, status.BackupDestination{
 			URL: p.URL, Made: p.Made, Master: p.Master, Size: p.Size, OwnDisk: p.OwnDisk, Failed: failure(p.Failed), Unpruned: failure(p.Unpruned),
 		})
 	}
@@ -74,8 +74,8 @@ func BackupsOf(plan config.Backup, s ledger.State) *status.Backups {
 		}
 		b.Uncopied[master] = failure(f)
 	}
-	if r := s.Rehearsal; r != nil {
-		b.Rehearsal = &status.Rehearsal{At: r.At, Backup: r.Backup, Error: r.Error, Hint: r.Hint, Keys: r.Keys}
+	if r := s.TestRestore; r != nil {
+		b.TestRestore = &status.TestRestore{At: r.At, Backup: r.Backup, Error: r.Error, Hint: r.Hint, Keys: r.Keys}
 	}
 	return b
 }

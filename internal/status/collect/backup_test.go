@@ -33,9 +33,9 @@ func TestBackupsWithoutAQuorum(t *testing.T) {
 	made := time.Date(2026, 12, 18, 1, 2, 3, 0, time.UTC)
 	for i := range 2 {
 		err := book.Update(t.Context(), func(s *ledger.State) {
-			s.Note(ledger.Place{URL: "dir:///b", Newest: "x", Made: made.Add(time.Duration(i)), Revision: int64(i), Master: "m1", OwnDisk: true})
-			s.Note(ledger.Place{URL: "s3://b", Failed: &ledger.Failure{Since: made, Error: "away"}})
-			s.Rehearsal = &ledger.Rehearsal{At: made, Keys: 7}
+			s.Note(ledger.Destination{URL: "dir:///b", Newest: "x", Made: made.Add(time.Duration(i)), Revision: int64(i), Master: "m1", OwnDisk: true})
+			s.Note(ledger.Destination{URL: "s3://b", Failed: &ledger.Failure{Since: made, Error: "away"}})
+			s.TestRestore = &ledger.TestRestore{At: made, Keys: 7}
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -48,8 +48,8 @@ func TestBackupsWithoutAQuorum(t *testing.T) {
 		}
 	}
 	b := col.backups(t.Context())
-	if b == nil || b.Every != 3600 || b.Name != "x" || !b.Made.Equal(made.Add(1)) || b.KeyKept || b.Rehearsal.Keys != 7 || len(b.Places) != 2 ||
-		!b.Places[0].OwnDisk || b.Places[1].Failed == nil || *b.Places[1].Failed != (status.BackupFailure{Since: made, Error: "away"}) {
+	if b == nil || b.Every != 3600 || b.Name != "x" || !b.Made.Equal(made.Add(1)) || b.KeyKept || b.TestRestore.Keys != 7 || len(b.Destinations) != 2 ||
+		!b.Destinations[0].OwnDisk || b.Destinations[1].Failed == nil || *b.Destinations[1].Failed != (status.BackupFailure{Since: made, Error: "away"}) {
 		t.Errorf("one of three remembers %+v", b)
 	}
 }

@@ -281,7 +281,7 @@ func TestFlowsForAMoment(t *testing.T) {
 }
 
 // Takes screenshots for people, in the widths of a phone and a monitor, in light and dark mode.
-// HACTL_SCREENSHOTS is their folder. Without it, the test only checks that each state can be
+// HACTL_SCREENSHOTS is their directory. Without it, the test only checks that each state can be
 // captured. answers.txt lists the faults that a reader should recognize in them.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("HACTL_SCREENSHOTS")

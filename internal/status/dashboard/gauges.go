@@ -60,7 +60,7 @@ func gauges(r *status.Report) []gauge {
 	default:
 		late := r.Time.Sub(k.Made).Seconds() / float64(k.Every)
 		places := ""
-		for _, p := range k.Places {
+		for _, p := range k.Destinations {
 			if p.Failed != nil {
 				places = ", but not in every destination"
 			}

@@ -46,12 +46,12 @@ func Contents(files []File, missing []string) string {
 
 // Archive writes the files as a compressed tar, below a directory with the given name, starting with
 // the list of contents.
-func Archive(w io.Writer, folder, contents string, files []File) error {
+func Archive(w io.Writer, dir, contents string, files []File) error {
 	packed := gzip.NewWriter(w)
 	out := tar.NewWriter(packed)
-	errs := []error{addFile(out, path.Join(folder, "CONTENTS.txt"), []byte(contents))}
+	errs := []error{addFile(out, path.Join(dir, "CONTENTS.txt"), []byte(contents))}
 	for _, f := range files {
-		errs = append(errs, addFile(out, path.Join(folder, path.Clean("/"+f.Name)), f.Text))
+		errs = append(errs, addFile(out, path.Join(dir, path.Clean("/"+f.Name)), f.Text))
 	}
 	return errors.Join(append(errs, out.Close(), packed.Close())...)
 }

@@ -306,7 +306,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 	r.set("SystemCallErrorNumber", "EPERM")
 }
 
-// protectSystem makes the system's directories read-only, except those that contain one of Places:
+// protectSystem makes the system's directories read-only, except those that contain one of Destinations:
 // such a destination may be new, or on a share, and a separate mount for it would look like its own
 // file system.
 func (r *renderer) protectSystem(box Sandbox) {
@@ -316,9 +316,9 @@ func (r *renderer) protectSystem(box Sandbox) {
 	}
 	var readOnly []string
 	full := []string{"/usr", "/boot", "/efi", "/etc"}
-	for _, folder := range full {
-		if !slices.ContainsFunc(box.Places, under(folder)) {
-			readOnly = append(readOnly, "-"+folder)
+	for _, dir := range full {
+		if !slices.ContainsFunc(box.Destinations, under(dir)) {
+			readOnly = append(readOnly, "-"+dir)
 		}
 	}
 	switch len(readOnly) {
@@ -370,9 +370,9 @@ func names(arg, path string) bool {
 }
 
 // under returns a function that reports whether a path is in one of the directories.
-func under(folders ...string) func(path string) bool {
+func under(dirs ...string) func(path string) bool {
 	return func(path string) bool {
-		return slices.ContainsFunc(folders, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })
+		return slices.ContainsFunc(dirs, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })
 	}
 }
 

@@ -106,7 +106,7 @@ func analyze(t *testing.T, args ...string) ([]byte, string, error) {
 	return out.Bytes(), errOut.String(), err
 }
 
-// write puts the units into a directory, with programs that exist.
+// write puts the units into a directory, with binaries that exist.
 func write(t *testing.T) (dir string, files []string) {
 	t.Helper()
 	dir = t.TempDir()

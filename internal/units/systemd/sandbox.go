@@ -37,10 +37,10 @@ type Sandbox struct {
 	Capabilities string
 	// Shares: it works in directories on servers that may be unavailable. Making these directories
 	// read-only or writable would block its start forever, so only the system's own directories are
-	// made read-only, except those that contain one of Places.
+	// made read-only, except those that contain one of Destinations.
 	Shares bool
-	// Places lists the directories that it can write with Shares. They need not exist yet.
-	Places []string
+	// Destinations lists the directories that it can write with Shares. They need not exist yet.
+	Destinations []string
 	// Chown: its log rotation sets the new file's owner to the old one's.
 	Chown bool
 	// Nice is the scheduling priority, from -20 (highest) to 19. 0 is the normal one.
@@ -147,7 +147,7 @@ func hide(paths ...string) hiding {
 // data adds the directories with copies of all of the cluster's data: etcd's, and that of test
 // restores.
 func (h hiding) data(l layout.Layout) hiding {
-	return append(h, hide(l.EtcdData(), l.Rehearsal())...)
+	return append(h, hide(l.EtcdData(), l.TestRestoreDir())...)
 }
 
 // powers adds the sockets of programs that can do anything on the host, and obey root: systemd

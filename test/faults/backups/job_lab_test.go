@@ -90,7 +90,7 @@ func TestBackupsLeaveRoomForEtcd(t *testing.T) {
 		t.Errorf("after %d backups: %v", stored, err)
 	}
 	cfg.Cluster.Etcd.Backup.Keep = 2
-	if r, err := j.Save(t.Context()); err != nil || len(r.Places[0].Pruned) == 0 {
+	if r, err := j.Save(t.Context()); err != nil || len(r.Destinations[0].Pruned) == 0 {
 		t.Errorf("with fewer to keep: %+v, %v", r, err)
 	}
 }
@@ -103,7 +103,7 @@ func TestOnePlaceHoldsNobodyUp(t *testing.T) {
 	j, cfg, _ := master(t, t.TempDir(), config.Backup{Every: time.Hour, Keep: 48, To: []string{"dir:///backups", "s3://" + bucketName + "/prod"}, S3: config.S3{
 		Endpoint: o.Endpoint, Region: o.Region, CAFile: o.CAFile, CredentialsFile: o.CredentialsFile, Addressing: config.S3PathStyle,
 	}})
-	targets, _ := job.Places(cfg.Cluster, cfg.Layout)
+	targets, _ := job.Destinations(cfg.Cluster, cfg.Layout)
 	count := func(place int) int {
 		all, err := targets[place].List(t.Context())
 		if err != nil {
@@ -130,22 +130,22 @@ func TestOnePlaceHoldsNobodyUp(t *testing.T) {
 		return nil
 	})
 	s.signal(syscall.SIGCONT)
-	if r := <-done; r.err != nil || r.Places[1].Error != "" || count(1) != 1 {
-		t.Errorf("after the server woke up: %+v, %v", r.Places, r.err)
+	if r := <-done; r.err != nil || r.Destinations[1].Error != "" || count(1) != 1 {
+		t.Errorf("after the server woke up: %+v, %v", r.Destinations, r.err)
 	}
 
 	s.kill()
-	if r := <-save(); r.err != nil || r.Places[0].Error != "" || r.Places[1].Error == "" || r.Places[1].Hint == "" {
-		t.Errorf("without the server: %+v, %v", r.Places, r.err)
+	if r := <-save(); r.err != nil || r.Destinations[0].Error != "" || r.Destinations[1].Error == "" || r.Destinations[1].Hint == "" {
+		t.Errorf("without the server: %+v, %v", r.Destinations, r.err)
 	}
-	if state, err := cfg.Ledger.State(t.Context()); err != nil || state.Places[1].Failed == nil || state.Places[1].Newest == "" {
+	if state, err := cfg.Ledger.State(t.Context()); err != nil || state.Destinations[1].Failed == nil || state.Destinations[1].Newest == "" {
 		t.Errorf("the ledger says %+v, %v", state, err)
 	}
 	s.start()
-	if r := <-save(); r.err != nil || r.Places[1].Error != "" {
-		t.Errorf("with the server back: %+v, %v", r.Places, r.err)
+	if r := <-save(); r.err != nil || r.Destinations[1].Error != "" {
+		t.Errorf("with the server back: %+v, %v", r.Destinations, r.err)
 	}
-	if state, err := cfg.Ledger.State(t.Context()); err != nil || state.Places[1].Failed != nil || count(0) != 3 || count(1) != 2 {
+	if state, err := cfg.Ledger.State(t.Context()); err != nil || state.Destinations[1].Failed != nil || count(0) != 3 || count(1) != 2 {
 		t.Errorf("the ledger says %+v, %v", state, err)
 	}
 }

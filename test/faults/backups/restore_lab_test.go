@@ -112,7 +112,7 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 	cfg.Files = func() (map[string][]byte, error) { return masters.BackupFiles(cfg.Layout, cfg.Cluster) }
 	fill(t, etcd, 40)
 	saved, err := job.New(cfg).Save(t.Context())
-	if err != nil || saved.Places[0].Error != "" {
+	if err != nil || saved.Destinations[0].Error != "" {
 		t.Fatalf("%+v, %v", saved, err)
 	}
 	etcd.Members[0].Kill()
@@ -120,7 +120,7 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 
 	restore := func() (string, error) {
 		t.Helper()
-		out, err := exec.CommandContext(t.Context(), filepath.Join("..", "..", "..", "bin", "hactl"), "restore", saved.Places[0].Place+"/"+saved.Name, "--yes",
+		out, err := exec.CommandContext(t.Context(), filepath.Join("..", "..", "..", "bin", "hactl"), "restore", saved.Destinations[0].Destination+"/"+saved.Name, "--yes",
 			"--root", cfg.Layout.Root, "--name", "m1", "--identity", filepath.Join(cfg.Layout.PKI(), pki.RecoveryKeyFile)).CombinedOutput()
 		return string(out), err
 	}

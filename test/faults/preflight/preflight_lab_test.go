@@ -176,7 +176,7 @@ func TestRealFaults(t *testing.T) {
 				return
 			}
 			if !slices.ContainsFunc(r.Findings, func(f preflight.Finding) bool {
-				return f.Check == c.check && f.Level == preflight.Error && strings.Contains(f.Problem, c.problem) && f.Cure != ""
+				return f.Check == c.check && f.Level == preflight.Error && strings.Contains(f.Problem, c.problem) && f.Fix != ""
 			}) {
 				t.Errorf("no error of %s with %q in %+v", c.check, c.problem, r.Findings)
 			}

@@ -91,7 +91,7 @@ func TestGather(t *testing.T) {
 	}
 }
 
-// Programs with a wrong checksum or version are rejected, and the old ones stay.
+// Binaries with a wrong checksum or version are rejected, and the old ones stay.
 func TestOtherProgramsAreNotTaken(t *testing.T) {
 	m2 := t.TempDir()
 	programs(t, binaries.Kept(m2, young), young)

@@ -17,7 +17,7 @@ type Facts struct {
 	Time    time.Time
 	Report  *status.Report // of the whole cluster, judged
 	// Programs are the new ones.
-	Programs binaries.Folder
+	Programs binaries.Directory
 	// Refusals are the flags from the configuration that the new binaries reject.
 	Refusals    []kube.Refusal
 	RefusalsErr error

@@ -195,11 +195,11 @@ func judgeFlags(f *Facts, v *verdict) {
 		v.Add(Warning, "the same command again", "the new binaries could not be asked about their flags: %v", f.RefusalsErr)
 	}
 	for _, r := range f.Refusals {
-		cure := "correct apiServer in cluster.yaml first"
+		fix := "correct apiServer in cluster.yaml first"
 		if r.Program != "kube-apiserver" {
-			cure = "correct singletons[].extraArgs of " + r.Program + " in cluster.yaml first"
+			fix = "correct singletons[].extraArgs of " + r.Program + " in cluster.yaml first"
 		}
-		v.Add(Error, cure, "the new %s does not start with this configuration: %s", r.Program, r.Why)
+		v.Add(Error, fix, "the new %s does not start with this configuration: %s", r.Program, r.Why)
 	}
 }
 
@@ -219,11 +219,11 @@ func judgeWebhooks(f *Facts, v *verdict) {
 func judgeCluster(f *Facts, v *verdict) {
 	for _, r := range f.Report.Reasons {
 		if r.Level != status.Warning {
-			cure := r.Hint
-			if cure == "" {
-				cure = "hactl status"
+			fix := r.Hint
+			if fix == "" {
+				fix = "hactl status"
 			}
-			v.Add(Error, cure, "%s: %s", r.Object, r.Text)
+			v.Add(Error, fix, "%s: %s", r.Object, r.Text)
 		}
 	}
 }
@@ -240,7 +240,7 @@ func judgeBackup(f *Facts, v *verdict) {
 	case f.Time.Sub(b.Made) > freshBackup:
 		v.Add(Error, "hactl backup save", "the newest backup is %d hours old", int(f.Time.Sub(b.Made).Hours()))
 	}
-	if r := b.Rehearsal; r == nil || r.Error != "" {
+	if r := b.TestRestore; r == nil || r.Error != "" {
 		v.Add(Warning, "hactl backup verify --restore", "no backup was restored as a test")
 	}
 }

@@ -26,14 +26,14 @@ func readyFacts(version string) Facts {
 			Verdict: status.Healthy, Etcd: status.Etcd{Leader: "m1"},
 			Singletons: []status.Singleton{{Name: "kube-scheduler", Holder: "m2"}, {Name: "kube-controller-manager", Holder: "m1"}},
 			Reasons:    []status.Reason{{Level: status.Warning, Object: "backup", Text: "nobody has taken the recovery key"}},
-			Backups:    &status.Backups{Made: now.Add(-time.Hour), Rehearsal: &status.Rehearsal{At: now}},
+			Backups:    &status.Backups{Made: now.Add(-time.Hour), TestRestore: &status.TestRestore{At: now}},
 		},
 		Nodes: []Node{{"n1", "v1.34.3"}, {"n2", "v1.34.1"}},
 	}
 	f.Cluster.Name = "prod"
 	f.Programs.Path = "/srv/new"
 	for _, p := range []string{"kube-apiserver", "kube-scheduler", "kube-controller-manager", "kubectl"} {
-		f.Programs.Programs = append(f.Programs.Programs, binaries.FolderProgram{Name: p, Version: version})
+		f.Programs.Programs = append(f.Programs.Programs, binaries.Binary{Name: p, Version: version})
 	}
 	for _, m := range []string{"m1", "m2", "m3"} {
 		f.Report.Masters = append(f.Report.Masters, status.Master{Name: m})
@@ -61,12 +61,12 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 		name   string
 		change func(*Facts)
 		want   string // level, check and a part of the problem; empty: nothing
-		cure   string
+		fix    string
 	}{
 		{"nothing", func(*Facts) {}, "", ""},
 		{"a program is missing", func(f *Facts) { f.Programs.Programs, f.Programs.Missing = f.Programs.Programs[:3], []string{"kubectl"} }, "error Programs: /srv/new has no kubectl", "--from"},
 		{"for another machine", func(f *Facts) {
-			f.Programs.Programs[0] = binaries.FolderProgram{Name: "kube-apiserver", Problem: "exec format error"}
+			f.Programs.Programs[0] = binaries.Binary{Name: "kube-apiserver", Problem: "exec format error"}
 		}, "error Programs: kube-apiserver in /srv/new does not run: exec format error", ""},
 		{"of several versions", func(f *Facts) { f.Programs.Programs[1].Version = "v1.35.4" }, "error Programs: the binaries in /srv/new are of several versions", ""},
 		{"two minor releases", func(f *Facts) {
@@ -102,17 +102,17 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 		{"no backup", func(f *Facts) { f.Report.Backups.Made = time.Time{} }, "error Backup: there is no backup", "hactl backup save"},
 		{"nobody tells of backups", func(f *Facts) { f.Report.Backups = nil }, "error Backup: there is no backup", ""},
 		{"an old backup", func(f *Facts) { f.Report.Backups.Made = now.Add(-30 * time.Hour) }, "error Backup: the newest backup is 30 hours old", ""},
-		{"a backup that is not proven", func(f *Facts) { f.Report.Backups.Rehearsal.Error = "no room" }, "warning Backup: no backup was restored as a test", "hactl backup verify --restore"},
+		{"a backup that is not proven", func(f *Facts) { f.Report.Backups.TestRestore.Error = "no room" }, "warning Backup: no backup was restored as a test", "hactl backup verify --restore"},
 	} {
 		f := readyFacts("v1.36.1")
 		c.change(&f)
 		p := New(f, nil)
-		var got, cures []string
+		var got, fixes []string
 		for _, x := range p.Findings {
-			got, cures = append(got, x.Level+" "+x.Check+": "+x.Problem), append(cures, x.Cure)
+			got, fixes = append(got, x.Level+" "+x.Check+": "+x.Problem), append(fixes, x.Fix)
 		}
-		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want) || !strings.Contains(cures[0], c.cure)) {
-			t.Errorf("%s:\n%q %q, want\n%q %q", c.name, got, cures, c.want, c.cure)
+		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want) || !strings.Contains(fixes[0], c.fix)) {
+			t.Errorf("%s:\n%q %q, want\n%q %q", c.name, got, fixes, c.want, c.fix)
 		}
 		if refused := strings.HasPrefix(c.want, Error); p.Ready == refused || (exitcode.Of(p.Err()) == exitcode.Unhealthy) != refused {
 			t.Errorf("%s: ready is %v, %v", c.name, p.Ready, p.Err())
@@ -187,7 +187,7 @@ In this order, about 2m30s in all:
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
 	}
 	b.Reset()
-	if err := New(Facts{Cluster: f.Cluster, Report: f.Report, Programs: binaries.Folder{Path: "/x"}}, nil).Table(&b); err != nil || !strings.Contains(b.String(), "(not known) to (not known)") {
+	if err := New(Facts{Cluster: f.Cluster, Report: f.Report, Programs: binaries.Directory{Path: "/x"}}, nil).Table(&b); err != nil || !strings.Contains(b.String(), "(not known) to (not known)") {
 		t.Errorf("with nothing known: %v\n%s", err, b.String())
 	}
 }
