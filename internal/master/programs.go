@@ -39,7 +39,7 @@ var kubeComponents = []string{"kube-apiserver", "kube-scheduler", "kube-controll
 
 // Find checks that every program exists and can be executed, reports all problems, and sets
 // KubeVersion.
-func (p *Programs) Find(ctx context.Context) error {
+func (p *Binaries) Find(ctx context.Context) error {
 	var errs []error
 	executable := func(path string) {
 		fi, err := os.Stat(path)

@@ -153,8 +153,8 @@ const (
 	balancerName = "hactl-lb"
 )
 
-// door returns the address of this machine's control-plane endpoint.
-func (r *run) door() string {
+// endpoint returns the address of this machine's control-plane endpoint.
+func (r *run) endpoint() string {
 	if r.cfg.endpoint != "" {
 		return r.cfg.endpoint
 	}
@@ -184,7 +184,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 		return "", err
 	}
 	r.known = true
-	units, err := r.cfg.Balancer(ctx, r.cluster, r.door())
+	units, err := r.cfg.Balancer(ctx, r.cluster, r.endpoint())
 	if err != nil {
 		return "", err
 	}
@@ -209,7 +209,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	return "this machine's own at " + r.door(), r.follow(ctx)
+	return "this machine's own at " + r.endpoint(), r.follow(ctx)
 }
 
 // follow starts the timer that updates the list of masters.
@@ -243,7 +243,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if _, err := asNode(l); err != nil && r.cfg.Ticket != nil {
-		bootstrap := append([]byte(kubeletMark+"\n"), r.cfg.Ticket.Kubeconfig(r.door(), caFile(l))...)
+		bootstrap := append([]byte(kubeletMark+"\n"), r.cfg.Ticket.Kubeconfig(r.endpoint(), caFile(l))...)
 		if _, err := r.place(l.Kubeconfig("bootstrap-kubelet"), bootstrap, 0o600, kubeletMark); err != nil {
 			return "", err
 		}
@@ -336,7 +336,7 @@ func (r *run) plan(ctx context.Context) error {
 	}
 	note(StepCluster, "%s", about)
 	if r.cfg.endpoint == "" {
-		note(StepBalancer, "write %s and %s; start a balancer at %s", r.cfg.Layout.ConfigFile(), caFile(r.cfg.Layout), r.door())
+		note(StepBalancer, "write %s and %s; start a balancer at %s", r.cfg.Layout.ConfigFile(), caFile(r.cfg.Layout), r.endpoint())
 	}
 	text, err := r.kubeletText()
 	if err != nil {
