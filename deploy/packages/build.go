@@ -172,6 +172,9 @@ func (b *build) fill(ctx context.Context, arch string) error {
 	if err := b.manual(ctx, filepath.Join(dir, "man")); err != nil {
 		return err
 	}
+	if err := copyPages(b.root, filepath.Join(dir, "doc")); err != nil {
+		return err
+	}
 	return b.copyrights(ctx, dir)
 }
 

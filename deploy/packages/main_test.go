@@ -53,6 +53,7 @@ func staged(t *testing.T) *build {
 	for _, name := range []string{
 		"completion/hactl.bash", "completion/hactl.zsh", "completion/hactl.fish", "man/hactl.8.gz", "man/hactl-lb.8.gz", "man/podmaster.8.gz",
 		"units/podmaster@.service", "copyright/hactl", "copyright/hactl-kube", "copyright/hactl-lb", "copyright/podmaster",
+		"doc/CHANGELOG.md", "doc/docs/guarantees.md", "doc/docs/podmaster.md", "doc/docs/dashboard.png", "doc/docs/reference/config.md",
 	} {
 		if err := write(filepath.Join(dir, name), []byte(name+"\n")); err != nil {
 			t.Fatal(err)
@@ -144,6 +145,25 @@ func TestReproducible(t *testing.T) {
 		if second[name] != sum {
 			t.Errorf("%s differs", name)
 		}
+	}
+}
+
+func TestEveryPageIsCopied(t *testing.T) {
+	root, dir := filepath.Join("..", ".."), t.TempDir()
+	if err := copyPages(root, dir); err != nil {
+		t.Fatal(err)
+	}
+	err := fs.WalkDir(os.DirFS(root), "docs", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) == (filepath.Ext(name) == ".go") {
+			t.Errorf("%s: want all files but Go's in the package: %v", name, err)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

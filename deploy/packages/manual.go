@@ -5,11 +5,33 @@ import (
 	"compress/gzip"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 )
+
+// copyPages copies the pages to which help and messages refer, and the changelog, from the
+// repository at root. They keep their paths, so that links between them work.
+func copyPages(root, dir string) error {
+	for _, pattern := range []string{"CHANGELOG.md", "docs/*.md", "docs/*.png", "docs/*.svg", "docs/reference/*.md"} {
+		names, err := fs.Glob(os.DirFS(root), pattern)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			data, err := os.ReadFile(filepath.Join(root, name))
+			if err != nil {
+				return err
+			}
+			if err := write(filepath.Join(dir, name), data); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
 
 // manual writes the manual pages from the texts of --help: one for podmaster, one for hactl, and
 // one for each of its commands, with all subcommands.

@@ -1,7 +1,7 @@
 # The contents of the packages, for .deb, .rpm and .tar.gz. Each document describes one package for nfpm
 # (https://nfpm.goreleaser.com/docs/configuration). main.go adds the fields that all packages have in common.
 # src is relative to a folder that is filled first. It contains the programs in bin and kube, texts that are
-# generated from the programs, and a copy of files/.
+# generated from the programs, the manual in doc, and a copy of files/.
 name: hactl
 section: admin
 description: |-
@@ -26,6 +26,9 @@ contents:
   - {src: completion/hactl.zsh, dst: /usr/share/zsh/site-functions/_hactl, packager: rpm}
   - {src: completion/hactl.zsh, dst: /usr/share/zsh/site-functions/_hactl, packager: tar.gz}
   - {src: "man/hactl*.8.gz", dst: /usr/share/man/man8}
+  - {src: doc/CHANGELOG.md, dst: /usr/share/doc/hactl/CHANGELOG.md}
+  - {src: "doc/docs/*.*", dst: /usr/share/doc/hactl/docs}
+  - {src: "doc/docs/reference/*.md", dst: /usr/share/doc/hactl/docs/reference}
   - {src: copyright/hactl, dst: /usr/share/doc/hactl/copyright}
 ---
 name: hactl-kube
@@ -73,6 +76,8 @@ contents:
   - {dst: /etc/hactl/podmaster, type: dir}
   - {src: files/needrestart-podmaster.conf, dst: /etc/needrestart/conf.d/podmaster.conf, type: config, packager: deb}
   - {src: man/podmaster.8.gz, dst: /usr/share/man/man8/podmaster.8.gz}
+  - {src: doc/docs/podmaster.md, dst: /usr/share/doc/podmaster/docs/podmaster.md}
+  - {src: doc/docs/guarantees.md, dst: /usr/share/doc/podmaster/docs/guarantees.md}
   - {src: copyright/podmaster, dst: /usr/share/doc/podmaster/copyright}
 ---
 name: hactl-lb
