@@ -1,4 +1,6 @@
-// Package docs holds the manual. Its test follows every link in it, and finds what make is to do.
+// Package docs holds the manual. Its tests check the links, make targets and tests that pages name, and
+// the pages that code names. cmd/hactl checks the commands, internal/config the fields, and
+// test/packages runs the installation.
 package docs
 
 import (
@@ -11,11 +13,13 @@ import (
 )
 
 var (
-	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	mention = regexp.MustCompile(`docs/(?:reference/)?[a-z0-9-]+\.md|design/decisions/[0-9]{4}`)
-	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
-	made    = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z-]*)")
-	dropped = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	mention  = regexp.MustCompile(`docs/(?:reference/)?[a-z0-9-]+\.md|design/decisions/[0-9]{4}`)
+	heading  = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	made     = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z-]*)")
+	testName = regexp.MustCompile(`(-run '?)?\b(Test[A-Z]\w+)([*…]?)`)
+	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	dropped  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
 // anchors are the names that a page's headings get where it is shown.
@@ -27,9 +31,12 @@ func anchors(page string) map[string]bool {
 	return all
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
-	root := ".."
-	pages := map[string]string{}
+const root = ".."
+
+// read returns the repository's files whose names match.
+func read(t *testing.T, names string) map[string]string {
+	t.Helper()
+	wanted, files := regexp.MustCompile(names), map[string]string{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -37,16 +44,21 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		if d.IsDir() && (d.Name() == ".git" || d.Name() == "node_modules" || d.Name() == "dist" || d.Name() == "bin") {
 			return filepath.SkipDir
 		}
-		if filepath.Ext(path) == ".md" {
+		if d.Type().IsRegular() && wanted.MatchString(path) {
 			text, err := os.ReadFile(path)
-			pages[path] = string(text)
+			files[path] = string(text)
 			return err
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d files match %s: %v", len(files), names, err)
 	}
+	return files
+}
+
+func TestLinksLeadSomewhere(t *testing.T) {
+	pages := read(t, `\.md$`)
 	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +86,15 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s: there is no make %s", path, m[1])
 			}
 		}
+	}
+	if seen < 100 {
+		t.Errorf("only %d links were found: the pattern is wrong", seen)
+	}
+}
+
+func TestNamedPagesExist(t *testing.T) {
+	seen := 0
+	for path, text := range read(t, `\.(md|go|ya?ml|service|socket)$|Makefile$|deploy/packages/files/`) {
 		for _, name := range mention.FindAllString(text, -1) {
 			seen++
 			if found, err := filepath.Glob(filepath.Join(root, name+"*")); err != nil || len(found) != 1 {
@@ -81,7 +102,33 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
-	if seen < 100 {
-		t.Errorf("only %d links were found: the pattern is wrong", seen)
+	if seen < 50 {
+		t.Errorf("only %d pages are named: the pattern is wrong", seen)
+	}
+}
+
+// A name that follows -run, or ends in * or …, stands for all tests that begin with it.
+func TestNamedTestsExist(t *testing.T) {
+	var declared strings.Builder
+	for _, text := range read(t, `\.go$`) {
+		for _, m := range testFunc.FindAllStringSubmatch(text, -1) {
+			declared.WriteString(" " + m[1] + " ")
+		}
+	}
+	seen := 0
+	for path, text := range read(t, `\.md$`) {
+		for _, m := range testName.FindAllStringSubmatch(text, -1) {
+			seen++
+			want := " " + m[2]
+			if m[1]+m[3] == "" {
+				want += " "
+			}
+			if !strings.Contains(declared.String(), want) {
+				t.Errorf("%s: there is no %s", path, m[2])
+			}
+		}
+	}
+	if seen < 50 {
+		t.Errorf("only %d tests are named: the pattern is wrong", seen)
 	}
 }

@@ -34,7 +34,7 @@ func configCommand(e *env) *cli.Command {
 				Usage:     "check the configuration and report all errors",
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins. Exit code 2 if it is not valid.\n" +
-					"Errors and warnings go to stderr; with -o json they go to stdout (docs/config.md describes the format).",
+					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("text")},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
 			},

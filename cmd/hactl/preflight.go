@@ -29,7 +29,7 @@ func preflightCommand(e *env) *cli.Command {
 		Description: "Checks the machine and changes nothing; hactl bootstrap and hactl join begin with the same checks. It can be run on\n" +
 			"a running master, whose own files and ports are not reported as problems. Most checks need root.\n" +
 			"\n" +
-			"Each check has a name that never changes (Root, Port-6443, DiskFsync, …; docs/preflight.md lists them) and reports\n" +
+			"Each check has a name that never changes (Root, Port-6443, DiskFsync, …; docs/reference/preflight.md lists them) and reports\n" +
 			"errors, which keep bootstrap from starting, and warnings.\n" +
 			"\n" +
 			"Which master this is: --name, or the one with an address of this machine, or else with its host name.\n" +

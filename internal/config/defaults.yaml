@@ -63,7 +63,7 @@ apiServer:
 # others need a command. Your list replaces this one, so include these two.
 singletons:
   - name: kube-scheduler
-    ttl: 3s                       # if its master is lost, another takes over after this time, or sooner: docs/config.md
+    ttl: 3s                       # if its master is lost, another takes over after this time, or sooner: docs/reference/config.md
   - name: kube-controller-manager
     ttl: 3s
     #- extraArgs: {node-monitor-grace-period: 20s}

@@ -146,7 +146,7 @@ func (d *decoder) finish(c *Cluster, args string) (*Cluster, error) {
 		return c, nil
 	}
 	return nil, (&exitcode.Error{Code: exitcode.Usage, Err: joinFields(d.faults)}).
-		WithHint("hactl config validate%s; docs/config.md explains each field", args)
+		WithHint("hactl config validate%s; docs/reference/config.md explains each field", args)
 }
 
 // where returns the file and line of path, or of its nearest parent in a file.

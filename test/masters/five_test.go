@@ -28,7 +28,7 @@ func TestFiveMasters(t *testing.T) {
 
 	m.configure(t, five...)
 	m.bootstrap(t, []string{"m4", "m5"})
-	for _, n := range three { // one after the other, as docs/bootstrap.md says
+	for _, n := range three { // one after the other, as docs/masters.md says
 		m.bootstrap(t, []string{n})
 	}
 	m.stand(t, five)

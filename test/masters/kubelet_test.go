@@ -25,7 +25,7 @@ users: [{name: u, user: {token: abcdef.0123456789abcdef}}]
 contexts: [{name: x, context: {cluster: c, user: u}}]
 current-context: x
 `
-	// Exactly what docs/bootstrap.md says: hactl creates the bindings.
+	// hactl creates the bindings.
 	nodesMayJoin = `apiVersion: v1
 kind: Secret
 metadata: {name: bootstrap-token-abcdef, namespace: kube-system}

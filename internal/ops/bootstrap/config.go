@@ -82,7 +82,7 @@ type Rendezvous interface {
 	Unmet() []rendezvous.Unmet
 }
 
-// Result is the result of a command. Its JSON is a contract (docs/bootstrap.md).
+// Result is the result of a command. Its JSON is a contract (docs/masters.md).
 type Result struct {
 	Cluster    string         `json:"cluster"`
 	Master     string         `json:"master"`

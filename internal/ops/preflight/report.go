@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/finding"
 )
 
-// Report is the result of all checks. `hactl preflight -o json` prints it, and docs/preflight.md
+// Report is the result of all checks. `hactl preflight -o json` prints it, and docs/reference/preflight.md
 // describes it.
 type Report struct {
 	Cluster  string       `json:"cluster"` // empty: not known

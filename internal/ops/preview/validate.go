@@ -61,7 +61,7 @@ func unusable(cluster *config.Cluster) []*config.FieldError {
 	return nil
 }
 
-// Report is `hactl config validate -o json`: a contract, see docs/config.md.
+// Report is `hactl config validate -o json`: a contract, see docs/reference/config.md.
 type Report struct {
 	Valid    bool    `json:"valid"`
 	Faults   []Fault `json:"faults"`

@@ -1,0 +1,110 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// leaves returns the paths of all fields of ty that have no fields of their own, such as masters[].name.
+func leaves(ty reflect.Type, path string) (paths []string) {
+	switch ty.Kind() {
+	case reflect.Pointer:
+		return leaves(ty.Elem(), path)
+	case reflect.Slice:
+		return leaves(ty.Elem(), path+"[]")
+	case reflect.Struct:
+		for i := range ty.NumField() {
+			name, _, _ := strings.Cut(ty.Field(i).Tag.Get("yaml"), ",")
+			paths = append(paths, leaves(ty.Field(i).Type, join(path, name))...)
+		}
+		return paths
+	default:
+		return []string{path}
+	}
+}
+
+func TestTheDocsNameEveryField(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/reference/config.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range leaves(reflect.TypeFor[Cluster](), "") {
+		if !strings.Contains(string(doc), "| `"+path+"` |") {
+			t.Errorf("no row for %s", path)
+		}
+	}
+}
+
+var (
+	// namedField matches a span such as `etcd.quota` or `etcd.defrag: never`.
+	namedField = regexp.MustCompile("`((?:frontDoor|kubernetes|apiServer|etcd|loadBalancer|agent|watchdog|discovery|masters\\[]|singletons\\[])\\.[\\w.\\[\\]-]+)[`:]")
+	fileName   = regexp.MustCompile(`\.(io|json|lock|crt|key|sock|service|log|replaced-)$`)
+	yamlBlock  = regexp.MustCompile("(?s)```yaml\n(.*?)```")
+)
+
+// keys returns the paths of all keys in a YAML value.
+func keys(value any, path string) (paths []string) {
+	switch v := value.(type) {
+	case map[string]any:
+		for name, below := range v {
+			paths = append(append(paths, join(path, name)), keys(below, join(path, name))...)
+		}
+	case []any:
+		for _, below := range v {
+			paths = append(paths, keys(below, path)...)
+		}
+	}
+	return paths
+}
+
+func TestTheManualsFieldsExist(t *testing.T) {
+	fields := leaves(reflect.TypeFor[Cluster](), "")
+	exists := func(name string) bool {
+		name, _, _ = strings.Cut(strings.ReplaceAll(name, "[]", ""), "extraArgs.")
+		name = strings.TrimSuffix(name, ".") + "."
+		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
+	}
+	pages, err := filepath.Glob("../../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := 0
+	for _, path := range append(pages, "../../docs/reference/config.md", "../../docs/reference/preflight.md", "../../README.md", "../../CHANGELOG.md") {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var named []string
+		for _, m := range namedField.FindAllSubmatch(page, -1) {
+			if !fileName.Match(m[1]) {
+				named = append(named, string(m[1]))
+			}
+		}
+		for _, m := range yamlBlock.FindAllSubmatch(page, -1) {
+			if filepath.Base(path) == "podmaster.md" { // has a file of its own
+				break
+			}
+			var value any
+			if err := yaml.Unmarshal(m[1], &value); err != nil {
+				t.Errorf("%s: %v", path, err)
+			}
+			named = append(named, keys(value, "")...)
+		}
+		for _, name := range named {
+			seen++
+			if !exists(name) {
+				t.Errorf("%s: cluster.yaml has no field %s", path, name)
+			}
+		}
+	}
+	if seen < 100 || exists("etcd.backup.ever") {
+		t.Errorf("%d fields were found, or a wrong one passes: the check is broken", seen)
+	}
+}
