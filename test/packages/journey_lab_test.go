@@ -19,6 +19,7 @@ const kubectl = "/opt/hactl/kube/kubectl --kubeconfig /etc/kubernetes/admin.conf
 
 // journey is a cluster of three masters and a worker, and what its owner keeps elsewhere.
 type journey struct {
+	manual  manual
 	masters []*hosts.Host
 	worker  *hosts.Host
 	image   string
@@ -28,7 +29,7 @@ type journey struct {
 }
 
 // TestJourney is the life of a cluster as its owner knows it, from the packages to a restore after
-// the loss of all masters. It uses nothing but the commands in the manual.
+// the loss of all masters. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
 	cfg := hosts.Config{
 		Names: []string{"m1", "m2", "m3", "w1"}, Packages: []string{"apt"},
@@ -54,7 +55,7 @@ func TestJourney(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	j := &journey{masters: lab.Hosts()[:3], worker: lab.Host(4), image: image}
+	j := &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4), image: image}
 
 	for _, step := range []struct {
 		name string
@@ -74,30 +75,37 @@ func TestJourney(t *testing.T) {
 	}
 }
 
-func (j *journey) install(s site) {
-	s.on(j.masters, install+"/srv/now/hactl_*.deb /srv/now/hactl-kube_*.deb")
+// typed returns a block of the manual as a script, run in the directory of the packages. All hosts
+// share one disk, whose speed says nothing about any of them.
+func typed(block string) string {
+	return "set -e; cd /srv/now; export DEBIAN_FRONTEND=noninteractive HACTL_IGNORE_PREFLIGHT=DiskFsync\n" +
+		strings.ReplaceAll(block, "apt install ", "apt install --yes ")
 }
+
+func (j *journey) install(s site) { s.on(j.masters, typed(j.manual.installMaster)) }
 
 func (j *journey) bootstrap(s site) {
-	s.write(j.masters, "/etc/hactl/cluster.yaml", clusterOf(j.masters), 0o644)
-	s.must("m1", "hactl config validate")
-	s.write(j.masters, "/etc/hactl/token", []byte(s.must("m1", "hactl token create 2>/dev/null")+"\n"), 0o600)
-	s.on(j.masters, "hactl bootstrap "+sharedDisk)
+	configure := j.manual.configure
+	for i, h := range j.masters {
+		configure = strings.ReplaceAll(configure, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
+	}
+	s.must("m1", typed(configure))
+	for _, name := range []string{"/etc/hactl/cluster.yaml", "/etc/hactl/token"} { // the hosts have no SSH
+		s.write(j.masters[1:], name, s.read(j.masters[0], name), 0o600)
+	}
+	s.on(j.masters, typed(j.manual.bootstrap))
 	s.healthy("m1")
-	s.must("m1", kubectl+"create secret generic word --from-literal=word=kept")
+	s.must("m1", typed(j.manual.useKubectl+"kubectl create secret generic word --from-literal=word=kept"))
 }
-
-// All hosts share one disk, whose speed says nothing about any of them.
-const sharedDisk = "--ignore-preflight DiskFsync"
 
 func (j *journey) firstWorker(s site) {
 	if err := node.Install(s.t.Context(), j.worker, node.Options{Image: j.image, Worker: true}); err != nil {
 		s.t.Fatal(err)
 	}
-	s.must("w1", install+"/srv/now/hactl_*.deb")
-	token := s.must("m1", "hactl token create --worker 2>/dev/null")
-	s.must("w1", "hactl join --worker '"+token+"' --ignore-preflight Forwarding")
-	s.deploy("m1", "first")
+	s.must("w1", typed(j.manual.installWorker))
+	token := s.must("m1", "exec 2>/dev/null\n"+typed(j.manual.workerToken))
+	s.must("w1", typed("export HACTL_IGNORE_PREFLIGHT=Forwarding\n"+strings.ReplaceAll(j.manual.join, "TOKEN", token)))
+	j.deploy(s, "m1", "first")
 	j.firstPod = s.must("w1", "pgrep -f '^/podwork serve'")
 }
 
@@ -118,7 +126,7 @@ func (j *journey) powerCut(s site) {
 	}
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
 	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
-	s.deploy(other.Name(), "second")
+	j.deploy(s, other.Name(), "second")
 	if err := lost.PowerOn(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
@@ -127,14 +135,9 @@ func (j *journey) powerCut(s site) {
 }
 
 func (j *journey) save(s site) {
-	s.must("m1", "hactl backup save /root/prod.age && hactl backup key >/root/recovery.key")
-	s.must("m1", "hactl backup verify --restore --identity /root/recovery.key /root/prod.age")
-	var backupErr, keyErr error
-	j.backup, backupErr = j.masters[0].ReadFile(s.t.Context(), "/root/prod.age")
-	j.recoveryKey, keyErr = j.masters[0].ReadFile(s.t.Context(), "/root/recovery.key")
-	if err := errors.Join(backupErr, keyErr); err != nil {
-		s.t.Fatal(err)
-	}
+	s.must("m1", typed(j.manual.save))
+	s.must("m1", typed(j.manual.verify))
+	j.backup, j.recoveryKey = s.read(j.masters[0], "/root/prod.age"), s.read(j.masters[0], "/root/recovery.key")
 	s.must("m1", kubectl+"create configmap after-the-backup")
 }
 
@@ -157,8 +160,14 @@ func (j *journey) restore(s site) {
 	j.install(s)
 	s.write(j.masters, "/root/prod.age", j.backup, 0o600)
 	s.write(j.masters, "/root/recovery.key", j.recoveryKey, 0o600)
-	s.on(j.masters, "hactl restore --yes "+sharedDisk+" --identity /root/recovery.key /root/prod.age")
-	s.must("m1", "hactl token rotate")
+	s.on(j.masters, typed(j.manual.restore))
+	for _, command := range commands(j.manual.afterRestore) { // hactl status fails until all is healthy
+		if command == "hactl status" {
+			s.healthy("m1")
+		} else {
+			s.must("m1", typed(command))
+		}
+	}
 	s.healthy("m2")
 
 	if got := s.must("m3", kubectl+"get secret word -o jsonpath={.data.word} | base64 -d"); got != "kept" {
@@ -169,15 +178,25 @@ func (j *journey) restore(s site) {
 	}
 	s.answers("m3", "first")
 	s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")
-	s.deploy("m2", "third")
+	j.deploy(s, "m2", "third")
 }
 
 // deploy creates a Deployment, which takes the controller manager, the scheduler and a kubelet, and
 // waits until its pod answers.
-func (s site) deploy(master, name string) {
+func (j *journey) deploy(s site, master, name string) {
 	s.t.Helper()
-	s.must(master, kubectl+"create deployment "+name+" --image "+node.ImageName+" -- /podwork serve :8080")
+	ours := strings.NewReplacer("web", name, "--image=nginx", "--image="+node.ImageName+" -- /podwork serve :8080")
+	s.must(master, typed(j.manual.useKubectl+ours.Replace(j.manual.deploy)))
 	s.answers(master, name)
+}
+
+func (s site) read(h *hosts.Host, name string) []byte {
+	s.t.Helper()
+	data, err := h.ReadFile(s.t.Context(), name)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return data
 }
 
 // answers waits until a Deployment's pod answers on the worker, and a master can read its log.
