@@ -99,7 +99,7 @@ func New(cfg Config) (*Agent, error) {
 // Run runs the agent until ctx ends or the agent has to be restarted. It returns an error if one of
 // its ports is taken.
 func (a *Agent) Run(ctx context.Context) error {
-	defer a.etcd.Close() //nolint:errcheck // the process is about to exit
+	defer a.etcd.Close()
 	tcp, err := net.Listen("tcp", a.cfg.Cluster.AgentAddress(a.self))
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)

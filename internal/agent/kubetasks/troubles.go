@@ -45,6 +45,7 @@ func (t *Troubles) admission(task string, err error) error {
 	return err
 }
 
+// Notices returns the current troubles, for status.
 func (t *Troubles) Notices() []status.WatchNotice {
 	t.mu.Lock()
 	defer t.mu.Unlock()

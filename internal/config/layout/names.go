@@ -36,5 +36,5 @@ const (
 	EtcdStartingName       = "etcd-starting.json"
 )
 
-// EncryptionName, in the Kubernetes directory, has the key with which Secrets are encrypted.
+// EncryptionName is the file in the Kubernetes directory that has the key with which Secrets are encrypted.
 const EncryptionName = "encryption.yaml"

@@ -163,4 +163,7 @@ const PrivateDir = ".http"
 func OwnSocket(stateDir string) string { return filepath.Join(stateDir, PrivateDir, "db") }
 
 // The restored cluster's log begins with one entry, which adds its only member.
-const FirstTerm, FirstIndex uint64 = 1, 1
+const (
+	FirstTerm  uint64 = 1
+	FirstIndex uint64 = 1
+)

@@ -59,15 +59,15 @@ func ReadAllPages(dir string) error {
 	})
 }
 
-// contents is what a database says about its old cluster.
-type contents struct {
+// Contents is what a database says about its old cluster.
+type Contents struct {
 	Revision int64    // the latest
 	members  []uint64 // IDs of its members, ascending
 	removed  []uint64 // IDs of the members that were removed
 }
 
 // ReadDatabase checks that the database in file can be opened, and returns its contents.
-func ReadDatabase(file string) (c contents, err error) {
+func ReadDatabase(file string) (c Contents, err error) {
 	err = ViewDatabase(file, func(tx *bolt.Tx) error {
 		b := tx.Bucket(schema.Key.Name())
 		if b == nil {
@@ -110,7 +110,7 @@ func idsIn(b *bolt.Bucket) (ids []uint64) {
 // Clusters returns the IDs that the cluster may have had. etcd calculates a cluster's ID from
 // those of its founders, and does not write it into the database. The founder was one of its
 // members, or all present members were.
-func (c contents) Clusters() []string {
+func (c Contents) Clusters() []string {
 	var ids []string
 	if len(c.members) > 1 {
 		ids = append(ids, foundedBy(c.members...))

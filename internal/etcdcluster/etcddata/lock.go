@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 )
 
-// LockFile, in the state directory, is locked while a member runs. etcd has its own locks, but
+// LockFile is the file in the state directory that is locked while a member runs. etcd has its own locks, but
 // waits for one of them without saying so.
 const LockFile = layout.EtcdLockName
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
@@ -66,7 +65,7 @@ func NewRawKV(t *testing.T, m *Master) clientv3.KV {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return clientv3.NewKVFromKVClient(etcdserverpb.NewKVClient(conn), nil)
+	return clientv3.NewKVFromKVClient(pb.NewKVClient(conn), nil)
 }
 
 // Hold prevents a defragmentation of m from ending until release is called, by reading the

@@ -122,7 +122,7 @@ func (m *Master) Start() {
 	m.TB.Cleanup(func() {
 		cancel()
 		if m.ended == ended {
-			<-ended
+			_ = <-ended
 		}
 	})
 }

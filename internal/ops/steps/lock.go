@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// LockFile, in the state directory, is locked by the command that is changing the machine.
+// LockFile is the file in the state directory that is locked by the command that is changing the machine.
 const LockFile = layout.CommandLockName
 
 // ErrLocked is returned by Lock while another command changes this machine.

@@ -58,7 +58,6 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 	return s
 }
 
-// add adds a reason. The most serious ones must come first.
 // Watch checks the worker at an interval until ctx ends, which is not an error. It calls show with
 // the first status, and whenever the reasons change.
 func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every time.Duration, show func(*Status) error) error {
@@ -77,6 +76,7 @@ func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every ti
 	}
 }
 
+// add adds a reason. The most serious ones must come first.
 func (s *Status) add(level status.Level, code, hint, format string, args ...any) {
 	s.Reasons = append(s.Reasons, status.Reason{Level: level, Code: code, Object: s.Node, Hint: hint, Text: fmt.Sprintf(format, args...)})
 	if s.Verdict = status.Degraded; s.Reasons[0].Level == status.LevelDown {

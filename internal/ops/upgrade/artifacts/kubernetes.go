@@ -62,7 +62,7 @@ func (l KubeStore) Gather(ctx context.Context, version string, sums map[string]s
 			return err
 		}
 	}
-	errs := []error{fmt.Errorf("Kubernetes %s is not available from any other master; to download it: hactl kube get %s --to %s", version, version, kept)}
+	errs := []error{fmt.Errorf("no other master has Kubernetes %s; to download it: hactl kube get %s --to %s", version, version, kept)}
 	for _, name := range slices.Sorted(maps.Keys(l.Others)) {
 		err := l.fetch(ctx, l.Others[name], version, sums)
 		if err == nil {
