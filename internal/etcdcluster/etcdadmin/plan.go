@@ -243,7 +243,8 @@ func MakeRoom(members []MemberStatus, wanted []etcddata.Peer) ([]Step, error) {
 		{"it is down and not in the configuration", func(n node) bool { return !n.healthy }},
 	} {
 		for _, n := range slices.Clone(ns) {
-			if !leave.which(n) || slices.ContainsFunc(wanted, n.is) {
+			unidentified := len(n.urls) == 0 // it responded, but nobody could list the members
+			if !leave.which(n) || unidentified || slices.ContainsFunc(wanted, n.is) {
 				continue
 			}
 			s := Step{Remove, n.peer, n.id, leave.why}

@@ -218,6 +218,19 @@ func TestMakeRoomKnowsWhoMoved(t *testing.T) {
 	}
 }
 
+// If the list of members cannot be read, a member has an ID, but neither a name nor an address.
+func TestMakeRoomKeepsWhomItCannotIdentify(t *testing.T) {
+	for _, cluster := range []string{"m1* m3?", "m1* m2 m3!"} {
+		ms := members(cluster)
+		for i := range ms {
+			ms[i].Name, ms[i].PeerURLs = "", nil
+		}
+		if steps, err := MakeRoom(ms, peersNamed("m1 m2 m3")); err != nil || len(steps) > 0 {
+			t.Errorf("%s: %v, %v; want nothing to do", cluster, steps, err)
+		}
+	}
+}
+
 func TestMakeRoomForWhom(t *testing.T) {
 	for wanted, want := range map[string]string{"": "no masters given", "m1 m1": "two members at"} {
 		if steps, err := MakeRoom(members("m1* m2"), peersNamed(wanted)); err == nil || !strings.Contains(err.Error(), want) {
