@@ -7,7 +7,8 @@
 //	offline   offline.go   write the files of a machine that is not running; it becomes the only member
 //	online    online.go    the steps on each running master; those shared with bootstrap are bootstrap's
 //
-// Undo and PutBack are in undo.go.
+// Both ways that change something write keys and files with install.go, and learn from progress.go how
+// far an earlier command came. Undo and PutBack are in undo.go.
 //
 // Invariants:
 //   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.

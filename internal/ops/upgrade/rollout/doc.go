@@ -9,6 +9,7 @@
 // Read it in this order:
 //
 //	run.go          Run, and the wait for a healthy cluster
+//	obstacles.go    what ops/restart says against beginning, in a status report
 //	runner.go       the loop: begin a part in the record, do it, roll it back if it fails, record the result
 //	kubernetes.go   a part of a Kubernetes upgrade: switch, restart, verify
 //	hactl.go        the same for hactl's own binaries
