@@ -303,6 +303,10 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 		r.comment("Log rotation gives the new file the old one's owner.")
 		r.set("SystemCallFilter", "@chown")
 	}
+	if box.Batch {
+		r.comment("When busy, its threads take turns like those that compute; no realtime.")
+		r.set("SystemCallFilter", "sched_setscheduler")
+	}
 	r.set("SystemCallErrorNumber", "EPERM")
 }
 

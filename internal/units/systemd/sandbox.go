@@ -43,6 +43,10 @@ type Sandbox struct {
 	Destinations []string
 	// Chown: its log rotation sets the new file's owner to the old one's.
 	Chown bool
+	// Batch: it may change the scheduling policy of its threads. Only the balancers of hactl 0.2 and
+	// earlier do. The unit keeps the permission because any change to its text, even to a comment,
+	// makes an upgrade restart the balancer instead of handing its connections over.
+	Batch bool
 	// Nice is the scheduling priority, from -20 (highest) to 19. 0 is the normal one.
 	Nice int
 	// OOMScoreAdjust is how early it is killed when memory runs out, from -1000 (never) to 1000.
@@ -98,7 +102,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 		// It starts its own successor, with the program that is on disk at that time.
 		box := Sandbox{
 			ReadWrite: []string{balancerState(l), run}, Hidden: hide(logs, filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
-			Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
+			Batch: true, Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
 		}
 		box.State = stateDirectory(l, "hactl/lb")
 		return box
