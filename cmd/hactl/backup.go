@@ -74,9 +74,12 @@ func backupCommand(e *env) *cli.Command {
 			{
 				Name: "copy", Usage: "fetch the newest backups from the other masters, if no share or bucket has them",
 				Description: "The agents do this after each backup, so that every master keeps the newest ones.",
-				Flags:       flags(jsonFlag("table"), name),
-				Action: withBackups(e, func(ctx context.Context, _ *cli.Context, client *backups.Client, asJSON bool) error {
-					copied, err := client.Copy(ctx)
+				Flags:       flags(jsonFlag("table"), name, dryRunFlag()),
+				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client, asJSON bool) error {
+					copied, err := client.Copy(ctx, c.Bool("dry-run"))
+					if copied == nil {
+						return err
+					}
 					return printCopied(e, copied, err, asJSON)
 				}),
 			},
@@ -163,15 +166,18 @@ func printSaved(e *env, r *job.Result, asJSON bool) error {
 }
 
 // printCopied prints the backups that were copied before err, if any, and returns that.
-func printCopied(e *env, names []string, err error, asJSON bool) error {
+func printCopied(e *env, r *backups.Copied, err error, asJSON bool) error {
 	if asJSON {
-		return errors.Join(err, writeJSON(e.stdout, map[string][]string{"copied": append([]string{}, names...)}))
+		return errors.Join(err, writeJSON(e.stdout, r))
 	}
-	for _, name := range names {
+	for _, name := range r.Names {
 		fmt.Fprintln(e.stdout, name)
 	}
-	if err == nil && len(names) == 0 {
+	switch {
+	case err == nil && len(r.Names) == 0:
 		fmt.Fprintln(e.stderr, "there is nothing to copy")
+	case r.DryRun:
+		fmt.Fprintf(e.stderr, "%d to copy; nothing was changed\n", len(r.Names))
 	}
 	return err
 }

@@ -31,7 +31,8 @@ func fallBackToDev(e *env, path string, command *cli.Command) {
 	action := command.Action
 	command.Action = func(c *cli.Context) error {
 		dir, err := filepath.Abs(cmp.Or(e.getenv("HACTL_DEV_DIR"), defaultDevDir(e)))
-		if err != nil || slices.ContainsFunc(targetFlags, c.IsSet) {
+		// Listing a named destination needs no cluster, and must not use the dev cluster's S3 settings.
+		if err != nil || slices.ContainsFunc(targetFlags, c.IsSet) || path == "backup ls" && c.Args().Present() {
 			return action(c)
 		}
 		f := dev.Find(e.machine, dir)

@@ -29,6 +29,7 @@ func TestTheDevClusterIsFoundWithoutRoot(t *testing.T) {
 		// The extra argument ends these commands before they look at this machine.
 		{"", "status x", "", "m1"},
 		{"", "bootstrap x", "", ""},
+		{"", "backup ls dir:///a x", "", ""},
 		{"", "config render-units x", "", ""},
 		{"etc/hactl/cluster.yaml", "status x", "", ""},
 		{"var/lib/hactl/worker.json", "status x", "", ""},

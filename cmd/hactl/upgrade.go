@@ -156,7 +156,7 @@ func upgradePlan(c *cli.Context, e *env) error {
 	}
 	p, err := control.Plan(c.Context, o)
 	if err != nil {
-		return err
+		return etcdadmin.Explain(err)
 	}
 	if asJSON {
 		return cmp.Or(writeJSON(e.stdout, p), p.Err())
@@ -172,7 +172,7 @@ func upgradeStatus(c *cli.Context, e *env) error {
 	report, err := control.Status(c.Context, control.Options{Layout: layoutOf(c)})
 	switch {
 	case err != nil:
-		return err
+		return etcdadmin.Explain(err)
 	case asJSON:
 		err = writeJSON(e.stdout, report)
 	default:

@@ -140,8 +140,9 @@ func configFetchCommand(e *env) *cli.Command {
 		Name:  "fetch",
 		Usage: "on a worker: update the list of masters from the cluster",
 		Description: "Writes /etc/hactl/cluster.yaml, from which the worker's balancer learns the masters, and the CA of the API servers. While\n" +
-			"that CA is being replaced, the kubelet gets certificates of the new one. The timer hactl-config.timer runs this every minute.",
-		Flags: []cli.Flag{rootFlag()},
+			"that CA is being replaced, the kubelet gets certificates of the new one. The timer hactl-config.timer runs this every minute.\n" +
+			"--dry-run lists the files that would change; it does not check the kubelet's certificates.",
+		Flags: []cli.Flag{rootFlag(), dryRunFlag()},
 		Action: func(c *cli.Context) error {
 			if err := noArguments(c); err != nil {
 				return err
@@ -151,9 +152,13 @@ func configFetchCommand(e *env) *cli.Command {
 				return err
 			}
 			defer units.Close()
-			changed, err := worker.Fetch(c.Context, layoutOf(c), units)
+			dryRun, verb := c.Bool("dry-run"), "changed"
+			if dryRun {
+				verb = "would change"
+			}
+			changed, err := worker.Fetch(c.Context, layoutOf(c), units, dryRun)
 			for _, file := range changed {
-				fmt.Fprintln(e.stderr, file, "changed")
+				fmt.Fprintln(e.stderr, file, verb)
 			}
 			return err
 		},

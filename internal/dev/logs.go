@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master/logs"
 )
 
@@ -24,5 +25,9 @@ func (f *Directory) Logs(ctx context.Context, w io.Writer, opts LogOptions) erro
 	if opts.Proc != "" {
 		o.Units = []string{opts.Proc}
 	}
-	return logs.Files(ctx, f.Layout(opts.Host), o, w)
+	err := logs.Files(ctx, f.Layout(opts.Host), o, w)
+	if exitcode.Of(err) == exitcode.Usage { // no such process
+		return exitcode.Errorf(exitcode.Usage, "%s: %w", opts.Host, err).WithHint("%s", Command(f.Dir, "logs "+opts.Host))
+	}
+	return err
 }

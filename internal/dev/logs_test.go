@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -44,5 +45,8 @@ func TestLogs(t *testing.T) {
 	err := f.Logs(t.Context(), &strings.Builder{}, LogOptions{Host: "m1", Proc: "nginx"})
 	if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "hactl-etcd") {
 		t.Errorf("no such log: %v", err)
+	}
+	if coded := new(exitcode.Error); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "dev logs m1") {
+		t.Errorf("no such log: the hint is %q", coded.Hint)
 	}
 }

@@ -35,17 +35,7 @@ func (j *Job) Copy(ctx context.Context, peers []Peer) (copied []string, err erro
 	if err != nil {
 		return nil, err
 	}
-	targets, errs := Destinations(j.cfg.Cluster, j.cfg.Layout)
-	for i, to := range j.cfg.Cluster.Etcd.Backup.To {
-		if !slices.Contains(s.OnlyOnOwnDisks(), to) {
-			errs[i] = nil
-		} else if errs[i] == nil {
-			var names []string
-			names, errs[i] = j.copyTo(ctx, targets[i], to, s.Newest().Newest, peers)
-			copied = append(copied, names...)
-		}
-	}
-	err = errors.Join(errs...)
+	copied, err = j.copyAll(ctx, s, peers, false)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return copied, err
 	}
@@ -60,6 +50,30 @@ func (j *Job) Copy(ctx context.Context, peers []Peer) (copied []string, err erro
 	return copied, errors.Join(err, j.cfg.Ledger.Update(ctx, func(s *ledger.State) { s.NoteCopy(j.cfg.Master, failed) }))
 }
 
+// PlanCopy returns the names of the backups that Copy would fetch. It changes nothing.
+func (j *Job) PlanCopy(ctx context.Context, peers []Peer) ([]string, error) {
+	s, err := j.cfg.Ledger.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return j.copyAll(ctx, s, peers, true)
+}
+
+// copyAll fills the destinations that are on the masters' own disks.
+func (j *Job) copyAll(ctx context.Context, s ledger.State, peers []Peer, dryRun bool) (copied []string, err error) {
+	targets, errs := Destinations(j.cfg.Cluster, j.cfg.Layout)
+	for i, to := range j.cfg.Cluster.Etcd.Backup.To {
+		if !slices.Contains(s.OnlyOnOwnDisks(), to) {
+			errs[i] = nil
+		} else if errs[i] == nil {
+			var names []string
+			names, errs[i] = j.copyTo(ctx, targets[i], to, s.Newest().Newest, peers, dryRun)
+			copied = append(copied, names...)
+		}
+	}
+	return copied, errors.Join(errs...)
+}
+
 // offer is a complete backup, and who has it.
 type offer struct {
 	backup.Entry
@@ -68,7 +82,7 @@ type offer struct {
 }
 
 // copyTo fills t, the destination with the URL to. newest is the name of the cluster's newest backup.
-func (j *Job) copyTo(ctx context.Context, t backup.Target, to, newest string, peers []Peer) (copied []string, err error) {
+func (j *Job) copyTo(ctx context.Context, t backup.Target, to, newest string, peers []Peer, dryRun bool) (copied []string, err error) {
 	own, err := List(ctx, t)
 	if err != nil {
 		return nil, err
@@ -79,6 +93,10 @@ func (j *Job) copyTo(ctx context.Context, t backup.Target, to, newest string, pe
 	var errs []error
 	for _, o := range offers[:min(len(offers), catchUp, j.cfg.Cluster.Etcd.Backup.Keep)] {
 		if o.here {
+			continue
+		}
+		if dryRun {
+			copied = append(copied, o.Name)
 			continue
 		}
 		var tries []error

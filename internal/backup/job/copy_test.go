@@ -101,6 +101,16 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 		}
 	}
 	save(4)
+	if planned, err := m2.job.PlanCopy(t.Context(), []Peer{from1}); err != nil || len(planned) != 3 {
+		t.Errorf("the plan: %q, %v", planned, err)
+	}
+	if _, err := m2.job.PlanCopy(t.Context(), []Peer{down}); err == nil {
+		t.Error("a plan although nobody has the newest backup")
+	}
+	have, _ := filepath.Glob(filepath.Join(m2.dir, "*"))
+	if s, err := m2.cfg.Ledger.State(t.Context()); err != nil || len(s.Uncopied) > 0 || len(have) > 0 {
+		t.Errorf("after the plans: files %q, ledger %+v, %v", have, s.Uncopied, err)
+	}
 	copies(m2, true, nil, down)
 	copies(m2, true, nil, dying)
 	copies(m2, false, made[1:], from1, older)

@@ -124,9 +124,15 @@ func (c *Client) saveConfigured(ctx context.Context, due *time.Time) (r job.Resu
 	return r, err
 }
 
-// Copy fetches the newest backups from the other masters, if no share or bucket has them. It returns
-// the names of those that it copied, also with an error.
-func (c *Client) Copy(ctx context.Context) ([]string, error) {
+// Copied is what `backup copy -o json` prints: a contract, see docs/reference/json.md.
+type Copied struct {
+	Names  []string `json:"copied"`
+	DryRun bool     `json:"dryRun,omitempty"`
+}
+
+// Copy fetches the newest backups from the other masters, if no share or bucket has them. Once it has
+// begun, it returns what it copied even with an error.
+func (c *Client) Copy(ctx context.Context, dryRun bool) (*Copied, error) {
 	if err := c.checkQuorum(ctx); err != nil {
 		return nil, err
 	}
@@ -148,5 +154,10 @@ func (c *Client) Copy(ctx context.Context) ([]string, error) {
 			return r, err
 		}})
 	}
-	return c.job.Copy(ctx, peers)
+	do := c.job.Copy
+	if dryRun {
+		do = c.job.PlanCopy
+	}
+	names, err := do(ctx, peers)
+	return &Copied{append([]string{}, names...), dryRun}, err
 }

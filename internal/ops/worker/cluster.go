@@ -102,8 +102,9 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 
 // Fetch updates this worker's list of masters, which its balancer uses, and returns the files
 // that changed. While the cluster's CA is being replaced, it also updates the kubelet's
-// certificates; it does that on masters, too, but leaves their other files alone.
-func Fetch(ctx context.Context, l layout.Layout, host units.Host) (changed []string, err error) {
+// certificates; it does that on masters, too, but leaves their other files alone. A dry run
+// returns the files that would change, and leaves the kubelet alone.
+func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (changed []string, err error) {
 	r, err := Read(l)
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "hactl has not set up this machine as a worker").WithHint("hactl join --worker")
@@ -118,9 +119,12 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host) (changed []str
 	}
 	defer api.Close()
 	if !r.Master {
-		if changed, err = c.keep(ctx, l, data); err != nil {
+		if changed, err = c.keep(ctx, l, data, dryRun); err != nil {
 			return changed, err
 		}
+	}
+	if dryRun {
+		return changed, nil
 	}
 	if err := followCA(ctx, l, api, data[joining.KeySigner], host); err != nil {
 		return changed, exitcode.Errorf(exitcode.Failed, "the kubelet cannot switch to the cluster's new CA: %w", err).
@@ -153,7 +157,7 @@ func followCA(ctx context.Context, l layout.Layout, api *apiclient.Client, signe
 
 // keep writes the files from the masters that differ. Whoever may write ConfigMaps in kube-system
 // can forge them, so it refuses foreign CAs, and files that would cut this machine off.
-func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]string) (changed []string, err error) {
+func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]string, dryRun bool) (changed []string, err error) {
 	cluster, err := parse(data)
 	if err != nil {
 		return nil, err
@@ -167,6 +171,10 @@ func (c credential) keep(ctx context.Context, l layout.Layout, data map[string]s
 		}
 		if err := c.try(ctx, cluster, []byte(data[joining.KeyCA])); err != nil {
 			return changed, err
+		}
+		if dryRun {
+			changed = append(changed, f.path)
+			continue
 		}
 		if f.path == caFile(l) && foreignCA(l, []byte(f.text)) {
 			if err := atomicfile.KeepCopy(f.path); err != nil {

@@ -411,24 +411,26 @@ func TestFetch(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
 	ctx, l := t.Context(), w.cfg.Layout
-	if _, err := Fetch(ctx, l, w); err == nil || !strings.Contains(err.Error(), "has not set up") {
+	if _, err := Fetch(ctx, l, w, false); err == nil || !strings.Contains(err.Error(), "has not set up") {
 		t.Errorf("before it joined: %v", err)
 	}
 	w.ok(w.join())
-	if changed, err := Fetch(ctx, l, w); err != nil || changed != nil {
+	if changed, err := Fetch(ctx, l, w, false); err != nil || changed != nil {
 		t.Errorf("nothing is new: %v, %v", changed, err)
 	}
 	w.serveAsAPIServer()
 	w.data[joining.KeyCluster] = strings.Replace(w.data[joining.KeyCluster], "}]", "}, {name: m2, address: 127.0.0.2}, {name: m3, address: 127.0.0.3}]", 1)
-	if changed, err := Fetch(ctx, l, w); err != nil || !slices.Equal(changed, []string{l.ConfigFile()}) {
-		t.Errorf("a master more: %v, %v", changed, err)
+	for _, dryRun := range []bool{true, false} { // the real run would find nothing new if the dry run wrote
+		if changed, err := Fetch(ctx, l, w, dryRun); err != nil || !slices.Equal(changed, []string{l.ConfigFile()}) {
+			t.Errorf("a master more, dry run %v: %v, %v", dryRun, changed, err)
+		}
 	}
 	if c, err := config.Load(l); err != nil || len(c.Masters) != 3 {
 		t.Errorf("%v", err)
 	}
 	// An invalid list is rejected, because it would leave the balancer without backends.
 	w.data[joining.KeyCluster] = "masters: []"
-	if changed, err := Fetch(ctx, l, w); err == nil || changed != nil {
+	if changed, err := Fetch(ctx, l, w, false); err == nil || changed != nil {
 		t.Errorf("a wrong list: %v, %v", changed, err)
 	}
 }
@@ -455,13 +457,13 @@ func TestFetchRefusesForgeries(t *testing.T) {
 		"other masters":         {joining.KeyCluster, strings.Replace(genuine[joining.KeyCluster], "127.0.0.1", "127.0.0.9", 1), "do not lead to the cluster"},
 	} {
 		w.data[c.key] = c.text
-		if changed, err := Fetch(t.Context(), l, w); changed != nil || err == nil || !strings.Contains(err.Error(), c.words) {
+		if changed, err := Fetch(t.Context(), l, w, false); changed != nil || err == nil || !strings.Contains(err.Error(), c.words) {
 			t.Errorf("%s: changed %v, %v", name, changed, err)
 		}
 		w.data[c.key] = genuine[c.key]
 	}
 	w.data[joining.KeyCA] = string(stages.Trust["ca.crt"])
-	if changed, err := Fetch(t.Context(), l, w); err != nil || !slices.Contains(changed, caFile(l)) {
+	if changed, err := Fetch(t.Context(), l, w, false); err != nil || !slices.Contains(changed, caFile(l)) {
 		t.Errorf("a rotation: changed %v, %v", changed, err)
 	}
 }
@@ -469,7 +471,7 @@ func TestFetchRefusesForgeries(t *testing.T) {
 func TestAnAddedCAIsKept(t *testing.T) {
 	for name, replace := range map[string]func(*world) error{
 		"join":  (*world).join,
-		"fetch": func(w *world) error { _, err := Fetch(w.Context(), w.cfg.Layout, w); return err },
+		"fetch": func(w *world) error { _, err := Fetch(w.Context(), w.cfg.Layout, w, false); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
