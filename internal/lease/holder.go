@@ -335,7 +335,7 @@ func (h *holder) release(ctx context.Context, rel Release, outcome error) error 
 	h.e.id = rand.Text() // if a restored backup brings our claim back, we must wait until it expires
 	log := h.log.With("reason", rel.Reason, "next", rel.Next, "took", h.e.cfg.Clock.Now()-start)
 	if errors.Is(h.stopCause, ErrLost) { // Release succeeds even if the lease was no longer ours
-		log.Info("the lock is released, unless another candidate holds it already")
+		log.Info("the lock is given up; another candidate may hold it already")
 	} else {
 		log.Info("the lock is released")
 	}
