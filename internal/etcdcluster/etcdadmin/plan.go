@@ -87,6 +87,9 @@ func (n node) is(p etcddata.Peer) bool {
 	return n.peer.Name != "" && n.peer.Name == p.Name || slices.Contains(n.urls, p.URL)
 }
 
+// unidentified reports whether the member responded while the list of members could not be read.
+func (n node) unidentified() bool { return n.peer.Name == "" && len(n.urls) == 0 }
+
 func nodes(members []MemberStatus) []node {
 	var index uint64
 	for _, m := range members {
@@ -243,8 +246,7 @@ func MakeRoom(members []MemberStatus, wanted []etcddata.Peer) ([]Step, error) {
 		{"it is down and not in the configuration", func(n node) bool { return !n.healthy }},
 	} {
 		for _, n := range slices.Clone(ns) {
-			unidentified := len(n.urls) == 0 // it responded, but nobody could list the members
-			if !leave.which(n) || unidentified || slices.ContainsFunc(wanted, n.is) {
+			if !leave.which(n) || n.unidentified() || slices.ContainsFunc(wanted, n.is) {
 				continue
 			}
 			s := Step{Remove, n.peer, n.id, leave.why}
@@ -288,6 +290,9 @@ func Find(members []MemberStatus, ref string) (MemberStatus, error) {
 	}
 	switch len(found) {
 	case 0:
+		if slices.ContainsFunc(nodes(members), node.unidentified) {
+			return MemberStatus{}, fmt.Errorf("find %q: no member returned the list of members in time", ref)
+		}
 		return MemberStatus{}, fmt.Errorf("%w: %q", ErrNoMember, ref)
 	case 1:
 		return found[0], nil

@@ -219,7 +219,7 @@ func TestMakeRoomKnowsWhoMoved(t *testing.T) {
 }
 
 // If the list of members cannot be read, a member has an ID, but neither a name nor an address.
-func TestMakeRoomKeepsWhomItCannotIdentify(t *testing.T) {
+func TestUnidentifiedMembersAreNoStrangers(t *testing.T) {
 	for _, cluster := range []string{"m1* m3?", "m1* m2 m3!"} {
 		ms := members(cluster)
 		for i := range ms {
@@ -227,6 +227,9 @@ func TestMakeRoomKeepsWhomItCannotIdentify(t *testing.T) {
 		}
 		if steps, err := MakeRoom(ms, peersNamed("m1 m2 m3")); err != nil || len(steps) > 0 {
 			t.Errorf("%s: %v, %v; want nothing to do", cluster, steps, err)
+		}
+		if _, err := Find(ms, "m3"); err == nil || errors.Is(err, ErrNoMember) {
+			t.Errorf("%s: Find returns %v, although m3 may be a member", cluster, err)
 		}
 	}
 }
