@@ -43,7 +43,7 @@ func TestAdminRequests(t *testing.T) {
 		{"PUT", "/v1/backends", "nonsense", 400, "invalid character"},
 		{"PUT", "/v1/backends", "[]", 400, "no backend in the list"},
 		{"PUT", "/v1/backends", `[{"address":"x"}]`, 400, "want IP:port"},
-		{"PUT", "/v1/backends", string(self), 400, "circle"},
+		{"PUT", "/v1/backends", string(self), 400, "would loop"},
 		{"PUT", "/v1/backends", "[" + strings.Repeat(" ", maxListBytes) + "]", 400, "too large"},
 		{"PUT", "/v1/backends", string(other), 200, ""},
 		{"GET", "/v1/nothing", "", 404, ""},

@@ -680,7 +680,7 @@ func TestItselfAsBackendIsRefused(t *testing.T) {
 		addr := addressOf(t, f)
 		_, port, _ := net.SplitHostPort(addr)
 		_, err := New(Config{Listeners: []*os.File{f}, Check: quick(ca), Source: Static([]Backend{{Address: "127.0.0.1:" + port}})})
-		if err == nil || !strings.Contains(err.Error(), "circle") {
+		if err == nil || !strings.Contains(err.Error(), "would loop") {
 			t.Errorf("listen on %s: %v", listen, err)
 		}
 		_ = f.Close()

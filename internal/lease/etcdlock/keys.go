@@ -137,10 +137,10 @@ const maxMillis = int64(lease.MaxTTL / time.Millisecond)
 func applyTerm(rec *lease.Record, kv *mvccpb.KeyValue) error {
 	var v termValue
 	if err := json.Unmarshal(kv.Value, &v); err != nil {
-		return fmt.Errorf("lease at revision %d: %w", kv.ModRevision, err)
+		return fmt.Errorf("term at revision %d: %w", kv.ModRevision, err)
 	}
 	if v.TTLMillis <= 0 || v.TTLMillis > maxMillis || v.DelayMillis < 0 || v.DelayMillis > maxMillis {
-		return fmt.Errorf("lease at revision %d: ttlMillis %d, delayMillis %d", kv.ModRevision, v.TTLMillis, v.DelayMillis)
+		return fmt.Errorf("term at revision %d: ttlMillis %d, delayMillis %d", kv.ModRevision, v.TTLMillis, v.DelayMillis)
 	}
 	rec.Token = kv.ModRevision
 	rec.Claim = lease.Claim{
