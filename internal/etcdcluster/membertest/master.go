@@ -122,7 +122,7 @@ func (m *Master) Start() {
 	m.TB.Cleanup(func() {
 		cancel()
 		if m.ended == ended {
-			_ = <-ended
+			_ = <-ended //nolint:staticcheck // errcheck wants the assignment; the test is over
 		}
 	})
 }
