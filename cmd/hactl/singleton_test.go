@@ -119,10 +119,10 @@ func TestSingletonCommands(t *testing.T) {
 	if _, err := cluster.Client().Put(t.Context(), etcdlock.Root+"broken/term", "x"); err != nil {
 		t.Fatal(err)
 	}
-	if out := must("lease at revision", "ls"); !strings.Contains(out, "\nwork ") {
+	if out := must("term at revision", "ls"); !strings.Contains(out, "\nwork ") {
 		t.Errorf("one record that cannot be read hides the others:\n%s", out)
 	}
-	refuse(exitcode.Failed, "lease at revision", "pause", "--yes", "broken")
+	refuse(exitcode.Failed, "term at revision", "pause", "--yes", "broken")
 }
 
 // A dead holder's record does not change, so only the missing renewals show that it is dead.
