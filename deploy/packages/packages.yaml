@@ -1,7 +1,7 @@
 # The contents of the packages, for .deb, .rpm and .tar.gz. Each document describes one package for nfpm
 # (https://nfpm.goreleaser.com/docs/configuration). main.go adds the fields that all packages have in common.
-# src is relative to a folder that is filled first. It contains the programs in bin and kube, texts that are
-# generated from the programs, the manual in doc, and a copy of files/.
+# src is relative to a directory that is filled first. It contains the binaries in bin and kube, texts that are
+# generated from the binaries, the manual in doc, and a copy of files/.
 name: hactl
 section: admin
 description: |-
@@ -14,7 +14,7 @@ scripts:
   preremove: files/hactl.prerm
   postremove: files/hactl.postrm
 contents:
-  # SELinux allows systemd to start programs in this folder. hactl looks for podmaster and kube beside itself.
+  # SELinux allows systemd to start binaries in this directory. hactl looks for podmaster and kube beside itself.
   - {src: bin/hactl, dst: /usr/libexec/hactl/hactl}
   - {src: bin/podmaster, dst: /usr/libexec/hactl/podmaster}
   - {src: ../libexec/hactl/hactl, dst: /usr/bin/hactl, type: symlink}
@@ -35,9 +35,9 @@ name: hactl-kube
 version: ${KUBE_VERSION}
 section: admin
 description: |-
-  Kubernetes' programs for masters of hactl
+  Kubernetes' binaries for masters of hactl
   kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, in /opt/hactl/kube, where hactl looks for
-  them by default (kubernetes.binDir). A folder with the programs of an official release does as well.
+  them by default (kubernetes.binDir). A directory with the binaries of an official release does as well.
 scripts:
   preinstall: files/hactl-kube.pin
   postinstall: files/hactl-kube.postinst
