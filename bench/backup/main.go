@@ -270,7 +270,7 @@ func meanwhile(ctx context.Context, c *devcluster.Cluster, repeats int, works []
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\na read of the API through the front door, 200 a second: 99th percentile in %v (median), and maximum\n", window)
+	fmt.Printf("\na read of the API through the control-plane endpoint, 200 a second: 99th percentile in %v (median), and maximum\n", window)
 	for _, w := range works {
 		var with, without windows
 		for range repeats {

@@ -183,7 +183,7 @@ func idleNow(ctx context.Context, c *devcluster.Cluster, when string) error {
 	return nil
 }
 
-// gaps kills each kind of process while a client reads through the front door, each time over a
+// gaps kills each kind of process while a client reads through the control-plane endpoint, each time over a
 // new connection. It prints the longest time without an answer.
 func gaps(ctx context.Context, c *devcluster.Cluster, repeats int) error {
 	fmt.Println("\nlongest time between two answers, with a read on a new connection every 20 ms")

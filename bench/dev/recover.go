@@ -11,7 +11,7 @@ import (
 )
 
 // recoveries deletes etcd's data on two of the three masters, and measures how long `hactl dev
-// recover` takes until the first write through the front door, and until all three masters are
+// recover` takes until the first write through the control-plane endpoint, and until all three masters are
 // healthy again.
 func recoveries(ctx context.Context, c *devcluster.Cluster, repeats int) error {
 	cl, err := c.Client()

@@ -1,5 +1,5 @@
 // Package acceptance checks that a control plane does what a course on Kubernetes teaches. It uses
-// the real kubectl through the front door, with nodes that KWOK simulates. test/acceptance/README.md
+// the real kubectl through the control-plane endpoint, with nodes that KWOK simulates. test/acceptance/README.md
 // describes the requirements, and the tests here have the same names.
 //
 // Everything that a run creates has the run's own name and is deleted at the end, so it can be
@@ -19,7 +19,7 @@ import (
 // Config says what to test, and with which programs.
 type Config struct {
 	Kubectl    string // path of kubectl
-	Kubeconfig string // an administrator's; its server is the front door. It is not changed
+	Kubeconfig string // an administrator's; its server is the control-plane endpoint. It is not changed
 	KWOK       string // path of kwok
 	KWOKStages string // path of kwok-stages, whose output is kwok's configuration
 	// EtcdGet returns the raw value of a key in etcd, such as /registry/secrets/NAMESPACE/NAME,

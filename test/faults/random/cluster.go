@@ -27,7 +27,7 @@ import (
 
 const (
 	network    = "127.0.1.0"
-	firstGroup = 5000 // of the front door; those of the masters follow
+	firstGroup = 5000 // of the control-plane endpoint; those of the masters follow
 	// singleton is a third singleton, besides Kubernetes' two. Its program logs when it runs.
 	singleton = "ledger"
 )
