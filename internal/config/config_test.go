@@ -55,12 +55,11 @@ func TestTheDefaultsFileNamesEveryField(t *testing.T) {
 		if ty.Kind() != reflect.Struct {
 			return
 		}
-		for i := range ty.NumField() {
-			name, _, _ := strings.Cut(ty.Field(i).Tag.Get("yaml"), ",")
-			if !strings.Contains(text, name+":") {
-				t.Errorf("%s.%s: field %s is not in the file", ty.Name(), ty.Field(i).Name, name)
+		for _, f := range yamlFields(ty) {
+			if !strings.Contains(text, f.key+":") {
+				t.Errorf("%s.%s: field %s is not in the file", ty.Name(), f.Name, f.key)
 			}
-			walk(ty.Field(i).Type)
+			walk(f.Type)
 		}
 	}
 	walk(reflect.TypeFor[Cluster]())

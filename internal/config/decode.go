@@ -20,12 +20,35 @@ import (
 // decoder reads YAML files one after the other into one Cluster, and remembers where each field
 // was set. It is strict, and continues after a fault, so that all faults are reported at once.
 type decoder struct {
-	file   string
-	faults []*FieldError
-	at     map[string]string // path → file:line of the effective value
+	apiVersion string // whose defaults apply
+	file       string
+	faults     []*FieldError
+	at         map[string]string // path → file:line of the effective value
 }
 
-func newDecoder() *decoder { return &decoder{at: map[string]string{}} }
+// defaults returns the values of fields that no file sets.
+func (d *decoder) defaults() *Cluster {
+	c := defaultOf(d.apiVersion)
+	c.MastersAsNodes = mastersUnwritten
+	return c
+}
+
+// yamlField is a field of a struct, or of one that it embeds.
+type yamlField struct {
+	reflect.StructField
+	key, option string // from its tag
+}
+
+func yamlFields(t reflect.Type) []yamlField {
+	var all []yamlField
+	for _, f := range reflect.VisibleFields(t) {
+		if !f.Anonymous {
+			key, option, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+			all = append(all, yamlField{f, key, option})
+		}
+	}
+	return all
+}
 
 // maxFile limits what is read; a real file has a few kilobytes.
 const maxFile = 1 << 20
@@ -75,7 +98,7 @@ func (d *decoder) decode(data []byte, c *Cluster) (parsed bool) {
 		d.fault(&second, "", "", errors.New("a second document begins here; a file can only contain one cluster"))
 	}
 	if root.Kind != yaml.ScalarNode || root.ShortTag() != "!!null" {
-		d.value(root, reflect.ValueOf(c).Elem(), reflect.ValueOf(Default()).Elem(), "")
+		d.value(root, reflect.ValueOf(c).Elem(), reflect.ValueOf(d.defaults()).Elem(), "")
 	}
 	return true
 }
@@ -149,12 +172,11 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 		d.mismatch(n, path, "a mapping of fields")
 		return
 	}
-	index := make(map[string]int, v.NumField())
-	names := make([]string, 0, v.NumField())
-	for i := range v.NumField() {
-		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
-		index[name] = i
-		names = append(names, name)
+	index := map[string][]int{}
+	var names []string
+	for _, f := range yamlFields(v.Type()) {
+		index[f.key] = f.Index
+		names = append(names, f.key)
 	}
 	d.pairs(n, path, func(key, val *yaml.Node, sub string) {
 		i, known := index[key.Value]
@@ -168,7 +190,7 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 			d.fault(key, sub, "", errors.New(msg))
 			return
 		}
-		d.value(val, v.Field(i), def.Field(i), sub)
+		d.value(val, v.FieldByIndex(i), def.FieldByIndex(i), sub)
 	})
 }
 
@@ -250,6 +272,8 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 		want = "a duration, as in 3s"
 	case v.Type() == reflect.TypeFor[Size]():
 		want = "a size, as in 8Gi"
+	case v.Type() == reflect.TypeFor[MasterNodes]():
+		want = "one word"
 	case v.Kind() == reflect.Int:
 		want = "a whole number"
 	case v.Kind() == reflect.Bool:
@@ -275,6 +299,13 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 			return
 		}
 		v.SetInt(int64(size))
+	case v.Type() == reflect.TypeFor[MasterNodes]():
+		var m MasterNodes
+		if err := m.UnmarshalText([]byte(n.Value)); err != nil {
+			d.fault(n, path, n.Value, err)
+			return
+		}
+		v.SetInt(int64(m))
 	case v.Kind() == reflect.Int:
 		i, err := strconv.Atoi(n.Value) // also accepts quotes
 		if (n.ShortTag() != "!!str" || err != nil) && (n.ShortTag() != "!!int" || n.Decode(&i) != nil) {

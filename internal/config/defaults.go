@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// The apiVersion and kind that this hactl reads and writes.
+// The apiVersions and the kind that this hactl reads and writes. Both versions have the same fields.
 const (
-	APIVersion = "hactl/v1alpha1"
-	Kind       = "Cluster"
+	V1       = "hactl/v1"       // by default a whole cluster
+	V1Alpha1 = "hactl/v1alpha1" // by default only a control plane
+	Kind     = "Cluster"
 )
 
 // The two singletons that hactl can run without a command.
@@ -28,19 +29,38 @@ const DefaultTTL = 3 * time.Second
 // defaultModes are an API server's default authorizers.
 var defaultModes = []string{"Node", "RBAC"}
 
-// Default returns a cluster with all defaults, but without what only the user can know: its name
+// DefaultV1 is like Default, with the defaults of V1 for a cluster without workers.
+func DefaultV1() *Cluster {
+	c := Default()
+	c.APIVersion, c.MastersAsNodes = V1, MastersSchedulable
+	for _, name := range []string{AddonNetwork, AddonKubeProxy, AddonDNS, AddonMetrics} {
+		c.Addons.ByName(name).Enabled = true
+	}
+	return c
+}
+
+// defaultOf returns the defaults of a format; for an unknown one, which is a fault, those of V1Alpha1.
+func defaultOf(apiVersion string) *Cluster {
+	if apiVersion == V1 {
+		return DefaultV1()
+	}
+	return Default()
+}
+
+// Default returns a cluster with all defaults of V1Alpha1, but without what only the user can know: its name
 // and masters. It does not pass Validate without them.
 func Default() *Cluster {
 	return &Cluster{
-		APIVersion: APIVersion,
+		APIVersion: V1Alpha1,
 		Kind:       Kind,
 		Token:      Token{File: DefaultTokenFile},
 		FrontDoor:  FrontDoor{Port: 6443},
 		Kubernetes: Kubernetes{
-			Version:     "v1.36.3",
-			BinDir:      "/opt/hactl/kube",
-			ServiceCIDR: "10.96.0.0/16",
-			ClusterCIDR: "10.244.0.0/16",
+			Version:       "v1.36.3",
+			BinDir:        "/opt/hactl/kube",
+			ServiceCIDR:   "10.96.0.0/16",
+			ClusterCIDR:   "10.244.0.0/16",
+			ClusterDomain: DefaultClusterDomain,
 		},
 		APIServer: APIServer{Port: 6444, AuthorizationModes: slices.Clone(defaultModes)},
 		Singletons: []Singleton{

@@ -78,18 +78,15 @@ func LoadFrom(read func(name string) ([]byte, error), files []string) (*Cluster,
 
 // loadFiles reads the files. args make hactl config validate read the same ones, for the hint.
 func loadFiles(read func(name string) ([]byte, error), files []string, args string) (*Cluster, error) {
-	d, c := newDecoder(), Default()
+	var sources []source
 	var unread []error
-	for i, name := range files {
+	for _, name := range files {
 		data, err := read(name)
 		if err != nil {
 			unread = append(unread, fmt.Errorf("read the configuration: %w", err))
 			continue
 		}
-		d.read(name, data, c)
-		if i == 0 {
-			d.requireHeader(name)
-		}
+		sources = append(sources, source{name, data})
 	}
 	if len(unread) > 0 {
 		err := &exitcode.Error{Code: exitcode.Usage, Err: errors.Join(unread...)}
@@ -98,15 +95,45 @@ func loadFiles(read func(name string) ([]byte, error), files []string, args stri
 		}
 		return nil, err
 	}
+	d, c := decodeAll(sources)
 	return d.finish(c, args)
 }
 
 // Parse reads the content of one file, which errors call name. See LoadFiles.
 func Parse(name string, data []byte) (*Cluster, error) {
-	d, c := newDecoder(), Default()
-	d.read(name, data, c)
-	d.requireHeader(name)
+	d, c := decodeAll([]source{{name, data}})
 	return d.finish(c, "")
+}
+
+// source is a file's name and content.
+type source struct {
+	name string
+	data []byte
+}
+
+// decodeAll merges the files over the defaults of their format. That is only known at the end, because
+// a drop-in can change apiVersion like any other field, so files of V1 are read twice.
+func decodeAll(files []source) (*decoder, *Cluster) {
+	d, c := decodeAs(V1Alpha1, files)
+	if c.APIVersion == V1 {
+		d, c = decodeAs(V1, files)
+	}
+	if c.MastersAsNodes == mastersUnwritten {
+		c.MastersAsNodes = c.defaultMasterNodes()
+	}
+	return d, c
+}
+
+func decodeAs(apiVersion string, files []source) (*decoder, *Cluster) {
+	d := &decoder{apiVersion: apiVersion, at: map[string]string{}}
+	c := d.defaults()
+	for i, f := range files {
+		d.read(f.name, f.data, c)
+		if i == 0 {
+			d.requireHeader(f.name)
+		}
+	}
+	return d, c
 }
 
 // requireHeader requires apiVersion and kind in the first file, so that later formats can be
@@ -117,7 +144,7 @@ func (d *decoder) requireHeader(file string) {
 			return
 		}
 	}
-	for _, h := range []struct{ field, want string }{{"apiVersion", APIVersion}, {"kind", Kind}} {
+	for _, h := range []struct{ field, want string }{{"apiVersion", V1}, {"kind", Kind}} {
 		if _, ok := d.at[h.field]; !ok {
 			d.faults = append(d.faults, &FieldError{Path: h.field, At: file,
 				Err: fmt.Errorf("missing; write %s: %s", h.field, h.want)})

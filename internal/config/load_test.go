@@ -159,7 +159,7 @@ func TestStrictness(t *testing.T) {
 		{"tabs", "etcd:\n\theartbeat: 1s\n", "f:9: a tab in the indentation; YAML wants spaces"},
 		{"list at the top", "!- a\n", "must be a mapping of fields, not a list"},
 		{"text at the top", "!hello\n", "must be a mapping of fields, not a text"},
-		{"empty", "!", "f: apiVersion: missing; write apiVersion: hactl/v1alpha1"},
+		{"empty", "!", "f: apiVersion: missing; write apiVersion: hactl/v1"},
 		{"only a comment", "!# x\n", "kind: missing; write kind: Cluster"},
 		{"no header", "!name: prod\n", "f: apiVersion: missing"},
 		{"list for mapping", "etcd: []\n", "etcd: must be a mapping of fields, not a list"},

@@ -20,9 +20,8 @@ func leaves(ty reflect.Type, path string) (paths []string) {
 	case reflect.Slice:
 		return leaves(ty.Elem(), path+"[]")
 	case reflect.Struct:
-		for i := range ty.NumField() {
-			name, _, _ := strings.Cut(ty.Field(i).Tag.Get("yaml"), ",")
-			paths = append(paths, leaves(ty.Field(i).Type, join(path, name))...)
+		for _, f := range yamlFields(ty) {
+			paths = append(paths, leaves(f.Type, join(path, f.key))...)
 		}
 		return paths
 	default:

@@ -23,8 +23,12 @@ func DefaultsYAML() []byte { return bytes.Clone(defaultsYAML) }
 
 // Marshal writes c as a file that Parse reads back as an equal Cluster. Equal Clusters give equal
 // bytes, so that masters can compare theirs.
+//
+// A field that older releases do not know must not appear in a file that does not use it. So it
+// is tagged omitempty, or omitdefault if its default is not the zero value in every format: then it
+// is omitted if it has the default of both c's format and V1Alpha1.
 func Marshal(c *Cluster) ([]byte, error) {
-	n, err := encode(reflect.ValueOf(c).Elem())
+	n, err := encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*defaultOf(c.APIVersion)))
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +51,9 @@ func Brief(c *Cluster) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	def, err := encode(reflect.ValueOf(Default()).Elem())
+	defaults := defaultOf(c.APIVersion)
+	defaults.MastersAsNodes = c.defaultMasterNodes()
+	def, err := encode(reflect.ValueOf(defaults).Elem())
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +80,9 @@ func without(pairs []*yaml.Node, def *yaml.Node) []*yaml.Node {
 	return out
 }
 
-// encode is the inverse of decoder.value.
-func encode(v reflect.Value) (*yaml.Node, error) {
+// encode is the inverse of decoder.value. It leaves out the fields tagged omitdefault that are
+// the same in all of defaults, if any are given.
+func encode(v reflect.Value, defaults ...reflect.Value) (*yaml.Node, error) {
 	if d, ok := v.Interface().(time.Duration); ok {
 		return scalarNode("!!str", formatDuration(d)), nil
 	}
@@ -90,7 +97,7 @@ func encode(v reflect.Value) (*yaml.Node, error) {
 	case reflect.Pointer:
 		return encode(v.Elem())
 	case reflect.Struct:
-		return encodeStruct(v)
+		return encodeStruct(v, defaults)
 	case reflect.Slice:
 		n := &yaml.Node{Kind: yaml.SequenceNode}
 		if v.Len() == 0 {
@@ -123,22 +130,29 @@ func encode(v reflect.Value) (*yaml.Node, error) {
 	}
 }
 
-func encodeStruct(v reflect.Value) (*yaml.Node, error) {
+func encodeStruct(v reflect.Value, defaults []reflect.Value) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: yaml.MappingNode}
-	for i := range v.NumField() {
-		name, opts, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
-		f := v.Field(i)
-		empty := f.IsZero() || (f.Kind() == reflect.Map || f.Kind() == reflect.Slice) && f.Len() == 0
-		if empty && opts == "omitempty" {
+	for _, field := range yamlFields(v.Type()) {
+		f := v.FieldByIndex(field.Index)
+		below, isDefault := make([]reflect.Value, len(defaults)), len(defaults) > 0
+		for i, def := range defaults {
+			below[i] = def.FieldByIndex(field.Index)
+			isDefault = isDefault && (reflect.DeepEqual(f.Interface(), below[i].Interface()) || empty(f) && empty(below[i]))
+		}
+		if field.option == "omitempty" && empty(f) || field.option == "omitdefault" && isDefault {
 			continue
 		}
-		item, err := encode(f)
+		item, err := encode(f, below...)
 		if err != nil {
 			return nil, err
 		}
-		n.Content = append(n.Content, scalarNode("!!str", name), item)
+		n.Content = append(n.Content, scalarNode("!!str", field.key), item)
 	}
 	return n, nil
+}
+
+func empty(v reflect.Value) bool {
+	return v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
 }
 
 func scalarNode(tag, value string) *yaml.Node {

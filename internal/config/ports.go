@@ -137,16 +137,6 @@ func (c *Cluster) MasterByName(name string) (Master, bool) {
 	return Master{}, false
 }
 
-// ServiceIP is the first address of the service range: the API servers' address inside the
-// cluster, which is also in their certificates.
-func (k Kubernetes) ServiceIP() (netip.Addr, error) {
-	p, err := netip.ParsePrefix(k.ServiceCIDR)
-	if err != nil {
-		return netip.Addr{}, &FieldError{Path: "kubernetes.serviceCIDR", Value: k.ServiceCIDR, Err: err}
-	}
-	return p.Masked().Addr().Next(), nil
-}
-
 // Port is a port on which a master listens.
 type Port struct {
 	Address string // the master's own address or MetricsAddress

@@ -12,23 +12,29 @@ import (
 
 // Cluster is the whole configuration of a cluster: one file, the same on every master.
 type Cluster struct {
-	APIVersion string `yaml:"apiVersion"` // hactl/v1alpha1
+	APIVersion string `yaml:"apiVersion"` // V1 or V1Alpha1, which only differ in their defaults
 	Kind       string `yaml:"kind"`       // Cluster
 	// Name is the cluster's name. It is part of certificates, of etcd's cluster token and of the
 	// gossip label, so that clusters never mix.
 	Name  string `yaml:"name"`
 	Token Token  `yaml:"token"`
 	// Masters are all machines of the control plane. Set either Masters or Discovery.
-	Masters      []Master     `yaml:"masters,omitempty"`
-	Discovery    *Discovery   `yaml:"discovery,omitempty"`
-	FrontDoor    FrontDoor    `yaml:"frontDoor"`
-	Kubernetes   Kubernetes   `yaml:"kubernetes"`
-	APIServer    APIServer    `yaml:"apiServer"`
-	Singletons   []Singleton  `yaml:"singletons"`
-	Etcd         Etcd         `yaml:"etcd"`
-	LoadBalancer LoadBalancer `yaml:"loadBalancer"`
-	Agent        Agent        `yaml:"agent"`
-	Watchdog     Watchdog     `yaml:"watchdog"`
+	Masters   []Master   `yaml:"masters,omitempty"`
+	Discovery *Discovery `yaml:"discovery,omitempty"`
+	Workers   []Worker   `yaml:"workers,omitempty"`
+	// MastersAsNodes defaults to none with V1Alpha1. With V1 it defaults to tainted if there are
+	// Workers, else to schedulable.
+	MastersAsNodes MasterNodes  `yaml:"mastersAsNodes,omitdefault"`
+	Addons         Addons       `yaml:"addons,omitdefault"`
+	Images         Images       `yaml:"images,omitempty"`
+	FrontDoor      FrontDoor    `yaml:"frontDoor"`
+	Kubernetes     Kubernetes   `yaml:"kubernetes"`
+	APIServer      APIServer    `yaml:"apiServer"`
+	Singletons     []Singleton  `yaml:"singletons"`
+	Etcd           Etcd         `yaml:"etcd"`
+	LoadBalancer   LoadBalancer `yaml:"loadBalancer"`
+	Agent          Agent        `yaml:"agent"`
+	Watchdog       Watchdog     `yaml:"watchdog"`
 }
 
 // Token is the file with the token.
@@ -40,6 +46,8 @@ type Token struct {
 type Master struct {
 	Name    string `yaml:"name"`    // a DNS label, unique
 	Address string `yaml:"address"` // an IP address that the other masters reach, unique
+	// SecondAddress is its address of the other family, if it is a node of a dual-stack cluster.
+	SecondAddress string `yaml:"secondAddress,omitempty"`
 	// Spare: this master is not a member of etcd until it replaces a lost one. Like the fields of
 	// Backup, it is omitted by Marshal if it is not set.
 	Spare bool `yaml:"spare,omitempty"`
@@ -77,12 +85,14 @@ type FrontDoor struct {
 	Virtual bool `yaml:"virtual,omitempty"`
 }
 
-// Kubernetes is the version of Kubernetes, and the path of its binaries.
+// Kubernetes is the version of Kubernetes, the path of its binaries, and the cluster's networks.
 type Kubernetes struct {
-	Version     string `yaml:"version"`     // default v1.36.3
-	BinDir      string `yaml:"binDir"`      // default /opt/hactl/kube
-	ServiceCIDR string `yaml:"serviceCIDR"` // default 10.96.0.0/16
-	ClusterCIDR string `yaml:"clusterCIDR"` // for pods; default 10.244.0.0/16
+	Version string `yaml:"version"` // default v1.36.3
+	BinDir  string `yaml:"binDir"`  // default /opt/hactl/kube
+	// With dual stack, ServiceCIDR and ClusterCIDR have two ranges each, with a comma between them.
+	ServiceCIDR   string `yaml:"serviceCIDR"`               // default 10.96.0.0/16
+	ClusterCIDR   string `yaml:"clusterCIDR"`               // for pods; default 10.244.0.0/16
+	ClusterDomain string `yaml:"clusterDomain,omitdefault"` // default cluster.local
 }
 
 // OldKubelets is how many minor releases a kubelet may be older than the API servers.

@@ -69,8 +69,8 @@ func (c *Cluster) validate() []*FieldError {
 }
 
 func (k *checker) header(c *Cluster) {
-	if c.APIVersion != APIVersion {
-		k.bad("apiVersion", c.APIVersion, "this hactl reads %s; a newer format needs a newer hactl", APIVersion)
+	if c.APIVersion != V1 && c.APIVersion != V1Alpha1 {
+		k.bad("apiVersion", c.APIVersion, "this hactl reads %s and %s; a newer format needs a newer hactl", V1, V1Alpha1)
 	}
 	if c.Kind != Kind {
 		k.bad("kind", c.Kind, "must be %s", Kind)
