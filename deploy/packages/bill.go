@@ -30,6 +30,8 @@ func programsOf(name string) []string {
 		return []string{"bin/podmaster"}
 	case "hactl-kube":
 		return []string{"kube/kube-apiserver", "kube/kube-scheduler", "kube/kube-controller-manager", "kube/kubectl"}
+	case "hactl-node":
+		return []string{"node/kubelet", "cni/bridge", "cni/host-local", "cni/loopback", "cni/portmap"}
 	default:
 		return nil // only units
 	}
@@ -109,7 +111,7 @@ func (b *build) copyrights(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"hactl", "podmaster", "hactl-kube", "hactl-lb"} {
+	for _, name := range []string{"hactl", "podmaster", "hactl-kube", "hactl-node", "hactl-lb"} {
 		if !b.wants(name) {
 			continue
 		}
@@ -118,7 +120,7 @@ func (b *build) copyrights(ctx context.Context, dir string) error {
 			return err
 		}
 		home := b.root
-		if name == "hactl-kube" {
+		if ofKubernetes(name) {
 			home = filepath.Join(b.root, "kube")
 		}
 		words, err := b.licenses(ctx, home, modules)

@@ -135,18 +135,28 @@ func (b *build) compile(ctx context.Context, arch string) error {
 	return nil
 }
 
+// sets are the other projects' programs: kubebin's name for them, which is also their folder, and the
+// package that has them.
+var sets = []struct{ name, pkg string }{{"kube", "hactl-kube"}, {"node", "hactl-node"}, {"cni", "hactl-node"}}
+
+// ofKubernetes reports whether a package has Kubernetes' programs, and so its version.
+func ofKubernetes(name string) bool { return name == "hactl-kube" || name == "hactl-node" }
+
 // fill copies everything that packages.yaml names into the folder for an architecture.
 func (b *build) fill(ctx context.Context, arch string) error {
 	dir := filepath.Join(b.stage, arch)
 	if err := b.compile(ctx, arch); err != nil {
 		return err
 	}
-	if b.wants("hactl-kube") {
-		kube, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch)
+	for _, set := range sets {
+		if !b.wants(set.pkg) {
+			continue
+		}
+		built, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch, set.name)
 		if err != nil {
 			return err
 		}
-		if err := os.Symlink(kube, filepath.Join(dir, "kube")); err != nil {
+		if err := os.Symlink(built, filepath.Join(dir, set.name)); err != nil {
 			return err
 		}
 	}

@@ -45,14 +45,14 @@ func staged(t *testing.T) *build {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range append(programsOf("hactl"), programsOf("hactl-kube")...) {
+	for _, name := range slices.Concat(programsOf("hactl"), programsOf("hactl-kube"), programsOf("hactl-node")) {
 		if err := write(filepath.Join(dir, name), program); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, name := range []string{
 		"completion/hactl.bash", "completion/hactl.zsh", "completion/hactl.fish", "man/hactl.8.gz", "man/hactl-lb.8.gz", "man/podmaster.8.gz",
-		"units/podmaster@.service", "copyright/hactl", "copyright/hactl-kube", "copyright/hactl-lb", "copyright/podmaster",
+		"units/podmaster@.service", "copyright/hactl", "copyright/hactl-kube", "copyright/hactl-node", "copyright/hactl-lb", "copyright/podmaster",
 		"doc/CHANGELOG.md", "doc/docs/guarantees.md", "doc/docs/podmaster.md", "doc/docs/dashboard.png", "doc/docs/reference/config.md",
 	} {
 		if err := write(filepath.Join(dir, name), []byte(name+"\n")); err != nil {
@@ -138,7 +138,7 @@ func TestReproducible(t *testing.T) {
 		return all
 	}
 	first, second := sums(), sums()
-	if len(first) != 4*4+1 {
+	if len(first) != 5*4+1 {
 		t.Errorf("made %d files", len(first))
 	}
 	for name, sum := range first {

@@ -86,7 +86,7 @@ func (b *build) save(name string, data []byte) error {
 
 // versionOf returns the package's own version, or else hactl's.
 func (b *build) versionOf(d nfpm.Config) string {
-	if d.Name == "hactl-kube" {
+	if ofKubernetes(d.Name) {
 		return b.kube
 	}
 	return b.version
@@ -112,7 +112,7 @@ func (b *build) info(d nfpm.Config, arch, format string) (*nfpm.Info, error) {
 		}
 		copied := *c
 		copied.FileInfo = &files.ContentFileInfo{Mode: 0o644, MTime: b.time}
-		if c.Type == files.TypeDir || strings.HasPrefix(c.Source, "bin/") || strings.HasPrefix(c.Source, "kube/") {
+		if c.Type == files.TypeDir || slices.Contains(programsOf(d.Name), c.Source) {
 			copied.FileInfo.Mode = 0o755
 		}
 		info.Contents[i] = &copied

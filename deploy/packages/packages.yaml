@@ -60,6 +60,30 @@ contents:
   - {src: kube/kubectl, dst: "/opt/hactl/kube/v${KUBE_VERSION}/kubectl", expand: true, packager: tar.gz}
   - {src: copyright/hactl-kube, dst: /usr/share/doc/hactl-kube/copyright}
 ---
+name: hactl-node
+version: ${KUBE_VERSION}
+section: admin
+description: |-
+  kubelet and CNI plugins for nodes of hactl
+  What a machine needs to run pods, besides containerd. Installing it starts nothing: hactl bootstrap and
+  hactl join --worker configure the kubelet and install its unit. Kubernetes' own kubelet package takes precedence.
+overrides:
+  deb:
+    depends: [hactl, containerd (>= 1.6) | containerd.io (>= 1.6), iproute2, iptables, kmod, nftables]
+  rpm:
+    depends: [hactl, containerd >= 1.6, iproute, iptables, kmod, nftables]
+scripts:
+  postinstall: files/hactl-node.postinst
+  preremove: files/hactl-node.prerm
+contents:
+  # No path is also in Kubernetes' packages kubelet and kubernetes-cni, so all three can be installed together.
+  - {src: node/kubelet, dst: /usr/libexec/hactl/node/kubelet}
+  - {src: cni/bridge, dst: /usr/libexec/hactl/node/cni/bridge}
+  - {src: cni/host-local, dst: /usr/libexec/hactl/node/cni/host-local}
+  - {src: cni/loopback, dst: /usr/libexec/hactl/node/cni/loopback}
+  - {src: cni/portmap, dst: /usr/libexec/hactl/node/cni/portmap}
+  - {src: copyright/hactl-node, dst: /usr/share/doc/hactl-node/copyright}
+---
 name: podmaster
 section: admin
 description: |-

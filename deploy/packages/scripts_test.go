@@ -257,3 +257,20 @@ func TestHactlKubeReplacesLostLinks(t *testing.T) {
 		}
 	}
 }
+
+// Removing hactl-node stops the kubelet only if it is that package's.
+func TestRemoveNode(t *testing.T) {
+	for program, own := range map[string]bool{"/usr/libexec/hactl/node/kubelet": true, "/usr/bin/kubelet": false} {
+		m := newMachine(t)
+		m.write(t, "/etc/systemd/system/kubelet.service.d/20-hactl.conf", "[Service]\nExecStart=\nExecStart="+program+" --config=x\n")
+		if out := m.run(t, "hactl-node.prerm", "upgrade"); out != "" {
+			t.Errorf("%s, at an upgrade: %s", program, out)
+		}
+		if out := m.run(t, "hactl-node.prerm", "remove"); strings.Contains(out, "systemctl stop kubelet.service") != own {
+			t.Errorf("%s, at the removal: %q", program, out)
+		}
+		if out := m.run(t, "hactl-node.postinst", "configure"); strings.Contains(out, "hactl join --worker") != own {
+			t.Errorf("%s, after an installation: %q", program, out)
+		}
+	}
+}
