@@ -1,0 +1,2 @@
+// Package images names the container images that every node needs.
+package images
