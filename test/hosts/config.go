@@ -34,6 +34,15 @@ type Config struct {
 	// NspawnArgs are additional arguments for systemd-nspawn, such as --system-call-filter=… for a
 	// container runtime.
 	NspawnArgs []string
+	// Volumes are directories of each host that are not on its overlay but on the file system of Dir,
+	// so that the host can make overlays in them.
+	Volumes []string
+	// Routed gives each host an IPv6 address, and Observer as its gateway and name server. Observer
+	// neither forwards packets nor answers queries.
+	Routed bool
+	// CgroupV1 gives each host a group in the machine's cgroup v1 hierarchies, if it has any. A host
+	// that mounts them can measure and limit CPU and memory.
+	CgroupV1 bool
 	// Detach keeps the lab after the calling process has ended, until Down is called.
 	Detach bool
 	// Dir contains a folder for each lab, with the hosts' disks. Its file system must support being
@@ -138,6 +147,11 @@ func (c Config) validate() error {
 		}
 		if !filepath.IsAbs(b.Target) || strings.ContainsAny(b.Target, `:\`) {
 			fault(fmt.Sprintf("Binds[%d].Target", i), `%q is not an absolute path without ":" and "\"`, b.Target)
+		}
+	}
+	for i, v := range c.Volumes {
+		if !filepath.IsAbs(v) || strings.ContainsAny(v, `:\`) {
+			fault(fmt.Sprintf("Volumes[%d]", i), `%q is not an absolute path without ":" and "\"`, v)
 		}
 	}
 	for path, dir := range map[string]string{"Dir": c.Dir, "Cache": c.Cache} {

@@ -33,6 +33,9 @@ func (h *Host) Name() string { return h.name }
 // Address returns the host's address in the lab's network.
 func (h *Host) Address() netip.Addr { return h.address }
 
+// IPv6 returns the host's other address, which it has if the lab is Routed.
+func (h *Host) IPv6() netip.Addr { return wire.IPv6(h.address) }
+
 // PowerOn boots the host, whose disk is unchanged, and returns when systemd has started everything.
 // An error contains the last lines of the console.
 func (h *Host) PowerOn(ctx context.Context) error { return h.do(ctx, wire.OpPowerOn) }

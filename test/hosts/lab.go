@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -117,13 +118,16 @@ func makeDir(ctx context.Context, cfg Config, tree string) (dir string, lock *os
 	}
 	sum := sha256.Sum256([]byte(dir))
 	plan := wire.Plan{
-		Name: cfg.Name, Tree: tree, Binds: cfg.Binds, NspawnArgs: cfg.NspawnArgs,
+		Name: cfg.Name, Tree: tree, Binds: cfg.Binds, NspawnArgs: cfg.NspawnArgs, Volumes: cfg.Volumes, Routed: cfg.Routed,
 		Cgroup: fmt.Sprintf("hactl-lab-%s-%s", cfg.Name, hex.EncodeToString(sum[:3])),
 	}
 	for i, name := range cfg.Names {
 		plan.Hosts = append(plan.Hosts, wire.Host{Name: name, Address: wire.Address(i + 1)})
 	}
-	if err := labdir.Write(dir, labdir.State{Plan: plan, Created: time.Now().UTC()}); err != nil {
+	if cfg.CgroupV1 {
+		plan.V1, err = labdir.OwnV1()
+	}
+	if err := errors.Join(err, labdir.Write(dir, labdir.State{Plan: plan, Created: time.Now().UTC()})); err != nil {
 		return "", nil, errors.Join(err, lock.Close(), os.RemoveAll(dir))
 	}
 	return dir, lock, nil
@@ -199,6 +203,32 @@ func open(dir string) (*Lab, error) {
 
 // Name returns the lab's name.
 func (l *Lab) Name() string { return l.state.Name }
+
+// Dir returns a directory that is removed with the lab.
+func (l *Lab) Dir() string { return l.dir }
+
+// Serve starts a program of the machine at the lab's own end of the network. It ends with the lab;
+// if it ends before, the channel says why.
+func (l *Lab) Serve(program string, args ...string) (ended <-chan error, err error) {
+	log, err := os.Create(filepath.Join(l.dir, filepath.Base(program)+".log"))
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	cmd := exec.Command("nsenter", append([]string{"-t", strconv.Itoa(l.state.KeeperPID), "-p", "-n", "--", program}, args...)...)
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	done := make(chan error, 1)
+	go func() {
+		err := cmd.Wait()
+		said, _ := os.ReadFile(log.Name())
+		done <- errors.Join(fmt.Errorf("%s has ended: %s", program, said[max(0, len(said)-1000):]), err)
+	}()
+	return done, nil
+}
 
 // Hosts returns all hosts, in the order of their addresses.
 func (l *Lab) Hosts() []*Host { return slices.Clone(l.hosts) }

@@ -87,8 +87,39 @@ func mmdebstrapArgs(suite string, packages []string, dir string) []string {
 // is not in the cache.
 func baseTree(ctx context.Context, cfg Config) (string, error) {
 	packages := treePackages(cfg.Packages)
-	dir := filepath.Join(cfg.Cache, treeKey(cfg.Suite, packages))
-	lock, err := labdir.LockRoot(cfg.Cache) // another lab may be making the same one
+	return cached(cfg.Cache, treeKey(cfg.Suite, packages), func(dir string) error {
+		cfg.Logger.Info("making the hosts' base tree, once", "suite", cfg.Suite, "packages", strings.Join(packages, " "))
+		if err := makeTree(ctx, cfg.Suite, packages, dir); err != nil {
+			return fmt.Errorf("make the hosts' base tree: %w", err)
+		}
+		return nil
+	})
+}
+
+// Unpacked returns a directory in the default cache with the files of Debian packages and of their
+// dependencies. None of their scripts has run.
+func Unpacked(ctx context.Context, packages []string) (string, error) {
+	cfg, err := Config{Packages: packages}.withDefaults()
+	if err != nil {
+		return "", err
+	}
+	include := strings.Join(slices.Sorted(slices.Values(packages)), ",")
+	sum := sha256.Sum256([]byte(include))
+	return cached(cfg.Cache, fmt.Sprintf("unpacked-%s-%x", cfg.Suite, sum[:6]), func(dir string) error {
+		if err := install(ctx, cfg); err != nil {
+			return err
+		}
+		return mmdebstrap(ctx, "--mode=root", "--variant=extract", "--include="+include, "--aptopt=Acquire::Retries \"3\"", cfg.Suite, dir)
+	})
+}
+
+// cached returns the directory of that name in the cache. If there is none, fill makes it.
+func cached(cache, name string, fill func(dir string) error) (string, error) {
+	dir := filepath.Join(cache, name)
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
+	}
+	lock, err := labdir.LockRoot(cache) // another lab may be making the same one
 	if err != nil {
 		return "", fmt.Errorf("cache: %w", err)
 	}
@@ -98,25 +129,29 @@ func baseTree(ctx context.Context, cfg Config) (string, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	cfg.Logger.Info("making the hosts' base tree, once", "suite", cfg.Suite, "packages", strings.Join(packages, " "), "dir", dir)
 	half := dir + ".new"
 	if err := os.RemoveAll(half); err != nil { // left by a run that was killed
 		return "", err
 	}
-	if err := makeTree(ctx, cfg.Suite, packages, half); err != nil {
-		return "", errors.Join(fmt.Errorf("make the hosts' base tree: %w", err), os.RemoveAll(half))
+	if err := fill(half); err != nil {
+		return "", errors.Join(err, os.RemoveAll(half))
 	}
 	return dir, os.Rename(half, dir)
 }
 
-// makeTree installs a tree in dir. It runs mmdebstrap in a separate mount namespace, so that no mount is
-// left behind.
-func makeTree(ctx context.Context, suite string, packages []string, dir string) error {
-	args := append([]string{"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc", "mmdebstrap"},
-		mmdebstrapArgs(suite, packages, dir)...)
-	cmd := exec.CommandContext(ctx, "unshare", args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
+// mmdebstrap runs in a separate mount namespace, so that no mount is left behind.
+func mmdebstrap(ctx context.Context, args ...string) error {
+	args = append([]string{"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc", "mmdebstrap"}, args...)
+	if out, err := exec.CommandContext(ctx, "unshare", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("mmdebstrap: %w:\n%s", err, out[max(0, len(out)-2000):])
+	}
+	return nil
+}
+
+// makeTree installs a tree in dir.
+func makeTree(ctx context.Context, suite string, packages []string, dir string) error {
+	if err := mmdebstrap(ctx, mmdebstrapArgs(suite, packages, dir)...); err != nil {
+		return err
 	}
 	for name, content := range treeFiles {
 		file := filepath.Join(dir, name)

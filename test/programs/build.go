@@ -35,6 +35,9 @@ func (s *Store) key(ctx context.Context, set Set) (string, error) {
 	for _, p := range set.Programs {
 		fmt.Fprintf(h, "%q\n", s.buildArgs(set, p, ""))
 	}
+	for _, p := range set.Patches {
+		fmt.Fprintf(h, "%q\n", p)
+	}
 	var files []string
 	err = filepath.WalkDir(set.Module, func(path string, d fs.DirEntry, err error) error {
 		name := filepath.Base(path)
@@ -72,6 +75,16 @@ func (s *Store) buildArgs(set Set, p Program, out string) []string {
 // build compiles set's programs into dir, one after the other.
 func (s *Store) build(ctx context.Context, set Set, dir string) error {
 	s.cfg.Progress.Say("building %s %s from source, once: %s", set.Name, set.Version, strings.Join(names(set), ", "))
+	if len(set.Patches) > 0 {
+		tmp, err := os.MkdirTemp("", "hactl-patched-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(tmp)
+		if set.Module, err = s.patched(ctx, set, tmp); err != nil {
+			return fmt.Errorf("patch %s %s: %w", set.Name, set.Version, err)
+		}
+	}
 	total, err := s.countPackages(ctx, set)
 	if err != nil {
 		return err

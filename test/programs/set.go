@@ -21,6 +21,8 @@ type Set struct {
 	LDFlags  string    // in addition to -s -w
 	// Released says that KUBE=release may download the programs, which are Kubernetes', instead.
 	Released bool
+	// Patches change the source of dependencies.
+	Patches []Patch
 }
 
 // Program is one executable of a set.
@@ -79,7 +81,7 @@ func kubernetes(module, name string, programs ...string) (Set, error) {
 	}
 	set := Set{Name: name, Module: module, Version: version, Released: true}
 	for _, name := range programs {
-		set.Programs = append(set.Programs, Program{name, "k8s.io/kubernetes/cmd/" + name, binaries.Component(name).VersionArgs})
+		set.Programs = append(set.Programs, Program{Name: name, Package: "k8s.io/kubernetes/cmd/" + name, VersionArgs: binaries.Component(name).VersionArgs})
 	}
 	// The release's build tags for servers: no test hooks, and no gRPC tracing, which would keep
 	// the linker from removing unused code.

@@ -71,6 +71,9 @@ func New(cfg Config) (*Store, error) {
 	return &Store{cfg: cfg}, nil
 }
 
+// Cache returns the directory of the cache.
+func (s *Store) Cache() string { return s.cfg.Cache }
+
 // Find returns the directory with set's programs, and creates them if necessary:
 //
 //   - HACTL_<SET>_BIN=DIR (HACTL_KUBE_BIN, …): the ones in DIR, after checking

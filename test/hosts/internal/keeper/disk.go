@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +15,13 @@ import (
 	"github.com/hactl/hactl/test/hosts/internal/wire"
 )
 
+// routed extends the unit that gives a host its address. The machine's kernel may lack IPv6.
+const routed = `[Service]
+ExecStart=/bin/ip route replace default via %s
+ExecStart=-/bin/ip address replace %s/64 dev host0 nodad
+ExecStart=-/bin/ip route replace default via %s
+`
+
 // makeDisk mounts the host's disk: an overlay that keeps the host's own files above the base tree.
 func (m *machine) makeDisk() error {
 	var names strings.Builder
@@ -24,17 +30,29 @@ func (m *machine) makeDisk() error {
 	for _, h := range m.plan.Hosts {
 		fmt.Fprintf(&names, "%s %s\n", h.Address, h.Name)
 	}
-	for _, dir := range []string{"upper/etc", "work", "root"} {
-		if err := os.MkdirAll(filepath.Join(m.dir, dir), 0o755); err != nil {
-			return fmt.Errorf("disk of %s: %w", m.Name, err)
-		}
+	dirs := []string{"upper/etc", "work", "root"}
+	for _, v := range m.plan.Volumes {
+		dirs = append(dirs, "volumes"+v)
 	}
-	for name, content := range map[string]string{
+	etc := map[string]string{
 		"hostname":   m.Name + "\n",
 		"hosts":      names.String(),
 		"machine-id": m.machineID() + "\n",
 		"hactl-lab":  fmt.Sprintf("ADDRESS=%s/%d\nMAC=%s\n", m.Address, wire.Network().Bits(), wire.MAC(m.Address)),
-	} {
+	}
+	if m.plan.Routed {
+		const dropIns = "systemd/system/lab-network.service.d"
+		gateway := wire.Address(0)
+		dirs = append(dirs, "upper/etc/"+dropIns)
+		etc[dropIns+"/routed.conf"] = fmt.Sprintf(routed, gateway, wire.IPv6(m.Address), wire.IPv6(gateway))
+		etc["resolv.conf"] = fmt.Sprintf("nameserver %s\n", gateway)
+	}
+	for _, dir := range dirs {
+		if err := os.MkdirAll(filepath.Join(m.dir, dir), 0o755); err != nil {
+			return fmt.Errorf("disk of %s: %w", m.Name, err)
+		}
+	}
+	for name, content := range etc {
 		if err := os.WriteFile(filepath.Join(m.dir, "upper/etc", name), []byte(content), 0o644); err != nil {
 			return fmt.Errorf("disk of %s: %w", m.Name, err)
 		}
@@ -59,8 +77,10 @@ func (m *machine) erase(ctx context.Context) error {
 	if err := unix.Unmount(m.root(), unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("erase %s: unmount overlay: %w", m.Name, err)
 	}
-	if err := errors.Join(os.RemoveAll(filepath.Join(m.dir, "upper")), os.RemoveAll(filepath.Join(m.dir, "work"))); err != nil {
-		return fmt.Errorf("erase %s: %w", m.Name, err)
+	for _, dir := range []string{"upper", "work", "volumes"} {
+		if err := os.RemoveAll(filepath.Join(m.dir, dir)); err != nil {
+			return fmt.Errorf("erase %s: %w", m.Name, err)
+		}
 	}
 	return m.makeDisk()
 }
@@ -85,6 +105,9 @@ func (m *machine) nspawnArgs() []string {
 			option = "--bind="
 		}
 		args = append(args, option+filepath.Join(bindsPath, strconv.Itoa(i))+":"+b.Target)
+	}
+	for _, v := range m.plan.Volumes {
+		args = append(args, "--bind="+filepath.Join(m.dir, "volumes", v)+":"+v)
 	}
 	return append(args, m.plan.NspawnArgs...)
 }

@@ -34,6 +34,7 @@ const (
 	labPath   = "/run/lab"
 	treePath  = "/run/tree"
 	bindsPath = "/run/binds"
+	v1Path    = "/run/cgroups"
 	cgroupFS  = "/sys/fs/cgroup"
 )
 

@@ -104,8 +104,10 @@ func (m *machine) clear(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
-	if err := m.cgroup.Remove(ctx); err != nil {
-		return err
+	for _, group := range append(m.v1(), m.cgroup) {
+		if err := group.Remove(ctx); err != nil {
+			return err
+		}
 	}
 	if index(m.Name) == 0 {
 		return nil
@@ -116,6 +118,14 @@ func (m *machine) clear(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// v1 returns the host's groups in the cgroup v1 hierarchies.
+func (m *machine) v1() (groups []labdir.Cgroup) {
+	for i := range m.plan.V1 {
+		groups = append(groups, labdir.Cgroup(filepath.Join(v1Path, strconv.Itoa(i), m.Name)))
+	}
+	return groups
 }
 
 // freeze stops or resumes every process of the host. The kernel, which is the machine's, still
@@ -142,6 +152,14 @@ func (m *machine) start(ctx context.Context) (*run, error) {
 	if err := m.cgroup.Make(); err != nil {
 		return nil, err
 	}
+	command := append([]string{"systemd-nspawn"}, m.nspawnArgs()...)
+	for _, g := range m.v1() {
+		if err := g.MakeV1("1024"); err != nil {
+			return nil, err
+		}
+		// Unlike in cgroup2, a process cannot be started in a group.
+		command = append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, string(g)}, command...)
+	}
 	group, err := m.cgroup.Open()
 	if err != nil {
 		return nil, err
@@ -165,7 +183,7 @@ func (m *machine) start(ctx context.Context) (*run, error) {
 	m.run, m.frozen, m.leader = r, false, 0
 	m.mu.Unlock()
 
-	cmd := exec.Command("systemd-nspawn", m.nspawnArgs()...)
+	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET=" + socket}
 	cmd.Stdout, cmd.Stderr = console, console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(group.Fd())}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/test/hosts/internal/labdir"
 	"github.com/hactl/hactl/test/hosts/internal/wire"
 )
 
@@ -22,6 +23,14 @@ func mounts(dir string, plan wire.Plan) error {
 	binds := []bind{{source: dir, target: labPath}, {source: plan.Tree, target: treePath, readOnly: true}}
 	for i, b := range plan.Binds {
 		binds = append(binds, bind{source: b.Source, target: filepath.Join(bindsPath, strconv.Itoa(i))})
+	}
+	for i, parent := range plan.V1 {
+		group := labdir.Cgroup(parent).Sub(plan.Cgroup)
+		// With the default weight, the whole lab would get as much CPU time as one process outside.
+		if err := group.MakeV1("16384"); err != nil {
+			return fmt.Errorf("control group of the lab: %w", err)
+		}
+		binds = append(binds, bind{source: string(group), target: filepath.Join(v1Path, strconv.Itoa(i))})
 	}
 	for i := range binds {
 		fd, err := unix.Open(binds[i].source, unix.O_PATH|unix.O_CLOEXEC, 0)

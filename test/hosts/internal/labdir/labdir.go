@@ -168,6 +168,11 @@ func Remove(ctx context.Context, dir string) error {
 		if err == nil {
 			err = group.Remove(ctx)
 		}
+		for _, parent := range state.V1 {
+			if err == nil {
+				err = Cgroup(parent).Sub(state.Cgroup).Remove(ctx)
+			}
+		}
 		if err != nil {
 			return err
 		}

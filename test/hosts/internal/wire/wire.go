@@ -36,6 +36,11 @@ func Address(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 245, 1, byte(10 + i)})
 }
 
+// IPv6 returns the IPv6 address that belongs to an address of the lab: fd00:245:1::11 to 10.245.1.11.
+func IPv6(a netip.Addr) netip.Addr {
+	return netip.MustParseAddr(fmt.Sprintf("fd00:245:1::%d", a.As4()[3]))
+}
+
 // MAC returns the hardware address that belongs to an address of the lab.
 func MAC(a netip.Addr) net.HardwareAddr {
 	b := a.As4()
@@ -50,6 +55,10 @@ type Plan struct {
 	Hosts      []Host   `json:"hosts"`
 	Binds      []Bind   `json:"binds,omitempty"`
 	NspawnArgs []string `json:"nspawnArgs,omitempty"`
+	Volumes    []string `json:"volumes,omitempty"`
+	Routed     bool     `json:"routed,omitempty"`
+	// V1 are groups of cgroup v1 hierarchies, below each of which the lab has a group called Cgroup.
+	V1 []string `json:"v1,omitempty"`
 }
 
 // Host is one host of a plan.
