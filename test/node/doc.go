@@ -1,5 +1,7 @@
-// Package node turns hosts of the lab (test/hosts) into Kubernetes nodes, with a real kubelet,
-// Debian's containerd and runc, and one image that it builds.
+// Package node turns hosts of the lab (test/hosts) into Kubernetes nodes, with a real kubelet
+// and Debian's containerd and runc. EquipMachines, EquipPackage and Adapt leave all that they can to
+// hactl; test/whole uses them. Equip and Install make a node by hand, with one image and a pod
+// network that ends at the host:
 //
 //	cfg := hosts.Config{Hosts: 2}
 //	err := node.Equip(ctx, &cfg)          // before the lab is up

@@ -32,10 +32,18 @@ func Equip(ctx context.Context, cfg *hosts.Config) error {
 
 // EquipWith is Equip with another kubelet.
 func EquipWith(cfg *hosts.Config, kubelet string) {
-	cfg.Packages = append(cfg.Packages, "containerd", "runc", "containernetworking-plugins")
+	equipRuntime(cfg)
+	cfg.Packages = append(cfg.Packages, "containernetworking-plugins")
+	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: kubelet, Target: "/usr/bin/kubelet"})
+}
+
+// equipRuntime adds what containerd needs.
+func equipRuntime(cfg *hosts.Config) {
+	cfg.Packages = append(cfg.Packages, "containerd", "runc")
 	// runc needs these system calls, which systemd-nspawn does not allow by default.
 	cfg.NspawnArgs = append(cfg.NspawnArgs, "--system-call-filter=@keyring bpf")
-	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: kubelet, Target: "/usr/bin/kubelet"})
+	// A host's disk is an overlay, on which containerd could not make its own.
+	cfg.Volumes = append(cfg.Volumes, "/var/lib/containerd")
 }
 
 // Options describe the node.
@@ -65,10 +73,8 @@ func Install(ctx context.Context, h *hosts.Host, o Options) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range files {
-		if err := h.WriteFile(ctx, f.name, f.data, fs.FileMode(f.mode)); err != nil {
-			return fmt.Errorf("node %s: %w", h.Name(), err)
-		}
+	if err := write(ctx, h, files); err != nil {
+		return err
 	}
 	const image = "/var/lib/podwork.tar"
 	if err := h.CopyTo(ctx, o.Image, image); err != nil {
@@ -79,7 +85,7 @@ func Install(ctx context.Context, h *hosts.Host, o Options) error {
 systemctl daemon-reload
 systemd-tmpfiles --create /etc/tmpfiles.d/static-pods.conf
 systemctl start containerd
-ctr --namespace k8s.io images import --snapshotter native "$1"
+ctr --namespace k8s.io images import "$1"
 systemctl disable -q --now containerd kubelet`
 	if _, err := h.Exec(ctx, "bash", "-c", script, "install", image); err != nil {
 		return fmt.Errorf("node %s: %w", h.Name(), err)
@@ -87,15 +93,31 @@ systemctl disable -q --now containerd kubelet`
 	return nil
 }
 
+type file struct {
+	name string
+	mode fs.FileMode
+	data []byte
+}
+
+func text(name, text string, mode fs.FileMode) file { return file{name, mode, []byte(text)} }
+
+func write(ctx context.Context, h *hosts.Host, files []file) error {
+	for _, f := range files {
+		if err := h.WriteFile(ctx, f.name, f.data, f.mode); err != nil {
+			return fmt.Errorf("node %s: %w", h.Name(), err)
+		}
+	}
+	return nil
+}
+
 // nodeFiles returns the files of a node.
 func nodeFiles(o Options) ([]file, error) {
-	text := func(name, text string, mode int64) file { return file{name, mode, []byte(text)} }
-	config, place := fmt.Sprintf(kubeletConfig, o.StaticPods)+labConfig+o.Config, "/var/lib/kubelet/config.yaml"
+	config, place := fmt.Sprintf(kubeletConfig, o.StaticPods)+noLimits+labConfig+o.Config, "/var/lib/kubelet/config.yaml"
 	if o.Worker {
-		config, place = labConfig+o.Config, "/etc/hactl/kubelet.yaml"
+		config, place = noLimits+labConfig+o.Config, ownConfig
 	}
 	files := []file{
-		text("/etc/containerd/config.toml", fmt.Sprintf(containerdConfig, ImageName), 0o644),
+		text("/etc/containerd/config.toml", fmt.Sprintf(containerdConfig, fmt.Sprintf("  sandbox_image = %q\n", ImageName)+noCgroups), 0o644),
 		text("/etc/cni/net.d/10-lab.conflist", cniConfig, 0o644),
 		text("/usr/lib/systemd/system/kubelet.service", kubeletUnit, 0o644),
 		text("/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf", kubeadmDropIn, 0o644),
@@ -104,7 +126,7 @@ func nodeFiles(o Options) ([]file, error) {
 		text("/etc/tmpfiles.d/static-pods.conf", "d "+o.StaticPods+" 0700\n", 0o644), // the folder may be below /run
 	}
 	if o.Standalone {
-		cert, key, err := pair()
+		cert, key, err := Pair()
 		if err != nil {
 			return nil, err
 		}
@@ -196,11 +218,18 @@ containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 `
 
-// labConfig has the settings for the lab's hosts: no limits, no firewall rules, and no evictions
-// because the machine's disk is full.
-const labConfig = `cgroupsPerQOS: false
-enforceNodeAllocatable: []
-failCgroupV1: false
+// ownConfig is the file whose settings hactl adds to the kubelet's configuration.
+const ownConfig = "/etc/hactl/kubelet.yaml"
+
+// The settings of the kubelet and of containerd on a host whose control groups have no controllers.
+const (
+	noLimits  = "cgroupsPerQOS: false\nenforceNodeAllocatable: []\n"
+	noCgroups = "  disable_cgroup = true\n"
+)
+
+// labConfig has the settings for the lab's hosts: no firewall rules, and no evictions because the
+// machine's disk is full.
+const labConfig = `failCgroupV1: false
 failSwapOn: false
 localStorageCapacityIsolation: false
 makeIPTablesUtilChains: false
@@ -220,14 +249,11 @@ authentication:
 authorization: {mode: AlwaysAllow}
 `
 
-// containerdConfig avoids overlays, because the hosts' disks are overlays already, which cannot be
-// stacked, and AppArmor, which the hosts do not have.
+// containerdConfig is for hosts that have no AppArmor and cannot lower an OOM score.
 const containerdConfig = `version = 2
 
 [plugins."io.containerd.grpc.v1.cri"]
-  sandbox_image = "%s"
-  disable_apparmor = true
-  disable_cgroup = true
+%s  disable_apparmor = true
   restrict_oom_score_adj = true
 
   [plugins."io.containerd.grpc.v1.cri".cni]
@@ -235,8 +261,6 @@ const containerdConfig = `version = 2
     conf_dir = "/etc/cni/net.d"
 
   [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = "native"
-
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
       runtime_type = "io.containerd.runc.v2"
 

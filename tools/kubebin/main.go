@@ -1,7 +1,7 @@
 // Command kubebin makes sure that a set of programs exists, and prints the directory that contains
 // it.
 //
-//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|before|between|addons|kwok|peers|s3]
+//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|kwok|peers|s3]
 package main
 
 import (
@@ -32,9 +32,9 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
   kubebin [FLAGS] [SET]
 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
-same release, for tests), before (the components of the release before, for
-tests), between (those of an older patch release, for tests), addons (those in
-the lab's images), kwok (simulated nodes, for tests), peers (stock etcd) or s3
+same release) or cni (the CNI plugins); for tests also before (the components of
+the release before), between (those of an older patch release), addons (the
+programs in the lab's images), kwok (simulated nodes), peers (stock etcd) or s3
 (an S3 server). It is built from source once and kept in the cache.
 
   HACTL_KUBE_BIN=DIR           use the programs in DIR (HACTL_NODE_BIN and so on alike)
@@ -107,6 +107,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.Before(root)
 	case "between":
 		return programs.Between(root)
+	case "cni":
+		return programs.CNI(root)
 	case "addons":
 		return programs.Addons(root)
 	case "kwok":
@@ -116,6 +118,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, before, between, addons, kwok, peers or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, addons, kwok, peers or s3")
 	}
 }

@@ -3,6 +3,8 @@
 //	podwork pause               a sandbox: waits for SIGTERM
 //	podwork serve ADDRESS       answers HTTP requests with its host's name
 //	podwork say WORD            prints the word
+//	podwork webhook ADDRESS DIR an admission webhook with DIR/tls.crt and DIR/tls.key, which
+//	                            refuses objects whose names begin with "refused"
 //	podwork work FILE LINGER    appends "BEGAN - NOW PID" to FILE every 5 ms, and
 //	                            after SIGTERM continues for LINGER
 //
@@ -43,6 +45,8 @@ func run(args []string) error {
 		return err
 	case len(args) == 2 && args[0] == "serve":
 		return serve(args[1], stop)
+	case len(args) == 3 && args[0] == "webhook":
+		return webhook(args[1], args[2], stop)
 	case len(args) == 3 && args[0] == "work":
 		linger, err := time.ParseDuration(args[2])
 		if err != nil {
@@ -50,7 +54,7 @@ func run(args []string) error {
 		}
 		return work(args[1], linger, stop)
 	default:
-		return errors.New("usage: podwork pause | serve ADDRESS | say WORD | work FILE LINGER")
+		return errors.New("usage: podwork pause | serve ADDRESS | say WORD | webhook ADDRESS DIR | work FILE LINGER")
 	}
 }
 
@@ -64,10 +68,15 @@ func serve(address string, stop <-chan os.Signal) error {
 		return err
 	}
 	fmt.Println(name, "serves at", ln.Addr())
+	return until(stop, func() error {
+		return http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "this is", name) }))
+	})
+}
+
+// until runs a server until it fails or is told to stop.
+func until(stop <-chan os.Signal, serve func() error) error {
 	failed := make(chan error, 1)
-	go func() {
-		failed <- http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "this is", name) }))
-	}()
+	go func() { failed <- serve() }()
 	select {
 	case <-stop:
 		return nil
