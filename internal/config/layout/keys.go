@@ -19,4 +19,9 @@ const (
 	KeyRotations = KeyRoot + "v1/rotation/"    // a record of each key rotation
 	KeyToken     = KeyRoot + "v1/token"        // the control-plane join token
 	KeyUpgrade   = KeyRoot + "v1/upgrade"      // the record of the upgrade
+
+	KeyAddons         = KeyRoot + "v1/addons/" // the add-ons: objects, inventories, health
+	KeyAddonsWanted   = KeyAddons + "wanted/"  // a record of each
+	KeyAddonsSettings = KeyAddons + "settings" // what the built-in ones are rendered from
+	KeyAddonsLease    = KeyAddons + "applier/" // the lease of the agent that applies them
 )

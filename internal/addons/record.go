@@ -1,0 +1,110 @@
+package addons
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// Limits. An add-on is written in one request to etcd, which may have 1.5 MiB.
+const (
+	MaxAddons     = 64
+	MaxObjects    = 1000     // of one add-on
+	MaxBytes      = 32 << 20 // of one add-on's objects, as JSON
+	MaxCompressed = 1 << 20  // the same after compression
+)
+
+// Label is on each object that an add-on owns. Its value is the add-on's name.
+const Label = "hactl.dev/addon"
+
+// format is raised when an earlier hactl would do harm with a record, and must leave it alone.
+const format = 1
+
+// Policy says what the applier may do to an add-on's objects.
+type Policy string
+
+// The policies.
+const (
+	Managed    Policy = "managed"     // create, update and prune; repair drift
+	CreateOnce Policy = "create-once" // create what is missing; report drift; prune only when the add-on is disabled or removed
+	LeaveAlone Policy = "leave-alone" // report drift; write and delete nothing
+)
+
+// Prune says which of the objects that an add-on no longer has are deleted.
+type Prune string
+
+// What is pruned.
+const (
+	PruneSafe Prune = ""     // all but CRDs, namespaces, volumes and their claims
+	PruneAll  Prune = "all"  // those, too, with the data in them
+	PruneNone Prune = "none" // nothing: the objects stay, and belong to no add-on
+)
+
+// Spec is what a user, or cluster.yaml, decides about an add-on besides its objects.
+type Spec struct {
+	BuiltIn bool   `json:"builtIn,omitempty"`
+	Enabled bool   `json:"enabled"`           // false: its objects are pruned, and its record stays
+	Removed bool   `json:"removed,omitempty"` // its objects are pruned, and then its record is deleted
+	Policy  Policy `json:"policy"`
+
+	// These hold for one generation: Store.Update resets them.
+	Prune    Prune `json:"prune,omitempty"`
+	Adopt    bool  `json:"adopt,omitempty"`    // take over objects that exist and belong to no add-on
+	Recreate bool  `json:"recreate,omitempty"` // delete and create an object in which an immutable field changes
+}
+
+// Wanted reports whether the add-on's objects should exist.
+func (s Spec) Wanted() bool { return s.Enabled && !s.Removed }
+
+// Record describes one add-on. The Store sets all but its Spec.
+type Record struct {
+	Name string `json:"name"`
+	Spec
+	Generation int64     `json:"generation"` // grows with each change; 0: the add-on does not exist yet
+	Hactl      string    `json:"hactl"`      // the version that wrote it
+	Changed    time.Time `json:"changed"`
+	Objects    int       `json:"objects"`
+	Digest     string    `json:"digest"` // of the stored objects
+	Format     int       `json:"format"`
+
+	revision int64 // etcd's, of the last change
+}
+
+// CheckName returns ErrInvalid, wrapped, unless an add-on may have that name.
+func CheckName(name string) error {
+	if len(validation.IsDNS1123Label(name)) > 0 {
+		return fmt.Errorf("%w: name %.80q: want at most 63 lower-case letters, digits and hyphens, with no hyphen first or last", ErrInvalid, name)
+	}
+	return nil
+}
+
+func (s Spec) check() error {
+	if s.Policy != Managed && s.Policy != CreateOnce && s.Policy != LeaveAlone {
+		return fmt.Errorf("%w: policy %q: want %s, %s or %s", ErrInvalid, s.Policy, Managed, CreateOnce, LeaveAlone)
+	}
+	if s.Prune != PruneSafe && s.Prune != PruneAll && s.Prune != PruneNone {
+		return fmt.Errorf("%w: prune %q: want %s or %s", ErrInvalid, s.Prune, PruneAll, PruneNone)
+	}
+	return nil
+}
+
+// Ref identifies an object, whatever the version of its API.
+type Ref struct {
+	Group     string `json:"group,omitempty"`
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+}
+
+// RefOf returns the Ref of an object.
+func RefOf(o *unstructured.Unstructured) Ref {
+	return Ref{Group: o.GroupVersionKind().Group, Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}
+}
+
+// String returns "Deployment kube-system/coredns", or "Namespace shop".
+func (r Ref) String() string {
+	return r.Kind + " " + strings.TrimPrefix(r.Namespace+"/"+r.Name, "/")
+}
