@@ -20,7 +20,7 @@ func AddonNames() []string {
 type Addons struct {
 	Network    Addon `yaml:"network,omitdefault"`
 	KubeProxy  Addon `yaml:"kube-proxy,omitdefault"`
-	DNS        Addon `yaml:"dns,omitdefault"`
+	DNS        DNS   `yaml:"dns,omitdefault"`
 	Metrics    Addon `yaml:"metrics,omitdefault"`
 	Logging    Addon `yaml:"logging,omitdefault"`
 	Monitoring Addon `yaml:"monitoring,omitdefault"`
@@ -37,7 +37,7 @@ func (a *Addons) ByName(name string) *Addon {
 	return map[string]*Addon{
 		AddonNetwork:    &a.Network,
 		AddonKubeProxy:  &a.KubeProxy,
-		AddonDNS:        &a.DNS,
+		AddonDNS:        &a.DNS.Addon,
 		AddonMetrics:    &a.Metrics,
 		AddonLogging:    &a.Logging,
 		AddonMonitoring: &a.Monitoring,

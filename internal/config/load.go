@@ -99,6 +99,24 @@ func loadFiles(read func(name string) ([]byte, error), files []string, args stri
 	return d.finish(c, args)
 }
 
+// Locate sets At in faults that were found in a Cluster after it was loaded. It reads files again:
+// a file and its drop-ins, or those of l if there are none.
+func Locate(faults []*FieldError, l layout.Layout, files ...string) {
+	if len(files) == 0 {
+		files, _ = filesOf(l) // without them, the faults still have their paths
+	}
+	var sources []source
+	for _, name := range files {
+		if data, err := os.ReadFile(name); err == nil {
+			sources = append(sources, source{name, data})
+		}
+	}
+	d, _ := decodeAll(sources)
+	for _, f := range faults {
+		f.At = d.where(f.Path)
+	}
+}
+
 // Parse reads the content of one file, which errors call name. See LoadFiles.
 func Parse(name string, data []byte) (*Cluster, error) {
 	d, c := decodeAll([]source{{name, data}})

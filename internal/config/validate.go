@@ -60,6 +60,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
 	k.kubernetes(c)
+	k.dns(c)
 	k.apiServer(c.APIServer)
 	k.etcd(c.Etcd)
 	k.singletons(c)

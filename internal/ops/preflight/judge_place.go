@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -32,6 +33,12 @@ func judgeConfig(f *Facts, v *verdict) {
 		}
 		for _, w := range f.Cluster.Unusable() {
 			v.Add(level, validate, "%v", w)
+		}
+		if !f.Restoring { // a member must not publish a broken patch either
+			level = Error
+		}
+		for _, fault := range builtin.Check(f.Cluster) {
+			v.Add(level, validate, "%v", fault)
 		}
 		return
 	}

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
@@ -40,6 +41,12 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 		v.Faults, v.Warnings = unusable(v.Cluster), append(v.Cluster.Warnings(), v.Cluster.Misplaced()...)
 	default:
 		v.Faults, v.Warnings = append(unusable(v.Cluster), v.Cluster.Misplaced()...), v.Cluster.Warnings()
+	}
+	if v.Cluster != nil {
+		if faults := builtin.Check(v.Cluster); len(faults) > 0 {
+			config.Locate(faults, o.Layout, o.Files...)
+			v.Faults = append(v.Faults, faults...)
+		}
 	}
 	if len(o.Files) == 0 {
 		v.Warnings = append(v.Warnings, config.Misnamed(o.Layout.ConfigDropIns())...)
