@@ -1,0 +1,137 @@
+package netcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+var (
+	here   = server{netip.MustParseAddr("10.244.1.2"), "w1"}
+	there  = server{netip.MustParseAddr("10.244.2.2"), "w2"}
+	third  = server{netip.MustParseAddr("10.244.3.2"), "w3"}
+	there6 = netip.MustParseAddr("fd00:2::2")
+)
+
+// network loses the probes whose description contains one of its entries.
+type network []string
+
+func (n network) try(format string, args ...any) error {
+	probe := fmt.Sprintf(format, args...)
+	for _, lost := range n {
+		if strings.Contains(probe, lost) {
+			return errors.New("lost: " + probe)
+		}
+	}
+	return nil
+}
+
+func (n network) lookup(_ context.Context, protocol string, to netip.Addr, service string) ([]netip.Addr, error) {
+	where := "service"
+	if to.IsValid() {
+		where = to.String()
+	}
+	if err := n.try("%s %s", protocol, where); err != nil {
+		return nil, err
+	}
+	if n.try("name %s", service) != nil {
+		return nil, errNoName
+	}
+	if service == podsService {
+		return []netip.Addr{here.address, there6}, nil
+	}
+	return []netip.Addr{netip.MustParseAddr("10.96.0.1")}, nil
+}
+
+func (n network) connect(_ context.Context, to netip.AddrPort) error { return n.try("connect %s", to) }
+func (n network) stalls(context.Context, netip.Addr) bool            { return n.try("large") != nil }
+
+func TestCheckNamesTheCause(t *testing.T) {
+	two := []server{here, there}
+	for name, c := range map[string]struct {
+		view
+		passes, traffic bool
+		says            string
+	}{
+		"healthy":           {view{servers: two, pod: network{}}, true, false, "a pod on w2"},
+		"first node":        {view{servers: two[:1], pod: network{}}, true, false, "between nodes was not checked"},
+		"one peer died":     {view{servers: []server{there, third}, pod: network{"10.244.2.2"}}, true, false, "a pod on w3"},
+		"a cluster's own":   {view{servers: two, pod: network{"name " + podsService}}, true, false, "a pod on w2"},
+		"nowhere to run":    {view{taint: "gpu:NoSchedule"}, true, false, "not checked"},
+		"DNS starts there":  {view{taint: "gpu:NoSchedule", starting: 1, pod: network{}}, false, false, "no DNS pod is ready"},
+		"no pod":            {view{servers: two, unready: map[string]string{podName: "ErrImagePull"}}, false, false, "ErrImagePull"},
+		"no kube-proxy":     {view{servers: two, pod: network{}, unready: map[string]string{"kube-proxy": "CrashLoopBackOff"}}, false, false, "kube-proxy is not ready"},
+		"VXLAN blocked":     {view{servers: two, pod: network{"10.244.2.2"}}, false, true, "UDP port 8472"},
+		"checksums":         {view{servers: two, pod: network{"tcp 10.244.2.2"}}, false, true, "only answers over UDP"},
+		"MTU":               {view{servers: two, pod: network{"large"}}, false, true, "MTU"},
+		"no forwarding":     {view{servers: two[:1], pod: network{"10.244.1.2"}}, false, true, "cni0"},
+		"no Service by UDP": {view{servers: two, pod: network{"udp service"}}, false, true, "bridge-nf-call-iptables"},
+		"no Service by TCP": {view{servers: two, pod: network{"tcp service"}}, false, true, "kube-proxy"},
+		"another domain":    {view{servers: two, pod: network{"name " + apiService}}, false, true, "clusterDomain"},
+		"API closed":        {view{servers: two, pod: network{"connect"}}, false, true, "10.96.0.1:443"},
+		"no IPv6":           {view{servers: two, pod: network{"fd00"}}, false, true, "other address family"},
+	} {
+		c.node = here.node
+		said, f := check(t.Context(), c.view)
+		if f != nil {
+			said = f.what + "; " + f.hint
+		}
+		if (f == nil) != c.passes || f != nil && f.traffic != c.traffic || !strings.Contains(said, c.says) {
+			t.Errorf("%s: %q, %+v; want %q", name, said, f, c.says)
+		}
+	}
+}
+
+func TestItWaitsForImagesButNotForeverForTraffic(t *testing.T) {
+	good := view{node: here.node, servers: []server{there}, pod: network{}}
+	blocked, pulling := good, good
+	blocked.pod, pulling.pod = network{"udp", "tcp"}, nil
+	for name, c := range map[string]struct {
+		before, after view // five minutes
+		took          time.Duration
+		says          string
+	}{
+		"a slow pull":       {pulling, good, 5 * time.Minute, "a pod on w2"},
+		"then blocked":      {pulling, blocked, 5*time.Minute + patience, "8472"},
+		"blocked":           {blocked, good, patience, "8472"},
+		"never pulled":      {pulling, pulling, 10 * time.Minute, "does not run yet"},
+		"DNS was never put": {view{noService: true}, good, appearWithin, "no DNS Service"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			began, told := time.Now(), 0
+			said, err := await(ctx, func(string) { told++ }, func(context.Context) (view, error) {
+				if time.Since(began) < 5*time.Minute {
+					return c.before, nil
+				}
+				return c.after, nil
+			})
+			if e, ok := errors.AsType[*exitcode.Error](err); ok {
+				said = e.Error()
+			}
+			if !strings.Contains(said, c.says) || time.Since(began) != c.took || told < 1 || told > 2 {
+				t.Errorf("%s: %q, %v after %s and %d lines", name, said, err, time.Since(began), told)
+			}
+		})
+	}
+}
+
+func TestOnlyLastingTaintsExcuseANode(t *testing.T) {
+	for key, want := range map[string]bool{
+		"gpu": true, corev1.TaintNodeUnschedulable: true, corev1.TaintNodeNotReady: false, "node-role.kubernetes.io/control-plane": false,
+	} {
+		if got := repelling([]corev1.Taint{{Key: key, Effect: corev1.TaintEffectNoSchedule}}); (got != "") != want {
+			t.Errorf("%s: %q", key, got)
+		}
+	}
+}
