@@ -151,14 +151,14 @@ nightly: packages-lab upgrade rotate year alerts fuzz faults-mutants ## more fau
 	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
 
 .PHONY: journey
-journey: ## packages on systemd hosts, a cluster, a pod, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
-	@for set in kube node; do $(KUBEBIN) $$set >/dev/null; done
+journey: ## packages on systemd hosts, a cluster, an application, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
+	@for set in kube node cni addons; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) test -tags lab -count=1 -timeout 25m -v -run '^TestJourney$$' ./test/packages
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
-	@for set in peers kwok node s3 before between; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/...
+	@for set in peers kwok node cni addons s3 before between; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/whole/...
 
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)

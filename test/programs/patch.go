@@ -1,9 +1,7 @@
 package programs
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -48,13 +46,15 @@ func (s *Store) patched(ctx context.Context, set Set, dir string) (string, error
 
 // Source returns the directory of a module that set requires, and downloads it if necessary.
 func (s *Store) Source(ctx context.Context, set Set, module string) (string, error) {
-	var out bytes.Buffer
-	if err := s.goCommand(ctx, set, []string{"mod", "download", "-json", module}, &out, nil); err != nil {
-		return "", s.explain(fmt.Errorf("download %s: %w\n%s", module, err, out.String()), err)
+	var out strings.Builder
+	err := s.goCommand(ctx, set, []string{"mod", "download", module}, io.Discard, nil)
+	if err == nil {
+		err = s.goCommand(ctx, set, []string{"list", "-m", "-f", "{{.Dir}}", module}, &out, nil)
 	}
-	var downloaded struct{ Dir string }
-	err := json.Unmarshal(out.Bytes(), &downloaded)
-	return downloaded.Dir, err
+	if err != nil {
+		return "", s.explain(fmt.Errorf("download %s: %w", module, err), err)
+	}
+	return strings.TrimSpace(out.String()), nil
 }
 
 func (p Patch) apply(dir string) error {
