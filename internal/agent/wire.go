@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
+	"github.com/hactl/hactl/internal/agent/observe"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/repair"
@@ -200,6 +201,7 @@ func (a *Agent) wireJobs() error {
 func (a *Agent) wireKubernetes() error {
 	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
 	p.nodes = kubetasks.Nodes{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: &p.troubles, Record: a.events.Record, Logger: log}
+	a.registry.MustRegister(observe.NewAddons(a.etcd.Cluster))
 	p.cache = &kubetasks.CacheCheck{Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, Member: a.etcd.Own(), Record: a.events.Record, Logger: log}
 	p.rotations = &keys.Rotations{
 		Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, IsSpare: a.isSpare, Etcd: a.etcd.Cluster, Key: a.key,

@@ -75,6 +75,10 @@ const (
 	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
 
+	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned
+	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time
+	CodeAddonStuck    = "addon-stuck"    // nobody applies it, or its objects do not go away
+
 	CodeBackupFailing  = "backup-failing"   // backups fail, or a destination does not receive them
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason
 	CodeBackupBroken   = "backup-broken"    // the newest one failed its test restore

@@ -203,3 +203,5 @@ func inDev(r *Report) {
 		r.Masters[i].Root = "/home/ada/.local/state/hactl/dev/" + r.Masters[i].Name
 	}
 }
+
+func withAddons(all ...Addon) func(*Report) { return func(r *Report) { r.Addons = all } }

@@ -57,6 +57,7 @@ func Judge(r *Report) {
 	}
 	j.masters()
 	j.backups()
+	j.addons()
 	j.unknown()
 
 	slices.SortStableFunc(j.reasons, func(a, b Reason) int { return cmp.Compare(weight(b.Level), weight(a.Level)) })

@@ -285,6 +285,15 @@ var rules = []struct {
 		b.Destinations[1].Unpruned = &BackupFailure{Since: now.Add(-time.Hour), Error: "access denied"}
 	}), Healthy, []string{"backup-unpruned s3://backups/prod"}},
 	{"a backup that cannot be restored", 3, saved(func(b *Backups) { b.TestRestore.Error = "it is damaged" }), Healthy, []string{"backup-broken backup"}},
+	{"add-ons without nodes, on their way, or drifted", 3, withAddons(
+		Addon{Name: "a", State: "waiting", Since: now.Add(-time.Hour)}, Addon{Name: "b", State: "progressing"},
+		Addon{Name: "c", State: "pending", Since: now.Add(-time.Minute)}, Addon{Name: "d", State: "ready", Drifted: 1},
+	), Healthy, nil},
+	{"sick add-ons block nothing", 3, withAddons(
+		Addon{Name: "a", State: "failed", BuiltIn: true}, Addon{Name: "b", State: "degraded"},
+		Addon{Name: "c", State: "pending", Since: now.Add(-time.Hour)}, Addon{Name: "d", State: "removing", Since: now.Add(-time.Hour)},
+	), Healthy, []string{"addon-failed addon:a", "addon-degraded addon:b", "addon-stuck addon:c", "addon-stuck addon:d"}},
+	{"add-ons without a quorum", 3, func(r *Report) { withAddons(Addon{Name: "a", State: "failed"})(r); r.Etcd.Quorum = No }, Down, []string{"etcd-no-quorum etcd"}},
 	{"nobody has the key", 3, saved(func(b *Backups) { b.KeyKept = false }), Healthy, []string{"backup-key backup"}},
 	{"backups on own disks", 3, saved(func(b *Backups) { b.Destinations = b.Destinations[:1] }), Healthy, []string{"backup-own-disks backup"}},
 	{"backups of a trial cluster", 3, func(r *Report) {

@@ -97,6 +97,9 @@ func headline(b *strings.Builder, r *Report) {
 			fmt.Fprintf(b, " (%s)", plain.Text(f.Why))
 		}
 	}
+	if len(r.Addons) > 0 {
+		fmt.Fprintf(b, "\n%s", plain.Text(addonsLine(r)))
+	}
 	if k := r.Backups; k != nil && !k.Made.IsZero() {
 		fmt.Fprintf(b, "\nlast backup: %s ago", age(r.Time.Sub(k.Made)))
 		if t := k.TestRestore; t != nil && t.Error == "" {

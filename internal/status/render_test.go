@@ -93,6 +93,11 @@ var states = []struct {
 		b.KeyKept, b.Destinations[1].Failed = false, &BackupFailure{Since: now.Add(-3 * time.Hour), Error: "s3://backups/prod: no bucket", Hint: "create the bucket backups"}
 		b.TestRestore.Error = "the backup is damaged"
 	}), "wide json"},
+	{"addons", 1, withAddons(
+		Addon{Name: "dns", BuiltIn: true, State: "degraded", Since: now.Add(-time.Hour), Objects: 6, Ready: 5, Message: "Deployment kube-system/coredns: 0 of 2 available"},
+		Addon{Name: "network", BuiltIn: true, State: "ready", Since: now.Add(-time.Hour), Objects: 9, Ready: 9},
+		Addon{Name: "shop", State: "ready", Since: now.Add(-time.Minute), Objects: 3, Ready: 3, Drifted: 1},
+	), "wide json"},
 	{"joining", 1, func(r *Report) {
 		r.Masters[0].Rendezvous = &Rendezvous{Why: "the token has expired"}
 	}, "wide json"},

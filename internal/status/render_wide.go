@@ -23,6 +23,7 @@ func wide(b *strings.Builder, r *Report) {
 	agentRows(b, r)
 	rendezvousRows(b, r)
 	backupRows(b, r)
+	addonRows(b, r)
 	spareRows(b, r)
 }
 

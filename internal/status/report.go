@@ -49,6 +49,8 @@ type Report struct {
 	Balancers  []Balancer  `json:"balancers"`
 	// Backups is nil if none are configured, or nobody answered.
 	Backups *Backups `json:"backups,omitempty"`
+	// Addons are those that are not disabled.
+	Addons []Addon `json:"addons,omitempty"`
 	// Dev is true for a `hactl dev` cluster, and DevDir is its directory unless that is the default
 	// one. They only change the hints.
 	Dev    bool   `json:"dev,omitempty"`

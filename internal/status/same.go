@@ -23,6 +23,7 @@ func Same(a, b *Report) bool {
 				return k.Name == l.Name && k.State == l.State
 			})
 		}) &&
+		slices.EqualFunc(a.Addons, b.Addons, func(x, y Addon) bool { return x.Name == y.Name && x.Words() == y.Words() }) &&
 		slices.EqualFunc(a.Masters, b.Masters, sameMaster)
 }
 

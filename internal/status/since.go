@@ -10,6 +10,11 @@ func (r *Report) Since(x Reason) time.Time {
 			first = t
 		}
 	}
+	for _, a := range r.Addons {
+		if x.Object == "addon:"+a.Name {
+			earlier(a.Since)
+		}
+	}
 	for i := range r.Masters {
 		m := &r.Masters[i]
 		if m.Watchdog != nil {

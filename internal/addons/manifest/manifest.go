@@ -11,7 +11,7 @@ import (
 // The limits of one Read or Parse. Reading stops at the first that is exceeded.
 const (
 	MaxBytes       = 16 << 20 // of all text together, also with its aliases expanded
-	MaxObjects     = 2000
+	MaxObjects     = 1000
 	MaxObjectBytes = 1536 << 10 // of one object as JSON: etcd's default limit for a request
 
 	maxEntries = 20000 // files and directories that are looked at

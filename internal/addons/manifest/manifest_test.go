@@ -186,7 +186,7 @@ func TestLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = read(many.String() + configMapJSON("b") + configMapJSON("c"))
-	wantFaults(t, err, ":2001: more than 2000 objects")
+	wantFaults(t, err, ":1001: more than 1000 objects")
 
 	_, err = read(configMap("a") + "data: {a: " + strings.Repeat("x", MaxObjectBytes) + "}")
 	wantFaults(t, err, ":1: ConfigMap a: is 1536 KiB")

@@ -1,3 +1,3 @@
 // Package observe has the agent's parts that only watch and record: Units and Backends write events,
-// and Trends writes the metrics that the dashboard charts.
+// Trends writes the metrics that the dashboard charts, and Addons exports the add-ons' states.
 package observe

@@ -105,6 +105,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.Etcd, r.Singletons = c.cfg.Etcd(ctx) })
 	wg.Go(func() { r.Backups = c.cfg.Backups(ctx) })
+	wg.Go(func() { r.Addons = c.addons(ctx) })
 	if c.cfg.FrontDoor != "" {
 		wg.Go(func() {
 			a := probes.through(ctx, c.cfg.FrontDoor)

@@ -48,6 +48,8 @@ func meaning(r *status.Report) string {
 		return "The Kubernetes API works, but users will notice this:"
 	case r.Verdict == status.Degraded:
 		return "Kubernetes works for its users. Fix this before something else fails:"
+	case has(status.CodeAddonFailed, status.CodeAddonDegraded):
+		return "The control plane works, but an add-on does not:"
 	case has(status.CodeBackupBroken, status.CodeBackupKey, status.CodeBackupOwnDisks):
 		return "Kubernetes works, but could not be restored after a disaster:"
 	case len(r.Reasons) > 0:

@@ -393,6 +393,8 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 		if e.By != "" {
 			text += ", by " + e.By
 		}
+	case e.Source == "addons":
+		return addonEvent(e)
 	case e.Source == "upgrade":
 		text = "upgrade of " + unit
 	case e.Source == "certificates" && e.Action == "issue":

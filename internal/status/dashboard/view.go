@@ -22,6 +22,7 @@ type view struct {
 	Unknown  []string
 	Masters  []masterView
 	Flows    flows
+	Addons   []status.Addon
 	Gauges   []gauge
 	Spans    []spanView
 	Span     string // the period that Timeline and Plots show
@@ -62,7 +63,7 @@ type cellView struct {
 // draw turns a look into the page's content. It is pure.
 func draw(l look, span int) view {
 	r := l.report
-	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r)}
+	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
 	open := ongoing(l.events)
 	for _, c := range status.Causes(r.Reasons) {
 		v.Causes = append(v.Causes, viewCause(r, c, open))

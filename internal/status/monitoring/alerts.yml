@@ -98,6 +98,22 @@ groups:
           summary: "{{ $labels.cluster }}: no backup was stored for more than twice the configured time"
           description: "If all masters were lost, so would be everything written since. hactl status shows the reason; hactl backup save makes one now"
 
+      - alert: HactlAddonFails
+        expr: max by (cluster, addon) (hactl_addon_state{job="hactl", state=~"failed|degraded"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: add-on {{ $labels.addon }} cannot be applied, or is not ready"
+          description: "hactl addon ls {{ $labels.addon }} names the object and the reason"
+
+      - alert: HactlAddonStuck
+        expr: max by (cluster, addon) (hactl_addon_state{job="hactl", state=~"pending|removing"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a change of add-on {{ $labels.addon }} has not taken effect"
+          description: "No agent applies it, or a finalizer holds one of its objects. hactl addon ls {{ $labels.addon }}"
+
       - alert: HactlReaderCertificateEnds
         expr: max by (cluster, reader) (hactl_api_reader_certificate_end_timestamp_seconds{job="hactl"}) - time() < 30 * 86400
         labels: {severity: warning}

@@ -133,6 +133,23 @@ tests:
         eval_time: 75m
         exp_samples: [{labels: '{alertname="HactlBackupLate",cluster="d"}', value: 1}]
 
+  - name: an add-on alternates between two faults, one is not applied, and one waits for nodes
+    interval: 1m
+    input_series:
+      - {series: 'hactl_addon_state{job="hactl",cluster="c",master="m1",addon="dns",state="failed"}', values: '1x2 stale _x14 1x3 stale'}
+      - {series: 'hactl_addon_state{job="hactl",cluster="c",master="m1",addon="dns",state="degraded"}', values: '_x3 1x14 stale'}
+      - {series: 'hactl_addon_state{job="hactl",cluster="c",master="m1",addon="shop",state="pending"}', values: '1x20 stale'}
+      - {series: 'hactl_addon_state{job="hactl",cluster="c",master="m1",addon="network",state="waiting"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m}
+      - {expr: 'count by (alertname, addon) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{alertname="HactlAddonFails",addon="dns"}', value: 1}]}
+      - expr: 'count by (alertname, addon) (ALERTS{alertstate="firing"})'
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="HactlAddonFails",addon="dns"}', value: 1}
+          - {labels: '{alertname="HactlAddonStuck",addon="shop"}', value: 1}
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 25m}
+
   - name: Prometheus' own certificate ends in 30 days, and is renewed
     interval: 15s
     input_series: # the test's clock begins at 0
