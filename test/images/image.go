@@ -20,6 +20,7 @@ type Image struct {
 	Files    map[string]string // contents by path; one that begins with #! is executable
 	Links    map[string]string // targets of symbolic links by path
 	Dirs     []string          // directories that every user may write to
+	Setuid   bool              // Programs run as root, whoever starts them
 	Shell    bool              // add busybox, with its applets in /bin
 	Debian   Debian
 

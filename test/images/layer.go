@@ -53,6 +53,9 @@ func (i Image) layers(ctx context.Context) ([]layer, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		own[name] = entry{mode: 0o755, source: file}
+		if i.Setuid {
+			own[name] = entry{mode: 0o4755, source: file}
+		}
 	}
 	for name, text := range i.Files {
 		own[name] = entry{mode: 0o644, text: text}

@@ -65,11 +65,15 @@ func (s *Store) key(ctx context.Context, set Set) (string, error) {
 }
 
 func (s *Store) buildArgs(set Set, p Program, out string) []string {
-	return []string{
-		"build", "-v", "-trimpath", "-buildvcs=false", "-tags=" + set.Tags,
+	command := p.Command
+	if command == nil {
+		command = []string{"build"}
+	}
+	return slices.Concat(command, []string{
+		"-v", "-trimpath", "-buildvcs=false", "-tags=" + set.Tags,
 		"-ldflags=" + strings.TrimSpace("-s -w -buildid= "+set.LDFlags),
 		"-o", out, p.Package,
-	}
+	})
 }
 
 // build compiles set's programs into dir, one after the other.

@@ -31,6 +31,8 @@ type Program struct {
 	Package string // import path
 	// VersionArgs make it print its version and exit; nil: it cannot.
 	VersionArgs []string
+	// Command replaces go's subcommand build.
+	Command []string
 }
 
 // check returns an error unless the binary at path reports the version.
