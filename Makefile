@@ -113,7 +113,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
-	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/status/dashboard ./internal/status/monitoring
+	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/status/dashboard ./internal/addons/monitoring
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures
@@ -123,7 +123,7 @@ browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pi
 .PHONY: monitoring
 monitoring: ## the alerts, as Prometheus' own tool tests them
 	@deploy/vagrant/lxc/packages prometheus
-	$(GO) test -tags prometheus -count=1 ./internal/status/monitoring
+	$(GO) test -tags prometheus -count=1 ./internal/addons/monitoring
 
 .PHONY: alerts
 alerts: build kube ## a real Prometheus sees each alert fire for its fault, and end after it; a full etcd is repaired (8 min)

@@ -5,8 +5,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/addons/monitoring"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/status/monitoring"
+	"github.com/hactl/hactl/internal/master/access"
 )
 
 func renderMonitoringCommand(e *env) *cli.Command {
@@ -49,7 +50,7 @@ func renderMonitoring(c *cli.Context, e *env) error {
 		}
 		return nil
 	}
-	if err := monitoring.Write(dir, l, cluster, e.stderr); err != nil {
+	if err := access.WriteMonitoring(dir, l, cluster, e.stderr); err != nil {
 		return err
 	}
 	fmt.Fprintf(e.stderr, "written to %s, with a new key: Prometheus' user must be able to read %s, and nobody else\n", dir, monitoring.KeyFile)

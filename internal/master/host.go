@@ -15,11 +15,11 @@ import (
 
 // Names of a master's units. A singleton's is Podmaster and its name.
 const (
-	Etcd      = "hactl-etcd"
-	APIServer = "kube-apiserver"
-	Balancer  = "hactl-lb"
-	Agent     = "hactl-agent"
-	Podmaster = "podmaster@"
+	Etcd      = config.EtcdUnit
+	APIServer = config.APIServerUnit
+	Balancer  = config.BalancerUnit
+	Agent     = config.AgentUnit
+	Podmaster = config.PodmasterUnit
 )
 
 // Host is one master: its name, its file layout, and its programs.

@@ -45,7 +45,7 @@ func (m *Metrics) Handlers() (map[string]http.Handler, error) {
 	self := conf.Clone()
 	self.InsecureSkipVerify = true //nolint:gosec // on the loopback address, with a certificate for clients; nothing is sent
 	shown := map[string]http.Handler{}
-	for _, s := range master.MetricsSources(m.Cluster, m.Self) {
+	for _, s := range m.Cluster.MetricsSources(m.Self) {
 		var h http.Handler
 		switch {
 		case s.Program == master.Agent:
@@ -55,14 +55,14 @@ func (m *Metrics) Handlers() (map[string]http.Handler, error) {
 		default:
 			h = passOn(s, conf, m.IsSpare, m.Logger)
 		}
-		shown["GET "+master.MetricsPath+s.Program] = h
+		shown["GET "+config.MetricsPath+s.Program] = h
 	}
 	return shown, nil
 }
 
 // passOn fetches a process's metrics on request. mayMiss means that the process may not be
 // running here, so that no answer is not an error.
-func passOn(s master.MetricsSource, conf *tls.Config, mayMiss bool, log *slog.Logger) http.Handler {
+func passOn(s config.MetricsSource, conf *tls.Config, mayMiss bool, log *slog.Logger) http.Handler {
 	scheme := "http"
 	if s.Kubernetes {
 		scheme = "https"

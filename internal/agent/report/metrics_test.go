@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/config"
 )
 
 func TestAProgramsMetricsArePassedOn(t *testing.T) {
@@ -40,7 +40,7 @@ func TestAProgramsMetricsArePassedOn(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer secret")
 		r.Header.Set("Accept", "text/plain")
 		w := httptest.NewRecorder()
-		passOn(master.MetricsSource{Program: "x", Address: k.address}, nil, k.mayMiss, logging.Discard()).ServeHTTP(w, r)
+		passOn(config.MetricsSource{Program: "x", Address: k.address}, nil, k.mayMiss, logging.Discard()).ServeHTTP(w, r)
 		if body := w.Body.String(); w.Code != k.code || !strings.HasPrefix(body, k.body) || k.body == "" && body != "" {
 			t.Errorf("%s: %d %q, want %d %q", k.what, w.Code, body, k.code, k.body)
 		}

@@ -61,11 +61,11 @@ func (c Cluster) Support(ctx context.Context, patience time.Duration, hactl func
 // files say.
 func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, patience time.Duration) (files []support.File, missing []error) {
 	open := api.Opener(l, cluster, m)
-	sources := master.MetricsSources(cluster, m)
+	sources := cluster.MetricsSources(m)
 	metrics, errs := make([][]byte, len(sources)), make([]error, len(sources))
 	var wg sync.WaitGroup
 	for i, s := range sources { // one that hangs must not delay the others
-		wg.Go(func() { metrics[i], errs[i] = support.Fetch(ctx, open, master.MetricsPath+s.Program, patience) })
+		wg.Go(func() { metrics[i], errs[i] = support.Fetch(ctx, open, config.MetricsPath+s.Program, patience) })
 	}
 	files, err := support.FetchPart(ctx, open, patience, clean)
 	if local, here := collect.Locals(cluster, l)[m.Name]; err != nil && here {

@@ -8,7 +8,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/master"
 )
 
 // The names of the files, by which they also refer to each other.
@@ -85,8 +84,8 @@ type (
 func scrape(c *config.Cluster) ([]byte, error) {
 	j := scrapeConfig{Job: job + "-" + c.Name, Scheme: "https", TLS: tlsConfig{CAFile, CertFile, KeyFile}}
 	for _, m := range c.Masters {
-		for _, s := range master.MetricsSources(c, m) {
-			j.Targets = append(j.Targets, target{[]string{c.AgentAddress(m)}, labels{job, c.Name, m.Name, s.Program, master.MetricsPath + s.Program}})
+		for _, s := range c.MetricsSources(m) {
+			j.Targets = append(j.Targets, target{[]string{c.AgentAddress(m)}, labels{job, c.Name, m.Name, s.Program, config.MetricsPath + s.Program}})
 		}
 	}
 	var b bytes.Buffer

@@ -1,10 +1,17 @@
-package master
+package config
 
 import (
 	"net"
 	"strconv"
+)
 
-	"github.com/hactl/hactl/internal/config"
+// Names of a master's units. A singleton's is PodmasterUnit and its name.
+const (
+	EtcdUnit      = "hactl-etcd"
+	APIServerUnit = "kube-apiserver"
+	BalancerUnit  = "hactl-lb"
+	AgentUnit     = "hactl-agent"
+	PodmasterUnit = "podmaster@"
 )
 
 // MetricsPath is the path under which a master's agent exposes the metrics of its programs,
@@ -22,17 +29,17 @@ type MetricsSource struct {
 }
 
 // MetricsSources lists the endpoints of m in a fixed order, starting with the agent's.
-func MetricsSources(c *config.Cluster, m config.Master) []MetricsSource {
+func (c *Cluster) MetricsSources(m Master) []MetricsSource {
 	at := func(port int) string { return net.JoinHostPort(m.MetricsAddress(), strconv.Itoa(port)) }
 	sources := []MetricsSource{
-		{Program: Agent, Address: at(config.AgentMetricsPort)},
-		{Program: Etcd, Address: at(config.EtcdMetricsPort)},
-		{Program: APIServer, Address: c.APIServerAddress(m), Kubernetes: true},
-		{Program: Balancer, Address: at(config.BalancerMetricsPort)},
+		{Program: AgentUnit, Address: at(AgentMetricsPort)},
+		{Program: EtcdUnit, Address: at(EtcdMetricsPort)},
+		{Program: APIServerUnit, Address: c.APIServerAddress(m), Kubernetes: true},
+		{Program: BalancerUnit, Address: at(BalancerMetricsPort)},
 	}
 	for i, s := range c.Singletons {
-		sources = append(sources, MetricsSource{Program: Podmaster + s.Name, Address: c.PodmasterMetricsAddress(m, i)})
-		port := map[string]int{config.KubeScheduler: config.SchedulerPort, config.KubeControllerManager: config.ControllerManagerPort}[s.Name]
+		sources = append(sources, MetricsSource{Program: PodmasterUnit + s.Name, Address: c.PodmasterMetricsAddress(m, i)})
+		port := map[string]int{KubeScheduler: SchedulerPort, KubeControllerManager: ControllerManagerPort}[s.Name]
 		if port != 0 && len(s.Command) == 0 {
 			sources = append(sources, MetricsSource{Program: s.Name, Address: at(port), Kubernetes: true, Elsewhere: true})
 		}
