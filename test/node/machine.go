@@ -71,7 +71,7 @@ ExecStart=/usr/bin/unshare --mount --propagation unchanged /usr/local/sbin/lab-c
 `
 	cgroupsScript = `#!/bin/bash
 set -eu
-command=$(systemctl cat "$1" | sed -n '/lab-cgroups/d; s/^ExecStart=//p' | tail -n 1)
+command=$(systemctl cat "$1" | sed -n '/lab-cgroups/d; s/^ExecStart=\(.\)/\1/p' | tail -n 1)
 mount --make-rprivate /sys
 umount --lazy /sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
