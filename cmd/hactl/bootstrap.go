@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
@@ -35,7 +36,8 @@ func bootstrapCommand(e *env) *cli.Command {
 			"/var/lib/hactl/bootstrap.json: if the command is interrupted or the machine reboots, run it again to continue.\n" +
 			"On a machine that is already a master, it applies a changed configuration and restarts only what changed.\n\n" +
 			"Only the first master in the configuration creates the cluster, and only while it sees all others: a master that\n" +
-			"lost its disk never creates a second one. The command returns when API server, balancer and singletons serve.\n\n" +
+			"lost its disk never creates a second one. The command returns when API server, balancer and singletons serve.\n" +
+			"If masters are nodes (mastersAsNodes), it goes on until this one is ready and its pods reach a Service.\n\n" +
 			"Exit codes: 0 this machine is a master; 2 the configuration is wrong; 3 refused (another machine has this name, this\n" +
 			"one was removed, the configurations differ); 4 the machine fails a check (hactl preflight); 6 timed out waiting\n" +
 			"for the other masters.\n\n" +
@@ -59,7 +61,7 @@ func joinCommand(e *env) *cli.Command {
 			"If the configuration has spares and enough masters run, the machine becomes a spare. It replaces a master that is\n" +
 			"lost, either automatically (etcd.replaceAfter) or immediately when you say so:\n\n" +
 			"    hactl join --in-place-of m2                   # on the spare; m2 is permanently lost\n\n" +
-			"With --worker the machine becomes a node that runs pods. It needs a kubelet and containerd or CRI-O:\n\n" +
+			"With --worker the machine becomes a node that runs pods. It needs the package hactl-node:\n\n" +
 			"    hactl token create --worker                   # on a master\n" +
 			"    hactl join --worker TOKEN                     # on the new machine",
 		Flags: append(append(bootstrapFlags(),
@@ -167,10 +169,14 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 			return bootstrap.Config{}, nil, err
 		}
 	}
+	var node bootstrap.Node
+	if systemdRuns(l) {
+		node = worker.OnMaster{Layout: l, Hactl: self, Host: units, Prove: netcheck.Run, Journaled: killAt(e)}
+	}
 	return bootstrap.Config{
 		File: file, Layout: l, Name: c.String("name"),
 		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: !systemdRuns(l),
-		Hactl: self, Podmaster: podmaster, Host: units,
+		Hactl: self, Podmaster: podmaster, Host: units, Node: node,
 		Checks: &bootstrap.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
 			return api.ClusterReport(ctx, cluster, l)

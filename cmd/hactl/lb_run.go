@@ -75,7 +75,7 @@ func lbOptions(c *cli.Context, log *slog.Logger) (o server.Options, err error) {
 	}
 	if cluster != nil {
 		clusterChecks(c, cluster, &cfg.Check)
-		o.OnMaster(cluster, cfg.Name)
+		o.OnMaster(layoutOf(c), cluster, cfg.Name)
 	}
 	cfg.Check.Files = lb.NewCheckFiles(log)
 	if err := credentials(c, &cfg.Check); err != nil {

@@ -76,6 +76,11 @@ func runPreflight(c *cli.Context, e *env) error {
 		report, err = worker.Preflight(c.Context, cfg.Layout, ignore)
 	} else {
 		report = preflight.NewReport(preflight.Gather(c.Context, cfg), ignore)
+		if cfg.Cluster != nil && cfg.Cluster.MastersAreNodes() && systemdRuns(cfg.Layout) {
+			var node *preflight.Report
+			node, err = worker.OnMaster{Layout: cfg.Layout}.Check(c.Context, cfg.Cluster, ignore)
+			report.Merge(node)
+		}
 	}
 	if err := cmp.Or(c.Err(), err); err != nil {
 		return err // an interrupted check is not the machine's fault

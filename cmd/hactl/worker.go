@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -24,6 +25,7 @@ func workerFlags() []cli.Flag {
 		&cli.StringFlag{Name: "token-file", EnvVars: []string{"HACTL_TOKEN_FILE"}, TakesFile: true, Usage: "with --worker: `FILE` with the token, instead of the argument; -: standard input"},
 		&cli.StringSliceFlag{Name: "label", EnvVars: []string{"HACTL_LABEL"}, Usage: "with --worker: a label of the node, `KEY=VALUE` (repeatable)"},
 		&cli.StringSliceFlag{Name: "taint", EnvVars: []string{"HACTL_TAINT"}, Usage: "with --worker: a taint of the new node, `KEY=VALUE:EFFECT` (repeatable)"},
+		&cli.StringFlag{Name: "node-ip", EnvVars: []string{"HACTL_NODE_IP"}, Usage: "with --worker: the node's `IP`, or two with a comma; empty: the one in cluster.yaml, else the one that reaches the masters"},
 		&cli.StringFlag{Name: "runtime-socket", EnvVars: []string{"HACTL_RUNTIME_SOCKET"}, TakesFile: true, Usage: "with --worker: the container runtime's `SOCKET`; empty: the one found"},
 		&cli.BoolFlag{Name: "no-wait", EnvVars: []string{"HACTL_NO_WAIT"}, Usage: "with --worker: do not wait until the node is ready"},
 	}
@@ -64,7 +66,7 @@ func joinWorker(c *cli.Context, e *env) error {
 		return err
 	}
 	cfg.Name, cfg.Socket, cfg.NoWait = c.String("name"), c.String("runtime-socket"), c.Bool("no-wait")
-	cfg.Labels, cfg.Taints = c.StringSlice("label"), c.StringSlice("taint")
+	cfg.Labels, cfg.Taints, cfg.NodeIP = c.StringSlice("label"), c.StringSlice("taint"), c.String("node-ip")
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	result, err := worker.Join(ctx, cfg)
@@ -101,7 +103,7 @@ func workerConfig(c *cli.Context, e *env) (worker.Config, func(), error) {
 	}
 	return worker.Config{
 		Layout: l, DryRun: c.Bool("dry-run"), Hactl: self, Ignore: ignore, Host: units,
-		Balancer:  worker.SystemdBalancer(units, l, self),
+		Balancer: worker.SystemdBalancer(units, l, self), Prove: netcheck.Run,
 		Journaled: killAt(e), Progress: e.stderr,
 	}, units.Close, nil
 }
@@ -141,6 +143,7 @@ func configFetchCommand(e *env) *cli.Command {
 		Usage: "on a worker: update the list of masters from the cluster",
 		Description: "Writes /etc/hactl/cluster.yaml, from which the worker's balancer learns the masters, and the CA of the API servers. While\n" +
 			"that CA is being replaced, the kubelet gets certificates of the new one. The timer hactl-config.timer runs this every minute.\n" +
+			"If the nodes' settings in cluster.yaml have changed, it starts hactl-rejoin.service, which applies them.\n" +
 			"--dry-run lists the files that would change; it does not check the kubelet's certificates.",
 		Flags: []cli.Flag{rootFlag(), dryRunFlag()},
 		Action: func(c *cli.Context) error {

@@ -1,7 +1,7 @@
 // Package kubetasks has the agent's parts that work with Kubernetes' API.
 //
 //	Bindings     maintains the role bindings that nodes and administrators need
-//	Nodes        publishes the nodes' configuration, and deletes nodes that have left
+//	Nodes        publishes the nodes' configuration, labels them, and deletes those that have left
 //	Approver     approves kubelets' serving certificates
 //	StartCheck   names the webhook that keeps this master's API server from starting
 //	CacheCheck   compares the API server's cache with etcd

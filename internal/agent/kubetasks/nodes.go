@@ -25,8 +25,8 @@ const nodesEvery = 5 * time.Minute
 // taskPublish is what the status calls it.
 const taskPublish = "node-configuration"
 
-// Nodes publishes the part of the configuration that the cluster's nodes read, and deletes nodes
-// that leave.
+// Nodes publishes the part of the configuration that the cluster's nodes read, labels the nodes
+// that it names, and deletes those that leave.
 type Nodes struct {
 	Cluster  *config.Cluster
 	Layout   layout.Layout
@@ -51,24 +51,41 @@ func (n Nodes) Publish(ctx context.Context) error {
 		return err
 	}
 	defer api.Close()
-	return n.Troubles.admission(taskPublish, joining.Publish(ctx, api, n.Cluster, ca))
+	if err = joining.Publish(ctx, api, n.Cluster, ca); err == nil {
+		err = joining.Relabel(ctx, api, joining.SettingsOf(n.Cluster))
+	}
+	return n.Troubles.admission(taskPublish, err)
 }
 
-// remove deletes nodes that leave, for the duration of nodesEvery.
-func (n Nodes) remove(ctx context.Context) error {
+// attend deletes nodes that leave, and labels new ones, for the duration of nodesEvery.
+func (n Nodes) attend(ctx context.Context) error {
 	api, err := kube.API(n.Layout.Kubeconfig("super-admin"))
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	return joining.RemoveLeft(ctx, api, nodesEvery, func(name string) {
-		n.Record(event.Event{Source: "agent", Unit: "node/" + name, Action: "delete", Reason: "it left", Result: "ok"})
-	})
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended := make(chan error)
+	go func() {
+		ended <- joining.RemoveLeft(ctx, api, nodesEvery, func(name string) {
+			n.Record(event.Event{Source: "agent", Unit: "node/" + name, Action: "delete", Reason: "it left", Result: "ok"})
+		})
+	}()
+	s := joining.SettingsOf(n.Cluster)
+	if s == nil {
+		return <-ended
+	}
+	go func() { ended <- joining.LabelNew(ctx, api, s, nodesEvery) }()
+	err = <-ended // both begin again when one ends
+	cancel()
+	<-ended
+	return err
 }
 
 // Run works until ctx ends. It logs an error once, and tries again, as before the first API
 // server serves.
-func (n Nodes) Run(ctx context.Context) error { return n.run(ctx, n.Publish, n.remove) }
+func (n Nodes) Run(ctx context.Context) error { return n.run(ctx, n.Publish, n.attend) }
 
 func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) error) error {
 	again := backoff.Backoff{Base: time.Second, Max: time.Minute}

@@ -38,3 +38,10 @@ const (
 
 // EncryptionName is the file in the Kubernetes directory that has the key with which Secrets are encrypted.
 const EncryptionName = "encryption.yaml"
+
+// Where a node's programs are.
+const (
+	PackagedKubelet    = "/usr/libexec/hactl/node/kubelet" // from the package hactl-node
+	PackagedCNIPlugins = "/usr/libexec/hactl/node/cni"     // a directory, from that package
+	CNIPlugins         = "/opt/cni/bin"                    // the directory in which network plugins expect them
+)

@@ -2,6 +2,7 @@
 //
 //	token ──▶ a Secret in Kubernetes ──▶ Ticket: the token, the CA, where the API is ──▶ a machine
 //	cluster.yaml ──Publish──▶ ConfigMaps ──▶ each node: who the masters are, how kubelets are set
+//	workers' labels and taints ──Relabel, LabelNew──▶ their Node objects
 //	a node that asks to go ──RemoveLeft──▶ its Node object is deleted
 //
 // Guarantees:

@@ -20,13 +20,9 @@ const nodes = "/api/v1/nodes"
 // each. Several masters can call it at the same time. Nodes with Restrictions are left to an
 // administrator.
 func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duration, gone func(name string)) error {
-	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
-	defer cancel()
-	query := url.Values{"watch": {"true"}, "labelSelector": {LeftLabel + "=true"}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
-	return api.Watch(ctx, nodes+"?"+query.Encode(), func(kind string, raw json.RawMessage) error {
-		var n Node
-		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" || len(n.Restrictions()) > 0 {
-			return err
+	return watchNodes(ctx, api, LeftLabel+"=true", lasting, func(ctx context.Context, n Node) error {
+		if len(n.Restrictions()) > 0 {
+			return nil
 		}
 		// But not a node that has changed, or joined again, since: its next event decides.
 		same := object{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": object{"uid": n.Metadata.UID, "resourceVersion": n.Metadata.ResourceVersion}}
@@ -39,5 +35,20 @@ func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duratio
 			gone(n.Metadata.Name)
 		}
 		return nil
+	})
+}
+
+// watchNodes calls each for the nodes that match a label selector, and again when they change, until the
+// time lasting has passed.
+func watchNodes(ctx context.Context, api *apiclient.Client, selector string, lasting time.Duration, each func(context.Context, Node) error) error {
+	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
+	defer cancel()
+	query := url.Values{"watch": {"true"}, "labelSelector": {selector}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
+	return api.Watch(ctx, nodes+"?"+query.Encode(), func(kind string, raw json.RawMessage) error {
+		var n Node
+		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" {
+			return err
+		}
+		return each(ctx, n)
 	})
 }

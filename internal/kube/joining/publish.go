@@ -2,12 +2,12 @@ package joining
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -83,6 +83,13 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 		return err
 	}
 	follow := map[string]string{KeyCluster: string(forNodes), KeyCA: string(ca.Trusted), KeySigner: string(ca.Signer), KeyVersion: c.Kubernetes.Version}
+	if s := SettingsOf(c); s != nil {
+		text, err := json.Marshal(s)
+		if err != nil {
+			return err
+		}
+		follow[KeySettings] = string(text)
+	}
 	for _, m := range []struct {
 		name string
 		data map[string]string
@@ -146,7 +153,7 @@ func forNodes(c *config.Cluster) ([]byte, error) {
 	}
 	check := c.LoadBalancer.Check
 	text, err := yaml.Marshal(object{
-		"apiVersion": c.APIVersion, "kind": c.Kind, "name": c.Name, "masters": masters,
+		"apiVersion": config.V1Alpha1, "kind": c.Kind, "name": c.Name, "masters": masters,
 		"frontDoor": object{"port": c.FrontDoor.Port}, "apiServer": object{"port": c.APIServer.Port},
 		"loadBalancer": object{"check": object{"every": check.Every.String(), "timeout": check.Timeout.String(), "rise": check.Rise, "fall": check.Fall}},
 	})
@@ -167,30 +174,16 @@ func kubeletConfiguration(k config.Kubernetes) object {
 		},
 		"authorization": object{"mode": "Webhook"},
 		"cgroupDriver":  "systemd",
-		"clusterDomain": "cluster.local",
+		"clusterDomain": k.ClusterDomain,
 		"staticPodPath": "/etc/kubernetes/manifests",
 		"tlsMinVersion": "VersionTLS12",
 		// Both certificates are renewed before they expire.
 		"rotateCertificates": true, "serverTLSBootstrap": true,
 	}
-	if dns, ok := dnsAddress(k.ServiceCIDR); ok {
-		o["clusterDNS"] = []string{dns}
+	if dns, ok := k.DNSAddress(); ok {
+		o["clusterDNS"] = []string{dns.String()}
 	}
 	return o
-}
-
-// dnsAddress returns the tenth address of the service range, which is the usual one for the
-// cluster's DNS.
-func dnsAddress(cidr string) (string, bool) {
-	p, err := netip.ParsePrefix(cidr)
-	if err != nil {
-		return "", false
-	}
-	a := p.Masked().Addr()
-	for range 10 {
-		a = a.Next()
-	}
-	return a.String(), p.Contains(a)
 }
 
 // kubeadmConfiguration returns what `kubeadm join` needs.
@@ -198,7 +191,7 @@ func kubeadmConfiguration(c *config.Cluster) object {
 	o := object{
 		"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "ClusterConfiguration",
 		"clusterName": c.Name, "kubernetesVersion": c.Kubernetes.Version, "certificatesDir": "/etc/kubernetes/pki",
-		"networking": object{"dnsDomain": "cluster.local", "serviceSubnet": c.Kubernetes.ServiceCIDR, "podSubnet": c.Kubernetes.ClusterCIDR},
+		"networking": object{"dnsDomain": c.Kubernetes.ClusterDomain, "serviceSubnet": c.Kubernetes.ServiceCIDR, "podSubnet": c.Kubernetes.ClusterCIDR},
 	}
 	if c.FrontDoor.Host != "" {
 		o["controlPlaneEndpoint"] = c.EndpointAddress(config.Master{})

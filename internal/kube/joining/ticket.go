@@ -31,6 +31,8 @@ type Ticket struct {
 	Until   time.Time `json:"until,omitzero"` // zero: it does not expire
 	Servers []string  `json:"servers"`        // HOST:PORT; each of them leads to the API
 	CA      []byte    `json:"-"`              // PEM
+	// Prepares says that the cluster has Settings, which the checks before a join must know.
+	Prepares bool `json:"prepares,omitempty"`
 }
 
 // TicketPrefix is the beginning of each ticket.

@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"github.com/hactl/hactl/internal/config"
@@ -34,13 +35,19 @@ func Masters(l layout.Layout) (lb.Source, *config.Cluster, error) {
 }
 
 // OnMaster sets the addresses that o lacks to those of the named master, if cluster has it.
-func (o *Options) OnMaster(cluster *config.Cluster, name string) {
+func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string) {
 	m, ok := cluster.MasterByName(name)
 	if !ok {
 		return
 	}
 	if len(o.Listen) == 0 {
 		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddress()
+		// Every node has the API at the same address. It is not in the socket unit, so that a master
+		// becomes a node by a reload, which interrupts no client. Masters that share a machine are no nodes.
+		_, err := os.Stat(filepath.Join(l.State(), layout.WorkerJournalName))
+		if ip := net.ParseIP(m.Address); (err == nil || cluster.MastersAreNodes()) && !ip.IsLoopback() {
+			o.Loopback = net.JoinHostPort("127.0.0.1", strconv.Itoa(cluster.FrontDoor.Port))
+		}
 	}
 	if o.Metrics == "" {
 		o.Metrics = net.JoinHostPort(m.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))

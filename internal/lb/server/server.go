@@ -38,6 +38,8 @@ type Options struct {
 	Listen []string
 	// Virtual is an address that another machine may have now. It is served if its socket is inherited.
 	Virtual string
+	// Loopback is one more address for clients. If it is taken, the others are served all the same.
+	Loopback string
 	// Metrics is the loopback address of /metrics, /livez and /readyz; empty: none.
 	Metrics string
 	// Args are the arguments of a successor, which must call handover.Detached first.

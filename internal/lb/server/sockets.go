@@ -38,6 +38,12 @@ func (p *process) bind(ctx context.Context, o Options) error {
 			p.log.Warn("the virtual IP is not served: systemd has passed no socket for it", "address", o.Virtual, "try", "hactl bootstrap")
 		}
 	}
+	var loopback *os.File
+	if o.Loopback != "" {
+		if loopback, inherited, err = listen.Take(o.Loopback, inherited); err != nil {
+			return err
+		}
+	}
 	if len(o.Listen)+len(inherited) == 0 {
 		return exitcode.Errorf(exitcode.Usage, "no address to listen on").WithHint("--listen IP:port, or --from-masters with --name of a master")
 	}
@@ -47,6 +53,15 @@ func (p *process) bind(ctx context.Context, o Options) error {
 	}
 	if virtual != nil {
 		p.cfg.Listeners = append(p.cfg.Listeners, virtual)
+	}
+	if loopback != nil {
+		p.cfg.Listeners = append(p.cfg.Listeners, loopback)
+	} else if o.Loopback != "" {
+		files, _, err := listen.Open(ctx, []string{o.Loopback}, nil)
+		if err != nil {
+			p.log.Warn("this node's pods cannot reach the API at the loopback address", "err", err, "try", "free the port, then systemctl reload hactl-lb")
+		}
+		p.cfg.Listeners = append(p.cfg.Listeners, files...)
 	}
 	if len(inherited) > 0 {
 		for _, address := range listen.IPv4Only(o.Listen, p.cfg.Listeners) {

@@ -49,6 +49,7 @@ type Config struct {
 	Hactl, Podmaster string     // the paths of this program and of podmaster
 	Host             units.Host // runs the units
 	Checks           *Checks    // nil: skip the checks
+	Node             Node       // nil: the master is never made a node, as in hactl dev
 	// Report asks the whole cluster for its status.
 	Report func(context.Context, *config.Cluster) (*status.Report, error)
 

@@ -14,7 +14,7 @@
 //	vote       wait until it is a voter                              member.go
 //	start      start everything else                                 start.go, turn.go
 //	serve      wait until clients are served                         serve.go
-//	node       start kubelet, if it is installed                     serve.go
+//	node       become a node, as mastersAsNodes says                 node.go
 //
 // Two steps wait for the other machines. While they do, agree (agree.go) looks at who takes part
 // in the rendezvous until Decide (decide.go) says what this machine may do. Package restore runs

@@ -53,6 +53,7 @@ type Checks struct {
 	Ignore []string // names of checks whose errors are ignored
 
 	facts *preflight.Facts           // of this machine
+	node  *preflight.Report          // of the checks for a node; nil: the master will be none
 	ways  map[string][]preflight.Way // ports that cannot be reached, by the other machine's address
 	shown map[string]bool            // findings that were printed
 }
@@ -73,6 +74,12 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 			Restoring: r.cfg.Restore != nil,
 		})
 		f.Refusals = slices.DeleteFunc(f.Refusals, r.cfg.Restore.mends)
+		if r.cfg.Node != nil {
+			var err error
+			if c.node, err = r.cfg.Node.Check(ctx, r.cluster, c.Ignore); err != nil {
+				return err
+			}
+		}
 		c.facts, c.ways, c.shown = &f, map[string][]preflight.Way{}, map[string]bool{}
 	}
 	if r.standsBy() {
@@ -82,6 +89,7 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 		return err
 	}
 	report := preflight.NewReport(*c.facts, c.Ignore)
+	report.Merge(c.node)
 	for _, f := range report.Findings {
 		if key := f.Check + durations.ReplaceAllString(f.Problem, ""); !c.shown[key] {
 			c.shown[key] = true

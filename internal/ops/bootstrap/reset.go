@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // The steps of reset.
@@ -265,6 +266,11 @@ func (r *resetting) backupDirs() (dirs []string) {
 func (r *resetting) removeUnits(ctx context.Context) (string, error) {
 	if machine, whole := r.cfg.Host.(machineHost); whole {
 		if err := machine.LeaveHardwareWatchdog(ctx); err != nil {
+			return "", err
+		}
+	}
+	if host, ok := r.cfg.Host.(priorityHost); ok {
+		if err := host.SetPriority(ctx, systemd.Priority{}, func(string) error { return nil }); err != nil {
 			return "", err
 		}
 	}

@@ -23,7 +23,7 @@ const (
 	StepVote      = "vote"      // the member is a voter
 	StepStart     = "start"     // everything else runs
 	StepServe     = "serve"     // API server, balancer and singletons are ready
-	StepNode      = "node"      // kubelet and container runtime run, if installed
+	StepNode      = "node"      // the master is a node if it should be; else an installed kubelet runs
 )
 
 // Steps lists the names of bootstrap's steps in order.
@@ -180,5 +180,8 @@ func (r *run) plan(ctx context.Context) error {
 		note(StepUnits, "write %s", strings.Join(changed, ", "))
 	}
 	note(StepStart, "enable and start what is not running")
+	if r.cfg.Node != nil && r.cluster.MastersAreNodes() {
+		note(StepNode, "make this master a %s node, and give its control plane priority over pods", r.cluster.MastersAsNodes)
+	}
 	return nil
 }

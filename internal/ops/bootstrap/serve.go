@@ -12,8 +12,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // settle is how long all balancers may take to use an API server that has just become ready. After
@@ -116,22 +114,3 @@ func notServing(r *status.Report, self string) []string {
 // lasts until every master has a larger quota: waiting for it here would keep the next master
 // from getting its own.
 func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }
-
-// node enables and starts kubelet and the container runtime, if installed. Without a kubelet the
-// machine is not a node, and its runtime is left alone.
-func (r *run) node(ctx context.Context) (string, error) {
-	const kubelet = "kubelet.service"
-	if _, err := r.cfg.Host.State(ctx, kubelet); errors.Is(err, units.ErrNoUnit) {
-		return "", nil
-	} else if err != nil {
-		return "", err
-	}
-	started, err := systemd.StartInstalled(ctx, r.cfg.Host, append(systemd.ContainerRuntimes(), kubelet)...)
-	if err != nil {
-		return "", err
-	}
-	for i := range started {
-		started[i] = strings.TrimSuffix(started[i], ".service")
-	}
-	return list(started) + " enabled and started", nil
-}

@@ -68,6 +68,9 @@ func (r *run) units(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("apiServer.extraArgs.audit-log-path: %w", err)
 		}
 	}
+	if err := r.prioritize(ctx); err != nil {
+		return "", err
+	}
 	if err := r.cfg.Host.Install(ctx, want); err != nil {
 		return "", err
 	}

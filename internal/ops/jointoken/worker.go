@@ -38,7 +38,7 @@ func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, un
 	if err != nil {
 		return t, unreachable(l, err)
 	}
-	t.Cluster, t.CA = cluster.Name, ca.Trusted
+	t.Cluster, t.CA, t.Prepares = cluster.Name, ca.Trusted, joining.SettingsOf(cluster) != nil
 	if !until.IsZero() {
 		t.Until = until.UTC().Truncate(time.Second)
 	}

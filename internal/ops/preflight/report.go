@@ -3,6 +3,7 @@ package preflight
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -56,6 +57,24 @@ func (r *Report) judge(f *Facts, checks []check, ignore []string) {
 		}
 	}
 	r.Ready = r.Findings.Count(Error) == 0
+}
+
+// Merge adds the report on the same machine as a node; nil: it is none. Where both have a check, the
+// node's findings replace the master's warnings.
+func (r *Report) Merge(node *Report) {
+	if node == nil {
+		return
+	}
+	all := slices.DeleteFunc(r.Findings, func(f Finding) bool {
+		return slices.Contains(node.Findings, f) || f.Level == Warning && !f.Ignored && node.Findings.Has(f.Check)
+	})
+	r.Findings, r.Ready = finding.NewList(append(all, node.Findings...), nil), r.Ready && node.Ready
+	for _, name := range node.Passed {
+		if !slices.Contains(r.Passed, name) {
+			r.Passed = append(r.Passed, name)
+		}
+	}
+	r.Passed = slices.DeleteFunc(r.Passed, r.Findings.Has)
 }
 
 // Err returns nil if the machine is ready, and otherwise an error with the exit code

@@ -4,15 +4,20 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // Names of checks that are only for workers.
 const (
 	CheckKubelet    = "Kubelet"
 	CheckForwarding = "Forwarding"
+	CheckRuntime    = "Runtime"
+	CheckPlugins    = "CNIPlugins"
 )
 
 // WorkerConfig describes the machine that should become a worker.
@@ -21,6 +26,11 @@ type WorkerConfig struct {
 	Port    int    // of its balancer, on the loopback address
 	// Swap and Cgroup1 say that kubelet is configured to work with them.
 	Swap, Cgroup1 bool
+	// Prepares says that hactl will turn forwarding on.
+	Prepares bool
+	// Master is the cluster whose master the machine is, or will be; nil: it is only a worker. A master
+	// joins last, so it also checks now what that would find missing.
+	Master *config.Cluster
 }
 
 // kubeletPort is the port on which API servers reach a kubelet.
@@ -28,7 +38,7 @@ const kubeletPort = 10250
 
 // FindKubelet returns the path of this machine's kubelet; empty: there is none.
 func FindKubelet() string {
-	for _, name := range []string{"kubelet", "/opt/hactl/kube/kubelet"} {
+	for _, name := range []string{"kubelet", "/opt/hactl/kube/kubelet", layout.PackagedKubelet} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
@@ -36,11 +46,23 @@ func FindKubelet() string {
 	return ""
 }
 
+// MissingPlugins lists the CNI plugins of the built-in pod network that a machine lacks.
+func MissingPlugins(l layout.Layout) []string {
+	return slices.DeleteFunc([]string{"bridge", "host-local", "loopback", "portmap"}, func(name string) bool {
+		return slices.ContainsFunc([]string{layout.CNIPlugins, layout.PackagedCNIPlugins}, func(dir string) bool {
+			_, err := os.Stat(filepath.Join(l.Under(dir), name))
+			return err == nil
+		})
+	})
+}
+
 // worker has the facts for the checks of workers.
 type worker struct {
 	cfg      WorkerConfig
 	kubelet  Program
 	forwards bool
+	runtime  bool     // a container runtime is installed
+	missing  []string // CNI plugins
 }
 
 // Worker checks whether this machine can become a worker, like NewReport does for masters, and
@@ -66,13 +88,18 @@ func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, 
 	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward"); err == nil {
 		w.forwards = strings.TrimSpace(string(text)) == "1"
 	}
+	w.missing = MissingPlugins(layout.Layout{})
+	w.runtime = slices.ContainsFunc([]string{"containerd", "crio", "cri-dockerd"}, func(name string) bool {
+		_, err := exec.LookPath(name)
+		return err == nil
+	})
 	r = &Report{Passed: []string{}, NotChecked: []NotChecked{}}
 	r.judge(&f, w.checks(), ignore)
 	return r, w.kubelet.Version
 }
 
 func (w worker) checks() []check {
-	return []check{
+	all := []check{
 		{CheckRoot, nil, judgeRoot},
 		{CheckSystemd, nil, judgeSystemd},
 		{CheckDBus, withoutSystemd, judgeDBus},
@@ -82,6 +109,25 @@ func (w worker) checks() []check {
 		{CheckForwarding, nil, w.judgeForwarding},
 		{CheckClock, nil, judgeClock},
 		{CheckSwap, nil, w.judgeSwap},
+	}
+	if w.cfg.Master != nil {
+		all = append(all, check{CheckRuntime, nil, w.judgeRuntime}, check{CheckPlugins, nil, w.judgePlugins})
+	}
+	return all
+}
+
+// noNode is the other way out for a master that lacks what a node needs.
+const noNode = "; or set mastersAsNodes: none in cluster.yaml"
+
+func (w worker) judgeRuntime(_ *Facts, v *verdict) {
+	if !w.runtime {
+		v.Add(Error, "install the package hactl-node, which brings containerd"+noNode, "there is no container runtime on this machine")
+	}
+}
+
+func (w worker) judgePlugins(_ *Facts, v *verdict) {
+	if len(w.missing) > 0 && w.cfg.Master.Addons.ByName(config.AddonNetwork).Enabled {
+		v.Add(Error, "install the package hactl-node"+noNode, "the pod network needs the CNI plugins %s, which are not in %s", strings.Join(w.missing, ", "), layout.CNIPlugins)
 	}
 }
 
@@ -99,10 +145,14 @@ func (w worker) judgePorts(f *Facts, v *verdict) {
 
 func (w worker) judgeKubelet(_ *Facts, v *verdict) {
 	switch {
+	case w.cfg.Kubelet == "" && w.cfg.Master != nil:
+		v.Add(Error, "install the package hactl-node"+noNode, "there is no kubelet on this machine, and masters are %s nodes", w.cfg.Master.MastersAsNodes)
 	case w.cfg.Kubelet == "":
-		v.Add(Error, "install Kubernetes' package kubelet, or put the binary into /usr/local/bin", "there is no kubelet on this machine")
+		v.Add(Error, "install the package hactl-node or Kubernetes' package kubelet, or put the binary into /usr/local/bin", "there is no kubelet on this machine")
 	case w.kubelet.Err != nil:
 		v.Add(Error, "install it again", "%v", w.kubelet.Err)
+	case w.cfg.Master != nil && newerMinor(w.kubelet.Version, w.cfg.Master.Kubernetes.Version):
+		v.Add(Error, "install an older hactl-node, or upgrade the masters first", "kubelet is %s, newer than the cluster's Kubernetes %s", w.kubelet.Version, w.cfg.Master.Kubernetes.Version)
 	}
 }
 
@@ -118,7 +168,7 @@ func (w worker) judgeCgroups(f *Facts, v *verdict) {
 }
 
 func (w worker) judgeForwarding(_ *Facts, v *verdict) {
-	if !w.forwards {
+	if !w.forwards && !w.cfg.Prepares {
 		v.Add(Warning, "echo net.ipv4.ip_forward=1 > /etc/sysctl.d/90-kubernetes.conf && sysctl --system",
 			"the machine forwards no packets (net.ipv4.ip_forward): with most network plugins, pods have no network")
 	}

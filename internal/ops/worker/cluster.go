@@ -101,7 +101,7 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 }
 
 // Fetch updates this worker's list of masters, which its balancer uses, and returns the files
-// that changed. While the cluster's CA is being replaced, it also updates the kubelet's
+// that changed. It applies changes of the nodes' settings. While the cluster's CA is being replaced, it also updates the kubelet's
 // certificates; it does that on masters, too, but leaves their other files alone. A dry run
 // returns the files that would change, and leaves the kubelet alone.
 func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (changed []string, err error) {
@@ -130,7 +130,7 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 		return changed, exitcode.Errorf(exitcode.Failed, "the kubelet cannot switch to the cluster's new CA: %w", err).
 			WithHint("hactl join --worker, without a token, if this machine joined with an earlier hactl")
 	}
-	return changed, nil
+	return changed, followSettings(ctx, r, data, host)
 }
 
 // followCA makes the kubelet use certificates of the current CA, and trust all CAs that the
@@ -277,7 +277,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	if r.cfg.Ticket != nil {
 		trusted = slices.Concat(trusted, []byte("\n"), r.cfg.Ticket.CA)
 	}
-	if r.cfg.endpoint == "" { // a master keeps its own CA
+	if r.cfg.master == nil { // a master keeps its own CA
 		if err := checkCA(trusted, data, joined); err != nil {
 			return "", err
 		}
@@ -286,10 +286,15 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	if err := checkSkew(r.version, data[joining.KeyVersion]); err != nil {
 		return "", err
 	}
+	if err := r.learn(); err != nil {
+		return "", err
+	}
 	if !joined {
 		if err := r.checkName(ctx, api); err != nil {
 			return "", err
 		}
+	} else if r.settings != nil && apiclient.Is(api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, nil), http.StatusNotFound) {
+		r.restart = true // a kubelet only registers its node when it starts
 	}
 	var m struct{ Data map[string]string }
 	if err := api.Do(ctx, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/"+joining.KubeletConfig, nil, &m); err != nil {
@@ -297,7 +302,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	}
 	r.base = []byte(m.Data[joining.KeyKubelet])
 	r.result.Cluster, r.record.Cluster = r.cluster.Name, r.cluster.Name
-	return fmt.Sprintf("%s has %d masters, Kubernetes %s; this is node %s", r.cluster.Name, len(r.cluster.Masters), data[joining.KeyVersion], r.record.Node), nil
+	return fmt.Sprintf("%s has %d masters, Kubernetes %s; this is node %s", r.cluster.Name, len(r.cluster.Masters), data[joining.KeyVersion], r.describe()), nil
 }
 
 // sameCA reports whether a and b have a certificate in common.
@@ -319,6 +324,9 @@ func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 	}
 	if err != nil {
 		return fmt.Errorf("ask for node %s: %w", r.record.Node, err)
+	}
+	if _, master := n.Metadata.Labels[joining.ControlPlane]; master && r.record.Configured {
+		return nil // it is this master's own, from a backup or from before a reset
 	}
 	if ready, _ := n.ready(); ready {
 		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, which is ready: another machine", r.record.Node).

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/worker/kernel"
+	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -43,17 +46,26 @@ func Join(ctx context.Context, cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer unlock()
-	all := []steps.Step{
-		{Name: StepPreflight, Do: r.preflight},
-		{Name: StepRuntime, Do: r.runtime},
-		{Name: StepCluster, Do: r.askCluster},
-		{Name: StepBalancer, Do: r.balancer},
-		{Name: StepKubelet, Do: r.startKubelet},
+	return &r.result, r.join(ctx, steps.Step{Name: StepPreflight, Do: r.preflight}, steps.Step{Name: StepRuntime, Do: r.runtime})
+}
+
+// join runs the first steps, asks the cluster, and runs those that its answer calls for.
+func (r *run) join(ctx context.Context, first ...steps.Step) error {
+	if err := r.take(ctx, append(first, steps.Step{Name: StepCluster, Do: r.askCluster})...); err != nil {
+		return err
 	}
-	if !cfg.NoWait {
+	all := []steps.Step{{Name: StepBalancer, Do: r.balancer}}
+	if r.settings != nil {
+		all = append(all, steps.Step{Name: StepMachine, Do: r.prepare})
+	}
+	all = append(all, steps.Step{Name: StepKubelet, Do: r.startKubelet})
+	if !r.cfg.NoWait {
 		all = append(all, steps.Step{Name: StepReady, Do: r.ready})
 	}
-	return &r.result, r.take(ctx, all...)
+	if !r.cfg.NoWait && !r.registerOnly && r.settings != nil && r.settings.Complete {
+		all = append(all, steps.Step{Name: StepNetwork, Do: r.prove})
+	}
+	return r.take(ctx, all...)
 }
 
 // settle determines the node's name and settings: the current flags override those of earlier
@@ -74,14 +86,26 @@ func (r *run) settle() error {
 	if r.cfg.Socket != "" {
 		r.record.Socket = r.cfg.Socket
 	}
-	name, err := nameOf(r.cfg.Name, r.record.Node)
+	if r.cfg.NodeIP != "" {
+		if _, err := nodeip.Parse(r.cfg.NodeIP); err != nil {
+			return exitcode.Errorf(exitcode.Usage, "--node-ip: %w", err).WithHint("--node-ip 10.0.0.21, or --node-ip 10.0.0.21,fd00::21")
+		}
+		r.record.NodeIP = strings.ReplaceAll(r.cfg.NodeIP, " ", "")
+	}
+	had := r.record.Node
+	if m := r.cfg.master; m != nil && m.cluster.MastersAreNodes() {
+		had, r.record.Configured = cmp.Or(had, strings.ToLower(m.self.Name)), true
+	}
+	_, err := asNode(r.cfg.Layout)
+	r.unnamed, r.wasNode = r.cfg.Name == "" && had == "", err == nil && !r.record.Left
+	name, err := nameOf(r.cfg.Name, had)
 	if err != nil {
 		return err
 	}
 	if r.known && !r.record.Left && name != r.record.Node {
 		return exitcode.Errorf(exitcode.Refused, "this machine is node %s, and a node keeps its name", r.record.Node).WithHint("hactl leave; then run the same command again")
 	}
-	r.record.Node, r.record.Master, r.record.Left = name, r.cfg.endpoint != "", false
+	r.record.Node, r.record.Master, r.record.Left = name, r.cfg.master != nil, false
 	if r.cfg.Ticket != nil {
 		r.record.Cluster = r.cfg.Ticket.Cluster
 	}
@@ -103,6 +127,9 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 
 // port returns the port of the control-plane endpoint, as far as it is known before the masters are asked.
 func (r *run) port() int {
+	if r.cfg.master != nil {
+		return r.cfg.master.cluster.FrontDoor.Port
+	}
 	if r.cfg.Ticket != nil && len(r.cfg.Ticket.Servers) > 0 {
 		if _, port, err := net.SplitHostPort(r.cfg.Ticket.Servers[0]); err == nil {
 			n, _ := strconv.Atoi(port) // 0 means any port, which is never taken
@@ -120,7 +147,12 @@ func (r *run) runtime(ctx context.Context) (string, error) {
 	if _, err := systemd.StartInstalled(ctx, r.cfg.Host, systemd.ContainerRuntimes()...); err != nil {
 		return "", err
 	}
-	return r.askRuntime(ctx)
+	about, err := r.askRuntime(ctx)
+	if err != nil && r.prepares() && r.record.Socket != "" { // Docker's containerd has CRI disabled
+		r.runtimeErr = err
+		return "it does not serve kubelets yet", nil
+	}
+	return about, err
 }
 
 func (r *run) askRuntime(ctx context.Context) (string, error) {
@@ -141,6 +173,9 @@ func (r *run) askRuntime(ctx context.Context) (string, error) {
 	case "":
 		return note + ", which does not report its cgroup driver", nil
 	case cri.Cgroupfs:
+		if r.prepares() && !r.record.Pending {
+			return note, nil // the step machine may change it
+		}
 		return note + "; it uses the cgroupfs driver beside systemd: better set " + about.SystemdSetting() + " in its configuration", nil
 	}
 	return note + "; cgroup driver " + about.CgroupDriver, nil
@@ -155,8 +190,8 @@ const (
 
 // endpoint returns the address of this machine's control-plane endpoint.
 func (r *run) endpoint() string {
-	if r.cfg.endpoint != "" {
-		return r.cfg.endpoint
+	if m := r.cfg.master; m != nil {
+		return m.cluster.BalancerAddress(m.self)
 	}
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cluster.FrontDoor.Port))
 }
@@ -164,11 +199,14 @@ func (r *run) endpoint() string {
 // balancer writes the list of masters, and starts a balancer in front of them.
 func (r *run) balancer(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
-	if r.cfg.endpoint != "" {
+	if r.cfg.master != nil {
 		if err := r.record.write(l); err != nil {
 			return "", err
 		}
-		return "this master's own at " + r.cfg.endpoint, r.follow(ctx)
+		if err := r.serveLoopback(ctx); err != nil {
+			return "", err
+		}
+		return "this master's own at " + r.endpoint(), r.follow(ctx)
 	}
 	ca, mark := []byte(r.data[joining.KeyCA]), "" // any file begins with this
 	if !r.known || foreignCA(l, ca) {
@@ -225,6 +263,11 @@ func (r *run) follow(ctx context.Context) error {
 	if err := r.cfg.Host.Install(ctx, map[string][]byte{follower + ".service": service, follower + ".timer": timer}); err != nil {
 		return err
 	}
+	if r.settings != nil && r.cfg.master == nil { // a master follows with hactl bootstrap
+		if err := r.installRejoiner(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
 		return err
 	}
@@ -251,12 +294,18 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		if err := r.setAside(l.Kubeconfig("kubelet")); err != nil {
 			return "", err
 		}
+		if r.settings != nil { // after a restore, kubelet would go on with certificates of the old CA
+			r.restart = true
+			if err := errors.Join(r.setAside(clientFile(l)), r.setAside(servingFile(l))); err != nil {
+				return "", err
+			}
+		}
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		return "", err
 	}
-	if _, err := r.place(dropInFile(l), service(l, r.kubelet, r.record, host), 0o644, kubeletMark); err != nil {
+	if _, err := r.place(dropInFile(l), service(l, r.kubelet, r.record, host, r.kubeletFlags()...), 0o644, kubeletMark); err != nil {
 		return "", err
 	}
 	all := map[string][]byte{}
@@ -274,14 +323,41 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err := r.cfg.Host.Enable(ctx, kubeletUnit); err != nil {
 		return "", err
 	}
+	note, err := r.runKubelet(ctx)
+	if err != nil || !r.record.Pending {
+		return note, err
+	}
+	r.record.Pending = false
+	return note, r.record.write(l)
+}
+
+// runKubelet starts the kubelet, or restarts it if it is out of date. Its pods keep running.
+func (r *run) runKubelet(ctx context.Context) (string, error) {
+	l := r.cfg.Layout
 	s, err := r.cfg.Host.State(ctx, kubeletUnit)
 	if err != nil {
 		return "", err
 	}
-	if s.Active != units.Inactive && changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")) {
+	program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", s.MainPID)) // empty without a process
+	switch {
+	case s.Active == units.Inactive:
+	case changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")):
 		return "restarted: its configuration changed", r.cfg.Host.Restart(ctx, kubeletUnit, false)
+	case r.restart || r.settings != nil && strings.HasSuffix(program, " (deleted)"):
+		return r.kubelet + " " + r.version + " is restarted", r.cfg.Host.Restart(ctx, kubeletUnit, false)
 	}
 	return r.kubelet + " " + r.version + " runs", r.cfg.Host.Start(ctx, kubeletUnit)
+}
+
+// kubeletFlags returns the flags that come from cluster.yaml and --node-ip.
+func (r *run) kubeletFlags() (flags []string) {
+	if r.addresses != "" {
+		flags = append(flags, "--node-ip="+r.addresses)
+	}
+	if r.named.Name != "" {
+		flags = append(flags, "--node-labels="+joining.NewLabel+"=true") // kubelet merges it with an earlier one
+	}
+	return flags
 }
 
 func (r *run) kubeletText() ([]byte, error) {
@@ -289,11 +365,23 @@ func (r *run) kubeletText() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	taints, err := parseTaints(r.record.Taints)
+	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout)}
+	taints, err := parseTaints(slices.Concat(r.named.Taints, r.record.Taints))
 	if err != nil {
 		return nil, err
 	}
-	return kubeletConfiguration(r.base, machine{r.record.Socket, r.driver, resolvConf(r.cfg.Layout), taints}, own)
+	for _, t := range taints { // the API refuses a node with the same one twice
+		if !slices.ContainsFunc(m.taints, func(have taint) bool { return have.Key == t.Key && have.Effect == t.Effect }) {
+			m.taints = append(m.taints, t)
+		}
+	}
+	if r.settings != nil && r.settings.Domain != config.DefaultClusterDomain {
+		m.domain = r.settings.Domain
+	}
+	if r.settings != nil && r.cfg.master != nil {
+		m.reserved = reservation()
+	}
+	return kubeletConfiguration(r.base, m, own)
 }
 
 // changedSince reports whether one of the files is newer than since.
@@ -335,8 +423,16 @@ func (r *run) plan(ctx context.Context) error {
 		return err
 	}
 	note(StepCluster, "%s", about)
-	if r.cfg.endpoint == "" {
+	if r.cfg.master == nil {
 		note(StepBalancer, "write %s and %s; start a balancer at %s", r.cfg.Layout.ConfigFile(), caFile(r.cfg.Layout), r.endpoint())
+	}
+	if r.settings != nil {
+		note(StepMachine, "set %s, now and at every boot", strings.Join(kernel.Keys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), ", "))
+		if edit, err := r.planRuntime(); err != nil {
+			return err
+		} else if edit != nil && len(edit.Changes) > 0 {
+			note(StepMachine, "containerd: %s", strings.Join(edit.Changes, "; "))
+		}
 	}
 	text, err := r.kubeletText()
 	if err != nil {

@@ -57,10 +57,12 @@ func readOwn(l layout.Layout) (object, error) {
 
 // machine is what the kubelet must know about its machine.
 type machine struct {
-	socket string // of the container runtime
-	driver string // the cgroup driver; empty: use the cluster's setting
-	resolv string // file with the name servers for pods; empty: the default
-	taints []taint
+	socket   string // of the container runtime
+	driver   string // the cgroup driver; empty: use the cluster's setting
+	resolv   string // file with the name servers for pods; empty: the default
+	taints   []taint
+	domain   string // the cluster's; empty: as in the cluster's kubelet settings
+	reserved object // what pods must leave to the control plane; nil: there is none
 }
 
 // kubeletConfiguration merges the machine's properties over the cluster's settings, and the
@@ -79,6 +81,12 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 	}
 	if len(m.taints) > 0 {
 		here["registerWithTaints"] = m.taints
+	}
+	if m.domain != "" {
+		here["clusterDomain"] = m.domain
+	}
+	if m.reserved != nil {
+		here["kubeReserved"] = m.reserved
 	}
 	c = merge(merge(c, here), own)
 	text, err := yaml.Marshal(c)
@@ -170,7 +178,7 @@ func mayLabelItself(key string) bool {
 
 // service returns the systemd drop-in that tells kubelet where its files are, on the machine
 // called host.
-func service(l layout.Layout, program string, r Record, host string) []byte {
+func service(l layout.Layout, program string, r Record, host string, flags ...string) []byte {
 	args := []string{
 		program, "--bootstrap-kubeconfig=" + l.Kubeconfig("bootstrap-kubelet"), "--kubeconfig=" + l.Kubeconfig("kubelet"),
 		"--config=" + kubeletConfigFile(l),
@@ -191,7 +199,7 @@ EnvironmentFile=-/etc/default/kubelet
 EnvironmentFile=-/etc/sysconfig/kubelet
 ExecStart=
 ExecStart=%s $KUBELET_EXTRA_ARGS
-`, kubeletMark, strings.Join(args, " "))
+`, kubeletMark, strings.Join(append(args, flags...), " "))
 }
 
 // unit returns a unit file for machines that only have the program.

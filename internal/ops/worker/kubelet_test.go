@@ -14,7 +14,7 @@ import (
 
 func TestKubeletConfiguration(t *testing.T) {
 	base := []byte("cgroupDriver: systemd\nmaxPods: 110\nauthentication: {anonymous: {enabled: false}, webhook: {enabled: true}}\n")
-	m := machine{"/run/x.sock", "cgroupfs", "/run/resolv.conf", []taint{{"gpu", "", "NoSchedule"}}}
+	m := machine{socket: "/run/x.sock", driver: "cgroupfs", resolv: "/run/resolv.conf", taints: []taint{{"gpu", "", "NoSchedule"}}}
 	own := object{"maxPods": 50, "authentication": object{"webhook": object{"cacheTTL": "1m"}}}
 	text, err := kubeletConfiguration(base, m, own)
 	if err != nil || !strings.HasPrefix(string(text), kubeletMark) {
@@ -137,10 +137,10 @@ func TestNodesName(t *testing.T) {
 
 func TestWaitsFor(t *testing.T) {
 	containerd := "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:Network plugin returns error: cni plugin not initialized"
-	if got := waitsFor(containerd); !strings.Contains(got, "once the cluster has a network plugin") {
+	if got := waitsFor(containerd, nil); !strings.Contains(got, "once the cluster has a network plugin") {
 		t.Error(got)
 	}
-	if got := waitsFor("PLEG is not healthy"); !strings.HasSuffix(got, ": PLEG is not healthy") {
+	if got := waitsFor("PLEG is not healthy", nil); !strings.HasSuffix(got, ": PLEG is not healthy") {
 		t.Error(got)
 	}
 }

@@ -47,6 +47,9 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 
 func (r *run) leaving() []steps.Step {
 	all := []steps.Step{{Name: StepStop, Do: r.stop}, {Name: StepRemove, Do: r.remove}, {Name: StepBalancer, Do: r.stopBalancer}}
+	if r.record.Settings != nil {
+		all = slices.Insert(all, 2, steps.Step{Name: StepMachine, Do: r.unprepare})
+	}
 	if r.cfg.Drain {
 		all = slices.Insert(all, 0, steps.Step{Name: StepDrain, Do: r.drain})
 	}
@@ -74,6 +77,12 @@ const removedWithin = 30 * time.Second
 // remove asks the masters to delete the node, which a node may not do itself.
 func (r *run) remove(ctx context.Context) (string, error) {
 	byHand := fmt.Sprintf("on a master: kubectl delete node %s", r.record.Node)
+	if r.record.Configured {
+		if err := r.deleteMaster(ctx); err != nil {
+			return "the node was not deleted (" + err.Error() + "); " + byHand, nil
+		}
+		return "node " + r.record.Node + " is deleted", nil
+	}
 	who, err := asNode(r.cfg.Layout)
 	if err != nil {
 		return "the node was not deleted (" + err.Error() + "); " + byHand, nil
@@ -104,7 +113,7 @@ func (r *run) remove(ctx context.Context) (string, error) {
 
 // stopBalancer stops the remaining units, except a master's balancer.
 func (r *run) stopBalancer(ctx context.Context) (string, error) {
-	r.record.Left = true
+	r.record.Left, r.record.Checked = true, false
 	names := []string{follower + ".timer", follower + ".service"}
 	if !r.record.Master {
 		names = append(names, balancerName+".socket", balancerName+".service")

@@ -12,6 +12,7 @@ import (
 // Preflight runs the checks with which Join begins. Errors of those named in ignore become warnings.
 func Preflight(ctx context.Context, l layout.Layout, ignore []string) (*preflight.Report, error) {
 	r := &run{cfg: Config{Layout: l, Ignore: ignore}, kubelet: preflight.FindKubelet()}
+	r.record, _ = Read(l) // a machine that has not joined has none
 	return r.check(ctx)
 }
 
@@ -21,9 +22,13 @@ func (r *run) check(ctx context.Context) (report *preflight.Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	report, r.version = preflight.Worker(ctx, preflight.WorkerConfig{
-		Kubelet: r.kubelet, Port: r.port(), Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false,
-	}, r.cfg.Ignore)
+	cfg := preflight.WorkerConfig{
+		Kubelet: r.kubelet, Port: r.port(), Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),
+	}
+	if m := r.cfg.master; m != nil && m.cluster.MastersAreNodes() {
+		cfg.Master = m.cluster
+	}
+	report, r.version = preflight.Worker(ctx, cfg, r.cfg.Ignore)
 	return report, nil
 }
 

@@ -12,11 +12,14 @@ import (
 	"strings"
 	"time"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -48,8 +51,11 @@ func (n node) ready() (yes bool, why string) {
 }
 
 // waitsFor explains what a node that is not ready lacks.
-func waitsFor(why string) string {
+func waitsFor(why string, s *joining.Settings) string {
 	if strings.Contains(why, "NetworkPluginNotReady") || strings.Contains(why, "cni ") {
+		if s != nil && s.Network {
+			return "the node is registered; it is ready once the pod network's pod runs here, which may have to pull images (kubectl -n kube-system get pods -o wide)"
+		}
 		return "the node is registered; it is ready once the cluster has a network plugin, which is installed once for all nodes (docs/workers.md)"
 	}
 	return "the node is registered, but not ready: " + why
@@ -60,16 +66,22 @@ func servingFile(l layout.Layout) string {
 	return filepath.Join(l.Under("/var/lib/kubelet/pki"), "kubelet-server-current.pem")
 }
 
+// clientFile is the kubelet's certificate as a node.
+func clientFile(l layout.Layout) string {
+	return filepath.Join(l.Under("/var/lib/kubelet/pki"), "kubelet-client-current.pem")
+}
+
 // ready waits until the node is ready. It asks through the control-plane endpoint that the node will use.
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
-	var n node
+	labelled := r.cfg.master == nil || r.settings == nil
 	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (string, error) {
 		api, err := kube.API(l.Kubeconfig("kubelet"))
 		if err != nil {
 			return r.kubeletWaits(ctx), nil //nolint:nilerr // the kubelet has not created it yet
 		}
 		defer api.Close()
+		var n node
 		err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n)
 		switch {
 		case apiclient.Is(err, http.StatusNotFound):
@@ -84,15 +96,60 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		if err := os.Remove(l.Kubeconfig("bootstrap-kubelet")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
-		if ready, why := n.ready(); !ready {
-			return waitsFor(why), nil
+		if !labelled {
+			if err := r.labelMaster(ctx); err != nil {
+				return err.Error(), nil //nolint:nilerr // it is the reason for waiting
+			}
+			labelled = true
+		}
+		if ready, why := n.ready(); !ready && !r.registerOnly {
+			return waitsFor(why, r.settings), nil
+		}
+		if _, asks := n.Metadata.Labels[joining.NewLabel]; asks && r.named.Name != "" && r.cfg.master == nil {
+			return "the masters have not given the node its labels yet", nil
 		}
 		return "", nil
 	})
 	if err != nil {
 		return "", err
 	}
-	return "node " + r.record.Node + " is ready" + r.serving(ctx), nil
+	if r.registerOnly {
+		return "node " + r.record.Node + " is registered", nil
+	}
+	if r.settings != nil && !r.settings.Complete {
+		r.record.Checked = true
+		err = r.record.write(l)
+	}
+	return "node " + r.record.Node + " is ready" + r.serving(ctx), err
+}
+
+// prove checks the pod network from a pod on this node.
+func (r *run) prove(ctx context.Context) (string, error) {
+	l := r.cfg.Layout
+	text, err := os.ReadFile(kubeletConfigFile(l))
+	if err != nil {
+		return "", err
+	}
+	var kubelet struct{ StaticPodPath string }
+	if err := yaml.Unmarshal(text, &kubelet); err != nil {
+		return "", err
+	}
+	if kubelet.StaticPodPath == "" {
+		return "not checked: the kubelet has no staticPodPath", nil
+	}
+	api, err := kube.API(l.Kubeconfig("kubelet"))
+	if err != nil {
+		return "", err
+	}
+	defer api.Close()
+	note, err := r.cfg.Prove(ctx, netcheck.Config{
+		Node: r.record.Node, API: api, Image: r.settings.Pause, StaticPods: l.Under(kubelet.StaticPodPath), Waiting: r.SayWaiting,
+	})
+	if err != nil {
+		return "", err
+	}
+	r.record.Checked = true
+	return note, r.record.write(l)
 }
 
 // kubeletWaits says why the kubelet has not registered the node yet.

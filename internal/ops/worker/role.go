@@ -25,12 +25,20 @@ func (cfg *Config) useOwnMaster(ctx context.Context) error {
 	if err != nil || cluster == nil {
 		return err
 	}
-	cfg.endpoint = cluster.BalancerAddress(self)
+	cfg.master = &asMaster{cluster, self}
 	if cfg.Ticket != nil || cfg.DryRun {
 		return nil
 	}
-	t, err := jointoken.NewTicket(ctx, cfg.Layout, cluster, time.Now().Add(time.Hour), "master "+self.Name+" became a node")
-	cfg.Ticket = &t
+	return cfg.issueTicket(ctx)
+}
+
+func (cfg *Config) issueTicket(ctx context.Context) error {
+	m := cfg.master
+	t, err := jointoken.NewTicket(ctx, cfg.Layout, m.cluster, time.Now().Add(time.Hour), "master "+m.self.Name+" became a node")
+	if err == nil {
+		cfg.Ticket = &t
+		cfg.ownToken, _, _ = strings.Cut(t.Token, ".")
+	}
 	return err
 }
 

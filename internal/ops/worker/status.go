@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -53,7 +54,7 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 		return s
 	}
 	s.checkUnit(ctx, units, kubeletUnit, status.LevelDown)
-	s.checkNode(ctx, l)
+	s.checkNode(ctx, l, r.Settings)
 	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded) // without it, new masters and CAs are missed
 	return s
 }
@@ -96,7 +97,7 @@ func (s *Status) checkUnit(ctx context.Context, all Units, name string, level st
 }
 
 // checkNode asks for the node as the kubelet does: through this machine's balancer.
-func (s *Status) checkNode(ctx context.Context, l layout.Layout) {
+func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joining.Settings) {
 	api, err := kube.API(l.Kubeconfig("kubelet"))
 	if err != nil {
 		s.add(status.LevelDown, codeNotReady, "hactl join --worker TOKEN", "%v: %v", errNotNode, err)
@@ -115,6 +116,6 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout) {
 	case err != nil:
 		s.add(status.LevelDown, status.CodeFrontDoor, "systemctl status hactl-lb; hactl status, on a master", "the API does not answer through this machine's balancer: %v", err)
 	case !ready:
-		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why))
+		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why, settings))
 	}
 }

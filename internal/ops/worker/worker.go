@@ -18,7 +18,10 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/worker/containerd"
+	"github.com/hactl/hactl/internal/ops/worker/kernel"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -28,8 +31,10 @@ const (
 	StepRuntime   = "runtime"   // the container runtime answers
 	StepCluster   = "cluster"   // the masters and their CA have been fetched
 	StepBalancer  = "balancer"  // this machine's own control-plane endpoint serves
+	StepMachine   = "machine"   // the kernel and the runtime have what pods need, or no longer
 	StepKubelet   = "kubelet"   // kubelet is configured and runs
 	StepReady     = "ready"     // the node is ready
+	StepNetwork   = "network"   // its pods reach other nodes' pods, and Services
 
 	StepDrain  = "drain"  // all pods that can run elsewhere have been evicted
 	StepStop   = "stop"   // stop kubelet and its pods
@@ -45,23 +50,26 @@ type Config struct {
 	// KEY[=VALUE]:EFFECT; empty: as before, or determined automatically.
 	Name, Socket   string
 	Labels, Taints []string
-	NoWait         bool // do not wait until the node is ready
-	Drain          bool // Leave evicts the pods first
-	DryRun         bool // say what would be done, and change nothing
+	NodeIP         string // the node's address, or one of each family with a comma; empty: as above
+	NoWait         bool   // do not wait until the node is ready
+	Drain          bool   // Leave evicts the pods first
+	DryRun         bool   // say what would be done, and change nothing
 
 	Hactl  string   // the path of this binary
 	Ignore []string // names of checks whose errors are ignored
 	Host   units.Host
 	// Balancer renders the units of a balancer that listens on the given address.
 	Balancer func(ctx context.Context, c *config.Cluster, listen string) (map[string][]byte, error)
+	// Prove checks the pod network of a node that is ready, like netcheck.Run.
+	Prove func(context.Context, netcheck.Config) (note string, err error)
 
 	// Journaled is called when a step begins and when it is done; nil: not called. Tests interrupt
 	// commands there.
 	Journaled func(step, state string)
 	Progress  io.Writer // nil: none
 
-	// endpoint is the HOST:PORT of this machine's load balancer if it is a master; empty: it gets its own.
-	endpoint string
+	master   *asMaster // nil: the machine is only a worker, and gets a balancer of its own
+	ownToken string    // the ID of the token that a master has given itself; empty: none
 }
 
 // Result is the result of a command. Its JSON is a contract (docs/workers.md).
@@ -82,6 +90,16 @@ type Record struct {
 	Taints  []string `json:"taints,omitempty"`
 	Master  bool     `json:"master,omitempty"` // it uses its control-plane endpoint as a master
 	Left    bool     `json:"left,omitempty"`   // hactl leave has finished
+	NodeIP  string   `json:"nodeIP,omitempty"` // as given with --node-ip
+
+	// The other fields are only set in a cluster with joining.Settings.
+
+	Settings   *joining.Settings `json:"settings,omitempty"`   // this node's part of them
+	Pending    bool              `json:"pending,omitempty"`    // they have not been applied completely
+	Configured bool              `json:"configured,omitempty"` // it is a node because of mastersAsNodes
+	Checked    bool              `json:"checked,omitempty"`    // it has been ready, with a working network
+	Kernel     kernel.Before     `json:"kernel,omitempty"`
+	Containerd containerd.Record `json:"containerd,omitzero"`
 }
 
 const recordVersion = 1
@@ -126,6 +144,18 @@ type run struct {
 	data    map[string]string // what the masters have published
 	base    []byte            // the cluster's KubeletConfiguration
 	driver  string            // the cgroup driver
+
+	settings   *joining.Settings // nil: the administrator prepares the machine
+	named      joining.Machine   // this machine in cluster.yaml; zero: it is not there
+	addresses  string            // for the kubelet's --node-ip; empty: it chooses
+	iface      string            // the interface that has them
+	unnamed    bool              // the node's name is only the host's, so cluster.yaml may have a better one
+	wasNode    bool              // the machine may already run pods
+	runtimeErr error             // why the runtime does not serve before it is configured
+
+	restart      bool // the kubelet must restart, even if its files are the same
+	registerOnly bool // wait until the node exists, but not until it is ready
+	nested       bool // the steps are part of one of bootstrap's
 }
 
 func newRun(cfg Config) (*run, error) {
@@ -138,6 +168,9 @@ func newRun(cfg Config) (*run, error) {
 	r.known = err == nil
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
+	}
+	if cfg.master != nil {
+		r.settings = joining.SettingsOf(cfg.master.cluster)
 	}
 	r.result = Result{Cluster: r.record.Cluster, Node: r.record.Node, DryRun: cfg.DryRun, Steps: []steps.Result{}}
 	return r, err
@@ -153,13 +186,33 @@ func (r *run) lock() (unlock func(), err error) {
 
 // take runs the steps, and adds them to the result.
 func (r *run) take(ctx context.Context, all ...steps.Step) error {
+	if r.nested {
+		return r.takeNested(ctx, all)
+	}
 	done, err := r.Run(ctx, all...)
 	r.result.Steps = append(r.result.Steps, done...)
 	return err
 }
 
+// takeNested runs the steps without adding them to bootstrap's journal.
+func (r *run) takeNested(ctx context.Context, all []steps.Step) error {
+	for _, s := range all {
+		note, err := s.Do(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.Name, err)
+		}
+		if r.cfg.Journaled != nil {
+			r.cfg.Journaled("node/"+s.Name, steps.Done)
+		}
+		if note != "" {
+			r.Say("%s: %s", s.Name, note)
+		}
+	}
+	return nil
+}
+
 // pause is the time between two attempts while waiting.
-const pause = time.Second
+const pause = 250 * time.Millisecond
 
 // until calls f until there is nothing left to wait for, and prints each new reason for waiting.
 func (r *run) until(ctx context.Context, hint string, f func(context.Context) (waits string, err error)) error {

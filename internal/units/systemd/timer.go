@@ -40,3 +40,15 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 	t.set("WantedBy", "timers.target")
 	return r.out.Bytes(), t.out.Bytes(), errors.Join(append(r.errs, t.errs...)...)
 }
+
+// RenderCommand returns a service that runs u's command once each time it is started, unconfined.
+func RenderCommand(u units.Unit) ([]byte, error) {
+	r := &renderer{unit: u.Name}
+	r.comment(rendered)
+	r.section("Unit")
+	r.text("Description", u.Description)
+	r.section("Service")
+	r.set("Type", "oneshot")
+	r.words("ExecStart", true, u.Exec...)
+	return r.out.Bytes(), errors.Join(r.errs...)
+}

@@ -1,0 +1,109 @@
+package joining
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/images"
+)
+
+// KeySettings is the key of the Settings in ConfigMap. It is missing if there are none.
+const KeySettings = "settings.json"
+
+// Settings are what a machine must know of cluster.yaml to prepare itself as a node.
+type Settings struct {
+	Ranges  []netip.Prefix `json:"ranges"` // one for each family of the pods' addresses, the primary one first
+	Domain  string         `json:"domain"`
+	Pause   string         `json:"pause"`            // the sandbox image
+	Mirror  string         `json:"mirror,omitempty"` // as images.mirror
+	Network bool           `json:"network"`          // the pod network is the built-in one
+	// Complete says that kube-proxy and DNS are built in, too, so that a node can check its network.
+	Complete bool      `json:"complete"`
+	Machines []Machine `json:"machines,omitempty"`
+}
+
+// Machine is a node that cluster.yaml names.
+type Machine struct {
+	Name      string            `json:"name"`
+	Addresses string            `json:"addresses,omitempty"` // as the kubelet's --node-ip
+	Labels    map[string]string `json:"labels,omitempty"`
+	Taints    []string          `json:"taints,omitempty"` // KEY[=VALUE]:EFFECT
+}
+
+// The labels of masters. The first one is also the key of their taint.
+const (
+	ControlPlane   = "node-role.kubernetes.io/control-plane"
+	notLoadBalance = "node.kubernetes.io/exclude-from-external-load-balancers"
+)
+
+// SettingsOf returns the settings of a cluster. They are nil for a hactl/v1alpha1 cluster that uses none
+// of the fields for nodes: its administrator prepares them.
+func SettingsOf(c *config.Cluster) *Settings {
+	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
+	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.Mirror == "" &&
+		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) {
+		return nil
+	}
+	s := &Settings{
+		Ranges: k.PodRanges(), Domain: k.ClusterDomain, Pause: images.Pause, Mirror: c.Images.Mirror,
+		Network: on(config.AddonNetwork), Complete: on(config.AddonNetwork) && on(config.AddonKubeProxy) && on(config.AddonDNS),
+	}
+	if len(s.Ranges) == 0 { // the network plugin assigns addresses
+		s.Ranges = k.ServiceRanges()
+	}
+	if c.MastersAreNodes() {
+		for _, m := range c.Masters {
+			s.Machines = append(s.Machines, MasterMachine(m, c.MastersAsNodes))
+		}
+	}
+	for _, w := range c.Workers {
+		s.Machines = append(s.Machines, Machine{w.Name, w.NodeIP(), maps.Clone(w.Labels), slices.Clone(w.Taints)})
+	}
+	return s
+}
+
+// MasterMachine returns a master as a node. Only a tainted one is hidden from external load balancers,
+// which would otherwise have no node at all in a cluster of masters.
+func MasterMachine(m config.Master, as config.MasterNodes) Machine {
+	machine := Machine{Name: strings.ToLower(m.Name), Addresses: m.NodeIP(), Labels: map[string]string{ControlPlane: ""}}
+	if as == config.MastersTainted {
+		machine.Labels[notLoadBalance], machine.Taints = "", []string{ControlPlane + ":NoSchedule"}
+	}
+	return machine
+}
+
+// ReadSettings returns the settings in the data of ConfigMap; nil if there are none.
+func ReadSettings(data map[string]string) (s *Settings, err error) {
+	text, ok := data[KeySettings]
+	if !ok {
+		return nil, nil
+	}
+	if err := json.Unmarshal([]byte(text), &s); err != nil {
+		return nil, fmt.Errorf("%s in ConfigMap kube-system/%s: %w", KeySettings, ConfigMap, err)
+	}
+	return s, nil
+}
+
+// Machine returns the machine with a name. s may be nil.
+func (s *Settings) Machine(name string) (Machine, bool) {
+	if s != nil {
+		if i := slices.IndexFunc(s.Machines, func(m Machine) bool { return m.Name == name }); i >= 0 {
+			return s.Machines[i], true
+		}
+	}
+	return Machine{}, false
+}
+
+// For returns the part of s on which one node's own files depend.
+func (s Settings) For(node string) *Settings {
+	m, named := s.Machine(node)
+	if s.Machines = nil; named {
+		s.Machines = []Machine{{Name: m.Name, Addresses: m.Addresses, Taints: m.Taints}}
+	}
+	return &s
+}

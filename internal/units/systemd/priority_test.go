@@ -1,0 +1,41 @@
+package systemd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestPriority(t *testing.T) {
+	dir := t.TempDir()
+	set := func(p Priority, want ...string) {
+		t.Helper()
+		var moved []string
+		if _, err := p.install(dir, func(service string) error { moved = append(moved, service); return nil }); err != nil || !slices.Equal(moved, want) {
+			t.Fatalf("%v: moved %v, %v; want %v", p, moved, err, want)
+		}
+	}
+	both := []string{"hactl-etcd.service", "podmaster@kube-scheduler.service"}
+	set(Priority{})
+	// A service whose restart cannot be recorded is not moved, so that the next run records it.
+	full := errors.New("no space left")
+	if _, err := (Priority{both, 1 << 30}).install(dir, func(string) error { return full }); !errors.Is(err, full) {
+		t.Fatal(err)
+	}
+	set(Priority{both, 1 << 30}, both...)
+	set(Priority{both, 2 << 30}) // the slice changes without a restart
+	if text, _ := os.ReadFile(filepath.Join(dir, "hactl.slice.d", priorityFile)); !strings.HasSuffix(string(text), "CPUWeight=1000\nIOWeight=1000\nMemoryMin=2147483648\n") {
+		t.Errorf("the slice:\n%s", text)
+	}
+	own := filepath.Join(dir, both[0]+".d", "override.conf")
+	if err := os.WriteFile(own, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	set(Priority{}, both...)
+	if left, _ := filepath.Glob(filepath.Join(dir, "*", "*")); !slices.Equal(left, []string{own}) {
+		t.Errorf("left: %v", left)
+	}
+}
