@@ -62,7 +62,7 @@ func Default() *Cluster {
 			ClusterCIDR:   "10.244.0.0/16",
 			ClusterDomain: DefaultClusterDomain,
 		},
-		APIServer: APIServer{Port: 6444, AuthorizationModes: slices.Clone(defaultModes)},
+		APIServer: APIServer{Port: 6444, AuthorizationModes: slices.Clone(defaultModes), Egress: Egress{Mode: EgressAuto, Port: 8132}},
 		Singletons: []Singleton{
 			{Name: KubeScheduler, TTL: DefaultTTL},
 			{Name: KubeControllerManager, TTL: DefaultTTL},

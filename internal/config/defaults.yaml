@@ -57,6 +57,10 @@ apiServer:
   #-   groupsPrefix: "oidc:"
   #- authenticationFile: /etc/hactl/authentication.yaml # Kubernetes' AuthenticationConfiguration, instead of oidc
   #- authorizationFile: /etc/hactl/authorization.yaml   # its AuthorizationConfiguration, instead of authorizationModes
+  egress:                         # the way to webhooks and aggregated APIs
+    mode: auto                    # tunnel: through nodes; direct; auto: tunnel with hactl/v1 and mastersAsNodes: none
+    port: 8132                    # where masters accept nodes' tunnels
+    #- extraRanges: [10.97.0.0/16] # besides serviceCIDR and clusterCIDR
   #- extraArgs: {max-requests-inflight: "800"} # flags without dashes; they override hactl's
 
 # Components that run once in the whole cluster. hactl can run these two by name;

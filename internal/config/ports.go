@@ -17,6 +17,7 @@ const (
 	EtcdLocalPort         = 2382 // TLS, on MetricsAddress only, for the master's own API server; see Cluster.EtcdLocalAddress
 	BalancerMetricsPort   = 9445 // plain, on MetricsAddress only
 	AgentMetricsPort      = 9446 // plain, on MetricsAddress only
+	EgressMetricsPort     = 9448 // plain, on MetricsAddress only
 	PodmasterMetricsPort  = 9450 // plain, on MetricsAddress only; plus the singleton's index
 	ControllerManagerPort = 10257
 	SchedulerPort         = 10259
@@ -175,6 +176,10 @@ func (c *Cluster) ownPorts(m Master) []Port {
 	add(local, AgentMetricsPort, "the agent's metrics", "")
 	add(local, ControllerManagerPort, KubeControllerManager, "")
 	add(local, SchedulerPort, KubeScheduler, "")
+	if c.Tunnels() {
+		add(x, c.APIServer.Egress.Port, "nodes' tunnels", "apiServer.egress.port")
+		add(local, EgressMetricsPort, "the egress proxy's metrics", "")
+	}
 	for i, s := range c.Singletons {
 		add(local, PodmasterMetricsPort+i, "podmaster@"+s.Name, fmt.Sprintf("singletons[%d]", i))
 	}

@@ -124,6 +124,7 @@ type APIServer struct {
 	// AuthorizationFile is an AuthorizationConfiguration.
 	AuthenticationFile string            `yaml:"authenticationFile,omitempty"`
 	AuthorizationFile  string            `yaml:"authorizationFile,omitempty"`
+	Egress             Egress            `yaml:"egress,omitdefault"`
 	ExtraArgs          map[string]string `yaml:"extraArgs,omitempty"` // flag name without dashes → value; overrides hactl's
 }
 

@@ -34,6 +34,7 @@ func (k *checker) apiServer(a APIServer) {
 		seen[mode] = true
 	}
 	k.authorizers(a)
+	k.egress(a)
 	k.file("apiServer.abacPolicyFile", a.ABACPolicyFile, false)
 	k.file("apiServer.tokenAuthFile", a.TokenAuthFile, false)
 	k.file("apiServer.authenticationFile", a.AuthenticationFile, false)

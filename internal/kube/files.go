@@ -23,6 +23,7 @@ const (
 	authenticationName = "authentication.yaml"
 	auditPolicyName    = "audit-policy.yaml"
 	abacName           = "abac-policy.jsonl"
+	egressName         = "egress-selector.yaml"
 )
 
 func (h host) file(name string) string { return filepath.Join(h.Kubernetes(), name) }
@@ -58,7 +59,7 @@ func WriteFiles(l layout.Layout, c *config.Cluster) (changed []string, err error
 	for _, f := range []struct {
 		name string
 		data []byte
-	}{{authenticationName, authentication}, {auditPolicyName, auditPolicy}, {abacName, abac}} {
+	}{{authenticationName, authentication}, {auditPolicyName, auditPolicy}, {abacName, abac}, {egressName, h.egressConfig()}} {
 		if f.data == nil || h.usersOwn(f.name) {
 			continue
 		}

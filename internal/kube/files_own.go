@@ -17,6 +17,7 @@ var flagOf = map[string]string{
 	authenticationName: "authentication-config",
 	auditPolicyName:    "audit-policy-file",
 	abacName:           "authorization-policy-file",
+	egressName:         "egress-selector-config-file",
 }
 
 // otherName is the prefix of our file if the user's configuration needs its usual name.
@@ -107,7 +108,7 @@ func (w written) write(l layout.Layout, path string, data []byte) (changed bool,
 // edited a file.
 func OwnFiles(l layout.Layout) (paths []string) {
 	w := readWritten(l)
-	for _, name := range []string{authenticationName, auditPolicyName, abacName, otherName + authenticationName, otherName + auditPolicyName, otherName + abacName} {
+	for _, name := range []string{authenticationName, auditPolicyName, abacName, egressName, otherName + authenticationName, otherName + auditPolicyName, otherName + abacName, otherName + egressName} {
 		if path := filepath.Join(l.Kubernetes(), name); w.has(path) || !exists(path) {
 			paths = append(paths, path)
 		}

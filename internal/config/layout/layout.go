@@ -82,6 +82,12 @@ func (l Layout) AgentSocket() string { return l.path("run/hactl/agent.sock") }
 // LBAdminSocket is the load balancer's admin API.
 func (l Layout) LBAdminSocket() string { return l.path("run/hactl/lb.sock") }
 
+// EgressSocket is the proxy through which the API server reaches Services.
+func (l Layout) EgressSocket() string { return l.path("run/hactl/egress.sock") }
+
+// TunnelFile tells a node where the masters accept its tunnels.
+func (l Layout) TunnelFile() string { return l.path("etc/hactl/tunnel.json") }
+
 // SupervisorSocket is the control socket of hactl's own supervisor.
 func (l Layout) SupervisorSocket() string { return l.path("run/hactl/supervisor.sock") }
 

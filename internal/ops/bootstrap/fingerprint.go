@@ -43,6 +43,8 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 		if self.Address != "" {
 			parts = append(parts, c.BalancerAddress(self))
 		}
+	case u.Name == master.Egress:
+		parts = []string{c.TunnelAddress(self), fmt.Sprint(c.TunnelRanges())}
 	case u.Name == master.Agent:
 		parts = []string{self.Address} // it picks up changes of everything else
 	case u.Name == master.APIServer, strings.HasPrefix(u.Name, master.Podmaster) && ofKubernetes(c, u.Name):
@@ -50,7 +52,7 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 	default:
 		return ""
 	}
-	if slices.Contains([]string{master.Etcd, master.Balancer, master.Agent}, u.Name) {
+	if slices.Contains([]string{master.Etcd, master.Egress, master.Balancer, master.Agent}, u.Name) {
 		// An upgrade puts another program at the same path. Podmasters keep running with the old
 		// one, and so do the programs that they run.
 		parts = append(parts, release)

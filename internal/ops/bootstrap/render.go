@@ -34,6 +34,8 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 			s.Prepare = h.RenewCommand()
 		case master.APIServer:
 			s.Writes = auditLogDirs(c)
+		case master.Egress:
+			s.Socket = &units.Socket{Description: u.Description, Addresses: []string{l.EgressSocket()}}
 		case master.Agent:
 			s.Reads, s.Writes, s.Hidden = []string{c.APIServer.OwnAuthorization()}, agentDirs(c, l), nil
 		case master.Balancer:

@@ -37,11 +37,18 @@ func (r *run) start(ctx context.Context) (string, error) {
 			if err != nil {
 				return "", err
 			}
+		case strings.HasPrefix(name, master.Egress+"."): // it is new, and the API server is about to need it
+			if err := r.bringUp(ctx, name); err != nil {
+				return "", err
+			}
 		default: // it will start with the new file
 			if err := r.journal.restarted(name); err != nil {
 				return "", err
 			}
 		}
+	}
+	if err := r.dropEgress(ctx); err != nil {
+		return "", err
 	}
 	if err := r.cfg.Host.Start(ctx, Target); err != nil {
 		return "", err

@@ -25,8 +25,8 @@ func FirewallRules(c *config.Cluster) string {
 			if p.Address != m.Address {
 				continue // only used on the machine itself
 			}
-			switch p.Port {
-			case c.FrontDoor.Port, c.APIServer.Port:
+			switch {
+			case p.Port == c.FrontDoor.Port, p.Port == c.APIServer.Port, c.Tunnels() && p.Port == c.APIServer.Egress.Port:
 				all = append(all, p.Port)
 			default:
 				tcp = append(tcp, p.Port)

@@ -391,7 +391,7 @@ func (r *renderer) partOf(target string) {
 
 // RenderSocket returns the socket unit that keeps a service's listeners open while the service
 // restarts. If there is a target, it stops together with it. Each address is HOST:PORT; an empty
-// host means all addresses.
+// host means all addresses. A single address can also be the path of a Unix socket for root.
 func RenderSocket(unit, description, target string, addresses ...string) ([]byte, error) {
 	r := &renderer{unit: unit}
 	if !unitName.MatchString(unit) {
@@ -405,6 +405,21 @@ func RenderSocket(unit, description, target string, addresses ...string) ([]byte
 	r.text("Description", description)
 	r.partOf(target)
 	r.section("Socket")
+	if len(addresses) == 1 && filepath.IsAbs(addresses[0]) {
+		r.text("ListenStream", addresses[0])
+		r.set("SocketMode", "0600")
+	} else {
+		r.listenTCP(addresses)
+	}
+	r.section("Install")
+	r.set("WantedBy", "sockets.target")
+	if err := errors.Join(r.errs...); err != nil {
+		return nil, err
+	}
+	return r.out.Bytes(), nil
+}
+
+func (r *renderer) listenTCP(addresses []string) {
 	for _, a := range addresses {
 		host, port, err := net.SplitHostPort(a)
 		n, perr := strconv.ParseUint(port, 10, 16)
@@ -421,10 +436,4 @@ func RenderSocket(unit, description, target string, addresses ...string) ([]byte
 	r.on("NoDelay")
 	r.comment("The address may come later than the socket.")
 	r.on("FreeBind")
-	r.section("Install")
-	r.set("WantedBy", "sockets.target")
-	if err := errors.Join(r.errs...); err != nil {
-		return nil, err
-	}
-	return r.out.Bytes(), nil
 }

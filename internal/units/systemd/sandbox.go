@@ -78,6 +78,8 @@ const (
 	unitEtcd      = "hactl-etcd"
 	unitAPIServer = "kube-apiserver"
 	unitBalancer  = "hactl-lb"
+	unitEgress    = "hactl-egress"
+	unitTunnel    = "hactl-tunnel"
 	unitAgent     = "hactl-agent"
 	podmasters    = "podmaster@"
 )
@@ -106,6 +108,16 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 		}
 		box.State = stateDirectory(l, "hactl/lb")
 		return box
+	case unit == unitEgress:
+		// It only writes if its socket unit is missing.
+		return Sandbox{
+			ReadWrite: []string{run}, Hidden: hide(logs, l.State()).powers().secrets(l, "pki/apiserver.key"),
+			OOMScoreAdjust: -800, MemoryMax: "1G", // strangers can connect to it
+		}
+	case unit == unitTunnel:
+		// Of the kubelet's files it needs the certificate. Its node may be a master.
+		hidden := slices.DeleteFunc(hide(logs, l.State()).powers(), func(h Hidden) bool { return h.Path == kubeletDir })
+		return Sandbox{Hidden: append(hidden, hide(kubeletDir+"/pods")...).secrets(l), OOMScoreAdjust: -800}
 	case unit == unitAgent:
 		return Sandbox{
 			ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.Kubernetes(), l.State(), run, logs, "/var/backups/hactl"},
@@ -161,9 +173,11 @@ func (h hiding) powers() hiding {
 	return append(h, hide(
 		"/run/dbus", "/run/systemd/private",
 		"/run/containerd", "/run/crio", "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
-		"/var/lib/kubelet", // this also contains the pods' Secrets
+		kubeletDir, // this also contains the pods' Secrets
 	)...)
 }
+
+const kubeletDir = "/var/lib/kubelet"
 
 // secrets adds all key files of a master, except those that the unit uses without naming them,
 // given relative to the directory of kubeconfigs.

@@ -1,0 +1,102 @@
+package egress
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/plain"
+)
+
+const (
+	// dialPause is how long a dial waits for one node before it also tries the next. Each attempt
+	// also gives kube-proxy another chance to choose a pod whose machine is alive.
+	dialPause = 250 * time.Millisecond
+	// directTimeout limits a dial that needs no node. It is the API server's own limit.
+	directTimeout = 30 * time.Second
+)
+
+// serveAPIServer answers a CONNECT request, and passes bytes both ways. Once stop has ended it takes
+// no new request, but still answers this one.
+func (p *Proxy) serveAPIServer(stop context.Context, conn *net.UnixConn) {
+	t := p.cfg.timing
+	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
+	defer cancel()
+	// A connection that is new when the proxy stops has until then for its handshake and first request.
+	defer context.AfterFunc(stop, func() { time.AfterFunc(t.linger, cancel) })()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+
+	from := bufio.NewReader(conn)
+	_ = conn.SetReadDeadline(time.Now().Add(t.dial))
+	req, err := http.ReadRequest(from)
+	if err != nil || req.Method != http.MethodConnect {
+		respond(conn, http.StatusBadRequest, "want CONNECT")
+		return
+	}
+	target, route := req.RequestURI, routeDirect
+	if p.cfg.Ranges.has(target) {
+		route = routeNode
+	}
+	to, err := p.dial(ctx, route, target)
+	p.metrics.dialed(route, err)
+	if err != nil {
+		respond(conn, http.StatusBadGateway, err.Error())
+		return
+	}
+	respond(conn, http.StatusOK, "OK")
+	p.metrics.connections.WithLabelValues(route).Inc()
+	defer p.metrics.connections.WithLabelValues(route).Dec()
+	if route == routeNode {
+		_ = conn.SetReadDeadline(time.Now().Add(helloPause))
+		if to, err = p.sendHello(ctx, to, target, readHello(from)); err != nil {
+			return
+		}
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	if stop.Err() == nil {
+		// The API server's next request then fails before a byte of it is written, and so is
+		// repeated in a new connection, which the next proxy takes from the socket's queue.
+		defer context.AfterFunc(stop, func() { _ = conn.CloseRead() })()
+	}
+	relay(ctx, conn, from, to, t.linger)
+}
+
+// respond puts the reason in the status line, which is all that the API server quotes in its errors.
+func respond(w io.Writer, code int, reason string) {
+	fmt.Fprintf(w, "HTTP/1.1 %d %s\r\n\r\n", code, plain.Line(reason))
+}
+
+func (p *Proxy) dial(ctx context.Context, route, target string) (io.ReadWriteCloser, error) {
+	if route == routeDirect {
+		return (&net.Dialer{Timeout: directTimeout}).DialContext(ctx, "tcp", target)
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
+	defer cancel()
+	return race(ctx, dialPause, p.throughNodes(target, nil))
+}
+
+// relay copies between the API server, whose bytes come from a reader, and its target. It closes both
+// when the target has ended, when ctx ends, or linger after the API server has.
+func relay(ctx context.Context, conn io.WriteCloser, from io.Reader, to io.ReadWriteCloser, linger time.Duration) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		_, _ = io.Copy(conn, to) // the API server notices for itself if it is cut short
+		cancel()
+	}()
+	go func() {
+		_, _ = io.Copy(to, from)
+		select {
+		case <-time.After(linger):
+		case <-ctx.Done():
+		}
+		cancel()
+	}()
+	<-ctx.Done()
+	_ = conn.Close()
+	_ = to.Close()
+}

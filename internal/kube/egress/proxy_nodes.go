@@ -1,0 +1,156 @@
+package egress
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// How Kubernetes names nodes in their certificates.
+const (
+	nodesGroup = "system:nodes"
+	nodePrefix = "system:node:"
+)
+
+// masterTLS accepts the members of nodesGroup.
+func masterTLS(f pki.Files) (*tls.Config, error) {
+	f.Organization = nodesGroup
+	all, err := pki.ServerTLS(f)
+	if err != nil {
+		return nil, err
+	}
+	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := all.GetConfigForClient(hello)
+		if err == nil {
+			c.MinVersion, c.NextProtos = tls.VersionTLS13, []string{protocol}
+		}
+		return c, err
+	}}, nil
+}
+
+// greet returns the name of the node that has connected.
+func (p *Proxy) greet(ctx context.Context, conn *tls.Conn) (string, error) {
+	defer p.lobby.enter(conn.NetConn())()
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return "", err
+	}
+	state := conn.ConnectionState()
+	subject := state.PeerCertificates[0].Subject
+	node, ok := strings.CutPrefix(subject.CommonName, nodePrefix)
+	if !ok || state.NegotiatedProtocol != protocol {
+		return "", fmt.Errorf("%s is not a node that offers a tunnel", subject)
+	}
+	return node, nil
+}
+
+// serveNode keeps a node's tunnel in the roster while it lasts, or turns the node away.
+func (p *Proxy) serveNode(ctx context.Context, raw net.Conn) {
+	conn := tls.Server(raw, p.tls)
+	node, err := p.greet(ctx, conn)
+	if err != nil {
+		p.metrics.refused.Inc()
+		p.cfg.Logger.Debug("a tunnel is refused", "address", raw.RemoteAddr().String(), "err", err)
+		return
+	}
+	w := newWire(conn)
+	defer w.Close()
+	s := &seat{node: node, local: hostOf(raw.RemoteAddr()) == hostOf(raw.LocalAddr()), link: newLink(w)}
+	if wait := p.admit(s); wait > 0 {
+		_ = writeVerdict(w, wait) // without it the node asks again sooner
+		return
+	}
+	defer p.unseat(s)
+	if err = s.link.start(ctx, p.cfg.timing); err == nil {
+		p.cfg.Logger.Info("a tunnel is open", "node", node)
+		err = w.hold(ctx, p.cfg.timing.recheck, p.cas)
+	}
+	if ctx.Err() == nil {
+		p.cfg.Logger.Info("a tunnel is closed", "node", node, "err", err)
+	}
+}
+
+func (p *Proxy) admit(s *seat) (wait time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wait, gone := p.roster.admit(s, time.Now())
+	if gone != nil {
+		_ = gone.link.wire.Close()
+	}
+	if wait == 0 {
+		p.seated.Notify()
+	}
+	return wait
+}
+
+func (p *Proxy) unseat(s *seat) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.roster.remove(s)
+	p.expected = time.Now().Add(p.cfg.timing.grace)
+	p.metrics.closed.Inc()
+}
+
+// errNoTunnel is returned by a dial while no node is connected.
+var errNoTunnel = errors.New("no node has a tunnel to this master")
+
+// take returns the tunnel for an attempt. It only waits for one while nodes are expected back, so that
+// an optional webhook does not delay every request in a cluster without nodes.
+func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
+	for {
+		p.mu.Lock()
+		s, seated, left := p.roster.pick(tried, time.Now()), p.seated.Next(), time.Until(p.expected)
+		if s != nil {
+			s.streams++
+		}
+		p.mu.Unlock()
+		switch {
+		case s != nil:
+			return s, nil
+		case left <= 0:
+			return nil, errNoTunnel
+		}
+		select {
+		case <-seated:
+		case <-time.After(left):
+		case <-ctx.Done():
+			return nil, errNoTunnel
+		}
+	}
+}
+
+// throughNodes returns attempts to connect to target, each through the next node. In a new connection,
+// each calls prove, unless that is nil.
+func (p *Proxy) throughNodes(target string, prove proof) attempt {
+	tried := map[*seat]int{}
+	return func(ctx context.Context) (io.ReadWriteCloser, error) {
+		s, err := p.take(ctx, tried)
+		if err != nil {
+			return nil, err
+		}
+		conn, err := s.link.open(ctx, target, func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			s.streams--
+		})
+		if err == nil && prove != nil {
+			conn, err = prove(ctx, conn)
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if err != nil {
+			s.failed = time.Now()
+			return nil, fmt.Errorf("node %s: %w", s.node, err)
+		}
+		p.roster.won(s)
+		return conn, nil
+	}
+}

@@ -1,0 +1,87 @@
+package egress
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// forward connects a master's stream to its target.
+func (t *Tunnels) forward(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodConnect || !t.ranges.Load().has(r.Host) {
+		http.Error(w, "not in the Service and pod ranges", http.StatusForbidden)
+		return
+	}
+	conn, err := t.dial(r.Context(), r.Host)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	context.AfterFunc(r.Context(), func() { _ = conn.Close() }) // also when this func returns
+	go func() { _, _ = io.Copy(conn, r.Body) }()                // the master ends a stream by resetting it
+	out := flushing{w}
+	if _, err := out.Write(nil); err == nil {
+		_, _ = io.Copy(out, conn)
+	}
+}
+
+// flushing sends each write immediately.
+type flushing struct{ http.ResponseWriter }
+
+func (f flushing) Write(p []byte) (int, error) {
+	n, err := f.ResponseWriter.Write(p)
+	if err == nil {
+		err = http.NewResponseController(f.ResponseWriter).Flush()
+	}
+	return n, err
+}
+
+// podSilence is how long a pod's machine may leave packets unanswered before its connection is closed.
+// Otherwise the API server would keep it, and lose requests in it, for minutes.
+const podSilence = 3 * time.Second
+
+// dialPod returns a connection that ends after podSilence, whether it is idle or not.
+func dialPod(ctx context.Context, target string) (net.Conn, error) {
+	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
+		Enable: true, Idle: time.Second, Interval: time.Second, Count: int(podSilence/time.Second) - 1,
+	}}
+	conn, err := d.DialContext(ctx, "tcp", target)
+	if err == nil {
+		watchSent(conn.(*net.TCPConn))
+	}
+	return conn, err
+}
+
+// watchSent closes conn if data stays unacknowledged, during which the kernel sends no keep-alives.
+// TCP_USER_TIMEOUT would also cut off a pod that only reads slowly (design/decisions/0009).
+func watchSent(conn *net.TCPConn) {
+	time.AfterFunc(podSilence/6, func() {
+		switch info, err := tcpInfo(conn); {
+		case err != nil: // it is closed
+		case silent(info):
+			_ = conn.SetLinger(0) // or the kernel would go on sending
+			_ = conn.Close()
+		default:
+			watchSent(conn)
+		}
+	})
+}
+
+func silent(info *unix.TCPInfo) bool {
+	return info.Retransmits > 1 && time.Duration(info.Last_ack_recv)*time.Millisecond >= podSilence
+}
+
+func tcpInfo(conn *net.TCPConn) (info *unix.TCPInfo, err error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	if closed := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }); closed != nil {
+		return nil, closed
+	}
+	return info, err
+}
