@@ -11,7 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/networks"
 )
 
 func agentCommand(e *env) *cli.Command {
@@ -45,7 +45,7 @@ func runAgent(c *cli.Context, e *env) error {
 		return err
 	}
 	l := layoutOf(c)
-	cluster, err := config.Load(l)
+	cluster, err := networks.Load(l)
 	if err != nil {
 		return err
 	}

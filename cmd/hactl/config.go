@@ -38,6 +38,7 @@ func configCommand(e *env) *cli.Command {
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("text")},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
 			},
+			configMigrateCommand(e),
 			configFetchCommand(e),
 			configImportCommand(e),
 			renderUnitsCommand(e),

@@ -20,17 +20,10 @@ import (
 // decoder reads YAML files one after the other into one Cluster, and remembers where each field
 // was set. It is strict, and continues after a fault, so that all faults are reported at once.
 type decoder struct {
-	apiVersion string // whose defaults apply
-	file       string
-	faults     []*FieldError
-	at         map[string]string // path → file:line of the effective value
-}
-
-// defaults returns the values of fields that no file sets.
-func (d *decoder) defaults() *Cluster {
-	c := defaultOf(d.apiVersion)
-	c.MastersAsNodes = mastersUnwritten
-	return c
+	defaults func() *Cluster // the values of fields that no file sets
+	file     string
+	faults   []*FieldError
+	at       map[string]string // path → file:line of the effective value
 }
 
 // yamlField is a field of a struct, or of one that it embeds.
@@ -328,6 +321,16 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 // mismatch reports a value of the wrong kind.
 func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	is, value := "", ""
+	switch {
+	case want == "a text" && strings.HasSuffix(path, "].patch"):
+		want += " (write patch: | and the patch on the lines below)"
+	case want == "a text" && strings.HasSuffix(path, "CIDR"):
+		want += " (two ranges have a comma between them)"
+	case want == "a text" && strings.Contains(path, ".taints["):
+		want += " (KEY[=VALUE]:EFFECT)"
+	case want == "a mapping of fields" && strings.HasPrefix(path, "addons.") && strings.Count(path, ".") == 1:
+		want += ", such as {enabled: false}"
+	}
 	if n.Kind == yaml.SequenceNode && len(n.Content) == 1 && want == "a text" {
 		if _, err := netip.ParseAddr(n.Content[0].Value); err == nil {
 			d.fault(n, path, "["+n.Content[0].Value+"]", errors.New("leave the brackets out"))

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -29,7 +30,7 @@ const DefaultTTL = 3 * time.Second
 // defaultModes are an API server's default authorizers.
 var defaultModes = []string{"Node", "RBAC"}
 
-// DefaultV1 is like Default, with the defaults of V1 for a cluster without workers.
+// DefaultV1 is like Default, with the defaults of V1 for IPv4 masters without workers.
 func DefaultV1() *Cluster {
 	c := Default()
 	c.APIVersion, c.MastersAsNodes = V1, MastersSchedulable
@@ -39,12 +40,22 @@ func DefaultV1() *Cluster {
 	return c
 }
 
-// defaultOf returns the defaults of a format; for an unknown one, which is a fault, those of V1Alpha1.
-func defaultOf(apiVersion string) *Cluster {
-	if apiVersion == V1 {
-		return DefaultV1()
+// defaults returns the defaults for c's format and machines. An unknown format, which is a fault,
+// has those of V1Alpha1.
+func (c *Cluster) defaults() *Cluster {
+	if c.APIVersion != V1 {
+		return Default()
 	}
-	return Default()
+	d := DefaultV1()
+	if len(c.Workers) > 0 {
+		d.MastersAsNodes = MastersTainted
+	}
+	if len(c.Masters) > 0 {
+		if a, _ := netip.ParseAddr(c.Masters[0].Address); a.Is6() { // API servers need a service range of their own family
+			d.Kubernetes.ServiceCIDR, d.Kubernetes.ClusterCIDR = "fd00:10:96::/112", "fd00:10:244::/56"
+		}
+	}
+	return d
 }
 
 // Default returns a cluster with all defaults of V1Alpha1, but without what only the user can know: its name

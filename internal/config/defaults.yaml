@@ -2,6 +2,9 @@
 # /etc/hactl/cluster.yaml. It lists all fields. A field that you leave out has
 # the value shown here, except name and masters, which have no default.
 # Lines that begin with #- are examples of what is off by default.
+
+# hactl/v1alpha1 is only a control plane. Write hactl/v1 for a whole cluster: then
+# mastersAsNodes and addons have other defaults.
 apiVersion: hactl/v1alpha1
 kind: Cluster
 
@@ -29,6 +32,38 @@ masters:
 #-   seeds: [10.245.1.11, "10.245.1.12:7946"]
 #-   expect: 3
 
+# Machines that only run pods. They can also join without being listed.
+#- workers:
+#-   - name: w1
+#-     address: 10.245.1.21
+#-     secondAddress: ""          # with dual stack, its address of the other family; masters that are nodes need one, too
+#-     labels: {disktype: ssd}
+#-     taints: ["dedicated=db:NoSchedule"]
+
+# none, tainted or schedulable. With hactl/v1, the default is tainted if workers are
+# listed, else schedulable.
+#- mastersAsNodes: tainted
+
+# The built-in add-ons. With hactl/v1, the first four are on by default.
+#- addons:
+#-   network: {enabled: true}     # flannel and kube-network-policies
+#-   kube-proxy: {enabled: true}
+#-   dns:                         # CoreDNS
+#-     enabled: true
+#-   metrics:                     # metrics-server
+#-     enabled: true
+#-     patches:                   # every add-on has them: a strategic merge patch or a JSON patch
+#-       - target: {kind: Deployment, name: metrics-server}
+#-         patch: |
+#-           spec: {replicas: 1}
+#-   logging:
+#-     enabled: true
+#-   monitoring:
+#-     enabled: true
+
+#- images:
+#-   mirror: registry.example.com # [http://]HOST[:PORT][/PREFIX]: nodes pull every image from there
+
 # Where clients reach the API: the load balancers.
 frontDoor:
   host: ""                        # a name or address in front of all masters; empty: each master's own balancer
@@ -40,7 +75,8 @@ kubernetes:
   version: v1.36.3
   binDir: /opt/hactl/kube         # kube-apiserver, kube-scheduler, kube-controller-manager, kubectl
   serviceCIDR: 10.96.0.0/16
-  clusterCIDR: 10.244.0.0/16      # pods
+  clusterCIDR: 10.244.0.0/16      # pods; with dual stack, both have two ranges: 10.244.0.0/16,fd00:10:244::/56
+  #- clusterDomain: cluster.local
 
 apiServer:
   port: 6444                      # behind the balancers

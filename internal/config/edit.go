@@ -108,15 +108,21 @@ func withVersion(text, version string) (changed string, had bool, err error) {
 
 // valueOf returns the value of a key in a mapping; nil if it has none.
 func valueOf(mapping *yaml.Node, key string) *yaml.Node {
+	_, v := pairOf(mapping, key)
+	return v
+}
+
+// pairOf is like valueOf, and also returns the key's own node.
+func pairOf(mapping *yaml.Node, key string) (k, v *yaml.Node) {
 	if mapping.Kind != yaml.MappingNode {
-		return nil
+		return nil, nil
 	}
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
-			return mapping.Content[i+1]
+			return mapping.Content[i], mapping.Content[i+1]
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // cutAt splits a text where a node begins.

@@ -129,22 +129,19 @@ type source struct {
 	data []byte
 }
 
-// decodeAll merges the files over the defaults of their format. That is only known at the end, because
-// a drop-in can change apiVersion like any other field, so files of V1 are read twice.
+// decodeAll merges the files over their defaults. With V1 those depend on what all files together
+// say, so the files are read twice.
 func decodeAll(files []source) (*decoder, *Cluster) {
-	d, c := decodeAs(V1Alpha1, files)
+	d, c := decodeOver(Default, files)
 	if c.APIVersion == V1 {
-		d, c = decodeAs(V1, files)
+		d, c = decodeOver(c.defaults, files)
 	}
-	if c.MastersAsNodes == mastersUnwritten {
-		c.MastersAsNodes = c.defaultMasterNodes()
-	}
+	c.Kubernetes.TrimRanges()
 	return d, c
 }
 
-func decodeAs(apiVersion string, files []source) (*decoder, *Cluster) {
-	d := &decoder{apiVersion: apiVersion, at: map[string]string{}}
-	c := d.defaults()
+func decodeOver(defaults func() *Cluster, files []source) (*decoder, *Cluster) {
+	d, c := &decoder{defaults: defaults, at: map[string]string{}}, defaults()
 	for i, f := range files {
 		d.read(f.name, f.data, c)
 		if i == 0 {

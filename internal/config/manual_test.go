@@ -35,13 +35,16 @@ func TestTheDocsNameEveryField(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range leaves(reflect.TypeFor[Cluster](), "") {
-		if !strings.Contains(string(doc), "| `"+path+"` |") {
+		common := addonField.ReplaceAllString(path, "addons.NAME.$1")
+		if !strings.Contains(string(doc), "| `"+common+"` |") {
 			t.Errorf("no row for %s", path)
 		}
 	}
 }
 
 var (
+	// addonField matches the fields that all add-ons have, which are described once.
+	addonField = regexp.MustCompile(`^addons\.[\w-]+\.(enabled$|patches)`)
 	// namedField matches a span such as `etcd.quota` or `etcd.defrag: never`.
 	namedField = regexp.MustCompile("`((?:frontDoor|kubernetes|apiServer|etcd|loadBalancer|agent|watchdog|discovery|masters\\[]|singletons\\[])\\.[\\w.\\[\\]-]+)[`:]")
 	fileName   = regexp.MustCompile(`\.(io|json|lock|crt|key|sock|service|log|replaced-)$`)
@@ -67,6 +70,7 @@ func TestTheManualsFieldsExist(t *testing.T) {
 	fields := leaves(reflect.TypeFor[Cluster](), "")
 	exists := func(name string) bool {
 		name, _, _ = strings.Cut(strings.ReplaceAll(name, "[]", ""), "extraArgs.")
+		name, _, _ = strings.Cut(name, ".labels.")
 		name = strings.TrimSuffix(name, ".") + "."
 		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
 	}

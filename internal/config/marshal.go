@@ -28,7 +28,7 @@ func DefaultsYAML() []byte { return bytes.Clone(defaultsYAML) }
 // is tagged omitempty, or omitdefault if its default is not the zero value in every format: then it
 // is omitted if it has the default of both c's format and V1Alpha1.
 func Marshal(c *Cluster) ([]byte, error) {
-	n, err := encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*defaultOf(c.APIVersion)))
+	n, err := encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*c.defaults()))
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +51,7 @@ func Brief(c *Cluster) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defaults := defaultOf(c.APIVersion)
-	defaults.MastersAsNodes = c.defaultMasterNodes()
-	def, err := encode(reflect.ValueOf(defaults).Elem())
+	def, err := encode(reflect.ValueOf(*c.defaults()))
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,15 @@ func (k Kubernetes) PodRanges() []netip.Prefix { return ranges(k.ClusterCIDR) }
 // DualStack reports whether pods get an address of each family.
 func (k Kubernetes) DualStack() bool { return len(k.PodRanges()) > 1 }
 
+// TrimRanges removes the spaces around the commas in the ranges, which Kubernetes' flags do not accept.
+func (k *Kubernetes) TrimRanges() {
+	for _, list := range []*string{&k.ServiceCIDR, &k.ClusterCIDR} {
+		if first, second, two := strings.Cut(*list, ","); two {
+			*list = strings.TrimSpace(first) + "," + strings.TrimSpace(second)
+		}
+	}
+}
+
 // ranges returns the ranges in a list with commas; nil if one is invalid.
 func ranges(list string) []netip.Prefix {
 	var all []netip.Prefix

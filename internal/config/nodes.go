@@ -45,8 +45,6 @@ const (
 	MastersNone        MasterNodes = iota // they run no kubelet
 	MastersTainted                        // they only run pods that tolerate the control plane's taint
 	MastersSchedulable                    // they are ordinary nodes
-
-	mastersUnwritten MasterNodes = -1 // while files are read: the default, which depends on the workers
 )
 
 var masterNodesWords = []string{"none", "tainted", "schedulable"}
@@ -74,15 +72,3 @@ func (m *MasterNodes) UnmarshalText(text []byte) error {
 
 // MastersAreNodes reports whether the masters run a kubelet.
 func (c *Cluster) MastersAreNodes() bool { return c.MastersAsNodes != MastersNone }
-
-// defaultMasterNodes is the default of mastersAsNodes for c's format and workers.
-func (c *Cluster) defaultMasterNodes() MasterNodes {
-	switch {
-	case c.APIVersion != V1:
-		return MastersNone
-	case len(c.Workers) > 0:
-		return MastersTainted
-	default:
-		return MastersSchedulable
-	}
-}

@@ -57,6 +57,8 @@ func (c *Cluster) validate() []*FieldError {
 	k := &checker{}
 	k.header(c)
 	k.masters(c)
+	k.nodes(c)
+	k.addons(c)
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
 	k.kubernetes(c)

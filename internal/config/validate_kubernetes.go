@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // oldestMinor is the first release whose API servers can restrict anonymous requests to the paths
@@ -31,17 +33,24 @@ func (k *checker) kubernetes(c *Cluster) {
 		k.bad("kubernetes.binDir", "", "missing: the directory with kube-apiserver and the other binaries")
 	}
 	k.file("kubernetes.binDir", kube.BinDir, false)
-	service, serr := k.cidr("kubernetes.serviceCIDR", kube.ServiceCIDR)
-	pods, perr := k.cidr("kubernetes.clusterCIDR", kube.ClusterCIDR)
-	if serr == nil {
+	if len(validation.IsDNS1123Subdomain(kube.ClusterDomain)) > 0 || !isHost(kube.ClusterDomain) || strings.Trim(kube.ClusterDomain, "0123456789.") == "" {
+		k.bad("kubernetes.clusterDomain", kube.ClusterDomain, "must be a DNS name in lower case, without a dot at its beginning or end, as in %s", DefaultClusterDomain)
+	}
+	services, pods := k.cidrs("kubernetes.serviceCIDR", kube.ServiceCIDR), k.cidrs("kubernetes.clusterCIDR", kube.ClusterCIDR)
+	for _, service := range services {
 		k.serviceRange(kube, service)
-		k.serviceFamily(c, service)
+		if slices.ContainsFunc(pods, service.Overlaps) {
+			k.bad("kubernetes.clusterCIDR", kube.ClusterCIDR, "overlaps kubernetes.serviceCIDR %s", service)
+		}
 	}
-	if perr == nil {
-		k.podRange(c, pods)
+	for _, p := range pods {
+		k.podRange(c, p)
 	}
-	if serr == nil && perr == nil && service.Overlaps(pods) {
-		k.bad("kubernetes.clusterCIDR", kube.ClusterCIDR, "overlaps kubernetes.serviceCIDR %s", service)
+	if services != nil {
+		k.serviceFamily(c, services[0])
+	}
+	if services != nil && pods != nil {
+		k.dualStack(c, services, pods)
 	}
 	for i, m := range c.Masters {
 		k.apart(kube, fmt.Sprintf("masters[%d].address", i), m.Address)
@@ -55,8 +64,45 @@ func (k *checker) apart(kube Kubernetes, field, address string) {
 		return // a name, or an address whose fault is reported already
 	}
 	for _, r := range []struct{ field, cidr string }{{"kubernetes.serviceCIDR", kube.ServiceCIDR}, {"kubernetes.clusterCIDR", kube.ClusterCIDR}} {
-		if p, err := netip.ParsePrefix(r.cidr); err == nil && p == p.Masked() && p.Contains(a) {
-			k.bad(field, address, "lies inside %s %s", r.field, p)
+		for _, p := range ranges(r.cidr) {
+			if p == p.Masked() && p.Contains(a) {
+				k.bad(field, address, "lies inside %s %s", r.field, p)
+			}
+		}
+	}
+}
+
+// cidrs checks a field with one range, or one of each family. It returns nil after a fault.
+func (k *checker) cidrs(field, list string) []netip.Prefix {
+	var all []netip.Prefix
+	for value := range strings.SplitSeq(list, ",") {
+		p, err := k.cidr(field, value)
+		if err != nil {
+			return nil
+		}
+		all = append(all, p)
+	}
+	if len(all) > 2 || len(all) == 2 && all[0].Addr().Is4() == all[1].Addr().Is4() {
+		k.bad(field, list, "one range, or for dual stack one of IPv4 and one of IPv6")
+		return nil
+	}
+	return all
+}
+
+// dualStack checks that services and pods have the same families, if one of them has two.
+func (k *checker) dualStack(c *Cluster, services, pods []netip.Prefix) {
+	kube := c.Kubernetes
+	switch {
+	case len(services) < len(pods):
+		k.bad("kubernetes.serviceCIDR", kube.ServiceCIDR, "dual stack needs two ranges here, too, as in 10.96.0.0/16,fd00:10:96::/112")
+	case len(services) > len(pods):
+		k.bad("kubernetes.clusterCIDR", kube.ClusterCIDR, "dual stack needs two ranges here, too, as in 10.244.0.0/16,fd00:10:244::/56")
+	case len(pods) == 2 && pods[0].Addr().Is4() != services[0].Addr().Is4():
+		k.bad("kubernetes.clusterCIDR", kube.ClusterCIDR, "the %s range must come first, as in kubernetes.serviceCIDR", family(services[0].Addr()))
+	}
+	for i, s := range c.Singletons {
+		if size, set := s.ExtraArgs["node-cidr-mask-size"]; set && len(pods) == 2 && s.Name == KubeControllerManager {
+			k.bad(fmt.Sprintf("singletons[%d].extraArgs.node-cidr-mask-size", i), size, "with dual stack, use node-cidr-mask-size-ipv4 and node-cidr-mask-size-ipv6")
 		}
 	}
 }
@@ -64,8 +110,6 @@ func (k *checker) apart(kube Kubernetes, field, address string) {
 func (k *checker) cidr(field, value string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(value)
 	switch {
-	case strings.Contains(value, ","):
-		err = errors.New("one range only; two families are not supported yet")
 	case err != nil:
 		err = errors.New("not a range of addresses, as in 10.96.0.0/16")
 	case p != p.Masked():
@@ -104,6 +148,10 @@ func (k *checker) serviceFamily(c *Cluster, service netip.Prefix) {
 	want, example := "IPv6", "fd00:10:96::/112"
 	if service.Addr().Is6() {
 		want, example = "IPv4", "10.96.0.0/16"
+	}
+	if len(c.Kubernetes.ServiceRanges()) > 1 {
+		k.bad("kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "the %s range must come first, because the masters' addresses have that family", want)
+		return
 	}
 	k.bad("kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "must be %s, as the masters' addresses are, or kube-apiserver does not start; for example %s", want, example)
 }
@@ -144,7 +192,11 @@ func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
 	if pods.Addr().Is6() {
 		part, flag = 64, "node-cidr-mask-size-ipv6"
 	}
-	for _, f := range []string{flag, "node-cidr-mask-size"} {
+	flags := []string{flag}
+	if !c.Kubernetes.DualStack() {
+		flags = append(flags, "node-cidr-mask-size")
+	}
+	for _, f := range flags {
 		if n, err := strconv.Atoi(args[f]); err == nil && n > 0 {
 			part = n
 		}

@@ -93,7 +93,7 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.Kubernetes.BinDir = "" }, "kubernetes.binDir", "", "missing"},
 		{func(c *Cluster) { c.Kubernetes.ServiceCIDR = "10.96.0.0" }, "kubernetes.serviceCIDR", "10.96.0.0", "not a range"},
 		{func(c *Cluster) { c.Kubernetes.ServiceCIDR = "10.96.0.1/16" }, "kubernetes.serviceCIDR", "10.96.0.1/16", "write the range as 10.96.0.0/16"},
-		{func(c *Cluster) { c.Kubernetes.ServiceCIDR = "10.96.0.0/16,fd00::/108" }, "kubernetes.serviceCIDR", "10.96.0.0/16,fd00::/108", "one range"},
+		{func(c *Cluster) { c.Kubernetes.ServiceCIDR = "10.96.0.0/16,10.97.0.0/16" }, "kubernetes.serviceCIDR", "10.96.0.0/16,10.97.0.0/16", "one range"},
 		{func(c *Cluster) { c.Kubernetes.Version, c.Kubernetes.ServiceCIDR = "v1.33.9", "172.0.0.0/8" }, "kubernetes.serviceCIDR", "172.0.0.0/8", "at most a /12"},
 		{func(c *Cluster) { six(c); c.Kubernetes.Version, c.Kubernetes.ServiceCIDR = "v1.33.9", "fd01::/64" }, "kubernetes.serviceCIDR", "fd01::/64", "at most a /108"},
 		{func(c *Cluster) { six(c); c.Kubernetes.ServiceCIDR = "fd01::/63" }, "kubernetes.serviceCIDR", "fd01::/63", "at most a /64"},

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -30,8 +29,8 @@ func (c *Cluster) Warnings() []*FieldError {
 			k.bad("singletons", "", "%s is missing; a list replaces the default one, so include everything that should run", name)
 		}
 	}
-	service, _ := netip.ParsePrefix(c.Kubernetes.ServiceCIDR)
-	if pods, _ := netip.ParsePrefix(c.Kubernetes.ClusterCIDR); pods.Addr().Is4() != service.Addr().Is4() {
+	service := c.Kubernetes.ServiceRanges()[0]
+	if pods := c.Kubernetes.PodRanges()[0]; pods.Addr().Is4() != service.Addr().Is4() {
 		k.bad("kubernetes.clusterCIDR", pods, "another address family than kubernetes.serviceCIDR %s: services could not reach their pods", service)
 	}
 	for _, i := range c.otherFamily(service) {

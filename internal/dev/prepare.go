@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -210,6 +211,7 @@ func (f *Directory) clusterConfig(kubeBin string) *config.Cluster {
 	c.Kubernetes.BinDir = kubeBin
 	if r := f.Info.Restored; r != nil {
 		c.Name, c.Kubernetes.ServiceCIDR, c.Kubernetes.ClusterCIDR = r.Cluster, r.ServiceCIDR, r.ClusterCIDR
+		c.Kubernetes.ClusterDomain = cmp.Or(r.ClusterDomain, config.DefaultClusterDomain)
 	}
 	return c
 }

@@ -54,10 +54,11 @@ func FromBackup(src *restore.Source) (*Restore, error) {
 
 // Restored is the part of it that dev.json keeps.
 type Restored struct {
-	Backup      string `json:"backup"`
-	Cluster     string `json:"cluster"`
-	ServiceCIDR string `json:"serviceCIDR,omitempty"`
-	ClusterCIDR string `json:"clusterCIDR,omitempty"`
+	Backup        string `json:"backup"`
+	Cluster       string `json:"cluster"`
+	ServiceCIDR   string `json:"serviceCIDR,omitempty"`
+	ClusterCIDR   string `json:"clusterCIDR,omitempty"`
+	ClusterDomain string `json:"clusterDomain,omitempty"`
 }
 
 func (r *Restore) info() *Restored {
@@ -65,7 +66,7 @@ func (r *Restore) info() *Restored {
 		return nil
 	}
 	name := cmp.Or(r.cluster.Name, "dev") // an etcd snapshot has no name
-	return &Restored{r.backup, name, r.cluster.Kubernetes.ServiceCIDR, r.cluster.Kubernetes.ClusterCIDR}
+	return &Restored{r.backup, name, r.cluster.Kubernetes.ServiceCIDR, r.cluster.Kubernetes.ClusterCIDR, r.cluster.Kubernetes.ClusterDomain}
 }
 
 // sameRestore refuses to restore over an existing cluster, except to continue an interrupted

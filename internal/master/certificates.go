@@ -24,6 +24,10 @@ func (h *Host) Leaves() (pki.Leaves, error) {
 	if host := h.config.FrontDoor.Host; host != "" {
 		leaves.SANs = append([]string{host}, leaves.SANs...)
 	}
+	if domain := h.config.Kubernetes.ClusterDomain; domain != config.DefaultClusterDomain {
+		// The name in cluster.local stays: it is the issuer of service account tokens.
+		leaves.SANs = append(slices.Clone(leaves.SANs), "kubernetes.default.svc."+domain)
+	}
 	if g, err := etcddata.ReadGeneration(h.layout.State()); err == nil && g.Labelled {
 		leaves.SANs = append(slices.Clone(leaves.SANs), clusterid.Label(g.ClusterID))
 	}

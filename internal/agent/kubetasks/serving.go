@@ -29,7 +29,7 @@ func (a Approver) Run(ctx context.Context) error {
 	l := a.Layout
 	return serving.New(serving.Config{
 		Kubeconfig: l.Kubeconfig("super-admin"), APIServer: filepath.Join(l.PKI(), "apiserver.crt"),
-		Services: a.Cluster.Kubernetes.ServiceCIDR, Pods: a.Cluster.Kubernetes.ClusterCIDR, Kubelet: l.Under(kubeletPKI),
+		Services: a.Cluster.Kubernetes.ServiceRanges(), Pods: a.Cluster.Kubernetes.PodRanges(), Kubelet: l.Under(kubeletPKI),
 		Approved: func(node, request string) {
 			a.Record(event.Event{
 				Source: event.SourceCertificates, Unit: "node/" + node, Action: "approve", Reason: "serving certificate", Detail: request, Result: "ok",

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -21,7 +22,7 @@ const configEvery = 3 * time.Second
 
 // ConfigWatch ends the agent when the configuration has changed: its supervisor starts it again
 // with the new one, which may have other masters or limits. No other unit is affected. An invalid
-// configuration, or one without this master, is ignored.
+// configuration, or one without this master, is ignored, and so are networks that the cluster cannot bear.
 type ConfigWatch struct {
 	Cluster *config.Cluster // with which the agent runs
 	Self    config.Master
@@ -36,12 +37,15 @@ func (w *ConfigWatch) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := networks.Record(w.Layout, w.Cluster); err != nil {
+		w.Logger.Warn("could not record the cluster's address ranges", "err", err)
+	}
 	stamp := ""
 	for {
 		if !sleep.For(ctx, beat.Pause(configEvery)) {
 			return nil
 		}
-		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns())
+		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns(), networks.File(w.Layout))
 		if now == stamp {
 			continue
 		}
@@ -60,7 +64,7 @@ func (w *ConfigWatch) Run(ctx context.Context) error {
 
 // changed reports whether there is a valid configuration that differs from text.
 func changed(text []byte, l layout.Layout, self config.Master) bool {
-	now, err := config.Load(l)
+	now, err := networks.Load(l)
 	if err != nil {
 		return false // incomplete or invalid: see hactl config validate
 	}

@@ -79,6 +79,7 @@ func Import(data []byte) (*Result, error) {
 	}
 	finish(c)
 	r.adaptFlags()
+	c.Kubernetes.TrimRanges()
 	return r, nil
 }
 
@@ -111,9 +112,7 @@ func (r *Result) cluster(doc *document) (port bool) {
 	}
 	set(&c.Kubernetes.ServiceCIDR, "networking.serviceSubnet")
 	set(&c.Kubernetes.ClusterCIDR, "networking.podSubnet")
-	if d := doc.text("networking.dnsDomain"); d != "" && d != "cluster.local" {
-		doc.leave("networking.dnsDomain")
-	}
+	set(&c.Kubernetes.ClusterDomain, "networking.dnsDomain")
 	if v := doc.peek("kubernetesVersion"); regexp.MustCompile(`^v?1\.[0-9]+\.[0-9]+$`).MatchString(v) { // not a label such as stable-1
 		c.Kubernetes.Version = "v" + strings.TrimPrefix(doc.text("kubernetesVersion"), "v")
 	}

@@ -65,6 +65,7 @@ kubernetes:
   version: v1.35.4
   serviceCIDR: 10.96.0.0/12
   clusterCIDR: 10.128.0.0/14
+  clusterDomain: k8s.internal
 apiServer:
   extraArgs:
     feature-gates: A=true
@@ -86,7 +87,7 @@ etcd:
 	}
 	if got, want := strings.Join(left, " "), "InitConfiguration.nodeRegistration.criSocket "+
 		"ClusterConfiguration.apiServer.extraArgs.tls-sni-cert-key ClusterConfiguration.etcd.local.extraArgs.snapshot-count "+
-		"ClusterConfiguration.networking.dnsDomain KubeletConfiguration"; got != want {
+		"KubeletConfiguration"; got != want {
 		t.Errorf("left out\n%s\nwant\n%s", got, want)
 	}
 	if names := c.Unaddressed(); len(names) != 1 || names[0] != "m3" {

@@ -11,6 +11,7 @@ const (
 	RestoreChangeName    = "restore.json"   // what a restore is replacing
 	CheckpointsName      = "checkpoints"    // a directory
 	UpgradeLockName      = "upgrade.lock"   // held by the process that upgrades this master
+	NetworksName         = "networks.json"  // the address ranges and the domain that the cluster runs with
 	MachineIDName        = "machine"
 	KubeFilesName        = "kube-files.json" // the Kubernetes files that hactl wrote
 

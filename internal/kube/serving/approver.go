@@ -50,8 +50,8 @@ const (
 type Config struct {
 	Kubeconfig string // of a user who may approve
 	APIServer  string // path of the API servers' certificate
-	Services   string // CIDR
-	Pods       string // CIDR; it may be empty
+	Services   []netip.Prefix
+	Pods       []netip.Prefix
 	Kubelet    string // directory of this machine's kubelet certificates; it may be missing
 	// Approved is called after each approval.
 	Approved func(node, request string)
@@ -268,14 +268,7 @@ func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, e
 	if f.APIServer, err = x509.ParseCertificate(block.Bytes); err != nil {
 		return f, fmt.Errorf("%s: %w", a.cfg.APIServer, err)
 	}
-	if f.Services, err = netip.ParsePrefix(a.cfg.Services); err != nil {
-		return f, err
-	}
-	if a.cfg.Pods != "" {
-		if f.Pods, err = netip.ParsePrefix(a.cfg.Pods); err != nil {
-			return f, err
-		}
-	}
+	f.Services, f.Pods = a.cfg.Services, a.cfg.Pods
 	if f.Own, err = credentials(a.cfg.Kubelet); err != nil {
 		return f, err
 	}

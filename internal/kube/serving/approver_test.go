@@ -133,7 +133,7 @@ func approver(t *testing.T, c *cluster, approved func(node, request string)) *Ap
 		t.Fatal(err)
 	}
 	return New(Config{
-		Kubeconfig: kubeconfig, APIServer: filepath.Join(dir, "apiserver.crt"), Services: "10.96.0.0/16", Kubelet: dir,
+		Kubeconfig: kubeconfig, APIServer: filepath.Join(dir, "apiserver.crt"), Services: ranges("10.96.0.0/16"), Kubelet: dir,
 		Approved: approved, Trouble: func(error) {}, Logger: slog.New(slog.DiscardHandler),
 	})
 }

@@ -74,8 +74,8 @@ type Facts struct {
 	Nodes []Node
 	// APIServer is the certificate with all names and addresses that clients use for API servers.
 	APIServer *x509.Certificate
-	Services  netip.Prefix // the service range
-	Pods      netip.Prefix // the pod range
+	Services  []netip.Prefix // the service ranges
+	Pods      []netip.Prefix // the pod ranges
 	// AllServices and Namespaces have names that pods resolve.
 	AllServices []Service
 	Namespaces  []string
@@ -174,9 +174,9 @@ func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 		return fmt.Errorf("%v is not a usable unicast address", raw)
 	case !f.Nodes[i].has(ip):
 		return fmt.Errorf("%v is not an address of node %s", ip, node)
-	case f.Services.Contains(ip) || slices.ContainsFunc(f.AllServices, func(s Service) bool { return s.has(ip) }):
+	case within(f.Services, ip) || slices.ContainsFunc(f.AllServices, func(s Service) bool { return s.has(ip) }):
 		return fmt.Errorf("%v is the address of a service", ip)
-	case !own && f.Pods.Contains(ip):
+	case !own && within(f.Pods, ip):
 		return fmt.Errorf("%v is in the range of the pods", ip)
 	case own && !slices.Contains(f.Addresses, ip):
 		return fmt.Errorf("%v is not an address of this machine", ip)
@@ -189,4 +189,8 @@ func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 		}
 	}
 	return nil
+}
+
+func within(ranges []netip.Prefix, ip netip.Addr) bool {
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(ip) })
 }

@@ -87,8 +87,8 @@ type question struct {
 func asks(t *testing.T, name string, addresses ...string) *question {
 	q := &question{f: Facts{
 		Nodes:     []Node{node("m1", "10.0.0.1"), node("m2", "10.0.0.2"), node("w1", "10.0.0.11"), node("w2", "10.0.0.12", "fd00::12")},
-		APIServer: apiServer(t), Services: netip.MustParsePrefix("10.96.0.0/16"),
-		Pods: netip.MustParsePrefix("10.244.0.0/16"), Namespaces: []string{"default", "prod"}, AllServices: []Service{vault()},
+		APIServer: apiServer(t), Services: ranges("fd00:10:96::/112", "10.96.0.0/16"),
+		Pods: ranges("fd00:10:244::/56", "10.244.0.0/16"), Namespaces: []string{"default", "prod"}, AllServices: []Service{vault()},
 		Own: []string{ownID}, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("10.0.0.1")},
 	}}
 	q.r.Spec.SignerName, q.r.Spec.Usages = signer, []string{"digital signature", "server auth"}
@@ -238,10 +238,10 @@ func TestJudgeMutants(t *testing.T) {
 		"who asks does not matter":         func(q *question) { q.r.Spec.Username = q.csr.Subject.CommonName },
 		"the organization does not matter": func(q *question) { q.csr.Subject.Organization = []string{nodesGroup} },
 		"the API servers have no names":    func(q *question) { q.f.APIServer = &x509.Certificate{} },
-		"pods have no addresses":           func(q *question) { q.f.Pods = netip.Prefix{} },
+		"pods have no addresses":           func(q *question) { q.f.Pods = nil },
 		"there are no services":            func(q *question) { q.f.AllServices = nil },
 		"there are no namespaces":          func(q *question) { q.f.Namespaces = nil },
-		"services have no addresses":       func(q *question) { q.f.Services = netip.MustParsePrefix("192.0.2.0/24") },
+		"services have no addresses":       func(q *question) { q.f.Services = ranges("192.0.2.0/24") },
 		"any kubelet is this master's":     func(q *question) { q.f.Own = append(q.f.Own, q.r.Spec.Extra[credentialID]...) },
 		"a name below svc is a machine's": func(q *question) {
 			rename := strings.NewReplacer(".svc", ".lan").Replace
@@ -288,4 +288,11 @@ func TestJudgeMutants(t *testing.T) {
 			t.Errorf("nobody notices that %s", name)
 		}
 	}
+}
+
+func ranges(texts ...string) (all []netip.Prefix) {
+	for _, text := range texts {
+		all = append(all, netip.MustParsePrefix(text))
+	}
+	return all
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/config/networks"
 )
 
 // dropIns are the files that the directory of drop-ins will contain, by name: the existing ones,
@@ -50,6 +51,9 @@ func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 // installConfig copies the configuration to the place where every part reads it.
 func (r *run) installConfig(context.Context) (string, error) {
 	note := "cluster " + r.cluster.Name + ", this is " + r.self.Name
+	if err := networks.Record(r.cfg.Layout, r.cluster); err != nil { // preflight has accepted them
+		return "", err
+	}
 	place := r.cfg.Layout.ConfigFile()
 	if same(r.cfg.File, place) {
 		return note, nil

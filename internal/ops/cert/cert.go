@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/collect"
@@ -97,7 +97,7 @@ func (o Options) renewNamed(host *master.Host) ([]pki.Change, error) {
 
 // host returns the configured master to which the certificates belong; nil without a configuration.
 func (o Options) host() (*master.Host, error) {
-	cluster, err := config.Load(o.Layout)
+	cluster, err := networks.Load(o.Layout)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

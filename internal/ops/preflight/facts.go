@@ -21,12 +21,14 @@ type Facts struct {
 	Cluster   *config.Cluster // nil: it could not be read or is invalid; ConfigErr says why
 	ConfigErr error
 
-	Misnamed  []*config.FieldError // drop-ins that are ignored
-	Wanted    string               // the name that the user gave; empty: Self determines it
-	Master    config.Master        // which master this machine is; zero: unknown
-	Hostname  string
-	Addresses []netip.Addr // of every interface that is up
-	Machine   string       // distinguishes machines (Peer.Machine); empty: unknown
+	Misnamed []*config.FieldError // drop-ins that are ignored
+	// NetworkFaults and NetworkWarnings are changes that the running cluster cannot bear.
+	NetworkFaults, NetworkWarnings []*config.FieldError
+	Wanted                         string        // the name that the user gave; empty: Self determines it
+	Master                         config.Master // which master this machine is; zero: unknown
+	Hostname                       string
+	Addresses                      []netip.Addr // of every interface that is up
+	Machine                        string       // distinguishes machines (Peer.Machine); empty: unknown
 
 	UID     int
 	Kernel  Kernel

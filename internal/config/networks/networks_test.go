@@ -1,0 +1,91 @@
+package networks
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// configure writes and reads the master's cluster.yaml.
+func configure(t *testing.T, l layout.Layout, format, kubernetes string) *config.Cluster {
+	t.Helper()
+	write(t, l.ConfigFile(), "apiVersion: hactl/"+format+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\nmastersAsNodes: none\nkubernetes: {"+kubernetes+"}\n")
+	c, err := config.Load(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func running(t *testing.T, format, kubernetes string) layout.Layout {
+	t.Helper()
+	l := layout.Layout{Root: t.TempDir()}
+	if err := l.MkdirAll(); err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(l.PKI(), "ca.crt"), "a CA")
+	if err := Record(l, configure(t, l, format, kubernetes)); err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func paths(faults []*config.FieldError) string {
+	var all []string
+	for _, f := range faults {
+		all = append(all, strings.TrimPrefix(f.Path, "kubernetes."))
+	}
+	return strings.Join(all, " ")
+}
+
+func TestWhatARunningClusterBears(t *testing.T) {
+	const dual = "serviceCIDR: '10.96.0.0/16,fd00:96::/112', clusterCIDR: '10.244.0.0/16,fd00:244::/56'"
+	for _, tc := range []struct{ format, was, now, faults, warnings string }{
+		{"v1", dual, dual, "", ""},
+		{"v1", "", "serviceCIDR: 10.96.0.0/12, clusterCIDR: 10.240.0.0/12", "", ""},
+		{"v1", "", "serviceCIDR: 10.64.0.0/10", "serviceCIDR", ""}, // the API's own address would move
+		{"v1", "", "serviceCIDR: 10.96.0.0/17, clusterCIDR: 10.245.0.0/16", "serviceCIDR clusterCIDR", ""},
+		{"v1", "", dual, "clusterCIDR", ""},
+		{"v1alpha1", "", dual, "", ""},
+		{"v1alpha1", dual, "", "serviceCIDR clusterCIDR", ""},
+		{"v1alpha1", "", "clusterDomain: example.org", "clusterDomain", ""},
+		{"v1alpha1", "", "clusterCIDR: 10.245.0.0/16", "", "clusterCIDR"},
+	} {
+		l := running(t, tc.format, tc.was)
+		was, err := Load(l)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := configure(t, l, tc.format, tc.now)
+		faults, warnings := Check(l, want)
+		if paths(faults) != tc.faults || paths(warnings) != tc.warnings {
+			t.Errorf("%+v: faults %v, warnings %v", tc, faults, warnings)
+		}
+		if tc.faults != "" {
+			want = was
+		}
+		if got, err := Load(l); err != nil || got.Kubernetes != want.Kubernetes {
+			t.Errorf("%+v: Load returns %+v, %v", tc, got, err)
+		}
+	}
+}
+
+func TestTheRecordOfAnotherClusterDoesNotCount(t *testing.T) {
+	l := running(t, "v1", "")
+	c := configure(t, l, "v1", "clusterDomain: example.org")
+	write(t, filepath.Join(l.PKI(), "ca.crt"), "the CA from a backup")
+	if faults, _ := Check(l, c); len(faults) > 0 {
+		t.Error(faults)
+	}
+}
