@@ -50,6 +50,10 @@ masters:
 #-   kube-proxy: {enabled: true}
 #-   dns:                         # CoreDNS
 #-     enabled: true
+#-     replicas: 2
+#-     forward: [10.245.1.1]      # name servers for outside names, or [none]; default: the node's
+#-     plugins: log               # lines for the Corefile's server block
+#-     servers: ""                # further server blocks
 #-   metrics:                     # metrics-server
 #-     enabled: true
 #-     patches:                   # every add-on has them: a strategic merge patch or a JSON patch

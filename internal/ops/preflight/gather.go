@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/config/networks"
+	recorded "github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -72,7 +72,7 @@ func Gather(ctx context.Context, cfg Config) Facts {
 
 	f.Old = lookOld(cfg.Layout)
 	if f.Cluster != nil && f.member() && !cfg.Restoring {
-		f.NetworkFaults, f.NetworkWarnings = networks.Check(cfg.Layout, f.Cluster)
+		f.NetworkFaults, f.NetworkWarnings = recorded.Check(cfg.Layout, f.Cluster)
 	}
 	if f.Cluster != nil {
 		cfg.Cluster = withKubeSource(ctx, cfg.Layout, f.Cluster, f.member() && !cfg.Restoring)

@@ -27,6 +27,12 @@ func judgeConfig(f *Facts, v *verdict) {
 		for _, w := range f.Cluster.Misplaced() {
 			v.Add(f.unlessMember(), validate, "%v", w)
 		}
+		for _, w := range f.NetworkFaults {
+			v.Add(Error, validate, "%v", w)
+		}
+		for _, w := range f.NetworkWarnings {
+			v.Add(Warning, validate, "%v", w)
+		}
 		level := f.unlessMember()
 		if f.Restoring { // the backup's cluster ran with them
 			level = Warning

@@ -4,6 +4,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -39,6 +40,10 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 	case err != nil:
 	case o.Member:
 		v.Faults, v.Warnings = unusable(v.Cluster), append(v.Cluster.Warnings(), v.Cluster.Misplaced()...)
+		if len(o.Files) == 0 { // other files may be those of another cluster
+			faults, warnings := networks.Check(o.Layout, v.Cluster)
+			v.Faults, v.Warnings = append(v.Faults, faults...), append(v.Warnings, warnings...)
+		}
 	default:
 		v.Faults, v.Warnings = append(unusable(v.Cluster), v.Cluster.Misplaced()...), v.Cluster.Warnings()
 	}
