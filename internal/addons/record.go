@@ -49,6 +49,8 @@ type Spec struct {
 	Enabled bool   `json:"enabled"`           // false: its objects are pruned, and its record stays
 	Removed bool   `json:"removed,omitempty"` // its objects are pruned, and then its record is deleted
 	Policy  Policy `json:"policy"`
+	// Outdated says why a built-in add-on could not be rendered again, and keeps its earlier objects.
+	Outdated string `json:"outdated,omitempty"`
 
 	// These hold for one generation: Store.Update resets them.
 	Prune    Prune `json:"prune,omitempty"`
@@ -73,6 +75,9 @@ type Record struct {
 	revision int64 // etcd's, of the last change
 }
 
+// Same reports whether r and other were read from the same write.
+func (r Record) Same(other Record) bool { return r.Name == other.Name && r.revision == other.revision }
+
 // CheckName returns ErrInvalid, wrapped, unless an add-on may have that name.
 func CheckName(name string) error {
 	if len(validation.IsDNS1123Label(name)) > 0 {
@@ -81,7 +86,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-func (s Spec) check() error {
+// Check returns ErrInvalid, wrapped, for an unknown Policy or Prune.
+func (s Spec) Check() error {
 	if s.Policy != Managed && s.Policy != CreateOnce && s.Policy != LeaveAlone {
 		return fmt.Errorf("%w: policy %q: want %s, %s or %s", ErrInvalid, s.Policy, Managed, CreateOnce, LeaveAlone)
 	}

@@ -105,8 +105,8 @@ func decodeRecord(kv *mvccpb.KeyValue) (Record, error) {
 	switch {
 	case r.Format > format:
 		return r, fmt.Errorf("add-on %s was %w, %s: use that version", r.Name, ErrNewer, r.Hactl)
-	case err != nil || r.Format != format || r.check() != nil:
-		return r, fmt.Errorf("the record of add-on %s is %w: apply it again", r.Name, ErrUnreadable)
+	case err != nil || r.Format != format || r.Check() != nil:
+		return r, fmt.Errorf("the record of add-on %s is %w: apply it again, or remove it", r.Name, ErrUnreadable)
 	}
 	return r, nil
 }
@@ -175,7 +175,7 @@ func (s *Store) Update(ctx context.Context, name string, objects []*unstructured
 				return Record{}, err
 			}
 		}
-		if err := r.check(); err != nil {
+		if err := r.Check(); err != nil {
 			return Record{}, err
 		}
 		var writes []clientv3.Op
@@ -183,7 +183,7 @@ func (s *Store) Update(ctx context.Context, name string, objects []*unstructured
 			r.Objects, r.Digest = len(objects), digest
 			writes = append(writes, clientv3.OpPut(keyObjects+name, string(value)))
 		}
-		if r == old && writes == nil {
+		if r == old && writes == nil && old.Format == format {
 			return old, nil
 		}
 		if r, err = s.write(ctx, r, all, writes); !errors.Is(err, errRaced) {
@@ -208,13 +208,13 @@ func (s *Store) encode(objects []*unstructured.Unstructured) (value []byte, dige
 	return value, s.digest(text, objects), err
 }
 
-// current returns the record that an update begins with. One that brings objects may create the add-on,
-// or replace a damaged record.
+// current returns the record that an update begins with. One that brings objects may create the add-on.
+// A damaged record is replaced by one without a digest, which can be removed but not applied.
 func current(all []Addon, name string, hasObjects bool) (Record, error) {
 	fresh := Record{Name: name, Spec: Spec{Enabled: true, Policy: Managed}}
 	i := slices.IndexFunc(all, func(a Addon) bool { return a.Name == name })
 	switch {
-	case i >= 0 && hasObjects && errors.Is(all[i].Err, ErrUnreadable):
+	case i >= 0 && errors.Is(all[i].Err, ErrUnreadable):
 		fresh.Generation, fresh.revision = all[i].Generation, all[i].revision
 		return fresh, nil
 	case i >= 0:

@@ -8,6 +8,7 @@
 //	backups     scheduled backups and test restores
 //	upgrades    starts this master's part of an upgrade
 //	kubetasks   role bindings, nodes, kubelets' certificates, the API server's cache
+//	addons      renders the built-in add-ons; on one master at a time, applies all add-ons
 //	peers       gossip, clocks, ports, the rendezvous for new machines
 //	observe     events and trends
 //	report      what the API shows: status, dashboard, metrics

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -100,7 +101,20 @@ func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err er
 	if err := f.bind(ctx, cfg); err != nil {
 		return nil, nil, err
 	}
+	f.recordAddons(ctx, cfg.Progress)
 	return f, report, nil
+}
+
+// recordAddons does for masters that only boot what bootstrap does, since the drop-in may have changed.
+func (f *Directory) recordAddons(ctx context.Context, progress io.Writer) {
+	name := f.MasterNames()[0]
+	c, err := config.Load(f.Layout(name))
+	if err == nil {
+		_, err = bootstrap.RecordAddons(ctx, f.Layout(name), c, name)
+	}
+	if err != nil {
+		fmt.Fprintf(progress, "warning: the add-ons stay as they are: %s\n", plain.Line(err.Error()))
+	}
 }
 
 // bind creates the role bindings without waiting for an agent, so that the kubeconfig, which gets

@@ -19,7 +19,7 @@ import (
 const settle = 5 * time.Second
 
 // serve waits until this machine's API server and balancer serve, and every singleton has a
-// holder, unless etcd is out of space.
+// holder, unless etcd is out of space. Then it records the built-in add-ons.
 func (r *run) serve(ctx context.Context) (string, error) {
 	var ready time.Time
 	var obstacle *apiclient.Obstacle // the agent goes on trying, so this does not wait for it to go
@@ -44,14 +44,18 @@ func (r *run) serve(ctx context.Context) (string, error) {
 				continue
 			}
 			r.awaitOthers(ctx, report)
+			addons, err := r.recordAddons(ctx, outOfSpace(report))
+			if err != nil {
+				return "", err
+			}
 			if outOfSpace(report) {
 				return "API server and balancer serve; etcd is out of space: " +
-					"once every master has the larger quota, run hactl etcd alarm disarm", nil
+					"once every master has the larger quota, run hactl etcd alarm disarm" + addons, nil
 			}
 			if obstacle != nil {
-				return "API server, balancer and singletons serve; but " + obstacle.Error(), nil
+				return "API server, balancer and singletons serve" + addons + "; but " + obstacle.Error(), nil
 			}
-			return "API server, balancer and singletons serve", nil
+			return "API server, balancer and singletons serve" + addons, nil
 		}
 		r.SayWaiting(strings.Join(waits, "; "))
 		if !sleep.For(ctx, pauseTime) {

@@ -1,0 +1,211 @@
+package applier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fluxcd/pkg/ssa"
+	ssaerrors "github.com/fluxcd/pkg/ssa/errors"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/base/sleep"
+)
+
+const (
+	fieldManager = "hactl"
+	// conflictTries is how often in a pass an object is read again because it has just changed, as a
+	// workload's status does while it starts.
+	conflictTries = 5
+	// establishTime is how long a pass waits for a CRD. The next pass waits again.
+	establishTime = 30 * time.Second
+)
+
+// formerManagers own the fields of an object that was installed by hand. When it is adopted their fields
+// become ours, so that those which the manifest lacks are removed.
+var formerManagers = []ssa.FieldManager{
+	{Name: "kubectl", OperationType: metav1.ManagedFieldsOperationUpdate},
+	{Name: "kubectl", OperationType: metav1.ManagedFieldsOperationApply},
+	{Name: "kubeadm", OperationType: metav1.ManagedFieldsOperationUpdate},
+	{Name: "helm", OperationType: metav1.ManagedFieldsOperationUpdate},
+	{Name: "helm", OperationType: metav1.ManagedFieldsOperationApply},
+}
+
+// apply applies the items in order, and sets their errors. One that fails holds up only the webhooks.
+func (p *pass) apply(ctx context.Context, items []*item) error {
+	for i, it := range items {
+		if i > 0 && stageOf(items[i-1].Ref) == definitions && stageOf(it.Ref) != definitions {
+			p.establish(ctx, items[:i])
+		}
+		if it.err != nil || it.shared || p.finished(it) || it.live == nil && stageOf(it.Ref) == webhooks && !p.canServe(it, items[:i]) {
+			continue
+		}
+		it.err = p.converge(ctx, it)
+		for try := 1; apierrors.IsConflict(it.err) && try < conflictTries; try++ {
+			if it.err = p.read(ctx, it); it.err == nil && !it.shared {
+				it.err = p.converge(ctx, it)
+			}
+		}
+		if interrupted(it.err) {
+			return it.err
+		}
+	}
+	return ctx.Err()
+}
+
+// canServe reports whether a webhook or an APIService may be created after the earlier items. A built-in
+// APIService also waits for its pods, since no namespace can be deleted while it is unavailable. A user's
+// pods may wait for theirs.
+func (p *pass) canServe(it *item, earlier []*item) bool {
+	return !slices.ContainsFunc(earlier, func(e *item) bool {
+		return e.err != nil || p.BuiltIn && it.Kind == "APIService" && runsPods(e.Ref) && p.unready(e) != ""
+	})
+}
+
+// finished reports whether the item is a Job that Kubernetes has deleted after its end, as it asks.
+func (p *pass) finished(it *item) bool {
+	_, expires, _ := unstructured.NestedInt64(it.want.Object, "spec", "ttlSecondsAfterFinished")
+	return expires && it.Kind == "Job" && it.live == nil && p.inventory.Applied == p.Generation
+}
+
+// converge creates or updates one object, as far as the policy allows.
+func (p *pass) converge(ctx context.Context, it *item) error {
+	if it.live != nil && p.verified[it.Ref] == it.live.GetResourceVersion() {
+		return nil
+	}
+	if !p.mayWrite(it) {
+		return p.compare(ctx, it)
+	}
+	var opts ssa.ApplyOptions
+	if it.live != nil && ownerOf(it.live) == "" {
+		opts.Cleanup = ssa.ApplyCleanupOptions{FieldManagers: formerManagers, Annotations: []string{lastApplied}}
+	}
+	change, err := p.manager(it).Apply(ctx, it.body(), opts)
+	if err = p.explain(ctx, it, err); errors.Is(err, errRecreate) {
+		return p.recreate(ctx, it)
+	} else if err != nil {
+		return err
+	}
+	if change.Action == ssa.UnchangedAction {
+		p.verified[it.Ref] = it.live.GetResourceVersion()
+		return nil
+	}
+	if p.inventory.Applied == p.Generation {
+		p.repaired = append(p.repaired, it.Ref)
+	}
+	it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version)
+	return err
+}
+
+func (p *pass) mayWrite(it *item) bool {
+	return p.Policy == addons.Managed || p.Policy == addons.CreateOnce && it.live == nil
+}
+
+// compare notes an object that differs from its manifest.
+func (p *pass) compare(ctx context.Context, it *item) error {
+	if it.live != nil {
+		change, _, _, err := p.manager(it).Diff(ctx, it.body(), ssa.DiffOptions{})
+		switch {
+		case err == nil && change.Action == ssa.UnchangedAction:
+			p.verified[it.Ref] = it.live.GetResourceVersion()
+			return nil
+		case err != nil && !apierrors.IsInvalid(err): // which it is if it differs in an immutable field
+			return err
+		}
+	}
+	p.drifted = append(p.drifted, it.Ref)
+	return nil
+}
+
+// errRecreate is returned by explain for an object that must and may be replaced.
+var errRecreate = errors.New("an immutable field changes")
+
+// explain returns the server's own error for a failed dry run, and finds out whether an immutable field
+// is the cause: then the object would be accepted as a new one. The library's own test takes every
+// invalid object for that case, and would delete the one that works.
+func (p *pass) explain(ctx context.Context, it *item, err error) error {
+	if dry := (*ssaerrors.DryRunErr)(nil); errors.As(err, &dry) {
+		err = dry.Unwrap()
+	}
+	if it.live == nil || !apierrors.IsInvalid(err) {
+		return err
+	}
+	switch asNew := p.kube.Create(ctx, it.want.DeepCopy(), client.DryRunAll); {
+	case !apierrors.IsAlreadyExists(asNew):
+		return err
+	case holdsData(it.Ref) && (!p.Recreate || p.Prune != addons.PruneAll):
+		return fmt.Errorf("%w; to replace it, and lose its data: --recreate --prune all", err)
+	case !p.Recreate:
+		return fmt.Errorf("%w; to replace it: --recreate", err)
+	}
+	return errRecreate
+}
+
+func (p *pass) recreate(ctx context.Context, it *item) (err error) {
+	if err = p.delete(ctx, it.live); err != nil {
+		return err
+	}
+	if it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version); err != nil || it.live != nil {
+		return err // if it has finalizers, a later pass creates it
+	}
+	return p.converge(ctx, it)
+}
+
+// establish waits until the server serves the kinds of the CRDs among items.
+func (p *pass) establish(ctx context.Context, items []*item) {
+	ctx, cancel := context.WithTimeout(ctx, establishTime)
+	defer cancel()
+	for _, it := range items {
+		for stageOf(it.Ref) == definitions && it.err == nil && it.live != nil && !p.serves(it.live) {
+			if !sleep.For(ctx, 100*time.Millisecond) {
+				it.err = errors.New("it is not established: see its conditions")
+			} else if live, err := get(ctx, p.kube, it.Ref); err == nil {
+				it.live = live
+			}
+		}
+	}
+}
+
+func (p *pass) serves(crd *unstructured.Unstructured) bool {
+	if !condition(crd, "Established") {
+		return false
+	}
+	versions, _, _ := unstructured.NestedFieldNoCopy(crd.Object, "spec", "versions")
+	list, _ := versions.([]any)
+	return !slices.ContainsFunc(list, func(v any) bool {
+		version, _ := v.(map[string]any)
+		name, _ := version["name"].(string)
+		if version["served"] != true {
+			return false
+		}
+		_, err := p.kube.RESTMapper().RESTMapping(definedBy(crd), name)
+		return err != nil
+	})
+}
+
+// manager returns the library's applier for one item.
+func (p *pass) manager(it *item) *ssa.ResourceManager {
+	return ssa.NewResourceManager(alreadyRead{p.kube, it.live}, nil, ssa.Owner{Field: fieldManager})
+}
+
+// alreadyRead answers the library's read with the object whose owner was checked.
+type alreadyRead struct {
+	client.Client
+	live *unstructured.Unstructured
+}
+
+func (c alreadyRead) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	o, ok := into.(*unstructured.Unstructured)
+	if c.live == nil || !ok {
+		return apierrors.NewNotFound(schema.GroupResource{}, key.Name)
+	}
+	c.live.DeepCopyInto(o)
+	return nil
+}

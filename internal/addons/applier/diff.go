@@ -1,0 +1,181 @@
+package applier
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/fluxcd/pkg/ssa"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/addons"
+)
+
+// lastApplied is where kubectl keeps a copy of the object, and so of a Secret's values.
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+
+// Action is what would happen to an object.
+type Action string
+
+// The actions.
+const (
+	Create    Action = "create"
+	Update    Action = "update"
+	Recreate  Action = "recreate" // deleted and created, since an immutable field changes
+	Delete    Action = "delete"
+	Keep      Action = "keep" // it differs, or the add-on no longer has it, and it stays as it is
+	Unchanged Action = "unchanged"
+	Refused   Action = "refused" // it is invalid, or somebody else's
+)
+
+// Change is what would happen to one object.
+type Change struct {
+	addons.Ref
+	Index  int    `json:"-"` // in the objects; -1: the add-on no longer has it
+	Action Action `json:"action"`
+	// Before and After are YAML, with the values of Secrets masked; empty: it does not exist, or is unchanged.
+	Before string `json:"before,omitempty"`
+	After  string `json:"after,omitempty"`
+	// Reason says why it is refused or kept, or why the server could not check it.
+	Reason string `json:"reason,omitempty"`
+}
+
+// Diff returns what the applier would do, in its order, if the add-on had this spec and these objects.
+// The server checks each object in a dry run, so this is also their validation. It changes nothing.
+func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec addons.Spec, objects []*unstructured.Unstructured) (changes []Change, err error) {
+	p := &pass{Record: addons.Record{Name: name, Spec: spec}, store: store, rules: safeRules()}
+	if p.kube, err = a.client(ctx, func(*http.Request) error { return nil }); err != nil {
+		return nil, err
+	}
+	p.inventory, err = within(ctx, func(ctx context.Context) (addons.Inventory, error) { return store.Inventory(ctx, name) })
+	if err != nil && !errors.Is(err, addons.ErrUnreadable) {
+		return nil, err
+	}
+	var items []*item
+	if spec.Wanted() {
+		if items, err = p.observe(ctx, objects); err != nil {
+			return nil, err
+		}
+	}
+	for _, it := range items {
+		c := p.preview(ctx, it, changes)
+		if interrupted(it.err) {
+			return nil, it.err
+		}
+		changes = append(changes, c)
+	}
+	for _, ref := range p.stale(items) {
+		live, v, err := p.judge(ctx, ref)
+		switch {
+		case err != nil:
+			return nil, err
+		case v.fate == deleted:
+			changes = append(changes, Change{Ref: ref, Index: -1, Action: Delete, Before: show(masked(live))})
+		case v.fate != forgotten:
+			changes = append(changes, Change{Ref: ref, Index: -1, Action: Keep, Reason: v.why})
+		}
+	}
+	return changes, nil
+}
+
+// preview returns the change of one item, which comes after the earlier ones.
+func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
+	c := Change{Ref: it.Ref, Index: it.index, Action: Unchanged}
+	if it.shared {
+		c.Reason = "it exists, and is used as it is"
+		return c
+	}
+	if it.err == nil {
+		it.err = p.dryRun(ctx, it, &c)
+		for try := 1; apierrors.IsConflict(it.err) && try < conflictTries; try++ {
+			if it.err = p.read(ctx, it); it.err == nil {
+				it.err = p.dryRun(ctx, it, &c)
+			}
+		}
+		if why := p.unchecked(it, earlier); why != "" {
+			c.Reason, it.err = "not checked: "+why, nil
+		}
+	}
+	switch {
+	case errors.Is(it.err, errRecreate):
+		c.Action, c.Reason = Recreate, it.reason()
+	case it.err != nil:
+		return Change{Ref: it.Ref, Index: it.index, Action: Refused, Reason: it.reason()}
+	}
+	if c.Action != Unchanged && !p.mayWrite(it) {
+		c.Action, c.Reason = Keep, "the policy is "+string(p.Policy)
+	}
+	return c
+}
+
+// dryRun sets c to what the server would make of the item or, if it refuses it, to the manifest.
+func (p *pass) dryRun(ctx context.Context, it *item, c *Change) error {
+	result, before, after, err := p.manager(it).Diff(ctx, it.body(), ssa.DiffOptions{})
+	switch {
+	case it.live == nil:
+		c.Action, c.After = Create, show(masked(it.want))
+	case err != nil:
+		c.Action, c.Before, c.After = Update, show(masked(it.live)), show(masked(it.want))
+	case result.Action == ssa.UnchangedAction:
+		c.Action, c.Before, c.After = Unchanged, "", ""
+	default:
+		c.Action, c.Before, c.After = Update, show(before), show(after) // the library has masked them
+	}
+	if it.live != nil && !p.mayWrite(it) && apierrors.IsInvalid(err) {
+		return nil
+	}
+	return p.explain(ctx, it, err)
+}
+
+// unchecked says why it.err is no fault of the item, but comes from an earlier object that a dry run has
+// not created or changed; empty: it is the item's fault.
+func (p *pass) unchecked(it *item, earlier []Change) string {
+	coming := func(is func(Change) bool) bool {
+		return slices.ContainsFunc(earlier, func(c Change) bool { return c.Action != Unchanged && c.Action != Refused && is(c) })
+	}
+	switch {
+	case it.err == nil || errors.Is(it.err, errRecreate) || errors.As(it.err, new(claimed)) || interrupted(it.err):
+	case apierrors.IsNotFound(it.err) && coming(func(c Change) bool { return c.Kind == "Namespace" && c.Name == it.Namespace && c.Action != Update }):
+		return "its namespace does not exist yet"
+	case apierrors.IsInternalError(it.err) && strings.Contains(it.err.Error(), "failed calling webhook"):
+		return it.reason() // the add-on may be what mends the webhook
+	case meta.IsNoMatchError(it.err):
+		return "its CRD does not exist yet"
+	case coming(func(c Change) bool {
+		return stageOf(c.Ref) == definitions && c.Action == Update && p.defines[c.Name] == kindOf(it.Ref)
+	}):
+		return "its CRD changes"
+	case it.Kind == "Pod" && apierrors.IsForbidden(it.err) && coming(func(c Change) bool { return c.Kind == "ServiceAccount" || c.Kind == "PriorityClass" }):
+		return "its service account or priority class does not exist yet"
+	}
+	return ""
+}
+
+// masked returns the object without the values of a Secret.
+func masked(o *unstructured.Unstructured) *unstructured.Unstructured {
+	o = o.DeepCopy()
+	for _, field := range []string{"data", "stringData"} {
+		if o.Object[field] == nil || !isSecret(o) {
+			continue
+		}
+		values, _ := o.Object[field].(map[string]any)
+		for key := range values {
+			values[key] = "***"
+		}
+		o.Object[field] = values
+	}
+	return o
+}
+
+// show returns the object as YAML, without what the server keeps for itself. It changes o.
+func show(o *unstructured.Unstructured) string {
+	strip(o)
+	unstructured.RemoveNestedField(o.Object, "metadata", "annotations", lastApplied)
+	out, _ := yaml.Marshal(o.Object) // it came from JSON
+	return string(out)
+}

@@ -1,0 +1,225 @@
+package applier
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fluxcd/pkg/ssa"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/hactl/hactl/internal/addons"
+)
+
+// annotationReplicas is the number of replicas that the manifest asked for when it was last applied.
+const annotationReplicas = "hactl.dev/replicas"
+
+// item is an object of the add-on.
+type item struct {
+	addons.Ref
+	index  int                        // in the add-on's objects
+	want   *unstructured.Unstructured // as it is applied
+	live   *unstructured.Unstructured // nil: it does not exist
+	shared bool                       // a namespace that exists and is not this add-on's: it is used as it is
+	err    error                      // why it cannot be applied; a claimed if it is somebody else's
+}
+
+// claimed is the error for an object that is somebody else's.
+type claimed string
+
+func (c claimed) Error() string { return string(c) }
+
+// observe returns the add-on's objects in the order of applying, each with what Kubernetes has.
+func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured) ([]*item, error) {
+	p.defines = map[string]schema.GroupKind{}
+	defined := map[schema.GroupKind]bool{} // by the add-on's CRDs: whether the kind is namespaced
+	for _, o := range objects {
+		if stageOf(addons.RefOf(o)) == definitions {
+			p.defines[o.GetName()] = definedBy(o)
+			defined[definedBy(o)] = text(o, "spec", "scope") == "Namespaced"
+		}
+	}
+	items, seen := make([]*item, len(objects)), map[addons.Ref]bool{}
+	for i, o := range objects {
+		it := &item{index: i, want: prepare(o, p.Name)}
+		it.err = p.place(it.want, defined)
+		it.Ref = addons.RefOf(it.want)
+		if it.err == nil && seen[it.Ref] {
+			it.err = errors.New("the add-on has it twice")
+		}
+		if it.err == nil {
+			it.err = p.read(ctx, it)
+		}
+		if interrupted(it.err) {
+			return nil, it.err
+		}
+		items[i], seen[it.Ref] = it, true
+	}
+	slices.SortStableFunc(items, func(a, b *item) int { return order(a.Ref, b.Ref) })
+	return items, nil
+}
+
+func order(a, b addons.Ref) int {
+	switch x, y := kindOf(a), kindOf(b); {
+	case stageOf(a) != stageOf(b) || x == y:
+		return cmp.Compare(stageOf(a), stageOf(b))
+	case ssa.IsLessThan(x, y):
+		return -1
+	}
+	return 1
+}
+
+// place gives a namespaced object a namespace, and takes it from any other.
+func (p *pass) place(o *unstructured.Unstructured, defined map[schema.GroupKind]bool) error {
+	gvk := o.GroupVersionKind()
+	namespaced, known := defined[gvk.GroupKind()]
+	if !known {
+		mapping, err := p.kube.RESTMapper().RESTMapping(gvk.GroupKind(), gvk.Version)
+		if meta.IsNoMatchError(err) {
+			return fmt.Errorf("the cluster has no kind %s in %s: is its CRD missing?", gvk.Kind, gvk.GroupVersion())
+		} else if err != nil {
+			return err
+		}
+		namespaced = mapping.Scope.Name() == meta.RESTScopeNameNamespace
+	}
+	if namespaced {
+		o.SetNamespace(cmp.Or(o.GetNamespace(), "default"))
+	} else {
+		o.SetNamespace("")
+	}
+	return nil
+}
+
+// read sets it.live, and returns a claimed if the object is somebody else's.
+func (p *pass) read(ctx context.Context, it *item) (err error) {
+	if it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version); err != nil {
+		return err
+	}
+	if it.live == nil {
+		return nil
+	}
+	switch owner := ownerOf(it.live); {
+	case owner == p.Name || owner == "" && p.Adopt:
+		return nil
+	case owner != "":
+		others, err := p.others(ctx)
+		if err != nil || !others.wants(owner, it.Ref) {
+			return err // it moves here
+		}
+		if it.shared = stageOf(it.Ref) == namespaces; !it.shared {
+			return claimed("it belongs to add-on " + owner + ": remove it from one of the two")
+		}
+	case stageOf(it.Ref) == namespaces:
+		it.shared = true
+	default:
+		return claimed("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
+	}
+	return nil
+}
+
+func ownerOf(live *unstructured.Unstructured) string { return live.GetLabels()[addons.Label] }
+
+// prepare returns a copy of the object with the add-on's label, and without what only the server may set.
+func prepare(o *unstructured.Unstructured, addon string) *unstructured.Unstructured {
+	o = o.DeepCopy()
+	strip(o)
+	set(o.Object, addon, "metadata", "labels", addons.Label)
+	if n, found, _ := unstructured.NestedInt64(o.Object, "spec", "replicas"); found {
+		set(o.Object, strconv.FormatInt(n, 10), "metadata", "annotations", annotationReplicas)
+	}
+	if plain, ok := o.Object["stringData"].(map[string]any); ok && isSecret(o) {
+		// The server keeps no owner for stringData, so it would never remove a key.
+		for key, value := range plain {
+			if s, ok := value.(string); ok {
+				set(o.Object, base64.StdEncoding.EncodeToString([]byte(s)), "data", key)
+				delete(plain, key)
+			}
+		}
+		if len(plain) == 0 {
+			delete(o.Object, "stringData")
+		}
+	}
+	return o
+}
+
+func strip(o *unstructured.Unstructured) {
+	delete(o.Object, "status")
+	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink"} {
+		unstructured.RemoveNestedField(o.Object, "metadata", field)
+	}
+}
+
+// set is unstructured.SetNestedField for manifests, in which an empty map is often null. Anything
+// else in the way is left for the server to refuse.
+func set(m map[string]any, value string, path ...string) {
+	if len(path) == 1 {
+		m[path[0]] = value
+		return
+	}
+	if m[path[0]] == nil {
+		m[path[0]] = map[string]any{}
+	}
+	if below, ok := m[path[0]].(map[string]any); ok {
+		set(below, value, path[1:]...)
+	}
+}
+
+// body returns what to send for the item. It holds only for the version of the object that was read.
+// If somebody has scaled the object, their number stays until the manifest's own changes.
+func (it *item) body() *unstructured.Unstructured {
+	o := it.want.DeepCopy()
+	if it.live == nil {
+		return o
+	}
+	o.SetUID(it.live.GetUID())
+	o.SetResourceVersion(it.live.GetResourceVersion())
+	asked := o.GetAnnotations()[annotationReplicas]
+	if n, found, _ := unstructured.NestedInt64(it.live.Object, "spec", "replicas"); found && asked != "" && asked == it.live.GetAnnotations()[annotationReplicas] {
+		_ = unstructured.SetNestedField(o.Object, n, "spec", "replicas") // the annotation says that the field is there
+	}
+	return o
+}
+
+func isSecret(o *unstructured.Unstructured) bool {
+	return o.GetKind() == "Secret" && o.GetAPIVersion() == "v1"
+}
+
+// reason returns it.err as text, without the values of a Secret: the server quotes what it refuses.
+func (it *item) reason() string {
+	why := it.err.Error()
+	if !isSecret(it.want) {
+		return why
+	}
+	var hide func(any)
+	hide = func(value any) {
+		switch v := value.(type) {
+		case nil:
+		case map[string]any:
+			for _, below := range v {
+				hide(below)
+			}
+		case []any:
+			for _, below := range v {
+				hide(below)
+			}
+		default:
+			encoded := fmt.Sprint(v)
+			plain, _ := base64.StdEncoding.DecodeString(encoded)
+			for _, s := range []string{encoded, string(plain)} {
+				if len(s) >= 4 { // shorter ones are in any sentence
+					why = strings.ReplaceAll(why, s, "***")
+				}
+			}
+		}
+	}
+	hide(it.want.Object["data"])
+	hide(it.want.Object["stringData"])
+	return why
+}

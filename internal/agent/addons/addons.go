@@ -1,0 +1,164 @@
+// Package addons has the agent's parts for add-ons. On every master, Render keeps the built-in ones in
+// step with the masters' versions, and Apply competes for the lease under which one master applies all of
+// them. While there are no add-ons, each only watches etcd, and reads it once a minute.
+package addons
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/applier"
+	"github.com/hactl/hactl/internal/addons/settings"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+const (
+	// The applier's lease is long: no client waits for it, and each renewal is a write.
+	leaseTTL   = 12 * time.Second
+	renewEvery = 3 * time.Second
+	stopTime   = 2 * time.Second
+
+	// watchTime is how long one watch lasts. After a restore it would wait for a revision that is gone.
+	watchTime = time.Minute
+	// requestTime limits a round of requests to etcd, retryTime is the pause after one that has failed.
+	requestTime = 30 * time.Second
+	retryTime   = 2 * time.Second
+)
+
+// Parts has the inputs of both parts.
+type Parts struct {
+	Settings   settings.Config
+	Lock       etcdlock.Config
+	Kubeconfig string // its path
+	Record     func(event.Event)
+	Logger     *slog.Logger
+}
+
+// Render runs until ctx ends.
+func (p *Parts) Render(ctx context.Context) error {
+	s := settings.New(p.Settings)
+	return p.onChange(ctx, layout.KeyAddonsSettings, "render", func(ctx context.Context, _ <-chan struct{}) error {
+		ctx, cancel := context.WithTimeout(ctx, requestTime)
+		defer cancel()
+		return s.Follow(ctx)
+	})
+}
+
+// Apply runs until ctx ends.
+func (p *Parts) Apply(ctx context.Context) error {
+	return p.onChange(ctx, layout.KeyAddonsWanted, "apply", func(ctx context.Context, changed <-chan struct{}) error {
+		asked, cancel := context.WithTimeout(ctx, requestTime)
+		all, err := p.Settings.Store.List(asked)
+		cancel()
+		if err != nil || !applier.Needed(all) {
+			return err
+		}
+		return p.campaign(ctx, changed)
+	})
+}
+
+// campaign returns nil when it has had the lease, and found nothing left to do.
+func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
+	client, err := etcdlock.Dial(p.Lock)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	lock, err := client.Lock(layout.KeyAddonsLease)
+	if err != nil {
+		return err
+	}
+	elector, err := lease.New(lease.Config{
+		Lock: lock, Holder: p.Settings.Master, TTL: leaseTTL, RenewEvery: renewEvery, StopTime: stopTime, Logger: p.Logger.With("lease", "addons"),
+	})
+	if err != nil {
+		return err
+	}
+	a := &applier.Applier{
+		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
+	}
+	err = elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
+		err := a.Lead(ctx, term)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, applier.ErrUnreachable), errors.Is(err, addons.ErrFenced):
+			p.Logger.Warn("leaving the add-ons to another master", "err", err)
+			return lease.ErrYield
+		}
+		return err
+	})
+	// After lease.ErrStuck, as when the agent was frozen, the process may stay: Lead sends no more requests.
+	return err
+}
+
+func (p *Parts) entered(name string, s addons.Status) {
+	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: string(s.State), Reason: s.Message})
+}
+
+func (p *Parts) repaired(name string, objects []addons.Ref) {
+	var names []string
+	for _, ref := range objects[:min(len(objects), addons.MaxListed)] {
+		names = append(names, ref.String())
+	}
+	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: "repair", Reason: "drift", Detail: strings.Join(names, ", "), Result: "ok"})
+}
+
+// onChange calls do whenever keys with the prefix may have changed, and again if it fails, until ctx ends.
+// While it runs, do may wait for further changes itself.
+func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(context.Context, <-chan struct{}) error) error {
+	changed := make(chan struct{}, 1)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() { p.watch(ctx, prefix, changed) })
+	var retry <-chan time.Time
+	for said := ""; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-retry:
+		}
+		switch err := do(ctx, changed); {
+		case err == nil || ctx.Err() != nil:
+			said, retry = "", nil
+		case err.Error() != said:
+			p.Logger.Warn("a task for the add-ons has failed", "task", task, "err", err)
+			said = err.Error()
+			fallthrough
+		default:
+			retry = time.After(retryTime)
+		}
+	}
+}
+
+// watch signals when a watch begins, after which a read misses nothing, and at each change.
+func (p *Parts) watch(ctx context.Context, prefix string, changed chan<- struct{}) {
+	for {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), watchTime)
+		for range p.Settings.Client.Watch(limited, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify()) {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		}
+		cancel()
+		if !sleep.For(ctx, max(0, time.Second-time.Since(began))) || ctx.Err() != nil {
+			return
+		}
+	}
+}
