@@ -12,18 +12,21 @@ import (
 
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/whole"
 )
 
 const kubectl = "/opt/hactl/kube/kubectl --kubeconfig /etc/kubernetes/admin.conf "
 
-// journey is a cluster of three masters and a worker, and what its owner keeps elsewhere.
+// journey is a cluster of three masters that are also nodes, a worker, and what its owner keeps
+// elsewhere.
 type journey struct {
 	manual  manual
 	masters []*hosts.Host
 	worker  *hosts.Host
-	image   string
 
+	began               time.Time // of the bootstrap
 	backup, recoveryKey []byte
 	firstPod            string // its process on the worker
 }
@@ -32,16 +35,10 @@ type journey struct {
 // the loss of all masters. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
 	cfg := hosts.Config{
-		Names: []string{"m1", "m2", "m3", "w1"}, Packages: []string{"apt"},
-		Binds: []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube"), Target: "/srv/now"}},
+		Names: []string{"m1", "m2", "m3", "w1"},
+		Binds: []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube,hactl-node"), Target: "/srv/now"}},
 	}
-	if err := node.Equip(t.Context(), &cfg); err != nil {
-		t.Fatal(err)
-	}
-	image, err := node.Image(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	node.EquipMachines(&cfg)
 	lab, err := hosts.Up(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -55,15 +52,20 @@ func TestJourney(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	j := &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4), image: image}
+	j := &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4)}
 
 	for _, step := range []struct {
 		name string
 		do   func(site)
 	}{
-		{"packages", j.install},
+		{"images", j.registry},
+		{"packages", func(s site) { j.install(s, s.Hosts()[:3], j.manual.installMaster) }},
 		{"a cluster", j.bootstrap},
-		{"a pod", j.firstWorker},
+		{"an application", j.application},
+		{"a worker", j.firstWorker},
+		{"a network policy", j.policy},
+		{"a webhook", j.webhook},
+		{"kubectl top", j.top},
 		{"a master loses power", j.powerCut},
 		{"a backup", j.save},
 		{"all masters are lost", j.totalLoss},
@@ -82,31 +84,58 @@ func typed(block string) string {
 		strings.ReplaceAll(block, "apt install ", "apt install --yes ")
 }
 
-func (j *journey) install(s site) { s.on(j.masters, typed(j.manual.installMaster)) }
+// registry serves the images of a cluster with the defaults, and those that the manual runs.
+func (j *journey) registry(s site) {
+	nginx := images.Podwork()
+	nginx.Name, nginx.Cmd = "docker.io/library/nginx:latest", []string{"serve", ":80"}
+	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]}", nginx)
+	s.ok(err)
+	registry, err := images.StartRegistry(s.t.Context(), s.Lab)
+	s.ok(err)
+	s.ok(registry.Push(s.t.Context(), all...))
+}
+
+func (j *journey) install(s site, machines []*hosts.Host, block string) {
+	for _, h := range machines {
+		s.ok(node.Adapt(s.t.Context(), h))
+	}
+	s.on(machines, typed(block))
+}
 
 func (j *journey) bootstrap(s site) {
 	configure := j.manual.configure
 	for i, h := range j.masters {
 		configure = strings.ReplaceAll(configure, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
 	}
-	s.must("m1", typed(configure))
+	s.must("m1", typed(strings.Replace(configure, "\nEND\n", fmt.Sprintf("\nimages: {mirror: %q}\nEND\n", images.Mirror), 1)))
 	for _, name := range []string{"/etc/hactl/cluster.yaml", "/etc/hactl/token"} { // the hosts have no SSH
 		s.write(j.masters[1:], name, s.read(j.masters[0], name), 0o600)
 	}
+	j.began = time.Now()
 	s.on(j.masters, typed(j.manual.bootstrap))
-	s.healthy("m1")
-	s.must("m1", typed(j.manual.useKubectl+"kubectl create secret generic word --from-literal=word=kept"))
+	s.t.Logf("measure: bootstrap: %.1fs", time.Since(j.began).Seconds())
+	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/m1 node/m2 node/m3")
 }
 
+func (j *journey) application(s site) {
+	all := commands(j.manual.deploy)
+	start, request := strings.Join(all[:len(all)-1], "\n"), all[len(all)-1]
+	s.must("m1", typed(j.manual.useKubectl+start))
+	s.says("m1", typed(j.manual.useKubectl+request), "this is web") // kube-proxy hears of the pod a moment after kubectl
+	s.t.Logf("measure: from bootstrap to a pod that reaches a Service by its name: %.1fs", time.Since(j.began).Seconds())
+	s.healthy("m1")
+	s.must("m1", kubectl+"create secret generic word --from-literal=word=kept")
+}
+
+// A Service whose pod is on the worker answers a pod on a master.
 func (j *journey) firstWorker(s site) {
-	if err := node.Install(s.t.Context(), j.worker, node.Options{Image: j.image, Worker: true}); err != nil {
-		s.t.Fatal(err)
-	}
-	s.must("w1", typed(j.manual.installWorker))
+	j.install(s, []*hosts.Host{j.worker}, j.manual.installWorker)
 	token := s.must("m1", "exec 2>/dev/null\n"+typed(j.manual.workerToken))
-	s.must("w1", typed("export HACTL_IGNORE_PREFLIGHT=Forwarding\n"+strings.ReplaceAll(j.manual.join, "TOKEN", token)))
-	j.deploy(s, "m1", "first")
-	j.firstPod = s.must("w1", "pgrep -f '^/podwork serve'")
+	s.must("w1", typed(strings.ReplaceAll(j.manual.join, "TOKEN", token)))
+	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/w1")
+	s.deploy("m1", "first")
+	s.answers("m1", "first")
+	j.firstPod = s.must("w1", "pgrep -f '^/podwork serve :8080'")
 }
 
 // The master with the scheduler is lost. The others start a new pod, and it returns by itself.
@@ -121,15 +150,12 @@ func (j *journey) powerCut(s site) {
 		}
 		return errors.New("none runs it")
 	})
-	if err := lost.PowerOff(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
+	s.ok(lost.PowerOff(s.t.Context()))
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
 	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
-	j.deploy(s, other.Name(), "second")
-	if err := lost.PowerOn(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
+	s.deploy(other.Name(), "second")
+	s.answers(other.Name(), "second")
+	s.ok(lost.PowerOn(s.t.Context()))
 	s.healthy(lost.Name())
 	s.answers(lost.Name(), "first")
 }
@@ -143,21 +169,17 @@ func (j *journey) save(s site) {
 
 func (j *journey) totalLoss(s site) {
 	for _, h := range j.masters {
-		if err := h.Erase(s.t.Context()); err != nil {
-			s.t.Fatal(err)
-		}
+		s.ok(h.Erase(s.t.Context()))
 	}
 	for _, h := range j.masters {
-		if err := h.PowerOn(s.t.Context()); err != nil {
-			s.t.Fatal(err)
-		}
+		s.ok(h.PowerOn(s.t.Context()))
 	}
 	s.on(j.masters, "! ls -d /etc/hactl /etc/kubernetes /var/lib/hactl /var/backups/hactl /usr/bin/hactl 2>/dev/null | grep .")
 }
 
 // Empty machines get the packages, the backup and its key. Nobody touches the worker.
 func (j *journey) restore(s site) {
-	j.install(s)
+	j.install(s, j.masters, j.manual.installMaster)
 	s.write(j.masters, "/root/prod.age", j.backup, 0o600)
 	s.write(j.masters, "/root/recovery.key", j.recoveryKey, 0o600)
 	s.on(j.masters, typed(j.manual.restore))
@@ -178,33 +200,22 @@ func (j *journey) restore(s site) {
 	}
 	s.answers("m3", "first")
 	s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")
-	j.deploy(s, "m2", "third")
+	s.deploy("m2", "third")
+	s.answers("m2", "third")
 }
 
-// deploy creates a Deployment, which takes the controller manager, the scheduler and a kubelet, and
-// waits until its pod answers.
-func (j *journey) deploy(s site, master, name string) {
+func (s site) ok(err error) {
 	s.t.Helper()
-	ours := strings.NewReplacer("web", name, "--image=nginx", "--image="+node.ImageName+" -- /podwork serve :8080")
-	s.must(master, typed(j.manual.useKubectl+ours.Replace(j.manual.deploy)))
-	s.answers(master, name)
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s site) read(h *hosts.Host, name string) []byte {
 	s.t.Helper()
 	data, err := h.ReadFile(s.t.Context(), name)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	s.ok(err)
 	return data
-}
-
-// answers waits until a Deployment's pod answers on the worker, and a master can read its log.
-func (s site) answers(master, name string) {
-	s.t.Helper()
-	address := s.says(master, kubectl+"get pods -l app="+name+" -o 'jsonpath={.items[0].status.podIP}'", "10.")
-	s.says("w1", `timeout 5 bash -c "exec 3<>/dev/tcp/`+address+`/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3"`, "this is "+name)
-	s.says(master, kubectl+"logs deployment/"+name, " serves")
 }
 
 // says waits until a script succeeds and prints the words. It returns all that it printed.
@@ -227,4 +238,6 @@ func tell(ctx context.Context, t *testing.T, lab *hosts.Lab) {
 		cancel()
 		t.Logf("=== %s (%v)\n%s", h.Name(), err, out)
 	}
+	out, err := lab.Host(1).Exec(ctx, "sh", "-c", kubectl+"--request-timeout=10s get --all-namespaces nodes,pods -o wide")
+	t.Logf("=== pods (%v)\n%s", err, out)
 }
