@@ -21,6 +21,9 @@ const (
 	EgressDirect = "direct" // over the master's own routes
 )
 
+// EgressUnit is the unit of a master's end of the tunnels.
+const EgressUnit = "hactl-egress"
+
 // EgressFlag is the API server's flag for its own way to Services. In extraArgs it replaces hactl's.
 const EgressFlag = "egress-selector-config-file"
 

@@ -37,6 +37,9 @@ func (c *Cluster) MetricsSources(m Master) []MetricsSource {
 		{Program: APIServerUnit, Address: c.APIServerAddress(m), Kubernetes: true},
 		{Program: BalancerUnit, Address: at(BalancerMetricsPort)},
 	}
+	if c.Tunnels() {
+		sources = append(sources, MetricsSource{Program: EgressUnit, Address: m.EgressMetricsAddress()})
+	}
 	for i, s := range c.Singletons {
 		sources = append(sources, MetricsSource{Program: PodmasterUnit + s.Name, Address: c.PodmasterMetricsAddress(m, i)})
 		port := map[string]int{KubeScheduler: SchedulerPort, KubeControllerManager: ControllerManagerPort}[s.Name]

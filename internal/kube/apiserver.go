@@ -154,7 +154,7 @@ func (h host) serviceAccounts(f *flags) {
 	f.bool("service-account-extend-token-expiration", false)
 }
 
-// outgoing sets how the API server authenticates to kubelets and to extension API servers.
+// outgoing sets how the API server reaches kubelets and extension API servers, and authenticates to them.
 func (h host) outgoing(f *flags) {
 	f.set("kubelet-certificate-authority", h.pki("ca.crt"))
 	f.set("kubelet-client-certificate", h.pki("apiserver-kubelet-client.crt"))
@@ -162,6 +162,9 @@ func (h host) outgoing(f *flags) {
 	f.list("kubelet-preferred-address-types", "InternalIP", "ExternalIP", "Hostname")
 	f.set("proxy-client-cert-file", h.pki("front-proxy-client.crt"))
 	f.set("proxy-client-key-file", h.pki("front-proxy-client.key"))
+	if h.cluster.Tunnels() {
+		f.set(config.EgressFlag, h.ownFile(egressName))
+	}
 	// While masters are upgraded, API servers forward requests for resources that only another
 	// version knows.
 	if a, err := netip.ParseAddr(h.master.Address); err == nil && !a.IsLoopback() && len(h.cluster.Masters) > 1 && h.cluster.Kubernetes.Minor() >= forwards {

@@ -17,6 +17,7 @@ import (
 const (
 	Etcd      = config.EtcdUnit
 	APIServer = config.APIServerUnit
+	Egress    = config.EgressUnit // only if the configuration has Tunnels
 	Balancer  = config.BalancerUnit
 	Agent     = config.AgentUnit
 	Podmaster = config.PodmasterUnit
@@ -57,16 +58,18 @@ func (h *Host) Units() ([]units.Unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	units := []units.Unit{
-		h.hactl(Etcd, "etcd member", 30*time.Second, "etcd", "run"),
-		{
-			Name: APIServer, Description: "Kubernetes API server",
-			Exec:   apiserver,
-			Notify: true, After: []string{Etcd},
-			StopTimeout: kube.StopTimeout(h.config),
-		},
-		h.hactl(Balancer, "load balancer", 10*time.Second, "lb", "run", "--from-masters"),
+	server := units.Unit{
+		Name: APIServer, Description: "Kubernetes API server",
+		Exec:   apiserver,
+		Notify: true, After: []string{Etcd},
+		StopTimeout: kube.StopTimeout(h.config),
 	}
+	units := []units.Unit{h.hactl(Etcd, "etcd member", 30*time.Second, "etcd", "run")}
+	if h.config.Tunnels() {
+		units = append(units, h.hactl(Egress, "the API server's way to Services", 10*time.Second, "egress", "proxy"))
+		server.After = append(server.After, Egress) // and so it stops first
+	}
+	units = append(units, server, h.hactl(Balancer, "load balancer", 10*time.Second, "lb", "run", "--from-masters"))
 	for i, s := range h.config.Singletons {
 		u, err := h.singleton(i, s)
 		if err != nil {

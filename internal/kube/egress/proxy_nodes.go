@@ -7,33 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
-
-	"github.com/hactl/hactl/internal/pki"
 )
-
-// How Kubernetes names nodes in their certificates.
-const (
-	nodesGroup = "system:nodes"
-	nodePrefix = "system:node:"
-)
-
-// masterTLS accepts the members of nodesGroup.
-func masterTLS(f pki.Files) (*tls.Config, error) {
-	f.Organization = nodesGroup
-	all, err := pki.ServerTLS(f)
-	if err != nil {
-		return nil, err
-	}
-	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		c, err := all.GetConfigForClient(hello)
-		if err == nil {
-			c.MinVersion, c.NextProtos = tls.VersionTLS13, []string{protocol}
-		}
-		return c, err
-	}}, nil
-}
 
 // greet returns the name of the node that has connected.
 func (p *Proxy) greet(ctx context.Context, conn *tls.Conn) (string, error) {
@@ -43,12 +18,7 @@ func (p *Proxy) greet(ctx context.Context, conn *tls.Conn) (string, error) {
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return "", err
 	}
-	state := conn.ConnectionState()
-	subject := state.PeerCertificates[0].Subject
-	node, ok := strings.CutPrefix(subject.CommonName, nodePrefix)
-	if !ok || state.NegotiatedProtocol != protocol {
-		return "", fmt.Errorf("%s is not a node that offers a tunnel", subject)
-	}
+	node, _ := nodeOf(conn.ConnectionState().PeerCertificates[0].Subject) // the handshake has checked it
 	return node, nil
 }
 

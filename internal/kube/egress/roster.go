@@ -34,6 +34,7 @@ func (s *seat) suspect(now time.Time) bool { return now.Sub(s.failed) < suspectF
 type roster struct {
 	seats   []*seat              // the last winner first
 	waiting map[string]time.Time // nodes that were turned away, and when each is overdue
+	swept   time.Time            // when the overdue were last forgotten
 }
 
 // admit seats s, or returns how long its node is to wait. The caller closes the tunnel that had to go.
@@ -58,7 +59,10 @@ func (r *roster) turnAway(node string, now time.Time) time.Duration {
 	if r.waiting == nil {
 		r.waiting = map[string]time.Time{}
 	}
-	maps.DeleteFunc(r.waiting, func(_ string, overdue time.Time) bool { return now.After(overdue) })
+	if now.Sub(r.swept) > time.Second { // thousands may come in one
+		r.swept = now
+		maps.DeleteFunc(r.waiting, func(_ string, overdue time.Time) bool { return now.After(overdue) })
+	}
 	wait := min(minWait+time.Duration(len(r.waiting))*askGap, maxWait)
 	r.waiting[node] = now.Add(wait + minWait)
 	return wait

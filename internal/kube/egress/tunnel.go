@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -99,22 +98,11 @@ func (t *Tunnels) offer(ctx context.Context, master string) {
 	}
 }
 
-// apiServerName is the common name of an API server's serving certificate. Kubernetes' signers do not
-// give it to nodes, whatever host names they ask for.
-const apiServerName = "kube-apiserver"
-
 // connect authenticates to master, and returns its verdict.
 func (t *Tunnels) connect(ctx context.Context, master string) (w *wire, wait time.Duration, err error) {
-	cfg, err := pki.ClientTLS(pki.Files{Cert: t.Cert, Key: t.Cert, CA: t.CA, ServerName: pki.APIServerName})
+	cfg, err := nodeTLS(t.Cert, t.CA)
 	if err != nil {
 		return nil, 0, err
-	}
-	cfg.MinVersion, cfg.NextProtos = tls.VersionTLS13, []string{protocol}
-	cfg.VerifyConnection = func(s tls.ConnectionState) error {
-		if subject := s.PeerCertificates[0].Subject; subject.CommonName != apiServerName || s.NegotiatedProtocol != protocol {
-			return fmt.Errorf("%s is not a master that accepts tunnels", subject)
-		}
-		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.timing.dial)
 	defer cancel()

@@ -100,15 +100,3 @@ func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509
 		}
 	}
 }
-
-// trusted reports whether one of the chains that a handshake has verified is still valid.
-func trusted(chains [][]*x509.Certificate, cas []*x509.Certificate, now time.Time) bool {
-	for _, chain := range chains {
-		for _, ca := range cas {
-			if ca.Equal(chain[len(chain)-1]) && now.Before(chain[0].NotAfter) {
-				return true
-			}
-		}
-	}
-	return false
-}

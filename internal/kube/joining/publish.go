@@ -90,6 +90,11 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 		}
 		follow[KeySettings] = string(text)
 	}
+	if c.Tunnels() {
+		if follow[KeyTunnel], err = TunnelSettings(c); err != nil {
+			return err
+		}
+	}
 	for _, m := range []struct {
 		name string
 		data map[string]string

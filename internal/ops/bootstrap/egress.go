@@ -22,8 +22,5 @@ func (r *run) dropEgress(ctx context.Context) error {
 	if err := r.stop(ctx, names...); err != nil {
 		return err
 	}
-	if err := r.cfg.Host.Disable(ctx, names...); err != nil {
-		return err
-	}
 	return r.cfg.Host.Remove(ctx, names...)
 }

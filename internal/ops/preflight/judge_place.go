@@ -155,7 +155,7 @@ func stop(p Process) string {
 }
 
 // Names of a master's units. They must match internal/master's, which the tests check.
-var ownUnits = []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent"}
+var ownUnits = []string{"hactl-etcd", "hactl-egress", "kube-apiserver", "hactl-lb", "hactl-agent"}
 
 const ownPodmasters = "podmaster@"
 

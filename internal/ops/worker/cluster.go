@@ -123,6 +123,12 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 			return changed, err
 		}
 	}
+	switch differs, err := keepTunnelFile(l, data[joining.KeyTunnel], dryRun); {
+	case err != nil:
+		return changed, err
+	case differs:
+		changed = append(changed, l.TunnelFile())
+	}
 	if dryRun {
 		return changed, nil
 	}

@@ -250,7 +250,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	return "this machine's own at " + r.endpoint(), r.follow(ctx)
 }
 
-// follow starts the timer that updates the list of masters.
+// follow starts the timer that updates the list of masters, and the tunnels to them.
 func (r *run) follow(ctx context.Context) error {
 	l := r.cfg.Layout
 	service, timer, err := systemd.RenderTimer(units.Unit{
@@ -267,6 +267,9 @@ func (r *run) follow(ctx context.Context) error {
 		if err := r.installRejoiner(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.tunnel(ctx); err != nil {
+		return err
 	}
 	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
 		return err

@@ -126,6 +126,9 @@ func (r *run) stopBalancer(ctx context.Context) (string, error) {
 	if err := r.cfg.Host.Disable(ctx, names...); err != nil {
 		return "", err
 	}
+	if err := r.removeTunnel(ctx); err != nil {
+		return "", err
+	}
 	if r.record.Master {
 		return "", r.record.write(r.cfg.Layout)
 	}
@@ -162,7 +165,7 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 // are removed, running the command again continues.
 func (r *run) ownFiles() (paths []string) {
 	l := r.cfg.Layout
-	all := append([]string{dropInFile(l), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
+	all := append([]string{dropInFile(l), l.TunnelFile(), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
 	if !r.record.Master {
 		all = append(all, caFile(l))
 		if text, err := os.ReadFile(l.ConfigFile()); err == nil && strings.HasPrefix(string(text), joining.Mark) {

@@ -117,7 +117,7 @@ func (r *run) installRejoiner(ctx context.Context) error {
 // never starts a kubelet that somebody has stopped.
 func followSettings(ctx context.Context, r Record, data map[string]string, host units.Host) error {
 	s, err := joining.ReadSettings(data)
-	if err != nil || s == nil || r.Master || r.Left || !r.Pending && reflect.DeepEqual(s.For(r.Node), r.Settings) {
+	if err != nil || s == nil || r.Master || r.Left || !r.Pending && reflect.DeepEqual(s.For(r.Node), r.Settings) && !lacksTunnel(data, host) {
 		return err
 	}
 	if r.Settings == nil {

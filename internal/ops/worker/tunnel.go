@@ -1,0 +1,95 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// tunnelName is the unit through which API servers reach Services (package egress).
+const (
+	tunnelName = "hactl-tunnel"
+	tunnelUnit = tunnelName + ".service"
+)
+
+// keepTunnelFile writes the tunnel's settings, or removes them if they are empty. A running tunnel
+// follows the file.
+func keepTunnelFile(l layout.Layout, settings string, dryRun bool) (changed bool, err error) {
+	have, err := os.ReadFile(l.TunnelFile())
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return false, err
+	case string(have) == settings:
+		return false, nil
+	case dryRun:
+		return true, nil
+	case settings == "":
+		return true, os.Remove(l.TunnelFile())
+	}
+	return true, atomicfile.MkdirWrite(l.TunnelFile(), []byte(settings), 0o644, 0o755)
+}
+
+// tunnel starts this node's tunnel if the masters want one, and else removes it.
+func (r *run) tunnel(ctx context.Context) (err error) {
+	l, host, settings := r.cfg.Layout, r.cfg.Host, r.data[joining.KeyTunnel]
+	if m := r.cfg.master; m != nil { // its configuration may not be published yet
+		if settings, err = joining.TunnelSettings(m.cluster); err != nil {
+			return err
+		}
+	}
+	if _, err := keepTunnelFile(l, settings, false); err != nil {
+		return err
+	}
+	if settings == "" {
+		return r.removeTunnel(ctx)
+	}
+	files, err := host.Render(ctx, units.Plan{Layout: l, Services: []units.Service{{Fingerprint: version.String(), Unit: units.Unit{
+		Name: tunnelName, Description: "hactl: the API servers' way to the Services of cluster " + r.cluster.Name,
+		Exec:   append([]string{r.cfg.Hactl, "egress", "tunnel"}, l.RootArgs()...),
+		Notify: true, WatchdogSec: 30 * time.Second, StopTimeout: 10 * time.Second,
+	}}}})
+	if err != nil {
+		return err
+	}
+	outdated, err := host.Outdated(units.ByName(files))
+	if err != nil {
+		return err
+	}
+	if err := host.Install(ctx, units.ByName(files)); err != nil {
+		return err
+	}
+	if err := host.Enable(ctx, tunnelUnit); err != nil {
+		return err
+	}
+	if len(outdated) > 0 {
+		return host.Restart(ctx, tunnelUnit, false)
+	}
+	return host.Start(ctx, tunnelUnit)
+}
+
+func (r *run) removeTunnel(ctx context.Context) error {
+	if text, err := r.cfg.Host.Installed(tunnelUnit); err != nil || len(text) == 0 {
+		return err
+	}
+	if err := units.StopInstalled(ctx, r.cfg.Host, tunnelUnit); err != nil {
+		return err
+	}
+	return r.cfg.Host.Remove(ctx, tunnelUnit)
+}
+
+// lacksTunnel reports whether the masters want a tunnel that this node has not installed.
+func lacksTunnel(data map[string]string, host units.Host) bool {
+	if data[joining.KeyTunnel] == "" {
+		return false
+	}
+	text, err := host.Installed(tunnelUnit)
+	return err == nil && len(text) == 0
+}

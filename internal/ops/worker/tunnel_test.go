@@ -1,0 +1,56 @@
+package worker
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+func (w *world) Installed(name string) ([]byte, error) { return w.units[name], nil }
+
+func (w *world) Render(_ context.Context, p units.Plan) ([]units.File, error) {
+	return systemd.RenderPlan(p, systemd.Options{})
+}
+
+func TestTheTunnelFollowsTheMasters(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	l := w.cfg.Layout
+	want := func(when, settings string) {
+		t.Helper()
+		text, _ := os.ReadFile(l.TunnelFile())
+		if on := settings != ""; string(text) != settings || w.active[tunnelUnit].IsZero() == on || (w.units[tunnelUnit] != nil) != on {
+			t.Fatalf("%s: settings %q, calls %v", when, text, w.calls)
+		}
+	}
+	w.ok(w.join())
+	want("not wanted", "")
+
+	w.data[joining.KeyTunnel] = `{"masters":["127.0.0.1:8132"]}`
+	if !lacksTunnel(w.data, w) {
+		t.Error("the timer would not install it")
+	}
+	w.ok(w.join())
+	want("wanted", w.data[joining.KeyTunnel])
+	if unit := string(w.units[tunnelUnit]); !strings.Contains(unit, " -/var/lib/kubelet/pods ") || strings.Contains(unit, "-/var/lib/kubelet ") {
+		t.Errorf("it must see the kubelet's certificate, but not the pods' Secrets:\n%s", unit)
+	}
+
+	w.data[joining.KeyTunnel] = `{"masters":["127.0.0.2:8132"]}`
+	_, err := Fetch(t.Context(), l, w, false)
+	w.ok(err)
+	want("another master", w.data[joining.KeyTunnel])
+	if w.ok(w.join()); slices.Contains(w.calls, "stop "+tunnelUnit) {
+		t.Error("it was restarted without need")
+	}
+
+	delete(w.data, joining.KeyTunnel)
+	w.ok(w.join())
+	want("no longer wanted", "")
+}
