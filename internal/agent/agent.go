@@ -119,7 +119,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	return a.group.Run(ctx, append(a.list(),
+	addons, err := a.addonParts()
+	if err != nil {
+		return fmt.Errorf("agent: %w", err)
+	}
+	return a.group.Run(ctx, append(append(a.list(), addons...),
 		supervise.Part{Name: "metrics", Run: func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }, Essential: true},
 		supervise.Part{Name: "api", Run: server.Run, Essential: true},
 		supervise.Part{Name: "notify", Run: lifecycle.Notifier{Notify: a.cfg.Notify, Every: a.cfg.WatchdogEvery, Alive: a.parts.watchdog.Alive}.Run},
