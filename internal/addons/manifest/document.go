@@ -112,8 +112,13 @@ func explain(text []byte, err error) (line int, message string) {
 	lines := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	line = min(max(line, 1), len(lines))
 	for i, l := range lines[:line] {
-		if hasOddIndent(l) {
+		switch l = strings.TrimLeft(l, " "); {
+		case hasOddIndent(l), strings.Contains(l, ":\u00a0"):
 			return i + 1, oddIndent
+		case strings.HasPrefix(l, "```") && (i == 0 || i == line-1):
+			return i + 1, "a Markdown fence: delete the lines with ```"
+		case strings.HasPrefix(l, "//") && i == 0:
+			return i + 1, "neither YAML nor JSON has // comments"
 		}
 	}
 	switch l := strings.TrimLeft(lines[line-1], " "); {
@@ -129,7 +134,7 @@ func explain(text []byte, err error) (line int, message string) {
 
 const (
 	unrendered = "a template that was not rendered: pass the output of helm template, or quote the value"
-	oddIndent  = "no-break spaces in the indentation, as in text copied from a web page: write plain spaces"
+	oddIndent  = "no-break spaces, as in text copied from a web page: write plain spaces"
 )
 
 func hasOddIndent(line string) bool {

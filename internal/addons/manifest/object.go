@@ -78,6 +78,8 @@ func (r *reader) identified(o Object) bool {
 			fault(path, notText)
 		case text == "" && path == "metadata.name" && o.GetGenerateName() != "":
 			fault("metadata.generateName", "cannot be applied: set metadata.name")
+		case text == "" && path == "metadata.name" && o.Object["items"] != nil:
+			fault("kind", "of a list must be List, or end in it")
 		case text == "" && path != "metadata.namespace":
 			fault(path, "is missing")
 		case path == "apiVersion":

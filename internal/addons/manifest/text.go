@@ -39,7 +39,7 @@ func (r *reader) text(file string, text []byte) {
 			return
 		}
 	}
-	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+	if start := bytes.TrimSpace(text); !bytes.HasPrefix(start, []byte("{")) || bytes.HasPrefix(start, []byte("{{")) {
 		r.yamlStream(file, text)
 		return
 	}
