@@ -35,7 +35,7 @@ func commandGroups(e *env) []group {
 			logsCommand(e), supportCommand(e), versionCommand(e),
 		}},
 		{"Maintain", []*cli.Command{
-			upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
+			addonCommand(e), upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
 			leaveCommand(e), resetCommand(e),
 		}},
 		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},

@@ -204,9 +204,11 @@ func (t typed) argument(e *env) []offer {
 			all = append(all, offers(t.masters(e)...)...)
 		case word == "NAME" && t.path[0] == "singleton":
 			all = append(all, offers(t.singletons(e)...)...)
+		case word == "ADDON" && (t.command.Name == "enable" || t.command.Name == "disable" || t.command.Name == "ls"):
+			all = append(all, offers(config.AddonNames()...)...)
 		case word == "PROCESS", word == "UNIT":
 			all = append(all, offers("etcd", "kube-apiserver", "lb", "agent", "kube-scheduler", "kube-controller-manager")...)
-		case word == "FILE", word == "DROP-IN", word == "DIR":
+		case word == "FILE", word == "DROP-IN", word == "DIR", word == "PATH":
 			all = append(all, files...)
 		case word == strings.ToLower(word) && word != "-" && !strings.Contains(word, ":"):
 			all = append(all, offers(word)...)

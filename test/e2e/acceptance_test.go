@@ -36,6 +36,7 @@ func TestOneMaster(t *testing.T) {
 	t.Run("ABAC", func(t *testing.T) { acceptance.RunABAC(t, c.acceptance(t)) })
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
 	t.Run("etcd's own tools", func(t *testing.T) { c.servesStockEtcdTools(t) })
+	t.Run("hactl addon", c.addonCommands)
 }
 
 func (c *cluster) acceptance(t *testing.T) acceptance.Config {

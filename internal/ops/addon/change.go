@@ -1,0 +1,157 @@
+package addon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+)
+
+// Result is the -o json of the commands other than ls: a contract, see docs/reference/json.md.
+type Result struct {
+	Name     string           `json:"name"`
+	DryRun   bool             `json:"dryRun"`
+	Changes  []Change         `json:"changes"` // as the review foresaw them
+	Warnings []manifest.Fault `json:"warnings,omitempty"`
+	Addon    *Info            `json:"addon,omitempty"` // after the change; nil if none was made, or the add-on is gone
+}
+
+// A wish is what a command wants of an add-on.
+type wish int
+
+const (
+	enabled wish = iota
+	disabled
+	removed
+)
+
+// Apply installs an add-on with the objects in o.Paths or, without paths, with its own: built in, or stored. Like
+// Disable and Remove, it returns a Result also with an error if the change was stored, and none if it was declined.
+func Apply(ctx context.Context, o Options) (*Result, error) { return run(ctx, o, enabled) }
+
+// Disable deletes an add-on's objects, and keeps its record.
+func Disable(ctx context.Context, o Options) (*Result, error) { return run(ctx, o, disabled) }
+
+// Remove deletes the objects of a user's add-on, and its record.
+func Remove(ctx context.Context, o Options) (*Result, error) { return run(ctx, o, removed) }
+
+// Diff compares the cluster with the objects in o.Paths or, without paths, with the add-on's own.
+func Diff(ctx context.Context, o Options) (*Result, error) {
+	o.DryRun, o.Policy = true, addons.Managed // what differs, not what the policy would change
+	return run(ctx, o, enabled)
+}
+
+func run(ctx context.Context, o Options, w wish) (*Result, error) {
+	if err := o.check(w); err != nil {
+		return nil, err
+	}
+	files, err := o.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return connected(o, func(s *session) (*Result, error) {
+		r, err := s.change(ctx, w, files)
+		return r, s.explain(err)
+	})
+}
+
+func (o Options) check(w wish) error {
+	usage := func(format string, args ...any) *exitcode.Error {
+		return exitcode.Errorf(exitcode.Usage, format, args...)
+	}
+	switch err := addons.CheckName(o.Name); {
+	case err != nil && strings.ContainsAny(o.Name, "./"):
+		return usage("%w", err).WithHint("the add-on's name comes first: hactl addon apply NAME %s", plain.Word(o.Name))
+	case err != nil:
+		return usage("%w", err)
+	case isBuiltIn(o.Name) && len(o.Paths) > 0:
+		return usage("%s is the name of a built-in add-on", o.Name).WithHint("another name; or change it with addons.%s.patches in cluster.yaml", o.Name)
+	case isBuiltIn(o.Name) && w == removed:
+		return usage("%s is built in, and cannot be removed", o.Name).WithHint("hactl addon disable %s%s", o.Name, o.Layout.RootFlag())
+	case o.Namespace != "" && len(validation.IsDNS1123Label(o.Namespace)) > 0:
+		return usage("--namespace %q: want at most 63 lower-case letters, digits and hyphens", o.Namespace)
+	case o.CreateNamespace && o.Namespace == "":
+		return usage("--create-namespace needs --namespace")
+	case o.Policy != "" && o.Policy != addons.Managed && o.Policy != addons.CreateOnce && o.Policy != addons.LeaveAlone:
+		return usage("--policy %q: want %s, %s or %s", o.Policy, addons.Managed, addons.CreateOnce, addons.LeaveAlone)
+	case o.Prune != addons.PruneSafe && o.Prune != addons.PruneAll && o.Prune != addons.PruneNone:
+		return usage("--prune %q: want %s or %s", o.Prune, addons.PruneAll, addons.PruneNone)
+	case o.Timeout <= 0:
+		return usage("--timeout %v: want more than 0", o.Timeout)
+	}
+	return nil
+}
+
+// edit changes a Spec as the options and the wish say.
+func (o Options) edit(w wish, spec *addons.Spec) {
+	spec.Enabled, spec.Removed = w == enabled, w == removed
+	spec.Policy = cmp.Or(o.Policy, spec.Policy, addons.Managed)
+	spec.Prune, spec.Adopt, spec.Recreate = o.Prune, o.Adopt, o.Recreate
+}
+
+// change reviews, confirms, stores and waits. files is nil if the add-on keeps its objects.
+func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Result, error) {
+	before, err := s.get(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case errors.Is(before.Err, addons.ErrNewer):
+		return nil, before.Err
+	case files == nil && !known(before):
+		return nil, s.unknown()
+	case isBuiltIn(s.Name) && s.builtIns == nil:
+		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").WithHint("the same command on a master")
+	}
+	spec := before.Spec
+	s.edit(w, &spec)
+	r, err := s.review(ctx, before.Record, spec, files)
+	if err != nil || s.DryRun {
+		return r, err
+	}
+	if question := s.question(before, spec, r.Changes); question != "" {
+		if yes, err := s.Confirm(question); err != nil || !yes {
+			return nil, err
+		}
+	}
+	record, err := s.write(ctx, before, w, files)
+	if err != nil {
+		return nil, err
+	}
+	r.Addon, err = s.wait(ctx, record)
+	return r, err
+}
+
+// write stores the change, unless the add-on is no longer the one that was reviewed: a question can be open for long.
+func (s *session) write(ctx context.Context, reviewed addons.Addon, w wish, files *manifest.Set) (addons.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
+	defer cancel()
+	switch now, err := s.get(ctx); {
+	case err != nil:
+		return addons.Record{}, err
+	case !now.Same(reviewed.Record):
+		return addons.Record{}, exitcode.Errorf(exitcode.Refused, "somebody else has changed add-on %s meanwhile, so nothing was done", s.Name).
+			WithHint("the same command again")
+	}
+	edit := func(spec *addons.Spec) error { s.edit(w, spec); return nil }
+	if isBuiltIn(s.Name) {
+		return s.builtIns.Override(ctx, s.Name, w == enabled, edit)
+	}
+	var objects []*unstructured.Unstructured
+	if files != nil {
+		objects = files.Unstructured()
+	}
+	return s.store.Update(ctx, s.Name, objects, edit)
+}
+
+func (s *session) say(format string, args ...any) {
+	fmt.Fprintln(s.Progress, plain.Text(fmt.Sprintf(format, args...)))
+}

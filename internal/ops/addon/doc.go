@@ -1,0 +1,7 @@
+// Package addon is what hactl addon does. It writes only to etcd; the agents' applier changes Kubernetes.
+//
+//	files, or the stored objects ─▶ review: a server-side dry run ─▶ confirm what is deleted ─▶ store ─▶ wait
+//
+// Nothing is stored unless every object has passed the review, so a broken manifest changes nothing. Once it is
+// stored, the change no longer depends on the command: an interrupted wait loses nothing.
+package addon

@@ -1,0 +1,158 @@
+package addon
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/diff"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/applier"
+	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+)
+
+// Change is what happens to one object.
+type Change struct {
+	addons.Ref
+	Action applier.Action `json:"action"`
+	Reason string         `json:"reason,omitempty"` // why it is kept, or could not be checked
+	Diff   string         `json:"diff,omitempty"`   // unified; the values of Secrets are masked
+}
+
+// Writes reports whether the object is created, changed or deleted.
+func (c Change) Writes() bool { return c.Action != applier.Unchanged && c.Action != applier.Keep }
+
+// review asks the API server what an add-on with that spec would change, and returns an error if it refuses an object.
+func (s *session) review(ctx context.Context, stored addons.Record, spec addons.Spec, files *manifest.Set) (*Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	r := &Result{Name: s.Name, DryRun: s.DryRun, Changes: []Change{}}
+	var objects []*unstructured.Unstructured
+	var err error
+	switch {
+	case files != nil:
+		objects, r.Warnings = files.Unstructured(), files.Warnings
+	case !spec.Wanted():
+	case isBuiltIn(s.Name):
+		objects, err = s.builtIns.Render(ctx, s.Name)
+	default:
+		objects, err = s.store.Objects(ctx, stored)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range r.Warnings {
+		s.say("warning: %s", w)
+	}
+	if len(objects) > 0 {
+		s.say("checking %s with the API server", count(len(objects)))
+	}
+	changes, err := s.dryRun(ctx, spec, objects)
+	if err != nil {
+		return nil, err
+	}
+	if err := refusals(changes, files); err != nil {
+		return nil, err
+	}
+	for _, c := range changes {
+		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason}
+		if s.DryRun && change.Writes() {
+			change.Diff = unified(c.Before, c.After)
+		}
+		r.Changes = append(r.Changes, change)
+	}
+	return r, nil
+}
+
+// unified returns the hunks of a diff, without a header.
+func unified(before, after string) string {
+	text := string(diff.Diff("", []byte(before), "", []byte(after)))
+	return text[strings.Index(text, "\n@@")+1:]
+}
+
+// refusals returns an error that lists all objects that the API server refuses, with their lines if they are from files.
+func refusals(changes []applier.Change, files *manifest.Set) error {
+	var faults manifest.Faults
+	var others []string
+	seen := map[addons.Ref]manifest.Object{}
+	for _, c := range slices.SortedStableFunc(slices.Values(changes), func(a, b applier.Change) int { return a.Index - b.Index }) {
+		if files == nil || c.Index < 0 {
+			if c.Action == applier.Refused {
+				others = append(others, plain.Text(c.Ref.String()+": "+c.Reason))
+			}
+			continue
+		}
+		o := files.Objects[c.Index]
+		if first, twice := seen[c.Ref]; twice { // Dedupe cannot know which kinds have namespaces
+			faults = append(faults, o.Fault("", fmt.Sprintf("is also defined at %s:%d", first.File, first.Line)))
+		} else if c.Action == applier.Refused {
+			faults = append(faults, locate(o, c.Reason)...)
+		}
+		seen[c.Ref] = o
+	}
+	switch {
+	case len(faults) > 0:
+		return refuse(faults)
+	case len(others) > 0:
+		return exitcode.Errorf(exitcode.Refused, "nothing was changed, because of these objects:\n%s", strings.Join(others, "\n"))
+	}
+	return nil
+}
+
+// withoutIt says what a cluster lacks without a built-in add-on.
+var withoutIt = map[string]string{
+	config.AddonNetwork:    "Until another pod network runs, pods cannot reach those on other nodes, and NetworkPolicies are not enforced.",
+	config.AddonKubeProxy:  "Unless something replaces it, Services stop following their pods, and new ones cannot be reached.",
+	config.AddonDNS:        "Pods will no longer resolve names.",
+	config.AddonMetrics:    "kubectl top and autoscaling by CPU or memory will stop working.",
+	config.AddonLogging:    "Logs will no longer be collected.",
+	config.AddonMonitoring: "Metrics will no longer be collected, and no alert will fire.",
+}
+
+// listed is how many objects a question names.
+const listed = 20
+
+// question returns what the user must confirm; empty: nothing is deleted or forgotten.
+func (s *session) question(before addons.Addon, spec addons.Spec, changes []Change) string {
+	var deleted []string
+	dataLoss := false
+	for _, c := range changes {
+		if c.Action == applier.Delete || c.Action == applier.Recreate {
+			deleted = append(deleted, plain.Text(fmt.Sprintf("%s %s", c.Action, c.Ref)))
+			dataLoss = dataLoss || slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim"}, c.Kind)
+		}
+	}
+	if len(deleted) == 0 && (!spec.Removed || before.Removed) {
+		return ""
+	}
+	lines := slices.Clone(deleted[:min(len(deleted), listed)])
+	if more := len(deleted) - listed; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more; --dry-run lists all", more))
+	}
+	if dataLoss {
+		lines = append(lines, "Everything in a namespace or volume is deleted with it, and so are all objects of a CRD's kind.")
+	}
+	if lack := withoutIt[s.Name]; lack != "" && !spec.Wanted() {
+		lines = append(lines, lack)
+	}
+	verb := "Apply"
+	if spec.Removed {
+		verb = "Remove"
+	} else if !spec.Enabled {
+		verb = "Disable"
+	}
+	return strings.Join(append(lines, fmt.Sprintf("%s add-on %s, which deletes %s?", verb, s.Name, count(len(deleted)))), "\n")
+}
+
+func count(objects int) string {
+	if objects == 1 {
+		return "1 object"
+	}
+	return fmt.Sprintf("%d objects", objects)
+}
