@@ -60,7 +60,7 @@ func (a *Agent) node() report.Node {
 		Peers: p.gossip.Report, Rendezvous: p.rendezvous.Report, Blocked: p.ports.Blocked,
 		Watchdog: p.watchdog.Report, Quarantined: p.quarantine.Reason,
 		Member: p.rejoiner.Report, SyncTime: p.upkeep.SyncTime, FullIn: p.upkeep.FullIn, Cache: p.cache.Report,
-		Notices: []func() []status.WatchNotice{p.upkeep.Notices, p.rotations.Notices, p.troubles.Notices, p.upgrade.Notices, p.failures.Notices},
+		Notices: []func() []status.WatchNotice{p.upkeep.Notices, p.rotations.Notices, p.troubles.Notices, p.upgrade.Notices, p.telemetry.Notices, p.failures.Notices},
 	}
 	if a.isSpare {
 		n.Spare = p.standby.Report

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
 	"github.com/hactl/hactl/internal/drill"
 )
@@ -40,6 +41,7 @@ type parts struct {
 	bindings     kubetasks.Bindings
 	nodes        kubetasks.Nodes
 	cache        *kubetasks.CacheCheck
+	telemetry    *telemetry.Telemetry
 	failures     *report.PartFailures
 }
 
@@ -93,6 +95,7 @@ func (a *Agent) list() []supervise.Part {
 	add("quarantine", p.quarantine.Run)
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: &p.troubles, Record: record, Logger: log}.Run)
 	add("nodes", p.nodes.Run)
+	add("telemetry", p.telemetry.Run)
 	if c.HasSpares() {
 		add("count-missing-masters", p.missing.Run)
 	}

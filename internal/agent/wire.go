@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/spare"
+	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -203,6 +204,8 @@ func (a *Agent) wireKubernetes() error {
 	p.nodes = kubetasks.Nodes{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: &p.troubles, Record: a.events.Record, Logger: log}
 	a.registry.MustRegister(observe.NewAddons(a.etcd.Cluster))
 	p.cache = &kubetasks.CacheCheck{Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, Member: a.etcd.Own(), Record: a.events.Record, Logger: log}
+	_, underSystemd := a.cfg.Manager.(*systemd.Manager)
+	p.telemetry = &telemetry.Telemetry{Cluster: c, Self: a.self, Layout: l, Journal: underSystemd, Addons: telemetry.AddonsIn(a.etcd.Own()), Logger: log}
 	p.rotations = &keys.Rotations{
 		Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, IsSpare: a.isSpare, Etcd: a.etcd.Cluster, Key: a.key,
 		Certificates: p.certificates, Probes: a.probes, Safety: a.safety, Publish: p.nodes.Publish, Record: a.events.Record, Logger: log,

@@ -18,12 +18,12 @@ func AddonNames() []string {
 // Addons configures the built-in add-ons. One with settings of its own has a type that embeds
 // Addon. Every field in here is tagged omitdefault; see Marshal.
 type Addons struct {
-	Network    Addon `yaml:"network,omitdefault"`
-	KubeProxy  Addon `yaml:"kube-proxy,omitdefault"`
-	DNS        DNS   `yaml:"dns,omitdefault"`
-	Metrics    Addon `yaml:"metrics,omitdefault"`
-	Logging    Addon `yaml:"logging,omitdefault"`
-	Monitoring Addon `yaml:"monitoring,omitdefault"`
+	Network    Addon      `yaml:"network,omitdefault"`
+	KubeProxy  Addon      `yaml:"kube-proxy,omitdefault"`
+	DNS        DNS        `yaml:"dns,omitdefault"`
+	Metrics    Addon      `yaml:"metrics,omitdefault"`
+	Logging    Logging    `yaml:"logging,omitdefault"`
+	Monitoring Monitoring `yaml:"monitoring,omitdefault"`
 }
 
 // Addon is what every built-in add-on has.
@@ -39,8 +39,8 @@ func (a *Addons) ByName(name string) *Addon {
 		AddonKubeProxy:  &a.KubeProxy,
 		AddonDNS:        &a.DNS.Addon,
 		AddonMetrics:    &a.Metrics,
-		AddonLogging:    &a.Logging,
-		AddonMonitoring: &a.Monitoring,
+		AddonLogging:    &a.Logging.Addon,
+		AddonMonitoring: &a.Monitoring.Addon,
 	}[name]
 }
 

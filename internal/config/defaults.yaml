@@ -60,10 +60,18 @@ masters:
 #-       - target: {kind: Deployment, name: metrics-server}
 #-         patch: |
 #-           spec: {replicas: 1}
-#-   logging:
+#-   logging:                     # into VictoriaLogs, with a storage as below; or into your server:
 #-     enabled: true
-#-   monitoring:
+#-     elasticsearch:             # or OpenSearch
+#-       url: https://logs.example.com:9200
+#-       index: hactl-logs
+#-       credentialsSecret: login # in the namespace hactl-logging; has username and password
+#-       caSecret: login          # has ca.crt
+#-   monitoring:                  # Prometheus and Grafana
 #-     enabled: true
+#-     storage: {class: ssd, node: w1, size: 10Gi, retention: 168h}
+#-     alertmanagers: ["alerts.example.com:9093"]
+#-     withoutGrafana: false
 
 #- images:
 #-   mirror: registry.example.com # [http://]HOST[:PORT][/PREFIX]: nodes pull every image from there

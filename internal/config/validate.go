@@ -63,6 +63,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.virtual(c)
 	k.kubernetes(c)
 	k.dns(c)
+	k.telemetry(c.Addons)
 	k.apiServer(c.APIServer)
 	k.etcd(c.Etcd)
 	k.singletons(c)

@@ -5,25 +5,65 @@ import (
 	"fmt"
 )
 
+// Pair is a certificate and its key, in PEM, for a program that does not run on a master.
+type Pair struct{ Cert, Key []byte }
+
+func reader(name string) leaf {
+	return leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: name, Organization: []string{OrgReaders}}, usages: clientOnly}
+}
+
 // IssueReader creates a key and a client certificate for a program with the given name, which may
 // only read metrics and health. It returns both in PEM, and stores neither. It needs the CA's
 // key.
 func (s *Store) IssueReader(name string) (cert, key []byte, err error) {
-	ca, err := s.authority(caKubernetes)
+	p, err := s.renew(reader(name), Pair{})
+	return p.Cert, p.Key, err
+}
+
+// RenewReader returns have if it is a certificate like IssueReader's that is not due, and a new one otherwise.
+func (s *Store) RenewReader(name string, have Pair) (Pair, error) { return s.renew(reader(name), have) }
+
+// RenewServer does the same for a serving certificate from the Kubernetes CA, with one DNS name.
+func (s *Store) RenewServer(name string, have Pair) (Pair, error) {
+	return s.renew(leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: name}, usages: serverOnly, names: []string{name}}, have)
+}
+
+func (s *Store) renew(want leaf, have Pair) (Pair, error) {
+	if s.lasts(want, have) {
+		return have, nil
+	}
+	ca, err := s.authority(want.ca)
+	if err == nil && ca.key == nil {
+		err = fmt.Errorf("%s.key: %w", want.ca, errElsewhere)
+	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("issue a certificate for %s: %w", name, err)
+		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
 	}
 	signer, err := newKey()
 	if err != nil {
-		return nil, nil, err
+		return Pair{}, err
 	}
-	want := leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: name, Organization: []string{OrgReaders}}, usages: clientOnly}
 	der, err := s.sign(ca, want, signer)
 	if err != nil {
-		return nil, nil, fmt.Errorf("issue a certificate for %s: %w", name, err)
+		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
 	}
-	if key, err = encodeKey(signer); err != nil {
-		return nil, nil, err
+	key, err := encodeKey(signer)
+	if err != nil {
+		return Pair{}, err
 	}
-	return encodeCert(der), key, nil
+	return Pair{encodeCert(der), key}, nil
+}
+
+// lasts reports whether have can be kept, by the rules for a master's own certificates.
+func (s *Store) lasts(want leaf, have Pair) bool {
+	certs, err := parseCerts(have.Cert)
+	if err != nil {
+		return false
+	}
+	key, err := parseKey(have.Key)
+	if err != nil {
+		return false
+	}
+	roots, err := readCerts(s.file(want.ca + ".crt"))
+	return err == nil && s.wrong(want, certs[0], key, roots) == "" && s.former(want.ca, certs[0], roots) == ""
 }

@@ -74,6 +74,7 @@ const (
 
 	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
+	CodeTelemetry           = "telemetry"            // an agent cannot ship its master's logs, or renew an add-on's certificate
 
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned
 	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time

@@ -218,6 +218,8 @@ func (j *judge) watchdog(m *Master) {
 			hint = j.hint.on(m.Name, "timedatectl timesync-status")
 		case CodeAgentPartFailing:
 			hint = j.hint.process(m.Name, "hactl-agent")
+		case CodeTelemetry:
+			hint = "kubectl -n hactl-" + n.Name + " get pods -o wide"
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
 		case CodeAdmissionBlocked, CodeServingCertificates:

@@ -243,6 +243,9 @@ var rules = []struct {
 	{"a part of an agent that fails", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "backups", Code: CodeAgentPartFailing, Text: "panic: a bug"}}}
 	}, Healthy, []string{"agent-part-failing m2/backups"}},
+	{"logs that cannot be shipped", 3, func(r *Report) {
+		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "logging", Code: CodeTelemetry, Text: "cannot ship this master's logs"}}}
+	}, Healthy, []string{"telemetry m2/logging"}},
 	{"a change of a key that nobody finishes", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "service-accounts", Code: CodeKeyChange, Text: "both are good since yesterday"}}}
 	}, Healthy, []string{"key-change service-accounts"}},

@@ -23,10 +23,12 @@ var manifests embed.FS
 
 // values has, for each add-on, the function that returns the data of its manifest.
 var values = map[string]func(*config.Cluster) (any, error){
-	config.AddonKubeProxy: kubeProxy,
-	config.AddonNetwork:   network,
-	config.AddonDNS:       dns,
-	config.AddonMetrics:   metrics,
+	config.AddonKubeProxy:  kubeProxy,
+	config.AddonNetwork:    network,
+	config.AddonDNS:        dns,
+	config.AddonMetrics:    metrics,
+	config.AddonLogging:    logging,
+	config.AddonMonitoring: prometheus,
 }
 
 // Names returns the names of the built-in add-ons, each after those that it needs.
@@ -103,7 +105,7 @@ func unpatched(name string, c *config.Cluster) ([]*unstructured.Unstructured, er
 		return nil, err
 	}
 	t, err := template.New(name+".yaml").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON}).
-		ParseFS(manifests, "manifests/common.yaml", "manifests/"+name+".yaml")
+		ParseFS(manifests, "manifests/common.yaml", "manifests/telemetry.yaml", "manifests/"+name+".yaml")
 	if err != nil {
 		return nil, err
 	}

@@ -4,5 +4,6 @@
 //	                   hactl-alerts.yml alerts, each with the next command; the same for every cluster
 //	                   hactl-board.json one board for all clusters that Prometheus knows
 //
-// Each series has the labels cluster, master and program. The package makes no requests itself.
+// Each series of a master has the labels cluster, master and program. PodFiles renders the same for the
+// monitoring add-on. The package does no I/O.
 package monitoring

@@ -3,6 +3,7 @@ package monitoring
 import (
 	"bytes"
 	_ "embed"
+	"errors"
 	"fmt"
 
 	"go.yaml.in/yaml/v3"
@@ -32,17 +33,43 @@ type File struct {
 	Text []byte
 }
 
-// Files renders the files that contain no key.
+// Files renders the files that contain no key, for a Prometheus outside the cluster.
 func Files(c *config.Cluster) ([]File, error) {
-	conf, err := scrape(c)
-	if err != nil {
-		return nil, err
+	return files(scrape(c, tlsConfig{CAFile, CertFile, KeyFile}))
+}
+
+// PodFiles renders them for the add-on's pod, which also scrapes the kubelets' cAdvisor, and has its
+// certificate in /etc/certificate.
+func PodFiles(c *config.Cluster) ([]File, error) {
+	const own, account = "/etc/certificate/", "/var/run/secrets/kubernetes.io/serviceaccount/"
+	conf := scrape(c, tlsConfig{own + "ca.crt", own + "tls.crt", own + "tls.key"})
+	conf.ScrapeConfigs = append(conf.ScrapeConfigs, scrapeConfig{
+		Job: "cadvisor", Scheme: "https", Path: "/metrics/cadvisor", TLS: tlsConfig{CA: account + "ca.crt"},
+		Authorization: object{"credentials_file": account + "token"},
+		Discovery:     []object{{"role": "node"}},
+		Relabel: []object{
+			{"source_labels": []string{"__meta_kubernetes_node_name"}, "target_label": "node"},
+			{"replacement": c.Name, "target_label": "cluster"},
+		},
+	})
+	if to := c.Addons.Monitoring.Alertmanagers; len(to) > 0 {
+		conf.Alerting = object{"alertmanagers": []object{{"static_configs": []object{{"targets": to}}}}}
+	}
+	return files(conf)
+}
+
+func files(conf prometheusConfig) ([]File, error) {
+	var b bytes.Buffer
+	enc := yaml.NewEncoder(&b)
+	enc.SetIndent(2)
+	if err := errors.Join(enc.Encode(conf), enc.Close()); err != nil {
+		return nil, fmt.Errorf("render %s: %w", ConfigFile, err)
 	}
 	board, err := board()
 	if err != nil {
 		return nil, err
 	}
-	return []File{{ConfigFile, conf}, {AlertsFile, alerts}, {BoardFile, board}}, nil
+	return []File{{ConfigFile, b.Bytes()}, {AlertsFile, alerts}, {BoardFile, board}}, nil
 }
 
 // The parts of Prometheus' configuration that are needed here.
@@ -51,6 +78,7 @@ type (
 		Global        globalConfig   `yaml:"global"`
 		RuleFiles     []string       `yaml:"rule_files"`
 		ScrapeConfigs []scrapeConfig `yaml:"scrape_configs"`
+		Alerting      object         `yaml:"alerting,omitempty"`
 	}
 	globalConfig struct {
 		ScrapeInterval     string `yaml:"scrape_interval"`
@@ -60,12 +88,17 @@ type (
 		Job     string    `yaml:"job_name"`
 		Scheme  string    `yaml:"scheme"`
 		TLS     tlsConfig `yaml:"tls_config"`
-		Targets []target  `yaml:"static_configs"`
+		Targets []target  `yaml:"static_configs,omitempty"`
+
+		Path          string   `yaml:"metrics_path,omitempty"`
+		Authorization object   `yaml:"authorization,omitempty"`
+		Discovery     []object `yaml:"kubernetes_sd_configs,omitempty"`
+		Relabel       []object `yaml:"relabel_configs,omitempty"`
 	}
 	tlsConfig struct {
 		CA   string `yaml:"ca_file"`
-		Cert string `yaml:"cert_file"`
-		Key  string `yaml:"key_file"`
+		Cert string `yaml:"cert_file,omitempty"`
+		Key  string `yaml:"key_file,omitempty"`
 	}
 	target struct {
 		Addresses []string `yaml:"targets,flow"`
@@ -80,20 +113,13 @@ type (
 	}
 )
 
-// scrape renders Prometheus' configuration, with one job for all of c's masters.
-func scrape(c *config.Cluster) ([]byte, error) {
-	j := scrapeConfig{Job: job + "-" + c.Name, Scheme: "https", TLS: tlsConfig{CAFile, CertFile, KeyFile}}
+// scrape returns Prometheus' configuration, with one job for all of c's masters.
+func scrape(c *config.Cluster, keys tlsConfig) prometheusConfig {
+	j := scrapeConfig{Job: job + "-" + c.Name, Scheme: "https", TLS: keys}
 	for _, m := range c.Masters {
 		for _, s := range c.MetricsSources(m) {
 			j.Targets = append(j.Targets, target{[]string{c.AgentAddress(m)}, labels{job, c.Name, m.Name, s.Program, config.MetricsPath + s.Program}})
 		}
 	}
-	var b bytes.Buffer
-	enc := yaml.NewEncoder(&b)
-	enc.SetIndent(2)
-	conf := prometheusConfig{globalConfig{"15s", "15s"}, []string{AlertsFile}, []scrapeConfig{j}}
-	if err := enc.Encode(conf); err != nil {
-		return nil, fmt.Errorf("render %s: %w", ConfigFile, err)
-	}
-	return b.Bytes(), enc.Close()
+	return prometheusConfig{Global: globalConfig{"15s", "15s"}, RuleFiles: []string{AlertsFile}, ScrapeConfigs: []scrapeConfig{j}}
 }

@@ -21,6 +21,7 @@ const (
 	DrillsName        = "drills.json"         // the results of past drills
 	TakingPlaceName   = "taking-place"        // this spare is replacing a master
 	OutsideName       = "outside.json"
+	LogPositionsName  = "log-positions.json" // how far the journal and the audit log were shipped
 
 	EtcdLockName           = "etcd.lock"        // held while the member runs
 	EtcdIntentName         = "etcd-intent.json" // which cluster the member belongs to

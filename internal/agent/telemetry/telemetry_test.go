@@ -1,0 +1,134 @@
+package telemetry
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+func TestATaskRunsWhileItsAddonIsEnabled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var enabled, etcdDown atomic.Bool
+		var running atomic.Int32
+		tm := &Telemetry{Logger: logging.Discard(), Addons: func(context.Context) ([]addons.Addon, error) {
+			if etcdDown.Load() {
+				return nil, errors.New("no etcd")
+			}
+			return []addons.Addon{
+				{Record: addons.Record{Name: "dns", Spec: addons.Spec{Enabled: true}}},
+				{Record: addons.Record{Name: "logging", Spec: addons.Spec{Enabled: enabled.Load()}}},
+			}, nil
+		}}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go tm.follow(ctx, []task{{"logging", "ship", func(ctx context.Context, report func(error)) {
+			running.Add(1)
+			defer running.Add(-1)
+			for sleep.For(ctx, time.Second) {
+				report(errors.New("no store"))
+			}
+		}}})
+		after := func(what string, d time.Duration, tasks int32, notices int) {
+			t.Helper()
+			time.Sleep(d + checkEvery + time.Millisecond)
+			if running.Load() != tasks || len(tm.Notices()) != notices {
+				t.Errorf("%s: %d tasks and %v, want %d and %d notices", what, running.Load(), tm.Notices(), tasks, notices)
+			}
+		}
+		after("disabled", 0, 0, 0)
+		enabled.Store(true)
+		after("enabled", time.Minute, 1, 0)
+		etcdDown.Store(true)
+		after("without etcd", patience, 1, 1)
+		enabled.Store(false)
+		etcdDown.Store(false)
+		after("disabled again", 0, 0, 0)
+		enabled.Store(true)
+		after("enabled again", 0, 1, 0)
+		cancel()
+		after("stopped", 0, 0, 0)
+	})
+}
+
+// secretServer is an API server with one Secret.
+type secretServer struct {
+	secret struct {
+		Metadata struct{ ResourceVersion string } `json:"metadata"`
+		Data     map[string][]byte                `json:"data"`
+	}
+	writes int
+}
+
+func (s *secretServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodPatch {
+		s.writes++
+		s.secret.Metadata.ResourceVersion = ""
+		if json.NewDecoder(r.Body).Decode(&s.secret) != nil || s.secret.Metadata.ResourceVersion == "" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}
+	s.secret.Metadata.ResourceVersion = "7"
+	_ = json.NewEncoder(w).Encode(s.secret)
+}
+
+func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
+	must(err)
+	_, err = store.EnsureCAs()
+	must(err)
+	etcdFile := filepath.Join(dir, "etcd", "ca.crt")
+	for _, s := range []secret{readerSecret, collectorSecret} {
+		held := &secretServer{}
+		server := httptest.NewServer(held)
+		defer server.Close()
+		keep := func(writes int) {
+			t.Helper()
+			if must(s.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir)); held.writes != writes {
+				t.Errorf("%s: %d writes, want %d", s.namespace, held.writes, writes)
+			}
+		}
+		keep(1)
+		keep(1)
+
+		pair, err := tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"])
+		must(err)
+		etcd := x509.NewCertPool()
+		if !etcd.AppendCertsFromPEM(held.secret.Data["ca.crt"]) {
+			t.Errorf("%s has no CA", s.namespace)
+		}
+		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: etcd, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+			t.Errorf("etcd would accept the certificate in %s", s.namespace)
+		}
+
+		ca, err := os.ReadFile(etcdFile)
+		must(err)
+		must(os.WriteFile(etcdFile, append(ca, ca...), 0o644)) // a rotation adds a CA
+		keep(2)
+		if len(held.secret.Data["ca.crt"]) != 2*len(ca) {
+			t.Errorf("%s lacks the new CA", s.namespace)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package pki
+
+import (
+	"bytes"
+	"errors"
+	"reflect"
+	"testing"
+)
+
+func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
+	s, clock := newStore(t, t.TempDir())
+	mustEnsure(t, s, t.TempDir())
+	renewed := func(have Pair) (Pair, bool) {
+		t.Helper()
+		got, err := s.RenewServer("collector.example", have)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got, !reflect.DeepEqual(got, have)
+	}
+	first, _ := renewed(Pair{})
+	if _, again := renewed(first); again {
+		t.Error("a new certificate is replaced")
+	}
+
+	other, _ := newStore(t, t.TempDir())
+	mustEnsure(t, other, t.TempDir())
+	foreign, err := other.RenewServer("collector.example", Pair{})
+	reader, readerErr := s.RenewReader("collector.example", Pair{})
+	if err := errors.Join(err, readerErr); err != nil {
+		t.Fatal(err)
+	}
+	for what, have := range map[string]Pair{
+		"another CA's": foreign, "a client's": reader, "with another key": {first.Cert, reader.Key}, "cut off": {first.Cert[:100], first.Key},
+	} {
+		if _, again := renewed(have); !again {
+			t.Errorf("a certificate is kept: %s", what)
+		}
+	}
+
+	// During a rotation both CAs are trusted, and the new one signs.
+	put(t, other.file("ca.crt"), read(t, other.file("ca.crt"))+read(t, s.file("ca.crt")))
+	if got, err := other.RenewServer("collector.example", first); err != nil || bytes.Equal(got.Cert, first.Cert) {
+		t.Errorf("the former CA's certificate is kept: %v", err)
+	}
+
+	put(t, s.file("ca.key"), elsewhere)
+	if _, again := renewed(first); again {
+		t.Error("without the CA's key, a valid certificate is replaced")
+	}
+	clock.t = clock.t.Add(leafLifetime - DefaultRenewBefore + 1)
+	if _, err := s.RenewServer("collector.example", first); !errors.Is(err, errElsewhere) {
+		t.Errorf("a due certificate without the CA's key: %v", err)
+	}
+}
