@@ -157,8 +157,8 @@ journey: ## packages on systemd hosts, a cluster, an application, a network poli
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
-	@for set in peers kwok node cni addons s3 before between; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/whole/...
+	@for set in peers kwok node cni addons collector victorialogs s3 before between; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/...
 
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)

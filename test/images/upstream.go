@@ -28,12 +28,15 @@ func Podwork() Image {
 func Busybox() Image { return Image{Name: BusyboxName, Shell: true, Cmd: []string{"sh"}} }
 
 // Upstream returns the lab's versions of upstream's images, under the given names. Whatever their
-// tags say, they contain the releases that upstream/go.mod pins.
+// tags say, they contain the releases that the modules in this directory pin.
 func Upstream(names ...string) ([]Image, error) {
 	var images []Image
 	for _, name := range names {
 		repository, _, _ := strings.Cut(name, ":")
 		image, ok := upstream()[repository]
+		if !ok {
+			image, ok = telemetry()[repository]
+		}
 		if !ok {
 			return nil, fmt.Errorf("the lab cannot make the image %s", name)
 		}

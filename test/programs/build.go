@@ -72,8 +72,7 @@ func (s *Store) buildArgs(set Set, p Program, out string) []string {
 	return slices.Concat(command, []string{
 		"-v", "-trimpath", "-buildvcs=false", "-tags=" + set.Tags,
 		"-ldflags=" + strings.TrimSpace("-s -w -buildid= "+set.LDFlags),
-		"-o", out, p.Package,
-	})
+	}, set.Flags, []string{"-o", out, p.Package})
 }
 
 // build compiles set's programs into dir, one after the other.

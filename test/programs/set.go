@@ -19,6 +19,7 @@ type Set struct {
 	Programs []Program // in building order
 	Tags     string    // build tags, separated by commas
 	LDFlags  string    // in addition to -s -w
+	Flags    []string  // further arguments of go build
 	// Released says that KUBE=release may download the programs, which are Kubernetes', instead.
 	Released bool
 	// Patches change the source of dependencies.

@@ -33,10 +33,10 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
-the release before), between (those of an older patch release), addons (the
-programs in the lab's images), conformance (Kubernetes' suite), kwok (simulated
-nodes), peers (stock etcd) or s3 (an S3 server). It is built from source once
-and kept in the cache.
+the release before), between (those of an older patch release), addons,
+collector and victorialogs (the programs in the lab's images), conformance
+(Kubernetes' suite), kwok (simulated nodes), peers (stock etcd) or s3 (an S3
+server). It is built from source once and kept in the cache.
 
   HACTL_KUBE_BIN=DIR           use the programs in DIR (HACTL_NODE_BIN and so on alike)
   KUBE=release                 download the official Kubernetes release instead
@@ -112,6 +112,10 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.CNI(root)
 	case "addons":
 		return programs.Addons(root)
+	case "collector":
+		return programs.Collector(root)
+	case "victorialogs":
+		return programs.VictoriaLogs(root)
 	case "conformance":
 		return programs.Conformance(root)
 	case "kwok":
@@ -121,6 +125,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, addons, conformance, kwok, peers or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, addons, collector, victorialogs, conformance, kwok, peers or s3")
 	}
 }

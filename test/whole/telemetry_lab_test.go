@@ -1,0 +1,113 @@
+//go:build lab
+
+package whole
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/images"
+)
+
+// observed enables the add-ons logging and monitoring until the test ends. The cluster needs WithoutGrafana.
+func (s site) observed() {
+	s.t.Helper()
+	c := config.DefaultV1()
+	c.Addons.Monitoring.WithoutGrafana = true
+	names, err := builtin.Images(c, config.AddonLogging, config.AddonMonitoring)
+	s.ok(err)
+	lab, err := images.Upstream(names...)
+	s.ok(err)
+	s.ok(s.Registry.Push(s.t.Context(), lab...))
+	for _, name := range []string{config.AddonLogging, config.AddonMonitoring} {
+		s.t.Cleanup(func() {
+			ctx := context.WithoutCancel(s.t.Context())
+			master, err := s.Master(ctx)
+			if err == nil {
+				_, err = s.Hactl(ctx, master, "addon", "disable", name, "--yes")
+			}
+			if err != nil {
+				s.t.Error(err)
+			}
+		})
+		s.hactl(s.Masters[0], "addon", "enable", name, "--yes")
+	}
+}
+
+// logged waits until a LogsQL query finds a line, and returns its fields.
+func (s site) logged(query string) map[string]string {
+	s.t.Helper()
+	return found(s, query, s.SearchLogs)[0]
+}
+
+// measured waits until a PromQL query has an answer.
+func (s site) measured(query string) []Sample {
+	s.t.Helper()
+	return found(s, query, s.QueryMetrics)
+}
+
+func found[T any](s site, query string, ask func(context.Context, string) ([]T, error)) (all []T) {
+	s.t.Helper()
+	s.until(query, func() (err error) {
+		if all, err = ask(s.t.Context(), query); err == nil && len(all) == 0 {
+			err = errors.New("nothing is found")
+		}
+		return err
+	})
+	return all
+}
+
+func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
+	s := shared(t)
+	s.observed()
+	ns, word := s.namespace(), rand.Text()
+	s.kubectl("-n", ns, "run", "talker", "--image="+images.BusyboxName, "--", "sh", "-c", "echo "+word+"; exec sleep 3600")
+	if line := s.logged(`source:=container "` + word + `"`); line["k8s.namespace.name"] != ns || line["k8s.pod.name"] != "talker" || line["host.name"] == "" {
+		t.Errorf("the pod's line is %v", line)
+	}
+	for _, m := range s.Masters {
+		s.logged(fmt.Sprintf(`source:=journal host.name:=%s unit:="hactl-agent.service"`, m))
+	}
+	s.logged(`source:=audit | unpack_json | objectRef.name:=talker objectRef.namespace:="` + ns + `"`)
+
+	// A master's line outlasts the store's absence and a restart of its agent, and comes once.
+	m, before, during := s.Masters[0], rand.Text(), rand.Text()
+	s.sh(m, "echo "+before+" | systemd-cat")
+	s.logged(`source:=journal "` + before + `"`)
+	s.kubectl("-n", builtin.LoggingNamespace, "delete", "pod", "-l", "k8s-app=store")
+	s.sh(m, "echo "+during+" | systemd-cat; systemctl restart hactl-agent")
+	s.logged(`source:=journal "` + during + `"`)
+	if n := s.logged(`source:=journal "` + before + `" | count() as n`)["n"]; n != "1" {
+		t.Errorf("a line from before is there %s times", n)
+	}
+
+	s.measured(`container_cpu_usage_seconds_total{namespace="` + ns + `",pod="talker",container="talker"} > 0`)
+	s.measured(`min(up) == 1`)
+	for _, metric := range []string{"etcd_server_has_leader", "apiserver_request_total", "hactl_lb_backend_usable", "hactl_watchdog_probes_total"} {
+		s.measured(fmt.Sprintf(`count(count by (master) (%s{job="hactl"})) == %d`, metric, len(s.Masters)))
+	}
+	s.measured(`scheduler_pending_pods`)
+	s.measured(`workqueue_depth{program="kube-controller-manager"}`)
+	if rules, err := s.forwarded(t.Context(), builtin.MonitoringNamespace, "prometheus", "/api/v1/rules"); !strings.Contains(string(rules), "HactlEtcdNoLeader") {
+		t.Errorf("our alerts are not loaded: %v", err)
+	}
+	if page, err := s.forwarded(t.Context(), builtin.LoggingNamespace, "store", "/select/vmui/"); !strings.Contains(string(page), "<html") {
+		t.Errorf("the store has no page: %v", err)
+	}
+
+	// Another pod reaches the collectors' port, which asks for a certificate, but neither store.
+	for target, want := range map[string]string{
+		"collector.hactl-logging 4318": "open", "store.hactl-logging 9428": "closed", "prometheus.hactl-monitoring 9090": "closed",
+	} {
+		script := "timeout 10 nc " + target + " -e true && echo open || echo closed"
+		if got := s.kubectl("-n", ns, "exec", "talker", "--", "sh", "-c", script); got != want {
+			t.Errorf("for a pod, %s is %s", target, got)
+		}
+	}
+}
