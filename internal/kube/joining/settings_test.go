@@ -1,0 +1,112 @@
+package joining
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+func TestOnlyClustersThatAskHaveSettings(t *testing.T) {
+	v1 := config.DefaultV1()
+	v1.Name, v1.Masters, v1.MastersAsNodes = "prod", cluster().Masters, config.MastersTainted
+	v1.Workers = []config.Worker{{Name: "w1", Address: "10.0.0.9", Labels: map[string]string{"disk": "ssd"}}}
+	mirrored := cluster()
+	mirrored.Images.Mirror = "registry.example.com"
+	for c, has := range map[*config.Cluster]bool{cluster(): false, mirrored: true, v1: true} {
+		s, api := serve(t)
+		if err := Publish(t.Context(), api, c, CA{}); err != nil {
+			t.Fatal(err)
+		}
+		data := map[string]string{}
+		for key, value := range s.data(t, ConfigMap) {
+			data[key] = value.(string)
+		}
+		if got, err := ReadSettings(data); err != nil || (got != nil) != has || !reflect.DeepEqual(got, SettingsOf(c)) {
+			t.Errorf("%s: %+v, %v", c.APIVersion, got, err)
+		}
+		if !strings.Contains(data[KeyCluster], config.V1Alpha1) {
+			t.Errorf("older workers cannot read:\n%s", data[KeyCluster])
+		}
+	}
+}
+
+// oneNode is an API with the node w1, which a controller taints just after it is first read.
+type oneNode struct {
+	store
+	version int
+	labels  object
+	taints  []object
+}
+
+func (n *oneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != nodes+"/w1" {
+		n.store.ServeHTTP(w, r)
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if r.Method == http.MethodGet {
+		_ = json.NewEncoder(w).Encode(object{"metadata": object{"resourceVersion": fmt.Sprint(n.version)}, "spec": object{"taints": n.taints}})
+		if n.version == 0 {
+			n.version, n.taints = 1, append(n.taints, object{"key": "not-ready", "effect": "NoSchedule"})
+		}
+		return
+	}
+	var patch struct {
+		Metadata struct {
+			ResourceVersion string
+			Labels          object
+		}
+		Spec struct{ Taints []object }
+	}
+	_ = json.NewDecoder(r.Body).Decode(&patch)
+	if v := patch.Metadata.ResourceVersion; v != "" && v != fmt.Sprint(n.version) {
+		http.Error(w, `{"message": "it has changed"}`, http.StatusConflict)
+		return
+	}
+	n.version, n.taints = n.version+1, patch.Spec.Taints
+	for key, value := range patch.Metadata.Labels {
+		if n.labels[key] = value; value == nil {
+			delete(n.labels, key)
+		}
+	}
+	_, _ = io.WriteString(w, "{}")
+}
+
+func TestRelabel(t *testing.T) {
+	n := &oneNode{store: store{objects: map[string]object{}}, labels: object{"own": "x", NewLabel: "true"}}
+	server := httptest.NewTLSServer(n)
+	defer server.Close()
+	api, err := apiclient.New(apiclient.Config{Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	tainted, schedulable := MasterMachine(config.Master{Name: "W1"}, config.MastersTainted), MasterMachine(config.Master{Name: "W1"}, config.MastersSchedulable)
+	const notReady = "map[effect:NoSchedule key:not-ready]"
+	for i, c := range []struct {
+		machine Machine
+		want    string
+	}{
+		{tainted, "2 map[" + ControlPlane + ": " + notLoadBalance + ": own:x] [" + notReady + " map[effect:NoSchedule key:" + ControlPlane + " value:]]"},
+		{schedulable, "3 map[" + ControlPlane + ": own:x] [" + notReady + "]"},
+		{schedulable, "3 map[" + ControlPlane + ": own:x] [" + notReady + "]"},                                 // nothing is written
+		{Machine{Name: "w2", Taints: tainted.Taints}, "3 map[" + ControlPlane + ": own:x] [" + notReady + "]"}, // it has no node, and w1 keeps its labels
+	} {
+		err := Relabel(t.Context(), api, &Settings{Machines: []Machine{c.machine}})
+		n.mu.Lock()
+		if got := fmt.Sprint(n.version, " ", n.labels, " ", n.taints); err != nil || got != c.want {
+			t.Errorf("step %d: %v\n%s, want\n%s", i, err, got, c.want)
+		}
+		n.mu.Unlock()
+	}
+}

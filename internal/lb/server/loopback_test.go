@@ -1,0 +1,36 @@
+package server
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+func TestOnlyNodesServeLoopback(t *testing.T) {
+	for name, c := range map[string]struct {
+		cluster *config.Cluster
+		address string
+		joined  bool
+		want    string
+	}{
+		"no node":            {config.Default(), "10.0.0.1", false, ""},
+		"by mastersAsNodes":  {config.DefaultV1(), "10.0.0.1", false, "127.0.0.1:6443"},
+		"by join --worker":   {config.Default(), "10.0.0.1", true, "127.0.0.1:6443"},
+		"one of hactl dev's": {config.DefaultV1(), "127.0.1.1", false, ""},
+	} {
+		l := layout.Layout{Root: t.TempDir()}
+		if c.joined {
+			if err := atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.cluster.Masters = []config.Master{{Name: "m1", Address: c.address}}
+		var o Options
+		if o.OnMaster(l, c.cluster, "m1"); o.Loopback != c.want {
+			t.Errorf("%s: %q", name, o.Loopback)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package preflight
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/finding"
+)
+
+// A master without the package hactl-node learns all that it lacks before anything is changed.
+func TestAMasterThatWillBeANode(t *testing.T) {
+	w := worker{cfg: WorkerConfig{Master: config.DefaultV1(), Prepares: true}, missing: []string{"bridge"}}
+	node := &Report{}
+	node.judge(&Facts{Systemd: Systemd{Booted: true, Version: 252}, Swap: 1 << 30}, w.checks(), []string{CheckPlugins})
+	r := &Report{Ready: true, Passed: []string{CheckConfig}, Findings: finding.List{{Check: CheckSwap, Level: Warning}, {Check: CheckCPU, Level: Warning}}}
+	r.Merge(node)
+	var found []string
+	for _, f := range r.Findings {
+		found = append(found, f.Level+" "+f.Check)
+	}
+	if got := strings.Join(found, ", "); got != "error Kubelet, error Swap, error Runtime, warning CPU, warning CNIPlugins" || r.Ready {
+		t.Errorf("%s; ready: %v", got, r.Ready)
+	}
+	if !strings.Contains(r.Findings[0].Fix, "mastersAsNodes: none") || !slices.Contains(r.Passed, CheckForwarding) {
+		t.Errorf("%+v, passed %v", r.Findings[0], r.Passed)
+	}
+}

@@ -1,0 +1,226 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/cri"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/netcheck"
+	"github.com/hactl/hactl/internal/ops/worker/containerd"
+	"github.com/hactl/hactl/internal/units"
+)
+
+const (
+	forwarding = "/proc/sys/net/ipv4/ip_forward"
+	stock      = "version = 2\n" // containerd's configuration
+)
+
+// whole is a world whose cluster has settings for its nodes, and whose machine has the package hactl-node.
+type whole struct {
+	*world
+	settings joining.Settings
+	proved   int
+}
+
+func newWhole(t *testing.T) *whole {
+	w := &whole{world: newWorld(t), settings: joining.Settings{
+		Ranges: []netip.Prefix{netip.MustParsePrefix("10.244.0.0/16")}, Domain: "example.test", Pause: "example.com/pause:1", Network: true, Complete: true,
+		Machines: []joining.Machine{{Name: "w1", Addresses: "127.0.0.1", Taints: []string{"gpu:NoSchedule"}}},
+	}}
+	w.publish()
+	w.write("/etc/hactl/kubelet.yaml", "serverTLSBootstrap: false\nstaticPodPath: /pods\n")
+	w.write(forwarding, "0\n")
+	w.write("/proc/sys/net/bridge/bridge-nf-call-iptables", "1\n")
+	w.write(containerd.ConfigFile, stock)
+	for _, name := range []string{"bridge", "host-local", "loopback", "portmap"} {
+		w.write(filepath.Join(layout.PackagedCNIPlugins, name), "ours")
+	}
+	w.write(layout.CNIPlugins+"/portmap", "theirs")
+	// The path of a socket must be short.
+	root, err := os.MkdirTemp("", "w")
+	w.ok(errors.Join(err, os.Remove(root), os.Symlink(w.cfg.Layout.Root, root)))
+	t.Cleanup(func() { w.ok(os.Remove(root)) })
+	w.cfg.Layout.Root = root
+	socket := w.cfg.Layout.Under(cri.Sockets()[0])
+	w.ok(errors.Join(os.MkdirAll(filepath.Dir(socket), 0o755), os.Symlink(w.cfg.Socket, socket)))
+	w.cfg.Socket, w.cfg.Name, w.ticket.Prepares = socket, "", true
+	w.cfg.Prove = func(context.Context, netcheck.Config) (string, error) { w.proved++; return "", nil }
+	return w
+}
+
+func (w *whole) publish() {
+	text, err := json.Marshal(w.settings)
+	w.ok(err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.data[joining.KeySettings] = string(text)
+}
+
+func (w *whole) write(path, text string) {
+	w.ok(atomicfile.MkdirWrite(w.cfg.Layout.Under(path), []byte(text), 0o644, 0o755))
+}
+
+func (w *whole) has(path string, words ...string) {
+	w.Helper()
+	text, err := os.ReadFile(w.cfg.Layout.Under(path))
+	for _, word := range words {
+		if err != nil || !strings.Contains(string(text), word) {
+			w.Errorf("%s has no %q: %v\n%s", path, word, err, text)
+		}
+	}
+}
+
+// rejoins reports whether hactl config fetch starts another join.
+func (w *whole) rejoins() bool {
+	w.Helper()
+	w.calls = nil
+	_, err := Fetch(w.Context(), w.cfg.Layout, w, false)
+	w.ok(err)
+	return slices.Contains(w.calls, "start "+rejoiner)
+}
+
+func TestAJoinPreparesTheMachineAndLeaveUndoesIt(t *testing.T) {
+	w := newWhole(t)
+	w.ok(w.join())
+	w.has(forwarding, "1")
+	w.has(containerd.ConfigFile, "example.com/pause:1", "/opt/cni/bin", "SystemdCgroup = true")
+	w.has(layout.CNIPlugins+"/bridge", "ours")
+	w.has("/etc/systemd/system/"+dropIn, "--hostname-override=w1", "--node-ip=127.0.0.1", joining.NewLabel)
+	w.has("/var/lib/kubelet/config.yaml", "clusterDomain: example.test", "key: gpu")
+	if w.proved != 1 {
+		t.Errorf("the network was checked %d times", w.proved)
+	}
+	w.cfg.Ticket = nil
+	if w.ok(w.join()); slices.ContainsFunc(w.calls, func(c string) bool { return strings.HasPrefix(c, "stop") }) {
+		t.Errorf("the second time: %v", w.calls)
+	}
+	w.write(networkDir+"/10-hactl.conflist", "")
+	_, err := Leave(t.Context(), w.cfg)
+	w.ok(err)
+	w.has(forwarding, "0")
+	w.has(layout.CNIPlugins+"/portmap", "theirs")
+	if text, _ := os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile)); string(text) != stock {
+		t.Errorf("containerd's configuration:\n%s", text)
+	}
+	for _, path := range []string{layout.CNIPlugins + "/bridge", networkDir + "/10-hactl.conflist", linkFile} {
+		if _, err := os.Lstat(w.cfg.Layout.Under(path)); err == nil {
+			t.Errorf("%s stays", path)
+		}
+	}
+}
+
+func TestWithoutSettingsNothingIsPrepared(t *testing.T) {
+	w := newWhole(t)
+	delete(w.data, joining.KeySettings)
+	w.cfg.Name, w.ticket.Prepares = "w1", false
+	w.ok(w.join())
+	w.has(forwarding, "0")
+	service, _ := os.ReadFile(dropInFile(w.cfg.Layout))
+	runtime, _ := os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile))
+	if strings.Contains(string(service), "--node-") || string(runtime) != stock || w.units[rejoiner] != nil || w.proved > 0 {
+		t.Errorf("%s\n%s", service, runtime)
+	}
+	// When the cluster gets some, only a command applies them. The running pods keep their cgroup driver.
+	w.publish()
+	if _, err := Fetch(t.Context(), w.cfg.Layout, w, false); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("fetch: %v", err)
+	}
+	w.ok(w.join())
+	w.has(forwarding, "1")
+	if runtime, _ = os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile)); strings.Contains(string(runtime), "SystemdCgroup") {
+		t.Errorf("%s", runtime)
+	}
+}
+
+func TestAWorkerFollowsTheSettings(t *testing.T) {
+	w := newWhole(t)
+	w.ok(w.join())
+	w.settings.Machines = append(w.settings.Machines, joining.Machine{Name: "w2", Addresses: "192.0.2.2"})
+	if w.publish(); w.rejoins() {
+		t.Error("it joins again because of another worker")
+	}
+	w.settings.Mirror = "registry.example.com"
+	if w.publish(); !w.rejoins() {
+		t.Error("it misses the mirror")
+	}
+	// That join fails half way.
+	w.write(containerd.ConfigFile, "version =")
+	if err := w.join(); exitcode.Of(err) != exitcode.Refused || !w.rejoins() {
+		t.Errorf("it does not try again after %v", err)
+	}
+	w.ok(units.StopInstalled(t.Context(), w, kubeletUnit))
+	if w.rejoins() {
+		t.Error("it would start a kubelet that was stopped")
+	}
+	w.write(containerd.ConfigFile, stock)
+	if w.ok(w.join()); w.rejoins() {
+		t.Error("it joins again without a change")
+	}
+	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
+}
+
+func TestTheNameOfAnotherMachineIsRefused(t *testing.T) {
+	w := newWhole(t)
+	w.cfg.Name, w.settings.Machines[0].Addresses = "w1", "192.0.2.1"
+	w.publish()
+	if err := w.join(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "192.0.2.1 is not an address of this machine") {
+		t.Error(err)
+	}
+	w.has(forwarding, "0")
+}
+
+func TestWhatBootstrapDoesToANode(t *testing.T) {
+	none := config.DefaultV1()
+	none.MastersAsNodes = config.MastersNone
+	for name, c := range map[string]struct {
+		cluster *config.Cluster
+		record  *Record
+		want    change
+	}{
+		"v1":                            {config.DefaultV1(), nil, joinNode},
+		"v1alpha1":                      {config.Default(), nil, leaveAlone},
+		"v1alpha1, joined by hand":      {config.Default(), &Record{}, leaveAlone},
+		"none":                          {none, nil, leaveAlone},
+		"none, joined by hand":          {none, &Record{}, joinNode},
+		"none, joined by hand and left": {none, &Record{Left: true}, leaveAlone},
+		"none, after tainted":           {none, &Record{Configured: true}, removeNode},
+		"the same, interrupted":         {none, &Record{Configured: true, Left: true}, removeNode},
+	} {
+		if got := changeOf(c.cluster, c.record); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestReservation(t *testing.T) {
+	for _, c := range []struct {
+		cores       int
+		bytes       uint64
+		cpu, memory string
+	}{{1, 1900 << 20, "500m", "1024Mi"}, {8, 15900 << 20, "2000m", "3968Mi"}, {64, 512 << 30, "4000m", "8192Mi"}} {
+		if got := reserve(c.cores, c.bytes); got["cpu"] != c.cpu || got["memory"] != c.memory {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+	l := layout.Layout{Root: t.TempDir()}
+	if err := atomicfile.MkdirWrite(OwnSettings(l), []byte("kubeReserved: {memory: 3Gi}"), 0o644, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for c, want := range map[*config.Cluster]int64{config.DefaultV1(): 3 << 30, config.Default(): 0} {
+		if got, err := (OnMaster{Layout: l}).Reserved(c); err != nil || got != want {
+			t.Errorf("%s: %d, %v", c.APIVersion, got, err)
+		}
+	}
+}
