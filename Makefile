@@ -160,6 +160,10 @@ lab: build kube ## all tests on systemd hosts that have not yet passed for this 
 	@for set in peers kwok node cni addons collector victorialogs s3 before between; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/...
 
+.PHONY: conformance
+conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'
+	$(GO) run ./test/conformance $(CONFORMANCE)
+
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)
 	$(GO) test -tags lab -count=1 -timeout 15m -run '^(TestThreeAtOnce|TestUnits)$$' ./test/masters

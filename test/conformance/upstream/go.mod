@@ -1,12 +1,6 @@
 // Module upstream builds Kubernetes' conformance suite, and the programs in its images. It is a copy
 // of kube/go.mod, with what they need besides. go mod tidy would drop what only the suite imports;
 // use instead: go list -mod=mod -deps -test k8s.io/kubernetes/test/e2e tool
-module of its own so that hactl's dependencies stay few.
-//
-// k8s.io/kubernetes takes its staging repositories from folders inside its own
-// tree, which a module that requires it does not see; so each is required and
-// replaced here by its published version. sample-apiserver, sample-cli-plugin
-// and sample-controller are neither published nor needed.
 module github.com/hactl/hactl/test/conformance/upstream
 
 go 1.26.0
@@ -18,6 +12,8 @@ tool (
 	k8s.io/kubernetes/test/images/nonewprivs
 	k8s.io/sample-apiserver
 )
+
+require k8s.io/sample-apiserver v0.36.2
 
 require (
 	cel.dev/expr v0.25.1 // indirect
@@ -76,6 +72,7 @@ require (
 	github.com/grpc-ecosystem/go-grpc-middleware/v2 v2.3.3 // indirect
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.27.7 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
+	github.com/ishidawataru/sctp v0.0.0-20250521072954-ae8eb7fa7995 // indirect
 	github.com/jonboulle/clockwork v0.5.0 // indirect
 	github.com/josharian/intern v1.0.0 // indirect
 	github.com/json-iterator/go v1.1.12 // indirect
@@ -182,7 +179,6 @@ require (
 	k8s.io/metrics v0.36.3 // indirect
 	k8s.io/mount-utils v0.36.3 // indirect
 	k8s.io/pod-security-admission v0.36.3 // indirect
-	k8s.io/sample-apiserver v0.36.2
 	k8s.io/streaming v0.36.3 // indirect
 	k8s.io/utils v0.0.0-20260210185600-b8788abfbbc2 // indirect
 	sigs.k8s.io/apiserver-network-proxy/konnectivity-client v0.34.0 // indirect

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/programs"
+)
+
+// testImages returns the images that conformance specs run, under the names in Kubernetes'
+// test/utils/image/manifest.go. Where the originals have Alpine's programs, these have Debian's.
+func testImages() []images.Image {
+	const registry = "registry.k8s.io/e2e-test-images/"
+	debian := func(files ...string) images.Debian {
+		return images.Debian{
+			Packages: []string{"bash", "bind9-dnsutils", "busybox", "curl", "libc-bin", "netcat-openbsd", "nginx", "wget"},
+			// Unlike the static busybox, this one's shell prefers programs to its own applets.
+			Files: append([]string{"/bin/busybox", "/usr/bin/wget"}, files...),
+		}
+	}
+	built := func(path, name string) map[string]images.Source {
+		return map[string]images.Source{path: images.From(programs.Conformance, name)}
+	}
+	shell := func(name string) images.Image {
+		return images.Image{Name: registry + name, Shell: true, Debian: debian(), Cmd: []string{"sh"}}
+	}
+	agnhost := func(name string, files map[string]string, cmd string) images.Image {
+		return images.Image{
+			Name: registry + name, Programs: built("/agnhost", "agnhost"), Entrypoint: []string{"/agnhost"}, Cmd: []string{cmd},
+			Shell: true, Debian: debian("/bin/bash", "/bin/nc.openbsd", "/usr/bin/curl", "/usr/bin/dig", "/usr/bin/getent", "/usr/bin/nslookup"),
+			Links: map[string]string{"/agnhost-2": "agnhost", "/usr/bin/nc": "/bin/nc.openbsd"}, Dirs: []string{"/uploads"}, Files: files,
+		}
+	}
+	nginx := func(name string) images.Image {
+		return images.Image{
+			Name: registry + name, Shell: true, Debian: debian("/usr/sbin/nginx"), Cmd: []string{"nginx"},
+			Files: map[string]string{"/etc/nginx/nginx.conf": nginxConf}, Dirs: []string{"/var/lib/nginx", "/var/log/nginx"},
+		}
+	}
+	dns := shell("glibc-dns-testing:2.0.0")
+	dns.Debian = debian("/usr/bin/dig", "/usr/bin/getent")
+	nonroot := shell("nonroot:1.5")
+	nonroot.User = "1234"
+	return []images.Image{
+		agnhost("agnhost:2.63.0", nil, "pause"), agnhost("agnhost:2.55", nil, "pause"),
+		agnhost("nautilus:1.8", map[string]string{"/data.json": `{"image": "nautilus.jpg"}`}, "test-webserver"),
+		agnhost("kitten:1.8", map[string]string{"/data.json": `{"image": "kitten.jpg"}`}, "test-webserver"),
+		shell("busybox:1.37.0-1"), dns, nonroot, nginx("nginx:1.15-4"), nginx("nginx:1.27-0"),
+		{Name: registry + "nonewprivs:1.4", Programs: built("/usr/local/bin/nnp", "nnp"), Setuid: true, Cmd: []string{"nnp"}},
+		{Name: registry + "sample-apiserver:1.29.2", Programs: built("/sample-apiserver", "sample-apiserver"), Entrypoint: []string{"/sample-apiserver"}},
+		{Name: "registry.k8s.io/etcd:3.6.8-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},
+	}
+}
+
+const nginxConf = `daemon off;
+user nobody nogroup;
+events {}
+http { server { listen 80; return 200 "nginx\n"; } }
+`
