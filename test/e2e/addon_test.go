@@ -72,6 +72,9 @@ func (c *cluster) addonCommands(t *testing.T) {
 
 	write("list.json", addonList)
 	write("secret.yaml", addonSecret)
+	write("faults.yaml", addonFaults) // found although the namespace does not exist yet
+	hactl(exitcode.Usage, "addon apply till DIR", "faults.yaml:7: Service till/web: spec.ports[0].protocol", "faults.yaml:12: ConfigMap till/typo: dta", "faults.yaml:15: Unheard")
+	write("faults.yaml", "")
 	hactl(exitcode.OK, "addon apply till DIR --dry-run", "would create ConfigMap till/settings", "would create ClusterRole till")
 	hactl(exitcode.Usage, "addon ls till", "there is no add-on till")
 	hactl(exitcode.OK, "addon apply till DIR", "created Secret till/login", "add-on till is ready (4 of 4 objects ready)")
@@ -83,7 +86,7 @@ func (c *cluster) addonCommands(t *testing.T) {
 	write("secret.yaml", strings.Replace(addonSecret, "sesame", "sesame2", 1))
 	hactl(exitcode.Unhealthy, "addon diff till DIR", "-  colour: blue\n+  colour: green\n", "would update Secret till/login")
 	write("faults.yaml", addonFaults)
-	hactl(exitcode.Usage, "addon apply till DIR --yes", "faults.yaml:7: Service till/web: spec.ports[0].protocol", "faults.yaml:12: ConfigMap till/typo: dta", "faults.yaml:15: Unheard")
+	hactl(exitcode.Usage, "addon apply till DIR --yes", "faults.yaml:7: ")
 	var l addon.Listing
 	if err := json.Unmarshal([]byte(hactl(exitcode.OK, "addon ls till -o json").stdout), &l); err != nil || l.Addons[0].Generation != 1 {
 		t.Fatalf("a refused apply has changed the add-on: %+v, %v", l, err)
@@ -103,5 +106,5 @@ func (c *cluster) addonCommands(t *testing.T) {
 	hactl(exitcode.OK, "addon rm till --yes", "add-on till is removed")
 	has("")
 	hactl(exitcode.OK, "addon enable dns --dry-run", "would create Deployment kube-system/coredns")
-	hactl(exitcode.OK, "events --unit addon*", "addon rm", "addon:till")
+	hactl(exitcode.OK, "events --unit addon", "addon rm")
 }

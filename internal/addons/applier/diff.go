@@ -10,7 +10,9 @@ import (
 	"github.com/fluxcd/pkg/ssa"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -97,7 +99,11 @@ func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
 				it.err = p.dryRun(ctx, it, &c)
 			}
 		}
-		if why := p.unchecked(it, earlier); why != "" {
+		switch why := p.unchecked(it, earlier); why {
+		case "":
+		case noNamespace:
+			it.err = p.validateElsewhere(ctx, it)
+		default:
 			c.Reason, it.err = "not checked: "+why, nil
 		}
 	}
@@ -132,6 +138,22 @@ func (p *pass) dryRun(ctx context.Context, it *item, c *Change) error {
 	return p.explain(ctx, it, err)
 }
 
+const noNamespace = "its namespace does not exist yet"
+
+// validateElsewhere returns the faults in the fields of an item whose namespace is missing, as at every first
+// install. It tries one that always exists, and ignores what depends on that: policies, quotas, names in use.
+func (p *pass) validateElsewhere(ctx context.Context, it *item) error {
+	o := it.want.DeepCopy()
+	o.SetNamespace(metav1.NamespacePublic)
+	err := p.kube.Create(ctx, o, client.DryRunAll)
+	refusal, _ := errors.AsType[*apierrors.StatusError](err)
+	inField := func(c metav1.StatusCause) bool { return c.Field != "" }
+	if interrupted(err) || refusal != nil && refusal.ErrStatus.Details != nil && slices.ContainsFunc(refusal.ErrStatus.Details.Causes, inField) {
+		return err
+	}
+	return nil
+}
+
 // unchecked says why it.err is no fault of the item, but comes from an earlier object that a dry run has
 // not created or changed; empty: it is the item's fault.
 func (p *pass) unchecked(it *item, earlier []Change) string {
@@ -141,7 +163,7 @@ func (p *pass) unchecked(it *item, earlier []Change) string {
 	switch {
 	case it.err == nil || errors.Is(it.err, errRecreate) || errors.As(it.err, new(claimed)) || interrupted(it.err):
 	case apierrors.IsNotFound(it.err) && coming(func(c Change) bool { return c.Kind == "Namespace" && c.Name == it.Namespace && c.Action != Update }):
-		return "its namespace does not exist yet"
+		return noNamespace
 	case apierrors.IsInternalError(it.err) && strings.Contains(it.err.Error(), "failed calling webhook"):
 		return it.reason() // the add-on may be what mends the webhook
 	case meta.IsNoMatchError(it.err):

@@ -32,6 +32,8 @@ spec:
       containers:
       - name: web
         imag: x
+        resources: {limits: {cpu: 1m, memory: 1GB}}
+data: {good: YQ==, bad: a b}
 `
 
 // cluster has a real store, and an API server that answers as it is told.
@@ -159,10 +161,13 @@ func TestRefusalsFindTheirLines(t *testing.T) {
 			"6 spec.replicas: Invalid value: -1: must be positive|10 spec.template.spec.containers[0].image: Required value",
 		`failed to create typed patch object (default/web; apps/v1, Kind=Deployment): .spec.template.spec.containers[name="web"].imag: field not declared in schema`: "" +
 			`11 spec.template.spec.containers[name="web"].imag: field not declared in schema`,
-		"errors:\n  .spec.replicas: expected numeric (int or float), got string\n  .spec.x: field not declared in schema": "" +
-			"6 spec.replicas: expected numeric (int or float), got string|5 spec.x: field not declared in schema",
-		"the cluster has no kind Deployment in apps/v1": "2 the cluster has no kind Deployment in apps/v1",
-		"admission webhook denied the request":          "1 admission webhook denied the request",
+		"errors:\n  .spec.replicas: expected numeric, got &value.valueUnstructured{Value:true}\n  .spec.x: field not declared in schema": "" +
+			"5 spec.x: field not declared in schema|6 spec.replicas: expected numeric, got true",
+		"unable to convert: quantities must match the regular expression": "" +
+			`12 spec.template.spec.containers[0].resources.limits.memory: "1GB" is not a quantity, such as 500m, 2 or 1Gi`,
+		"error decoding from json: illegal base64 data at input byte 1": "13 data.bad is not base64",
+		"the cluster has no kind Deployment in apps/v1":                 "2 the cluster has no kind Deployment in apps/v1",
+		"admission webhook denied the request":                          "1 admission webhook denied the request",
 	} {
 		var got []string
 		for _, f := range locate(set.Objects[0], reason) {

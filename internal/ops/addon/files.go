@@ -3,10 +3,7 @@ package addon
 import (
 	"context"
 	"errors"
-	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -52,39 +49,4 @@ func refuse(faults manifest.Faults) error {
 		faults[i].File, faults[i].Message = plain.Line(f.File), plain.Text(f.Message)
 	}
 	return exitcode.Errorf(exitcode.Usage, "the manifests are refused, and nothing was changed:\n%w", faults)
-}
-
-// fieldPath finds the fields in the API server's refusals: `spec.replicas: Invalid value` from validation,
-// `.spec.replica: field not declared in schema` from server-side apply, and `unknown field "spec.x"`.
-var fieldPath = regexp.MustCompile(`(\.?[a-zA-Z][\w.\-/]*(?:\[[^\]]*\][\w.\-/]*)*): ` +
-	`(?:Invalid value|Required value|Unsupported value|Duplicate value|Forbidden|Not found|Too long|Too many|field not declared|expected |duplicate entries|element \d)` +
-	`|unknown field "([^"]+)"`)
-
-// locate turns the API server's refusal of an object into a fault for each field that it names.
-func locate(o manifest.Object, reason string) manifest.Faults {
-	matches := fieldPath.FindAllStringSubmatchIndex(reason, -1)
-	if matches == nil {
-		path := ""
-		switch {
-		case strings.Contains(reason, "has no kind"):
-			path = "kind"
-		case reason == fmt.Sprintf("namespaces %q not found", o.GetNamespace()):
-			path, reason = "metadata.namespace", reason+": add it to the manifests, or use --namespace with --create-namespace"
-		}
-		return manifest.Faults{o.Fault(path, reason)}
-	}
-	var faults manifest.Faults
-	for i, m := range matches {
-		end := len(reason)
-		if i+1 < len(matches) {
-			end = matches[i+1][0]
-		}
-		message := strings.TrimRight(reason[m[0]:end], ", \n")
-		if strings.Count(message, "]") > strings.Count(message, "[") { // the end of the server's list
-			i := strings.LastIndex(message, "]")
-			message = message[:i] + message[i+1:]
-		}
-		faults = append(faults, o.Fault(reason[max(m[2], m[4]):max(m[3], m[5])], strings.TrimPrefix(message, ".")))
-	}
-	return faults
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/rogpeppe/go-internal/diff"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -14,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 )
 
@@ -53,7 +56,9 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 	if len(objects) > 0 {
 		s.say("checking %s with the API server", count(len(objects)))
 	}
+	stop := s.keepTalking("still checking")
 	changes, err := s.dryRun(ctx, spec, objects)
+	stop()
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +73,18 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 		r.Changes = append(r.Changes, change)
 	}
 	return r, nil
+}
+
+// keepTalking prints a line with the elapsed time every 10 s, until stop is called.
+func (s *session) keepTalking(what string) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for began := time.Now(); sleep.For(ctx, 10*time.Second); {
+			s.say("%s after %v", what, time.Since(began).Round(time.Second))
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // unified returns the hunks of a diff, without a header.
@@ -124,16 +141,19 @@ func (s *session) question(before addons.Addon, spec addons.Spec, changes []Chan
 	dataLoss := false
 	for _, c := range changes {
 		if c.Action == applier.Delete || c.Action == applier.Recreate {
-			deleted = append(deleted, plain.Text(fmt.Sprintf("%s %s", c.Action, c.Ref)))
+			deleted = append(deleted, "  "+plain.Text(fmt.Sprintf("%s %s", c.Action, c.Ref)))
 			dataLoss = dataLoss || slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim"}, c.Kind)
 		}
 	}
 	if len(deleted) == 0 && (!spec.Removed || before.Removed) {
 		return ""
 	}
-	lines := slices.Clone(deleted[:min(len(deleted), listed)])
+	var lines []string
+	if len(deleted) > 0 {
+		lines = append([]string{"This would:"}, deleted[:min(len(deleted), listed)]...)
+	}
 	if more := len(deleted) - listed; more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more; --dry-run lists all", more))
+		lines = append(lines, fmt.Sprintf("  and %d more; --dry-run lists all", more))
 	}
 	if dataLoss {
 		lines = append(lines, "Everything in a namespace or volume is deleted with it, and so are all objects of a CRD's kind.")
