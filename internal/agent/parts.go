@@ -91,6 +91,9 @@ func (a *Agent) list() []supervise.Part {
 	add("check-apiserver-start", (&kubetasks.StartCheck{
 		Layout: l, APIServer: c.APIServerAddress(a.self), Ready: a.probes.APIServerReady, Troubles: &p.troubles, Logger: log,
 	}).Run)
+	services := &kubetasks.ServiceCheck{Cluster: c, Self: a.self, Layout: l, Troubles: &p.troubles, Logger: log}
+	services.Register(a.registry)
+	add("check-services", services.Run)
 	add("watch-quarantined", p.quarantine.Marks.Run)
 	add("quarantine", p.quarantine.Run)
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: &p.troubles, Record: record, Logger: log}.Run)

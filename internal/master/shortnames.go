@@ -5,6 +5,7 @@ import "strings"
 var shortNames = map[string]string{
 	"etcd":       Etcd,
 	"lb":         Balancer,
+	"egress":     Egress,
 	"agent":      Agent,
 	"apiserver":  APIServer,
 	"scheduler":  "kube-scheduler",

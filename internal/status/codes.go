@@ -74,6 +74,8 @@ const (
 
 	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
+	CodeServicesUnreachable = "services-unreachable" // an API server cannot reach a webhook or an aggregated API
+	CodeAPIServiceDown      = "apiservice-down"      // an aggregated API is not available
 	CodeTelemetry           = "telemetry"            // an agent cannot ship its master's logs, or renew an add-on's certificate
 
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned

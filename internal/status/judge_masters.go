@@ -225,6 +225,9 @@ func (j *judge) watchdog(m *Master) {
 		case CodeAdmissionBlocked, CodeServingCertificates:
 			j.task(m.Name, n)
 			continue
+		case CodeServicesUnreachable, CodeAPIServiceDown:
+			j.services(m.Name, n)
+			continue
 		case CodeKeyChange:
 			j.add(Warning, n.Code, n.Name, j.hint.anywhere(keyChanges[n.Name]), "%s", n.Text)
 			continue

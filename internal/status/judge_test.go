@@ -249,6 +249,14 @@ var rules = []struct {
 	{"a change of a key that nobody finishes", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "service-accounts", Code: CodeKeyChange, Text: "both are good since yesterday"}}}
 	}, Healthy, []string{"key-change service-accounts"}},
+	{"two masters without a way to Services, and an aggregated API that is down", 3, func(r *Report) {
+		for i := range 2 {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{
+				{Name: TaskAPIServices, Code: CodeAPIServiceDown, Text: "v1beta1.metrics.k8s.io (FailedDiscoveryCheck)"},
+				{Name: WayTunnel, Code: CodeServicesUnreachable, Text: "kube-system/metrics-server (no node has a tunnel to this master)"},
+			}}
+		}
+	}, Healthy, []string{"apiservice-down apiservices", "services-unreachable m1", "services-unreachable m2"}},
 	{"a dead webhook, which every agent reports", 3, func(r *Report) {
 		for i := range r.Masters {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "role-bindings", Code: CodeAdmissionBlocked, Text: "webhook dead is in the way"}}}

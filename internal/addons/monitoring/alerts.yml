@@ -114,6 +114,22 @@ groups:
           summary: "{{ $labels.cluster }}: a change of add-on {{ $labels.addon }} has not taken effect"
           description: "No agent applies it, or a finalizer holds one of its objects. hactl addon ls {{ $labels.addon }}"
 
+      - alert: HactlServicesUnreachable
+        expr: hactl_services_unreachable{job="hactl"} > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the API server of {{ $labels.master }} cannot reach webhooks or aggregated APIs"
+          description: "Writes that need such a webhook fail there. hactl status names the Services and the reason"
+
+      - alert: HactlAPIServiceDown
+        expr: max by (cluster) (hactl_apiservices_down{job="hactl"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: an aggregated API is not available"
+          description: "Deleted namespaces stay Terminating meanwhile. hactl status names it"
+
       - alert: HactlReaderCertificateEnds
         expr: max by (cluster, reader) (hactl_api_reader_certificate_end_timestamp_seconds{job="hactl"}) - time() < 30 * 86400
         labels: {severity: warning}

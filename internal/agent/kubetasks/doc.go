@@ -4,6 +4,7 @@
 //	Nodes        publishes the nodes' configuration, labels them, and deletes those that have left
 //	Approver     approves kubelets' serving certificates
 //	StartCheck   names the webhook that keeps this master's API server from starting
+//	ServiceCheck finds webhooks and aggregated APIs that this master cannot reach
 //	CacheCheck   compares the API server's cache with etcd
 //	CacheReset   restarts the API server after etcd's data was replaced
 //

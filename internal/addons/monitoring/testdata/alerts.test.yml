@@ -150,6 +150,21 @@ tests:
           - {labels: '{alertname="HactlAddonStuck",addon="shop"}', value: 1}
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 25m}
 
+  - name: a master loses its way to Services, and an aggregated API goes down
+    interval: 1m
+    input_series:
+      - {series: 'hactl_services_unreachable{job="hactl",cluster="c",master="m1"}', values: '2x9 0x5'}
+      - {series: 'hactl_services_unreachable{job="hactl",cluster="c",master="m2"}', values: '0x15'}
+      - {series: 'hactl_apiservices_down{job="hactl",cluster="c",master="m2"}', values: '1x9 0x5'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 2m}
+      - expr: 'count by (alertname, master) (ALERTS{alertstate="firing"})'
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="HactlServicesUnreachable",master="m1"}', value: 1}
+          - {labels: '{alertname="HactlAPIServiceDown"}', value: 1}
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 12m}
+
   - name: Prometheus' own certificate ends in 30 days, and is renewed
     interval: 15s
     input_series: # the test's clock begins at 0

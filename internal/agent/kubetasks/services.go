@@ -1,0 +1,151 @@
+package kubetasks
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/egress"
+	"github.com/hactl/hactl/internal/status"
+)
+
+const (
+	servicesEvery = 30 * time.Second
+	reachTimeout  = 5 * time.Second
+	maxProbed     = 32 // Services in one round
+	maxNamed      = 3  // in a notice
+)
+
+// ServiceCheck connects to the Services of webhooks and aggregated APIs the way this master's API server
+// does, and looks for APIServices that are down. It reports what it finds twice in a row.
+type ServiceCheck struct {
+	Cluster  *config.Cluster
+	Self     config.Master
+	Layout   layout.Layout
+	Troubles *Troubles
+	Logger   *slog.Logger
+
+	unreachable, down findings
+}
+
+// findings remembers the faults of the last round, by object.
+type findings struct {
+	last  map[string]string
+	count prometheus.Gauge
+}
+
+// confirm returns the faults that the last round had, too; nil if there are none.
+func (f *findings) confirm(now map[string]string) error {
+	var both []string
+	for name, fault := range now {
+		if _, again := f.last[name]; again {
+			both = append(both, fmt.Sprintf("%s (%.300s)", name, plain.Text(fault)))
+		}
+	}
+	f.last = now
+	f.count.Set(float64(len(both)))
+	if slices.Sort(both); len(both) > maxNamed {
+		both = append(both[:maxNamed], fmt.Sprintf("and %d more", len(both)-maxNamed))
+	}
+	if len(both) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(both, ", "))
+}
+
+// Register adds the check's metrics. It must be called before Run.
+func (s *ServiceCheck) Register(r prometheus.Registerer) {
+	s.unreachable.count = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "hactl_services_unreachable", Help: "Services of webhooks and aggregated APIs that have ready pods, but do not answer this master.",
+	})
+	s.down.count = prometheus.NewGauge(prometheus.GaugeOpts{Name: "hactl_apiservices_down", Help: "Aggregated APIs that are not available."})
+	r.MustRegister(s.unreachable.count, s.down.count)
+}
+
+// Run checks until ctx ends.
+func (s *ServiceCheck) Run(ctx context.Context) error {
+	return supervise.Every(ctx, servicesEvery, func(ctx context.Context) error {
+		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))
+		if err != nil {
+			return err
+		}
+		defer api.Close()
+		return s.check(ctx, api.At("https://"+s.Cluster.APIServerAddress(s.Self)), s.dial)
+	}, func(why string) { s.Logger.Debug("Services are not checked", "err", why) })
+}
+
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+func (s *ServiceCheck) dial(ctx context.Context, address string) (net.Conn, error) {
+	if s.Cluster.Tunnels() {
+		return egress.Dial(ctx, s.Layout.EgressSocket(), address)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+// check is one round. If the API does not answer, it finds nothing: the status says that anyway.
+func (s *ServiceCheck) check(ctx context.Context, api *apiclient.Client, dial dialFunc) error {
+	ctx, cancel := context.WithTimeout(ctx, servicesEvery)
+	defer cancel()
+	called, down, err := extensions(ctx, api)
+	if args := s.Cluster.APIServer.ExtraArgs; args[config.EgressFlag] != "" || cmp.Or(args["enable-aggregator-routing"], "false") != "false" {
+		called = nil // the API server takes another way
+	}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	unreachable := map[string]string{}
+	for _, service := range called[:min(len(called), maxProbed)] {
+		all.Go(func() {
+			address := service.address(ctx, api)
+			if address == "" {
+				return
+			}
+			if err := reach(ctx, dial, address); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				unreachable[service.String()] = err.Error()
+			}
+		})
+	}
+	all.Wait()
+	way := status.WayDirect
+	if s.Cluster.Tunnels() {
+		way = status.WayTunnel
+	}
+	s.Troubles.set(way, status.CodeServicesUnreachable, s.unreachable.confirm(unreachable))
+	s.Troubles.set(status.TaskAPIServices, status.CodeAPIServiceDown, s.down.confirm(down))
+	return err
+}
+
+// reach returns an error if nothing answers at address. It completes a handshake, since servers log
+// connections that end without one.
+func reach(ctx context.Context, dial dialFunc, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	raw, err := dial(ctx, address)
+	if err != nil {
+		return err
+	}
+	conn := tls.Client(raw, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // nothing is sent
+	defer conn.Close()
+	if conn.HandshakeContext(ctx) != nil && ctx.Err() != nil { // a refusal is an answer
+		return errors.New("no answer to a TLS handshake")
+	}
+	return nil
+}

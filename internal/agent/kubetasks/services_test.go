@@ -1,0 +1,75 @@
+package kubetasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+func TestServiceCheck(t *testing.T) {
+	hook := func(name string) string {
+		return fmt.Sprintf(`{"clientConfig":{"service":{"namespace":"a","name":%q,"port":8443}}}`, name)
+	}
+	list := func(items string) string { return `{"metadata":{},"items":[` + items + `]}` }
+	objects := map[string]string{
+		"mutatingwebhookconfigurations":   list(`{"webhooks":[{"clientConfig":{"url":"https://example.com"}},` + hook("policy") + `]}`),
+		"validatingwebhookconfigurations": list(`{"webhooks":[` + strings.Join([]string{hook("policy"), hook("idle"), hook("external"), hook("gone")}, ",") + `]}`),
+		"apiservices": list(`{"metadata":{"name":"v1.apps"},"spec":{},"status":{"conditions":[{"type":"Available","status":"True"}]}},
+			{"metadata":{"name":"v1.metrics"},"spec":{"service":{"namespace":"b","name":"metrics"}},
+			 "status":{"conditions":[{"type":"Available","status":"False","reason":"FailedDiscoveryCheck"}]}}`),
+		"policy": `{"spec":{"clusterIP":"192.0.2.1"}}`, "idle": `{"spec":{"clusterIP":"192.0.2.2"}}`,
+		"metrics": `{"spec":{"clusterIP":"2001:db8::3"}}`, "external": `{"spec":{"externalName":"example.com"}}`,
+	}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if name := path.Base(r.URL.Path); name == "endpointslices" {
+			fmt.Fprint(w, list(fmt.Sprintf(`{"endpoints":[{"conditions":{"ready":%v}}]}`, !strings.HasSuffix(r.URL.Query().Get("labelSelector"), "=idle"))))
+		} else if text, ok := objects[name]; ok {
+			fmt.Fprint(w, text)
+		} else {
+			http.NotFound(w, r)
+		}
+	}))
+	defer server.Close()
+	works := func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+	}
+	fails := func(_ context.Context, address string) (net.Conn, error) {
+		return nil, errors.New("no way to " + address)
+	}
+
+	s := &ServiceCheck{Cluster: config.Default(), Troubles: &Troubles{}}
+	s.Register(prometheus.NewRegistry())
+	round := func(dial dialFunc, want ...string) {
+		t.Helper()
+		if err := s.check(t.Context(), apiclient.Over(server.Client(), server.URL), dial); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, n := range s.Troubles.Notices() {
+			got = append(got, n.Code+" "+n.Name+": "+n.Text)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	const down = "apiservice-down apiservices: v1.metrics (FailedDiscoveryCheck)"
+	round(fails)
+	round(fails, down, "services-unreachable direct: a/policy (no way to 192.0.2.1:8443), b/metrics (no way to [2001:db8::3]:443)")
+	round(works, down)
+	s.Cluster.APIServer.ExtraArgs = map[string]string{"enable-aggregator-routing": "true"}
+	round(fails, down)
+	round(fails, down)
+}

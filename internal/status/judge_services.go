@@ -1,0 +1,28 @@
+package status
+
+import "slices"
+
+// Names of the notices about Services.
+const (
+	WayDirect       = "direct" // the master's own routes do not lead to them
+	WayTunnel       = "tunnel" // its nodes' tunnels do not
+	TaskAPIServices = "apiservices"
+)
+
+// services reports that webhooks or aggregated APIs do not work. These are warnings, so that they
+// do not block the restart or upgrade that would fix them.
+func (j *judge) services(master string, n WatchNotice) {
+	if n.Code == CodeAPIServiceDown {
+		if !slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code }) { // all agents see the same objects
+			j.add(Warning, n.Code, n.Name, "kubectl describe apiservice NAME",
+				"namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
+		}
+		return
+	}
+	hint := "check kube-proxy and the pod network; if the masters are not nodes, set apiServer.egress.mode: tunnel, " +
+		"then run hactl bootstrap on each master and hactl join --worker on the workers"
+	if n.Name == WayTunnel {
+		hint = "on a worker: journalctl -u hactl-tunnel (hactl join --worker installs it); check kube-proxy and the pod network"
+	}
+	j.add(Warning, n.Code, master, hint, "the API server of %s cannot reach the Services of webhooks or aggregated APIs: %s", master, n.Text)
+}

@@ -1,0 +1,101 @@
+//go:build lab
+
+package whole
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hostcluster"
+)
+
+// extensions calls a webhook and an aggregated API through chosen API servers.
+type extensions struct {
+	site
+	namespace string
+}
+
+// call returns an error unless master's own API server gets an answer from both.
+func (e extensions) call(master string) error {
+	host, err := e.Named(master)
+	if err != nil {
+		return err
+	}
+	kubectl := func(args ...string) (string, error) {
+		return e.Exec(e.t.Context(), master, append([]string{
+			hostcluster.Kubectl, "--kubeconfig", adminConf, "--server", fmt.Sprintf("https://%s:6444", host.Address()),
+		}, args...)...)
+	}
+	if _, err := kubectl("create", "configmap", "-n", e.namespace, "refused", "--dry-run=server"); !strings.Contains(fmt.Sprint(err), "podwork refuses it") {
+		return fmt.Errorf("the webhook was not heard on %s: %w", master, err)
+	}
+	_, err = kubectl("top", "nodes")
+	return err
+}
+
+// work waits until several calls in a row succeed on each master.
+func (e extensions) work(after string, masters ...string) {
+	e.t.Helper()
+	began := time.Now()
+	e.until("the webhook and kubectl top "+after, func() error {
+		for _, master := range slices.Repeat(masters, 3) {
+			if err := e.call(master); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	e.t.Logf("%s: three calls in a row on each master had succeeded after %v", after, time.Since(began).Round(time.Second))
+}
+
+// warns waits until the status has a reason with the code, or no longer has.
+func (e extensions) warns(code string, want bool) {
+	e.t.Helper()
+	e.until(fmt.Sprintf("%s in the status: %v", code, want), func() error {
+		r, err := e.Report(e.t.Context(), "m1")
+		if err == nil && slices.ContainsFunc(r.Reasons, func(x status.Reason) bool { return x.Code == code }) != want {
+			err = fmt.Errorf("the reasons are %v", r.Reasons)
+		}
+		return err
+	})
+}
+
+func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
+	s := shared(t)
+	ctx, e := t.Context(), extensions{s, s.namespace()}
+	s.apply(s.must(Webhook(e.namespace)))
+	t.Cleanup(func() {
+		if _, err := s.Kubectl(context.WithoutCancel(ctx), "delete", "validatingwebhookconfiguration", e.namespace); err != nil {
+			t.Error(err)
+		}
+	})
+	s.says("successfully rolled out", "rollout", "status", "-n", e.namespace, "deployment/webhook", "--timeout=10s")
+	e.work("at first", "m1", "m2", "m3")
+
+	const lost, left = "w1", "w2" // each has a pod of the webhook
+	s.ok(s.PowerOff(ctx, lost))
+	s.sh("m1", "systemctl kill --signal KILL hactl-egress.service") // before it has noticed
+	e.work("without a worker", "m1", "m2", "m3")
+	s.ok(s.PowerOff(ctx, "m2"))
+	e.work("without a worker and a master", "m1", "m3")
+	s.ok(s.PowerOn(ctx, lost, "m2"))
+	s.ok(s.Await(ctx))
+
+	// The returned worker must find all masters by itself.
+	s.sh(left, "systemctl stop hactl-tunnel")
+	e.work("through the worker that returned", "m1", "m2", "m3")
+
+	s.sh(lost, "systemctl stop hactl-tunnel")
+	e.warns(status.CodeServicesUnreachable, true)
+	e.warns(status.CodeAPIServiceDown, true)
+	s.kubectl("logs", "-n", e.namespace, "deployment/webhook") // kubelets need no tunnel
+	s.sh(lost, "systemctl start hactl-tunnel")
+	s.sh(left, "systemctl start hactl-tunnel")
+	e.work("with tunnels again", "m1", "m2", "m3")
+	e.warns(status.CodeServicesUnreachable, false)
+}
