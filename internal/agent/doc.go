@@ -9,6 +9,7 @@
 //	upgrades    starts this master's part of an upgrade
 //	kubetasks   role bindings, nodes, kubelets' certificates, the API server's cache
 //	addons      renders the built-in add-ons; on one master at a time, applies all add-ons
+//	telemetry   for the add-ons logging and monitoring: their certificates, and this master's logs (logship)
 //	peers       gossip, clocks, ports, the rendezvous for new machines
 //	observe     events and trends
 //	report      what the API shows: status, dashboard, metrics

@@ -1,6 +1,11 @@
 package images
 
-import "github.com/hactl/hactl/test/programs"
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/hactl/hactl/test/programs"
+)
 
 // telemetry returns the images of the add-ons logging and monitoring by their repositories. Grafana has
 // neither a Go module that builds nor a Debian package.
@@ -15,10 +20,15 @@ func telemetry() map[string]Image {
 			Programs:   map[string]Source{"/victoria-logs-prod": From(programs.VictoriaLogs, "victoria-logs")},
 			Entrypoint: []string{"/victoria-logs-prod"},
 		},
-		// Debian's, which is a major version older, and has no React pages.
+		// conda-forge's, a major version older. Debian's is built without Kubernetes' service discovery.
 		"quay.io/prometheus/prometheus": {
-			Debian:     Debian{Packages: []string{"prometheus"}, Files: []string{"/usr/bin/prometheus"}},
-			Entrypoint: []string{"/usr/bin/prometheus"}, User: "nobody", WorkingDir: "/prometheus",
+			Programs:   map[string]Source{"/bin/prometheus": prometheus},
+			Entrypoint: []string{"/bin/prometheus"}, User: "nobody", WorkingDir: "/prometheus",
 		},
 	}
+}
+
+func prometheus(ctx context.Context) (string, error) {
+	prefix, err := programs.Conda(ctx, "prometheus", "2.34.0")
+	return filepath.Join(prefix, "bin", "prometheus"), err
 }

@@ -30,7 +30,7 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
-const username, password = "4711", `pa$s: "w #1`
+const username, password = "4711", `pa$$: "${w}" #1`
 
 // front stands before a store, and hangs up on its clients while the store is to be away.
 type front struct {
@@ -115,7 +115,7 @@ func (n *node) append(file, text string) {
 }
 
 func (n *node) start() (stop func(syscall.Signal)) {
-	return serve(n.t, n.address, []string{"NODE_NAME=w1", "ELASTICSEARCH_USERNAME=" + username, "ELASTICSEARCH_PASSWORD=" + password},
+	return serve(n.t, n.address, []string{"NODE_NAME=w1", "ELASTICSEARCH_USERNAME=" + username, "ELASTICSEARCH_PASSWORD=" + strings.ReplaceAll(password, "$", "$$")},
 		program(n.t, programs.Collector, "otelcol-contrib"), "--config="+n.root+"/etc/otelcol-contrib/config.yaml")
 }
 

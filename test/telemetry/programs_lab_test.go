@@ -147,18 +147,9 @@ func victoriaLogs(t *testing.T) store {
 
 // openSearch runs conda-forge's build, which has no security plugin.
 func openSearch(t *testing.T) store {
-	cache, err := os.UserCacheDir()
+	prefix, err := programs.Conda(t.Context(), "opensearch", "3.5.0")
 	ok(t, err)
-	prefix := filepath.Join(cache, "hactl-opensearch")
 	server := filepath.Join(prefix, "libexec", "opensearch", "bin", "opensearch")
-	if _, err := os.Stat(server); err != nil {
-		if _, err := exec.LookPath("micromamba"); err != nil {
-			t.Fatal("this test installs OpenSearch from conda-forge, and needs micromamba in PATH")
-		}
-		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", prefix, "-c", "conda-forge", "opensearch=3").CombinedOutput(); err != nil {
-			t.Fatalf("install OpenSearch: %v\n%s", err, out)
-		}
-	}
 	// It refuses to run as root, so it gets another identity in a user namespace.
 	address, dir := freeAddress(t), t.TempDir()
 	_, port, _ := net.SplitHostPort(address)

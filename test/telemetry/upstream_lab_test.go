@@ -95,7 +95,9 @@ func TestOurPrometheusAgreesWithUpstreams(t *testing.T) {
 	ours := pod.Containers[0]
 	_, tag, _ := strings.Cut(ours.Image, ":v3.")
 	read, _ := source(t, "", "github.com/prometheus/prometheus@v0.3"+tag) // v3.13.2 is the module's v0.313.2
-	mentions(t, "its Dockerfile", read("Dockerfile"), `ENTRYPOINT [ "/bin/prometheus" ]`, ours.Args[0], ours.Args[1], "9090")
+	lab, err := images.Upstream(ours.Image)
+	ok(t, err)
+	mentions(t, "its Dockerfile", read("Dockerfile"), `ENTRYPOINT [ "`+lab[0].Entrypoint[0]+`" ]`, ours.Args[0], ours.Args[1], "9090")
 	for _, arg := range ours.Args {
 		flag, _, _ := strings.Cut(arg, "=")
 		mentions(t, "its list of flags", read("docs/command-line/prometheus.md"), ">"+flag+"<")
@@ -123,11 +125,5 @@ func TestOurPrometheusAgreesWithUpstreams(t *testing.T) {
 				t.Errorf("upstream's role does without %s", word)
 			}
 		}
-	}
-
-	conf := filepath.Join(t.TempDir(), "prometheus.yml")
-	ok(t, os.WriteFile(conf, []byte(files["prometheus.yml"]), 0o600))
-	if out, err := exec.Command("promtool", "check", "config", "--syntax-only", conf).CombinedOutput(); err != nil {
-		t.Errorf("promtool, from Debian's package prometheus: %v\n%s", err, out)
 	}
 }

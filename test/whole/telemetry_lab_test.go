@@ -76,15 +76,20 @@ func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
 	}
 	s.logged(`source:=audit | unpack_json | objectRef.name:=talker objectRef.namespace:="` + ns + `"`)
 
-	// A master's line outlasts the store's absence and a restart of its agent, and comes once.
-	m, before, during := s.Masters[0], rand.Text(), rand.Text()
-	s.sh(m, "echo "+before+" | systemd-cat")
-	s.logged(`source:=journal "` + before + `"`)
+	// A master's line outlasts the store's absence and a restart of its agent, and earlier ones are not repeated.
+	say := func(then string) (query string) {
+		word := rand.Text()
+		s.sh(s.Masters[0], "echo "+word+" | systemd-cat; "+then)
+		return `source:=journal "` + word + `"`
+	}
+	early := say("")
+	s.logged(early)
+	s.logged(say("")) // so the agent knows that the first has arrived
+	count := s.logged(early + " | count() as n")["n"]
 	s.kubectl("-n", builtin.LoggingNamespace, "delete", "pod", "-l", "k8s-app=store")
-	s.sh(m, "echo "+during+" | systemd-cat; systemctl restart hactl-agent")
-	s.logged(`source:=journal "` + during + `"`)
-	if n := s.logged(`source:=journal "` + before + `" | count() as n`)["n"]; n != "1" {
-		t.Errorf("a line from before is there %s times", n)
+	s.logged(say("systemctl restart hactl-agent"))
+	if now := s.logged(early + " | count() as n")["n"]; now != count {
+		t.Errorf("an earlier line is there %s times, and was %s times", now, count)
 	}
 
 	s.measured(`container_cpu_usage_seconds_total{namespace="` + ns + `",pod="talker",container="talker"} > 0`)

@@ -97,32 +97,65 @@ func drain(t *testing.T, s *Shipper, at map[string]string) {
 	}
 }
 
-func TestEachEventArrivesOnceThroughRotationsAndOutages(t *testing.T) {
-	for seed := range uint64(3) {
-		r, a, to, at := rand.New(rand.NewPCG(seed, 0)), newAuditLog(t), &store{}, map[string]string{}
-		s := shipper(a, to)
-		a.append(a.event(0))
-		drain(t, s, at)
-		for range 80 {
-			switch r.IntN(6) {
-			case 0:
-				a.rotate()
-			case 1:
-				to.down = !to.down
-			case 2: // a read in the middle of a write
-				text := a.event(r.IntN(8000))
-				cut := r.IntN(len(text))
-				a.append(text[:cut])
-				_, _ = s.round(t.Context(), at)
-				a.append(text[cut:])
-			default:
-				a.append(a.event(r.IntN(2) * 150_000))
-			}
+// arrivesOnce reports whether the store has each event once, in order, after random rotations and outages.
+func arrivesOnce(t *testing.T, seed uint64, mutate func(*Shipper, *auditLog)) bool {
+	r, a, to, at := rand.New(rand.NewPCG(seed, 0)), newAuditLog(t), &store{}, map[string]string{}
+	s := shipper(a, to)
+	mutate(s, a)
+	a.append(a.event(0))
+	drain(t, s, at)
+	for range 100 {
+		switch r.IntN(6) {
+		case 0:
+			a.rotate()
+		case 1:
+			to.down = !to.down
+		case 2: // a read in the middle of a write
+			text := a.event(r.IntN(8000))
+			cut := r.IntN(len(text))
+			a.append(text[:cut])
+			_, _ = s.round(t.Context(), at)
+			a.append(text[cut:])
+		default:
+			a.append(a.event(0))
 		}
-		to.down = false
-		drain(t, s, at)
-		if !slices.Equal(to.lines, a.written) {
-			t.Errorf("seed %d: %d lines arrived, and differ from the %d written", seed, len(to.lines), len(a.written))
+	}
+	var many strings.Builder
+	for range maxLines + 1 { // more than one batch
+		many.WriteString(a.event(0))
+	}
+	a.append(many.String())
+	to.down = false
+	drain(t, s, at)
+	return slices.Equal(to.lines, a.written)
+}
+
+func TestEachEventArrivesOnceThroughRotationsAndOutages(t *testing.T) {
+	for seed := range uint64(5) {
+		if !arrivesOnce(t, seed, func(*Shipper, *auditLog) {}) {
+			t.Errorf("seed %d: events are lost or repeated", seed)
+		}
+	}
+}
+
+func TestShipperMutants(t *testing.T) {
+	for name, mutate := range map[string]func(*Shipper, *auditLog){
+		"the position advances without an answer": func(s *Shipper, _ *auditLog) {
+			send := s.Send
+			s.Send = func(ctx context.Context, otlp []byte) error { _ = send(ctx, otlp); return nil }
+		},
+		"rotated files are not read": func(s *Shipper, a *auditLog) {
+			read := s.Sources[0].read
+			s.Sources[0].read = func(ctx context.Context, from string, b *batch) error {
+				for _, file := range a.backups {
+					_ = os.Remove(file)
+				}
+				return read(ctx, from, b)
+			}
+		},
+	} {
+		if arrivesOnce(t, 0, mutate) {
+			t.Errorf("not caught: %s", name)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
@@ -58,7 +60,9 @@ func (c *collector) post(ctx context.Context, otlp []byte) error {
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // the status decides
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the collector answered %d: %.300q", resp.StatusCode, text)
+		why := struct{ Message string }{string(text)}
+		_ = json.Unmarshal(text, &why) // a google.rpc.Status, as a rule
+		return fmt.Errorf("the collector answered %d: %.300s", resp.StatusCode, plain.Line(why.Message))
 	}
 	return nil
 }
