@@ -95,6 +95,9 @@ var faults = []fault{
 	{"a front door among the pods of a cluster that runs", func(f *Facts) {
 		f.Cluster.FrontDoor.Host, f.Old.Intent = "10.244.3.3", intent("prod", "m1", etcddata.Used)
 	}, CheckConfig, Warning, "10.244.3.3", "hactl config validate"},
+	{"a patch without a target in a cluster that runs", func(f *Facts) {
+		f.Cluster.Addons.DNS.Patches, f.Old.Intent = []config.Patch{{Patch: "{}"}}, intent("prod", "m1", etcddata.Used)
+	}, CheckConfig, Error, "addons.dns.patches[0].target", "hactl config validate"},
 	{"wrong --name", func(f *Facts) { f.Wanted = "m9" }, CheckName, Error, `no master "m9", only m1 (10.245.1.11), m2`, "--name"},
 	{"nobody's machine", func(f *Facts) {
 		f.Hostname, f.Addresses, f.Master = "pc", []netip.Addr{netip.MustParseAddr("10.0.0.9")}, config.Master{}

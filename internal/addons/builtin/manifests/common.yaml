@@ -53,5 +53,5 @@ works on one node.
 {{define "rollout" -}}
   progressDeadlineSeconds: 2147483647
   revisionHistoryLimit: 2
-  strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1, maxSurge: 1}}
+  strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 50%, maxSurge: 1}}
 {{- end}}
