@@ -77,11 +77,16 @@ spec:
             {{template "nodeEnv" .Port}}
             - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
           # flannel has started once it has written subnet.env, and the CNI configuration is made from it.
+          # The probe waits for the file, because each failure is a warning among the cluster's events.
           startupProbe:
-            exec: {command: [/bin/sh, /etc/kube-flannel/install-cni.sh]}
+            exec:
+              command:
+                - /bin/sh
+                - -c
+                - for i in 1 2 3 4 5 6 7 8; do [ -e /run/flannel/subnet.env ] || sleep 1; done; . /etc/kube-flannel/install-cni.sh
             periodSeconds: 1
-            timeoutSeconds: 10
-            failureThreshold: 600
+            timeoutSeconds: 15
+            failureThreshold: 75 # flannel itself waits ten minutes for the list of nodes
           resources:
             requests: {cpu: 50m, memory: 50Mi}
           securityContext:
