@@ -116,6 +116,11 @@ func TestTheClustersSettingsArrive(t *testing.T) {
 			has:      []string{`"value":"8443"`, `kubernetes corp.example `, `disable denial corp.example`, `kube-proxy:v1.33.13`, `metrics-server:v0.8.1`},
 			hasNot:   []string{"6443", "cluster.local"},
 		},
+		"dual stack": {
+			settings: "masters: [{name: m1, address: 10.0.0.1, secondAddress: 'fd00::1'}]\nkubernetes: {clusterCIDR: '10.244.0.0/16,fd00:1::/56', serviceCIDR: '10.96.0.0/16,fd00:2::/112'}",
+			has:      []string{`"--cluster-cidr=10.244.0.0/16,fd00:1::/56"`, `\"EnableIPv4\":true,\"EnableIPv6\":true,\"IPv6Network\":\"fd00:1::/56\"`},
+			hasNot:   []string{"--public-ipv6"},
+		},
 		"IPv6 only": {
 			settings: "masters: [{name: m1, address: 'fd00::1'}]\nkubernetes: {clusterCIDR: 'fd00:1::/56', serviceCIDR: 'fd00:2::/112'}",
 			has:      []string{`"clusterIP":"fd00:2::a"`, `\"EnableIPv4\":false`, `"--public-ipv6=$(NODE_IP)"`},
