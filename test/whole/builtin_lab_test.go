@@ -68,7 +68,13 @@ func joinsProveTheNetwork(s site) {
 	}
 	join("w1", "traffic between nodes was not checked")
 	s.spread("w1")
-	s.hactl("m1", "status") // healthy, although the second pods wait for a second node
+	s.until("four ready add-ons, although the second pods wait for a second node", func() error {
+		out, err := s.Hactl(s.t.Context(), "m1", "addon", "ls")
+		if err == nil && strings.Count(out, " ready ") != 4 {
+			err = errors.New(out)
+		}
+		return err
+	})
 
 	s.sh("w2", `nft 'add table inet firewall; add chain inet firewall in { type filter hook input priority 0; }; add rule inet firewall in udp dport 8472 drop'`)
 	join("w2", "UDP port 8472 (VXLAN) is blocked")
