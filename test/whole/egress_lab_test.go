@@ -90,6 +90,10 @@ func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
 	s.sh(left, "systemctl stop hactl-tunnel")
 	e.work("through the worker that returned", "m1", "m2", "m3")
 
+	s.ok(s.Cut(ctx, lost, "m3"))
+	e.work("through the other masters' tunnels", "m3")
+	s.ok(s.HealBetween(ctx, lost, "m3"))
+
 	s.sh(lost, "systemctl stop hactl-tunnel")
 	e.warns(status.CodeServicesUnreachable, true)
 	e.warns(status.CodeAPIServiceDown, true)

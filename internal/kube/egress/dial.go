@@ -17,6 +17,11 @@ func Dial(ctx context.Context, socket, target string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	return connect(ctx, conn, target)
+}
+
+// connect asks the proxy at the other end of conn for target. It closes conn if that fails.
+func connect(ctx context.Context, conn net.Conn, target string) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	fmt.Fprintf(conn, "CONNECT %s HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", target)
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)

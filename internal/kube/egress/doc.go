@@ -8,12 +8,14 @@
 //
 // Every node offers a tunnel to every master. A master keeps a few, and tells the other nodes when to
 // ask again (roster.go). A dial tries them in quick succession, and the first to connect wins (race.go).
+// While it has none, it uses those of the other masters (peers.go).
 //
 // Guarantees:
 //
 //   - A node listens on no port. It takes requests only from the holder of an API server's key, and
 //     only for the ranges.
-//   - A master takes tunnels only from nodes, one from each, and no request comes out of them.
+//   - A master takes tunnels only from nodes, one from each, and requests only from its API
+//     server and from other masters.
 //   - A tunnel ends when its peer's certificate is no longer trusted.
 //   - Connections through a silent node, or to a pod whose machine is silent, are closed within
 //     seconds, so that the API server dials again.

@@ -37,14 +37,14 @@ func readHello(r *bufio.Reader) []byte {
 
 // sendHello returns the first connection to target in which hello is answered, trying conn first. It
 // closes the others.
-func (p *Proxy) sendHello(ctx context.Context, conn io.ReadWriteCloser, target string, hello []byte) (io.ReadWriteCloser, error) {
+func (p *Proxy) sendHello(ctx context.Context, conn io.ReadWriteCloser, via way, target string, hello []byte) (io.ReadWriteCloser, error) {
 	if hello == nil {
 		return conn, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
 	defer cancel()
 	prove := answers(hello)
-	first, another := make(chan io.ReadWriteCloser, 1), p.throughNodes(target, prove)
+	first, another := make(chan io.ReadWriteCloser, 1), via(target, prove)
 	first <- conn
 	return race(ctx, helloPause, func(ctx context.Context) (io.ReadWriteCloser, error) {
 		select {

@@ -116,6 +116,8 @@ type master struct {
 	address      netip.AddrPort
 	files        [2]*os.File
 	stop         func()
+	others       atomic.Pointer[[]string]
+	asked        atomic.Int32 // for others
 }
 
 func newMaster(t *testing.T, ca *authority, times timing) *master {
@@ -135,9 +137,17 @@ func newMaster(t *testing.T, ca *authority, times timing) *master {
 }
 
 func (m *master) start(t *testing.T, times timing) {
-	p := must(NewProxy(ProxyConfig{Ranges: testRanges, Cert: m.cert, Key: m.cert, CA: m.ca.file, Logger: quiet, timing: times}))
+	p := must(NewProxy(ProxyConfig{Ranges: testRanges, Cert: m.cert, Key: m.cert, CA: m.ca.file, Logger: quiet, timing: times, Others: m.listOthers}))
 	unix, tcp := must(net.FileListener(m.files[0])).(*net.UnixListener), must(net.FileListener(m.files[1]))
 	m.Proxy, m.stop = p, background(t, func(ctx context.Context) { p.Run(ctx, unix, tcp) })
+}
+
+func (m *master) listOthers() []string {
+	m.asked.Add(1)
+	if all := m.others.Load(); all != nil {
+		return *all
+	}
+	return nil
 }
 
 // await waits until the master has n tunnels.
@@ -213,7 +223,7 @@ func newPod(t *testing.T, before func()) *pod {
 
 // dial is that of a node whose kube-proxy sends every Service to p.
 func (p *pod) dial(ctx context.Context, _ string) (net.Conn, error) {
-	return dialPod(ctx, p.Listener.Addr().String())
+	return dialWatched(ctx, p.Listener.Addr().String())
 }
 
 // blackHole is the dial of a node whose packets get no answer.

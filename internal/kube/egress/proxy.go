@@ -23,8 +23,10 @@ type ProxyConfig struct {
 	// Cert and Key are the files of the API server's serving certificate, CA that of the cluster's CAs.
 	// All are read again when they change.
 	Cert, Key, CA string
-	Registry      prometheus.Registerer // nil: no metrics
-	Logger        *slog.Logger
+	// Others returns where the other masters accept tunnels. It is only called while this one has none.
+	Others   func() []string
+	Registry prometheus.Registerer // nil: no metrics
+	Logger   *slog.Logger
 
 	timing timing
 }
@@ -48,7 +50,7 @@ func NewProxy(cfg ProxyConfig) (*Proxy, error) {
 	cfg.timing = cfg.timing.orDefaults()
 	p := &Proxy{cfg: cfg}
 	var errs [3]error
-	p.tls, errs[0] = masterTLS(pki.Files{Cert: cfg.Cert, Key: cfg.Key, CA: cfg.CA})
+	p.tls, errs[0] = serverTLS(p.files())
 	p.cas, errs[1] = pki.Authorities(cfg.CA)
 	p.metrics, errs[2] = newMetrics(cfg.Registry, p.Tunnels)
 	if err := errors.Join(errs[:]...); err != nil {
@@ -56,6 +58,8 @@ func NewProxy(cfg ProxyConfig) (*Proxy, error) {
 	}
 	return p, nil
 }
+
+func (p *Proxy) files() pki.Files { return pki.Files{Cert: p.cfg.Cert, Key: p.cfg.Key, CA: p.cfg.CA} }
 
 // Tunnels returns how many nodes are connected.
 func (p *Proxy) Tunnels() int {
@@ -72,8 +76,8 @@ func (p *Proxy) Run(ctx context.Context, apiServer *net.UnixListener, nodes net.
 	p.mu.Unlock()
 	tunnels, closeTunnels := context.WithCancel(context.WithoutCancel(ctx))
 	var all sync.WaitGroup
-	all.Go(func() { p.accept(ctx, nodes, func(c net.Conn) { p.serveNode(tunnels, c) }) })
-	p.accept(ctx, apiServer, func(c net.Conn) { p.serveAPIServer(ctx, c.(*net.UnixConn)) })
+	all.Go(func() { p.accept(ctx, nodes, func(c net.Conn) { p.serveTLS(tunnels, c) }) })
+	p.accept(ctx, apiServer, func(c net.Conn) { p.serveConnect(ctx, c) })
 	closeTunnels()
 	all.Wait()
 }

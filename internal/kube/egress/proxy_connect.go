@@ -20,9 +20,9 @@ const (
 	directTimeout = 30 * time.Second
 )
 
-// serveAPIServer answers a CONNECT request, and passes bytes both ways. Once stop has ended it takes
-// no new request, but still answers this one.
-func (p *Proxy) serveAPIServer(stop context.Context, conn *net.UnixConn) {
+// serveConnect answers a CONNECT request of the API server or of another master, and passes bytes both
+// ways. Once stop has ended it takes no new request, but still answers this one.
+func (p *Proxy) serveConnect(stop context.Context, conn net.Conn) {
 	t := p.cfg.timing
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	defer cancel()
@@ -37,11 +37,18 @@ func (p *Proxy) serveAPIServer(stop context.Context, conn *net.UnixConn) {
 		respond(conn, http.StatusBadRequest, "want CONNECT")
 		return
 	}
-	target, route := req.RequestURI, routeDirect
-	if p.cfg.Ranges.has(target) {
-		route = routeNode
+	apiServer, own := conn.(*net.UnixConn)
+	target, route, via := req.RequestURI, routeNode, p.throughNodes
+	switch in := p.cfg.Ranges.has(target); {
+	case own && in:
+		via = p.throughMasters
+	case own:
+		route, via = routeDirect, nil
+	case !in:
+		respond(conn, http.StatusForbidden, outOfRange)
+		return
 	}
-	to, err := p.dial(ctx, route, target)
+	to, err := p.dial(ctx, via, target)
 	p.metrics.dialed(route, err)
 	if err != nil {
 		respond(conn, http.StatusBadGateway, err.Error())
@@ -52,15 +59,15 @@ func (p *Proxy) serveAPIServer(stop context.Context, conn *net.UnixConn) {
 	defer p.metrics.connections.WithLabelValues(route).Dec()
 	if route == routeNode {
 		_ = conn.SetReadDeadline(time.Now().Add(helloPause))
-		if to, err = p.sendHello(ctx, to, target, readHello(from)); err != nil {
+		if to, err = p.sendHello(ctx, to, via, target, readHello(from)); err != nil {
 			return
 		}
 	}
 	_ = conn.SetReadDeadline(time.Time{})
-	if stop.Err() == nil {
+	if own && stop.Err() == nil {
 		// The API server's next request then fails before a byte of it is written, and so is
 		// repeated in a new connection, which the next proxy takes from the socket's queue.
-		defer context.AfterFunc(stop, func() { _ = conn.CloseRead() })()
+		defer context.AfterFunc(stop, func() { _ = apiServer.CloseRead() })()
 	}
 	relay(ctx, conn, from, to, t.linger)
 }
@@ -70,13 +77,14 @@ func respond(w io.Writer, code int, reason string) {
 	fmt.Fprintf(w, "HTTP/1.1 %d %s\r\n\r\n", code, plain.Line(reason))
 }
 
-func (p *Proxy) dial(ctx context.Context, route, target string) (io.ReadWriteCloser, error) {
-	if route == routeDirect {
+// dial connects directly if via is nil.
+func (p *Proxy) dial(ctx context.Context, via way, target string) (io.ReadWriteCloser, error) {
+	if via == nil {
 		return (&net.Dialer{Timeout: directTimeout}).DialContext(ctx, "tcp", target)
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
 	defer cancel()
-	return race(ctx, dialPause, p.throughNodes(target, nil))
+	return race(ctx, dialPause, via(target, nil))
 }
 
 // relay copies between the API server, whose bytes come from a reader, and its target. It closes both

@@ -10,36 +10,40 @@ import (
 	"time"
 )
 
-// greet returns the name of the node that has connected.
-func (p *Proxy) greet(ctx context.Context, conn *tls.Conn) (string, error) {
+func (p *Proxy) handshake(ctx context.Context, conn *tls.Conn) error {
 	defer p.lobby.enter(conn.NetConn())()
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
 	defer cancel()
-	if err := conn.HandshakeContext(ctx); err != nil {
-		return "", err
-	}
-	node, _ := nodeOf(conn.ConnectionState().PeerCertificates[0].Subject) // the handshake has checked it
-	return node, nil
+	return conn.HandshakeContext(ctx)
 }
 
-// serveNode keeps a node's tunnel in the roster while it lasts, or turns the node away.
-func (p *Proxy) serveNode(ctx context.Context, raw net.Conn) {
+// serveTLS serves a node or another master.
+func (p *Proxy) serveTLS(ctx context.Context, raw net.Conn) {
 	conn := tls.Server(raw, p.tls)
-	node, err := p.greet(ctx, conn)
-	if err != nil {
+	if err := p.handshake(ctx, conn); err != nil {
 		p.metrics.refused.Inc()
-		p.cfg.Logger.Debug("a tunnel is refused", "address", raw.RemoteAddr().String(), "err", err)
+		p.cfg.Logger.Debug("a connection is refused", "address", raw.RemoteAddr().String(), "err", err)
 		return
 	}
 	w := newWire(conn)
 	defer w.Close()
-	s := &seat{node: node, local: hostOf(raw.RemoteAddr()) == hostOf(raw.LocalAddr()), link: newLink(w)}
+	if state := conn.ConnectionState(); state.NegotiatedProtocol == peerProtocol {
+		p.serveConnect(ctx, w)
+	} else if node, ok := nodeOf(state.PeerCertificates[0].Subject); ok {
+		p.serveNode(ctx, w, node)
+	}
+}
+
+// serveNode keeps a node's tunnel in the roster while it lasts, or turns the node away.
+func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
+	s := &seat{node: node, local: hostOf(w.RemoteAddr()) == hostOf(w.LocalAddr()), link: newLink(w)}
 	if wait := p.admit(s); wait > 0 {
 		_ = writeVerdict(w, wait) // without it the node asks again sooner
 		return
 	}
 	defer p.unseat(s)
-	if err = s.link.start(ctx, p.cfg.timing); err == nil {
+	err := s.link.start(ctx, p.cfg.timing)
+	if err == nil {
 		p.cfg.Logger.Info("a tunnel is open", "node", node)
 		err = w.hold(ctx, p.cfg.timing.recheck, p.cas)
 	}
@@ -97,8 +101,11 @@ func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
 	}
 }
 
-// throughNodes returns attempts to connect to target, each through the next node. In a new connection,
-// each calls prove, unless that is nil.
+// way returns a dial's attempts to connect to target. In a new connection each calls prove, unless that
+// is nil.
+type way func(target string, prove proof) attempt
+
+// throughNodes is the way whose attempts each go through the next node.
 func (p *Proxy) throughNodes(target string, prove proof) attempt {
 	tried := map[*seat]int{}
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {

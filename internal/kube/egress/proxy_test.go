@@ -126,7 +126,7 @@ func TestADialPassesPodsThatDoNotWork(t *testing.T) {
 		case 1:
 			return blackHole(ctx, target)
 		case 2:
-			return dialPod(ctx, frozen.Addr().String())
+			return dialWatched(ctx, frozen.Addr().String())
 		}
 		return good.dial(ctx, target)
 	})
@@ -176,7 +176,7 @@ func TestAConnectionToASilentPodIsClosed(t *testing.T) {
 			t.Parallel()
 			ln := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 			defer ln.Close()
-			conn := must(dialPod(t.Context(), ln.Addr().String()))
+			conn := must(dialWatched(t.Context(), ln.Addr().String()))
 			defer conn.Close()
 			theirs := must(ln.AcceptTCP())
 			defer theirs.Close()

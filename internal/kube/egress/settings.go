@@ -11,6 +11,9 @@ import (
 // Ranges are the addresses that are reached through nodes.
 type Ranges []netip.Prefix
 
+// outOfRange is the reason for refusing another address.
+const outOfRange = "not in the Service and pod ranges"
+
 // has reports whether target, as HOST:PORT, is in one of the ranges. A host name never is.
 func (r Ranges) has(target string) bool {
 	at, err := netip.ParseAddrPort(target)

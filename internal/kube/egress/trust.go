@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,20 +39,34 @@ func trusted(chains [][]*x509.Certificate, cas []*x509.Certificate, now time.Tim
 	})
 }
 
-// restrict makes c accept only this protocol, and of the peers that it has verified only those of a role.
-func restrict(c *tls.Config, role string, has func(pkix.Name) bool) *tls.Config {
+// restrict makes c accept only one protocol, and only peers whose certificates pass check.
+func restrict(c *tls.Config, protocol string, check func(*x509.Certificate) error) *tls.Config {
 	c.MinVersion, c.NextProtos = tls.VersionTLS13, []string{protocol}
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		if subject := s.PeerCertificates[0].Subject; !has(subject) || s.NegotiatedProtocol != protocol {
-			return fmt.Errorf("%s is not a %s with a tunnel's protocol", subject, role)
+		if s.NegotiatedProtocol != protocol {
+			return fmt.Errorf("the other side does not speak %s", protocol)
 		}
-		return nil
+		return check(s.PeerCertificates[0])
 	}
 	return c
 }
 
-// masterTLS accepts nodes. It follows its files.
-func masterTLS(f pki.Files) (*tls.Config, error) {
+func checkNode(c *x509.Certificate) error {
+	if _, ok := nodeOf(c.Subject); !ok {
+		return fmt.Errorf("%s is not a node", c.Subject)
+	}
+	return nil
+}
+
+func checkMaster(c *x509.Certificate) error {
+	if !isMaster(c.Subject) {
+		return fmt.Errorf("%s is not a master", c.Subject)
+	}
+	return nil
+}
+
+// serverTLS accepts nodes' tunnels and other masters' requests. It follows its files.
+func serverTLS(f pki.Files) (*tls.Config, error) {
 	mutual, err := pki.ServerTLS(f)
 	if err != nil {
 		return nil, err
@@ -61,15 +76,25 @@ func masterTLS(f pki.Files) (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		return restrict(c, "node", func(s pkix.Name) bool { _, ok := nodeOf(s); return ok }), nil
+		if !slices.Contains(hello.SupportedProtos, peerProtocol) {
+			return restrict(c, protocol, checkNode), nil
+		}
+		// A master shows its serving certificate, which crypto/tls would not accept from a client. Users
+		// can get client certificates with any name.
+		c.ClientAuth = tls.RequireAnyClientCert
+		return restrict(c, peerProtocol, func(cert *x509.Certificate) error {
+			_, err := cert.Verify(x509.VerifyOptions{Roots: c.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+			return errors.Join(err, checkMaster(cert))
+		}), nil
 	}}, nil
 }
 
-// nodeTLS accepts masters. pair is the file with both the certificate and the key.
-func nodeTLS(pair, ca string) (*tls.Config, error) {
-	c, err := pki.ClientTLS(pki.Files{Cert: pair, Key: pair, CA: ca, ServerName: pki.APIServerName})
+// clientTLS accepts masters.
+func clientTLS(f pki.Files, protocol string) (*tls.Config, error) {
+	f.ServerName = pki.APIServerName
+	c, err := pki.ClientTLS(f)
 	if err != nil {
 		return nil, err
 	}
-	return restrict(c, "master", isMaster), nil
+	return restrict(c, protocol, checkMaster), nil
 }

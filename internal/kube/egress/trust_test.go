@@ -64,7 +64,7 @@ func TestANodeOnlyDialsItsRanges(t *testing.T) {
 	write(n.Settings, must(json.Marshal(Settings{[]netip.AddrPort{m.address}, testRanges[1:]})))
 	background(t, n.Run)
 	mustCall(t, m.client(t), service6)
-	if err := call(m.client(t), service, 1); err == nil || !strings.Contains(err.Error(), "not in the Service and pod ranges") {
+	if err := call(m.client(t), service, 1); err == nil || !strings.Contains(err.Error(), outOfRange) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -29,7 +29,7 @@ type Tunnels struct {
 	Logger   *slog.Logger
 
 	timing timing
-	dial   func(ctx context.Context, target string) (net.Conn, error) // nil: dialPod
+	dial   func(ctx context.Context, target string) (net.Conn, error) // nil: dialWatched
 	ranges atomic.Pointer[Ranges]
 }
 
@@ -37,7 +37,7 @@ type Tunnels struct {
 func (t *Tunnels) Run(ctx context.Context) {
 	t.timing = t.timing.orDefaults()
 	if t.dial == nil {
-		t.dial = dialPod
+		t.dial = dialWatched
 	}
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -100,7 +100,7 @@ func (t *Tunnels) offer(ctx context.Context, master string) {
 
 // connect authenticates to master, and returns its verdict.
 func (t *Tunnels) connect(ctx context.Context, master string) (w *wire, wait time.Duration, err error) {
-	cfg, err := nodeTLS(t.Cert, t.CA)
+	cfg, err := clientTLS(pki.Files{Cert: t.Cert, Key: t.Cert, CA: t.CA}, protocol)
 	if err != nil {
 		return nil, 0, err
 	}

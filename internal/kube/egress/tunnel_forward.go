@@ -13,7 +13,7 @@ import (
 // forward connects a master's stream to its target.
 func (t *Tunnels) forward(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodConnect || !t.ranges.Load().has(r.Host) {
-		http.Error(w, "not in the Service and pod ranges", http.StatusForbidden)
+		http.Error(w, outOfRange, http.StatusForbidden)
 		return
 	}
 	conn, err := t.dial(r.Context(), r.Host)
@@ -40,14 +40,14 @@ func (f flushing) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// podSilence is how long a pod's machine may leave packets unanswered before its connection is closed.
+// maxSilence is how long another machine may leave packets unanswered before its connection is closed.
 // Otherwise the API server would keep it, and lose requests in it, for minutes.
-const podSilence = 3 * time.Second
+const maxSilence = 3 * time.Second
 
-// dialPod returns a connection that ends after podSilence, whether it is idle or not.
-func dialPod(ctx context.Context, target string) (net.Conn, error) {
+// dialWatched returns a connection that ends after maxSilence, whether it is idle or not.
+func dialWatched(ctx context.Context, target string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
-		Enable: true, Idle: time.Second, Interval: time.Second, Count: int(podSilence/time.Second) - 1,
+		Enable: true, Idle: time.Second, Interval: time.Second, Count: int(maxSilence/time.Second) - 1,
 	}}
 	conn, err := d.DialContext(ctx, "tcp", target)
 	if err == nil {
@@ -59,7 +59,7 @@ func dialPod(ctx context.Context, target string) (net.Conn, error) {
 // watchSent closes conn if data stays unacknowledged, during which the kernel sends no keep-alives.
 // TCP_USER_TIMEOUT would also cut off a pod that only reads slowly (design/decisions/0009).
 func watchSent(conn *net.TCPConn) {
-	time.AfterFunc(podSilence/6, func() {
+	time.AfterFunc(maxSilence/6, func() {
 		switch info, err := tcpInfo(conn); {
 		case err != nil: // it is closed
 		case silent(info):
@@ -72,7 +72,7 @@ func watchSent(conn *net.TCPConn) {
 }
 
 func silent(info *unix.TCPInfo) bool {
-	return info.Retransmits > 1 && time.Duration(info.Last_ack_recv)*time.Millisecond >= podSilence
+	return info.Retransmits > 1 && time.Duration(info.Last_ack_recv)*time.Millisecond >= maxSilence
 }
 
 func tcpInfo(conn *net.TCPConn) (info *unix.TCPInfo, err error) {

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +18,9 @@ import (
 // protocol is a tunnel's name in TLS. After the handshake the master sends its verdict. If that is
 // zero, HTTP/2 follows, with the master as the client.
 const protocol = "hactl-egress/1"
+
+// peerProtocol is that of a connection between masters: one CONNECT request in HTTP/1.1.
+const peerProtocol = "hactl-egress-peer/1"
 
 // timing has the times that tests change. In each, zero stands for the default.
 type timing struct {
@@ -81,7 +85,7 @@ func (w *wire) Close() error {
 	return w.tls.NetConn().Close()
 }
 
-// hold returns nil when the wire is closed or ctx ends, and an error as soon as the peer's certificate
+// hold returns why the tunnel has to end: the wire is closed, ctx has ended, or the peer's certificate
 // has expired or its CA is no longer among cas.
 func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509.Certificate) error {
 	chains := w.tls.ConnectionState().VerifiedChains
@@ -90,9 +94,9 @@ func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509
 	for {
 		select {
 		case <-w.closed:
-			return nil
+			return errors.New("its connection ended, or its heartbeats did")
 		case <-ctx.Done():
-			return nil
+			return ctx.Err()
 		case now := <-tick.C:
 			if !trusted(chains, cas(), now) {
 				return fmt.Errorf("the certificate of %s is no longer trusted", chains[0][0].Subject)

@@ -107,6 +107,11 @@ func (r *run) restart(ctx context.Context, name string) error {
 	// A balancer that stops first finishes its connections, for up to ten seconds. Its socket
 	// would keep accepting new ones, which would wait that long.
 	otherEndpoints := len(r.cluster.Masters) > 1
+	if name == master.Egress+".socket" { // systemd does not start a socket whose service runs
+		if err := r.stop(ctx, name, systemd.FileName(master.Egress)); err != nil {
+			return err
+		}
+	}
 	if name != Socket && (name != service || !otherEndpoints) {
 		if err := r.cfg.Host.Restart(ctx, name, false); err != nil {
 			return r.unitError(ctx, name, err)

@@ -31,7 +31,7 @@ func Master(ctx context.Context, c *config.Cluster, self config.Master, l layout
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	proxy, err := egress.NewProxy(egress.ProxyConfig{
-		Ranges: c.TunnelRanges(), Registry: registry, Logger: log,
+		Ranges: c.TunnelRanges(), Registry: registry, Logger: log, Others: func() []string { return others(c, self, l) },
 		Cert: filepath.Join(l.PKI(), "apiserver.crt"), Key: filepath.Join(l.PKI(), "apiserver.key"), CA: filepath.Join(l.PKI(), "ca.crt"),
 	})
 	if err != nil {
@@ -61,6 +61,19 @@ func Master(ctx context.Context, c *config.Cluster, self config.Master, l layout
 	})
 	proxy.Run(ctx, apiServer, nodes)
 	return nil
+}
+
+// others returns where the other masters accept tunnels. The proxy is not restarted when they change.
+func others(c *config.Cluster, self config.Master, l layout.Layout) (addresses []string) {
+	if now, err := config.Load(l); err == nil {
+		c = now
+	}
+	for _, m := range c.Masters {
+		if m.Name != self.Name {
+			addresses = append(addresses, c.TunnelAddress(m))
+		}
+	}
+	return addresses
 }
 
 // Node runs a node's tunnels until ctx ends.
