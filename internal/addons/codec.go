@@ -77,7 +77,8 @@ func unpack(value []byte, sealer *pki.Sealer) (objects []*unstructured.Unstructu
 }
 
 func compress(text []byte) ([]byte, error) {
-	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
+	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
+		zstd.WithAllLitEntropyCompression(true)) // it saves a quarter of base64
 	if err != nil {
 		return nil, err
 	}

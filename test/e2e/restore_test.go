@@ -64,6 +64,7 @@ func TestBadDays(t *testing.T) {
 	k.eventually(t, "", workload, "apply", "-f", "-")
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
 	root := filepath.Join(old.Dir, "m1")
+	old.applySecret(t, "m1", "backed-up", "of-an-add-on")
 	old.must(t, "backup", "save", file, "--root", root, "--name", "m1")
 	if err := os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600); err != nil {
 		t.Fatal(err)
@@ -95,9 +96,11 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	if out, err := k.run(t.Context(), "", "get", "configmap", "lost"); err == nil || !strings.Contains(out, "NotFound") {
 		t.Errorf("what was written after the backup: %v, %s", err, out)
 	}
+	k.eventually(t, "", "", "delete", "secret", "of-an-add-on", "--ignore-not-found") // the restored add-on repairs that
 	c.watchIsExpired(t, revision)
 	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "3")
 	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
+	k.eventually(t, "a2VwdA==", "", "get", "secret", "of-an-add-on", "-o", "jsonpath={.data.word}") // "kept"
 
 	// Running the same command again changes nothing, and says so.
 	if again := c.must(t, "dev", "up", "--restore", file, "--identity", key); !strings.Contains(again.stderr, "is not restored again") {

@@ -21,8 +21,9 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// requestTimeout is longer than the 30 s that an admission webhook may take, so that its name is in the error.
-const requestTimeout = 40 * time.Second
+// requestTimeout is longer than an API server's own, so that a webhook or an aggregated API that hangs is an
+// answer about one add-on, and not taken for a master that reaches nothing.
+const requestTimeout = 70 * time.Second
 
 // API is a connection to Kubernetes. Close it after use.
 type API struct {

@@ -148,7 +148,12 @@ func (a *Applier) keep(ctx context.Context, l Lease, addon addons.Addon) error {
 }
 
 // once makes one pass and records its result.
-func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string) (addons.Status, error) {
+func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string) (_ addons.Status, err error) {
+	defer func() { // an object that makes a library panic must not take down each master's agent in turn
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v", v)
+		}
+	}()
 	api, err := Connect(a.Kubeconfig)
 	if err != nil {
 		return addons.Status{}, err

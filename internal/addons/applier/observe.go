@@ -118,6 +118,8 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		}
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
+	case p.BuiltIn:
+		return claimed(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
 	default:
 		return claimed("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
 	}
@@ -130,6 +132,7 @@ func ownerOf(live *unstructured.Unstructured) string { return live.GetLabels()[a
 func prepare(o *unstructured.Unstructured, addon string) *unstructured.Unstructured {
 	o = o.DeepCopy()
 	strip(o)
+	dropPlaceholders(o)
 	set(o.Object, addon, "metadata", "labels", addons.Label)
 	if n, found, _ := unstructured.NestedInt64(o.Object, "spec", "replicas"); found {
 		set(o.Object, strconv.FormatInt(n, 10), "metadata", "annotations", annotationReplicas)
@@ -147,6 +150,30 @@ func prepare(o *unstructured.Unstructured, addon string) *unstructured.Unstructu
 		}
 	}
 	return o
+}
+
+// dropPlaceholders removes the empty values that manifests have where a controller writes. Applying them
+// would undo its work at each pass.
+func dropPlaceholders(o *unstructured.Unstructured) {
+	dropCA := func(in any, path ...string) {
+		m, _ := in.(map[string]any)
+		path = append(path, "caBundle")
+		if ca, found, _ := unstructured.NestedFieldNoCopy(m, path...); found && (ca == nil || ca == "" || ca == "Cg==") { // a newline
+			unstructured.RemoveNestedField(m, path...)
+		}
+	}
+	switch ref := addons.RefOf(o); {
+	case stageOf(ref) == definitions:
+		dropCA(o.Object, "spec", "conversion", "webhook", "clientConfig")
+	case stageOf(ref) == webhooks:
+		dropCA(o.Object, "spec")
+		hooks, _ := o.Object["webhooks"].([]any)
+		for _, hook := range hooks {
+			dropCA(hook, "clientConfig")
+		}
+	case ref.Kind == "ClusterRole" && o.Object["aggregationRule"] != nil:
+		delete(o.Object, "rules")
+	}
 }
 
 func strip(o *unstructured.Unstructured) {

@@ -1,0 +1,31 @@
+package applier
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/addons"
+)
+
+func TestAfter(t *testing.T) {
+	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		last, found addons.State
+		later       time.Duration
+		want        addons.State
+	}{
+		{addons.Progressing, addons.Progressing, patience, addons.Progressing},
+		{addons.Progressing, addons.Progressing, patience + time.Second, addons.Degraded},
+		{addons.Removing, addons.Removing, time.Hour, addons.Degraded},
+		{addons.Degraded, addons.Progressing, time.Second, addons.Degraded},
+		{addons.Degraded, addons.Ready, time.Second, addons.Ready},
+		{addons.Waiting, addons.Waiting, time.Hour, addons.Waiting},
+		{addons.Waiting, addons.Progressing, time.Hour, addons.Progressing},
+		{addons.Ready, addons.Progressing, time.Hour, addons.Progressing},
+	} {
+		got := after(addons.Status{State: c.last, Since: began}, addons.Status{State: c.found}, began.Add(c.later))
+		if got.State != c.want || got.Since.Equal(began) != (c.want == c.last) {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
