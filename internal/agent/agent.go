@@ -88,7 +88,7 @@ func New(cfg Config) (*Agent, error) {
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	a.parts.failures = report.NewPartFailures(&a.group, a.events.Record, a.registry)
 	// Each of these may use what those before it have created.
-	for _, wire := range []func() error{a.wireShared, a.wireMember, a.wirePeers, a.wireRepair, a.wireJobs, a.wireKubernetes} {
+	for _, wire := range []func() error{a.wireShared, a.wireMember, a.wirePeers, a.wireRepair, a.wireJobs, a.wireKubernetes, a.wireAddons} {
 		if err := wire(); err != nil {
 			return nil, fmt.Errorf("agent: %w", err)
 		}
@@ -119,11 +119,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	addons, err := a.addonParts()
-	if err != nil {
-		return fmt.Errorf("agent: %w", err)
-	}
-	return a.group.Run(ctx, append(append(a.list(), addons...),
+	return a.group.Run(ctx, append(a.list(),
 		supervise.Part{Name: "metrics", Run: func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }, Essential: true},
 		supervise.Part{Name: "api", Run: server.Run, Essential: true},
 		supervise.Part{Name: "notify", Run: lifecycle.Notifier{Notify: a.cfg.Notify, Every: a.cfg.WatchdogEvery, Alive: a.parts.watchdog.Alive}.Run},

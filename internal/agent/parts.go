@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 
+	"github.com/hactl/hactl/internal/agent/addons"
 	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
@@ -37,6 +38,7 @@ type parts struct {
 	backups      *backups.Scheduler
 	upgrade      *upgrades.Follower
 	drills       *drill.Target
+	addons       *addons.Parts
 	troubles     kubetasks.Troubles
 	bindings     kubetasks.Bindings
 	nodes        kubetasks.Nodes
@@ -88,6 +90,8 @@ func (a *Agent) list() []supervise.Part {
 	add("etcd-upkeep", p.upkeep.Run)
 	add("record-trends", (&observe.Trends{File: l.TrendsFile(), Member: a.probes.MemberGauges, Balancer: a.balancer.Status, Logger: log}).Run)
 	add("role-bindings", p.bindings.Run)
+	add("render-addons", p.addons.Render)
+	add("apply-addons", p.addons.Apply)
 	add("check-apiserver-start", (&kubetasks.StartCheck{
 		Layout: l, APIServer: c.APIServerAddress(a.self), Ready: a.probes.APIServerReady, Troubles: &p.troubles, Logger: log,
 	}).Run)

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/settings"
+	agentaddons "github.com/hactl/hactl/internal/agent/addons"
 	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/keys"
@@ -26,6 +29,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/restart"
@@ -211,6 +215,18 @@ func (a *Agent) wireKubernetes() error {
 		Certificates: p.certificates, Probes: a.probes, Safety: a.safety, Publish: p.nodes.Publish, Record: a.events.Record, Logger: log,
 	}
 	return nil
+}
+
+func (a *Agent) wireAddons() error {
+	c, l := a.cfg.Cluster, a.cfg.Layout
+	store, err := addons.NewStore(a.etcd.Cluster, a.key)
+	pin := etcddata.Pin(l.State())
+	a.parts.addons = &agentaddons.Parts{
+		Settings:   settings.Config{Client: a.etcd.Cluster, Store: store, Master: a.self.Name, Cluster: c},
+		Lock:       etcdlock.Config{Endpoints: c.EtcdClientURLs(), TLS: a.etcd.TLS, Pin: &pin},
+		Kubeconfig: l.Kubeconfig("super-admin"), Record: a.events.Record, Logger: a.cfg.Logger,
+	}
+	return err
 }
 
 // newDrills returns what causes failures on this master on purpose, and repairs them.
