@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"sigs.k8s.io/yaml"
 
@@ -157,11 +158,19 @@ func forNodes(c *config.Cluster) ([]byte, error) {
 		masters = append(masters, object{"name": m.Name, "address": m.Address})
 	}
 	check := c.LoadBalancer.Check
-	text, err := yaml.Marshal(object{
+	o := object{
 		"apiVersion": config.V1Alpha1, "kind": c.Kind, "name": c.Name, "masters": masters,
 		"frontDoor": object{"port": c.FrontDoor.Port}, "apiServer": object{"port": c.APIServer.Port},
 		"loadBalancer": object{"check": object{"every": check.Every.String(), "timeout": check.Timeout.String(), "rise": check.Rise, "fall": check.Fall}},
-	})
+	}
+	text, err := yaml.Marshal(o)
+	if _, invalid := config.Parse(KeyCluster, text); invalid != nil && err == nil {
+		// The masters' addresses do not go with the default ranges: they are IPv6, or inside of one.
+		services, _, _ := strings.Cut(c.Kubernetes.ServiceCIDR, ",")
+		pods, _, _ := strings.Cut(c.Kubernetes.ClusterCIDR, ",")
+		o["kubernetes"] = object{"serviceCIDR": services, "clusterCIDR": pods}
+		text, err = yaml.Marshal(o)
+	}
 	if err != nil {
 		return nil, err
 	}

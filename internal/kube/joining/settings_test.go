@@ -110,3 +110,16 @@ func TestRelabel(t *testing.T) {
 		n.mu.Unlock()
 	}
 }
+
+func TestWorkersCanReadTheListOfIPv6Masters(t *testing.T) {
+	c := cluster()
+	c.Masters = []config.Master{{Name: "m1", Address: "fd00::11"}}
+	c.Kubernetes.ServiceCIDR, c.Kubernetes.ClusterCIDR = "fd00:96::/112,10.96.0.0/16", "fd00:244::/56,10.244.0.0/16"
+	text, err := forNodes(c)
+	if err == nil {
+		_, err = config.Parse(KeyCluster, text)
+	}
+	if err != nil {
+		t.Errorf("%v\n%s", err, text)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
@@ -52,6 +53,9 @@ func (r *run) prioritize(ctx context.Context) (err error) {
 	}
 	var p systemd.Priority
 	if p.Memory, err = r.cfg.Node.Reserved(r.cluster); err != nil {
+		if r.repairs() {
+			return nil // Apply finds the same error
+		}
 		return err
 	}
 	for _, name := range r.order {
@@ -68,15 +72,43 @@ func (r *run) prioritize(ctx context.Context) (err error) {
 	})
 }
 
+// repairs reports whether the command brings a control plane back, which no node may keep it from.
+func (r *run) repairs() bool { return r.cfg.Restore != nil || r.cfg.Rejoin || r.cfg.InPlaceOf != "" }
+
+// nodeWithin is how long a repair waits for the master's node to register.
+const nodeWithin = 2 * time.Minute
+
+func (r *run) applyNode(ctx context.Context) (string, error) {
+	order := NodeOrder{Cluster: r.cluster, Self: r.self, Runner: r.Runner, Repair: r.repairs(), Restored: r.cfg.Restore != nil}
+	if !order.Repair {
+		return r.cfg.Node.Apply(ctx, order)
+	}
+	short, cancel := context.WithTimeout(ctx, nodeWithin)
+	defer cancel()
+	note, err := r.cfg.Node.Apply(short, order)
+	if err != nil && ctx.Err() == nil {
+		return "the master serves, but is no node yet (" + err.Error() + "); to continue: hactl bootstrap", nil
+	}
+	return note, err
+}
+
+// checkNode runs the checks for a node. They only warn where a master must be able to step in.
+func (r *run) checkNode(ctx context.Context, ignore []string) (*preflight.Report, error) {
+	if r.cfg.Node == nil {
+		return nil, nil
+	}
+	if !r.repairs() && r.spare == nil {
+		return r.cfg.Node.Check(ctx, r.cluster, ignore)
+	}
+	report, _ := r.cfg.Node.Check(ctx, r.cluster, []string{preflight.All}) // Apply finds the same error
+	return report, nil
+}
+
 // node makes the master a node if the configuration says so. Otherwise it enables and starts a kubelet and
 // the container runtime, if installed. Without a kubelet the runtime is left alone.
 func (r *run) node(ctx context.Context) (string, error) {
 	if r.cfg.Node != nil {
-		restored := r.cfg.Restore != nil
-		note, err := r.cfg.Node.Apply(ctx, NodeOrder{
-			Cluster: r.cluster, Self: r.self, Runner: r.Runner, Restored: restored,
-			Repair: restored || r.cfg.Rejoin || r.cfg.InPlaceOf != "",
-		})
+		note, err := r.applyNode(ctx)
 		if err != nil {
 			return "", err
 		}

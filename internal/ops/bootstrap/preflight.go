@@ -74,11 +74,9 @@ func (r *run) check(ctx context.Context, seen []rendezvous.Seen) error {
 			Restoring: r.cfg.Restore != nil,
 		})
 		f.Refusals = slices.DeleteFunc(f.Refusals, r.cfg.Restore.mends)
-		if r.cfg.Node != nil {
-			var err error
-			if c.node, err = r.cfg.Node.Check(ctx, r.cluster, c.Ignore); err != nil {
-				return err
-			}
+		var err error
+		if c.node, err = r.checkNode(ctx, c.Ignore); err != nil {
+			return err
 		}
 		c.facts, c.ways, c.shown = &f, map[string][]preflight.Way{}, map[string]bool{}
 	}

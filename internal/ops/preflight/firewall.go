@@ -39,7 +39,38 @@ func FirewallRules(c *config.Cluster) string {
 	r := rules{tidy(all), tidy(tcp), tidy(udp), addresses}
 	return fmt.Sprintf("# Ports %s are for all users of the API, including workers; the others only for masters.\n", join(r.all, ", ")) +
 		"# Run the part for your firewall on every master, and again when a master is added.\n" +
-		r.firewalld() + r.nftables() + r.ufw()
+		r.firewalld() + r.nftables() + r.ufw() + nodeRules(c)
+}
+
+// nodeRules returns what a master that is a node needs in addition.
+func nodeRules(c *config.Cluster) string {
+	if !c.MastersAreNodes() {
+		return ""
+	}
+	var nodes []string
+	for _, m := range c.Masters {
+		nodes = append(nodes, strings.Split(m.NodeIP(), ",")...)
+	}
+	for _, w := range c.Workers {
+		nodes = append(nodes, strings.Split(w.NodeIP(), ",")...)
+	}
+	return fmt.Sprintf(`
+# The masters are nodes. Every node, also one that cluster.yaml does not name, must accept the other nodes on
+# %[1]d/tcp (kubelet) and 8472/udp (the built-in pod network), and accept and forward its pods' traffic.
+nodes="%[2]s" pods="%[3]s"
+# firewalld
+for source in $pods; do firewall-cmd --permanent --zone=trusted --add-source=$source; done
+for node in $nodes; do
+  case $node in *:*) family=ipv6 ;; *) family=ipv4 ;; esac
+  for port in "%[1]d protocol=tcp" "8472 protocol=udp"; do
+    firewall-cmd --permanent --add-rich-rule="rule family=$family source address=$node port port=$port accept"
+  done
+done
+firewall-cmd --reload
+# ufw
+for source in $pods; do ufw allow from $source; ufw route allow from $source; ufw route allow to $source; done
+for node in $nodes; do ufw allow proto tcp from $node to any port %[1]d; ufw allow proto udp from $node to any port 8472; done
+`, kubeletPort, strings.Join(nodes, " "), strings.ReplaceAll(c.Kubernetes.ClusterCIDR, ",", " "))
 }
 
 func tidy(ports []int) []int { return slices.Compact(slices.Sorted(slices.Values(ports))) }

@@ -27,3 +27,12 @@ func TestAMasterThatWillBeANode(t *testing.T) {
 		t.Errorf("%+v, passed %v", r.Findings[0], r.Passed)
 	}
 }
+
+func TestFirewallRulesForNodes(t *testing.T) {
+	c := config.DefaultV1()
+	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11", SecondAddress: "fd00::11"}}
+	c.Workers = []config.Worker{{Name: "w1", Address: "10.0.0.21"}}
+	if got := FirewallRules(c); !strings.Contains(got, `nodes="10.0.0.11 fd00::11 10.0.0.21" pods="10.244.0.0/16"`) || !strings.Contains(got, "port 10250;") {
+		t.Error(got)
+	}
+}

@@ -147,8 +147,9 @@ func (r *run) becomeNode(ctx context.Context, order bootstrap.NodeOrder) (string
 	if _, err := r.check(ctx); err != nil { // for the kubelet's version; bootstrap has judged the rest
 		return "", err
 	}
-	// The control plane's own work does not wait for pods, once they have been seen to work.
-	r.registerOnly = order.Repair || r.record.Checked || !r.settings.Network
+	// Only a new master waits for pods: they must not hold up a repair, an upgrade or a change of settings.
+	r.record.Checked = r.record.Checked || order.Repair
+	r.registerOnly = r.record.Checked || !r.settings.Network
 	r.restart = order.Restored
 	if _, err := asNode(r.cfg.Layout); err != nil {
 		if err := r.issueTicket(ctx); err != nil {

@@ -97,7 +97,7 @@ type Record struct {
 	Settings   *joining.Settings `json:"settings,omitempty"`   // this node's part of them
 	Pending    bool              `json:"pending,omitempty"`    // they have not been applied completely
 	Configured bool              `json:"configured,omitempty"` // it is a node because of mastersAsNodes
-	Checked    bool              `json:"checked,omitempty"`    // it has been ready, with a working network
+	Checked    bool              `json:"checked,omitempty"`    // bootstrap need not wait for its pods
 	Kernel     kernel.Before     `json:"kernel,omitempty"`
 	Containerd containerd.Record `json:"containerd,omitzero"`
 }
