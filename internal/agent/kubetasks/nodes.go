@@ -92,17 +92,29 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 	last := ""
 	for ctx.Err() == nil {
 		err := publish(ctx)
-		if o := apiclient.ObstacleOf(err); err == nil || o != nil && !o.Broken { // a policy for ConfigMaps does not keep nodes
-			err = errors.Join(err, remove(ctx))
-		}
 		pause := time.Second // an API server that is stopping ends every watch immediately
+		if o := apiclient.ObstacleOf(err); o != nil && !o.Broken {
+			// A policy for ConfigMaps does not keep nodes, so they are attended until the next attempt.
+			// That comes soon: in a new cluster, kube-system may just not exist yet.
+			short, cancel := context.WithTimeout(ctx, again.Next())
+			if failed := remove(short); short.Err() == nil {
+				err = errors.Join(err, failed)
+			} else {
+				pause = 0
+			}
+			cancel()
+		} else if err == nil {
+			err = remove(ctx)
+		}
 		text := ""
 		switch {
 		case ctx.Err() != nil:
 		case err == nil:
 			again.Reset()
 		default:
-			pause, text = again.Next(), err.Error()
+			if text = err.Error(); pause > 0 {
+				pause = again.Next()
+			}
 			if text != last {
 				n.Logger.Warn("cannot publish the nodes' configuration or delete nodes that have left", "err", err)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // The agent writes what nodes read before it waits for those that leave. It tries again soon
@@ -39,6 +40,25 @@ func TestNodesAreServed(t *testing.T) {
 		}
 		if published != 6 || removed != 3 {
 			t.Errorf("published %d times, removed %d times, want 6 and 3", published, removed)
+		}
+	})
+}
+
+// An obstacle does not keep the agent from attending to nodes, and that does not delay its next attempt.
+func TestPublishingIsRepeatedAfterAnObstacle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), nodesEvery/2)
+		defer cancel()
+		published, removed := 0, 0
+		publish := func(context.Context) error {
+			if published++; published < 3 {
+				return &apiclient.Obstacle{Object: "half-deleted Namespace kube-system"}
+			}
+			return nil
+		}
+		remove := func(ctx context.Context) error { removed++; <-ctx.Done(); return ctx.Err() }
+		if err := (Nodes{Logger: logging.Discard()}).run(ctx, publish, remove); err != nil || published != 3 || removed != 3 {
+			t.Errorf("published %d times, removed %d times, want 3 each: %v", published, removed, err)
 		}
 	})
 }

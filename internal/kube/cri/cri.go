@@ -72,6 +72,10 @@ func Find(candidates []string) (string, error) {
 // timeout limits each call. A runtime that is just starting needs some seconds.
 const timeout = 10 * time.Second
 
+// ErrStarting is returned, wrapped, while containerd still loads its containers, as it does after it has
+// told systemd that it is ready.
+var ErrStarting = errors.New("it is still starting")
+
 // Ask returns what the runtime at socket says about itself.
 func Ask(ctx context.Context, socket string) (Runtime, error) {
 	r := Runtime{Socket: socket}
@@ -120,6 +124,9 @@ func connect(ctx context.Context, socket string, f func(context.Context, runtime
 	if status.Code(err) == codes.Unimplemented {
 		return exitcode.Errorf(exitcode.Unhealthy, "the container runtime at %s does not serve kubelets: %w", socket, err).
 			WithHint(`install containerd 1.6 or newer; if it is, take "cri" out of disabled_plugins in /etc/containerd/config.toml, and systemctl restart containerd`)
+	}
+	if strings.Contains(status.Convert(err).Message(), "server is not initialized yet") {
+		err = ErrStarting
 	}
 	if err != nil {
 		return fmt.Errorf("container runtime at %s: %w", socket, err)

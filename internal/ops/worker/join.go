@@ -163,7 +163,13 @@ func (r *run) askRuntime(ctx context.Context) (string, error) {
 		}
 	}
 	r.record.Socket = strings.TrimPrefix(r.record.Socket, "unix://")
-	about, err := cri.Ask(ctx, r.record.Socket)
+	var about cri.Runtime
+	err = r.until(ctx, "journalctl -u containerd; then run the same command again to continue", func(ctx context.Context) (_ string, err error) {
+		if about, err = cri.Ask(ctx, r.record.Socket); errors.Is(err, cri.ErrStarting) {
+			return err.Error(), nil
+		}
+		return "", err
+	})
 	if err != nil {
 		return "", err
 	}

@@ -78,7 +78,7 @@ func newWorld(t *testing.T) *world {
 	}
 	w.ticket = joining.Ticket{Cluster: "prod", Token: token, Servers: []string{"127.0.0.1:1", server.Listener.Addr().String()}, CA: ca}
 	w.cfg = Config{
-		Layout: layout.Layout{Root: t.TempDir()}, Ticket: &w.ticket, Name: "w1", Socket: w.runtime(), Hactl: "/usr/bin/hactl", Ignore: []string{"all"},
+		Layout: layout.Layout{Root: t.TempDir()}, Ticket: &w.ticket, Name: "w1", Socket: w.runtime(quietRuntime{}), Hactl: "/usr/bin/hactl", Ignore: []string{"all"},
 		Host: w, Progress: &w.talk,
 		Balancer: func(_ context.Context, c *config.Cluster, listen string) (map[string][]byte, error) {
 			return map[string][]byte{"hactl-lb.service": []byte(c.Name + " " + listen), "hactl-lb.socket": []byte(listen)}, nil
@@ -94,19 +94,20 @@ func (w *world) ok(err error) {
 	}
 }
 
-// runtime is a container runtime without pods.
-func (w *world) runtime() (socket string) {
+// runtime serves a container runtime.
+func (w *world) runtime(server runtime.RuntimeServiceServer) (socket string) {
 	socket = filepath.Join(w.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
 	w.ok(err)
 	s := grpc.NewServer()
-	runtime.RegisterRuntimeServiceServer(s, quietRuntime{})
+	runtime.RegisterRuntimeServiceServer(s, server)
 	done := make(chan struct{})
 	go func() { defer close(done); _ = s.Serve(ln) }()
 	w.Cleanup(func() { s.Stop(); <-done })
 	return socket
 }
 
+// quietRuntime has no pods.
 type quietRuntime struct {
 	runtime.UnimplementedRuntimeServiceServer
 }

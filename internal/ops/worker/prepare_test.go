@@ -9,7 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	runtime "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -222,5 +225,27 @@ func TestReservation(t *testing.T) {
 		if got, err := (OnMaster{Layout: l}).Reserved(c); err != nil || got != want {
 			t.Errorf("%s: %d, %v", c.APIVersion, got, err)
 		}
+	}
+}
+
+// startingRuntime answers its first calls as containerd does after a restart.
+type startingRuntime struct {
+	quietRuntime
+	calls atomic.Int32
+}
+
+func (s *startingRuntime) Version(ctx context.Context, r *runtime.VersionRequest) (*runtime.VersionResponse, error) {
+	if s.calls.Add(1) <= 2 {
+		return nil, errors.New("server is not initialized yet")
+	}
+	return s.quietRuntime.Version(ctx, r)
+}
+
+func TestAJoinWaitsForTheRuntime(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.cfg.Socket = w.runtime(&startingRuntime{})
+	if w.ok(w.join()); !strings.Contains(w.talk.String(), "it is still starting") {
+		t.Error(w.talk.String())
 	}
 }
