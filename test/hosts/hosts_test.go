@@ -50,6 +50,7 @@ func TestConfigRefuses(t *testing.T) {
 		"Packages[0]":       {Packages: []string{"--evil"}},
 		"Binds[0].Source":   {Binds: []Bind{{Source: "bin", Target: "/bin"}}},
 		"Binds[0].Target":   {Binds: []Bind{{Source: "/bin", Target: "/a:b"}}},
+		"Volumes[0]":        {Volumes: []string{"var/lib"}},
 		"Dir":               {Dir: "labs"},
 		"Cache":             {Cache: "/" + strings.Repeat("x", maxDir)},
 	} {
