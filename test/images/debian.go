@@ -102,7 +102,7 @@ func (l layer) take(tree, name string) error {
 func libraries(tree, name string) (paths []string, err error) {
 	f, err := elf.Open(tree + name)
 	if err != nil {
-		return nil, nil //nolint:nilerr // a file of another kind
+		return nil, nil // a file of another kind
 	}
 	defer f.Close()
 	for _, p := range f.Progs {

@@ -113,7 +113,7 @@ func (j *journey) top(s site) {
 		return err
 	})
 	for _, line := range lines {
-		s.t.Log("measure: memory of the add-ons on", line)
+		s.t.Log("measure: working set of the add-ons on", line)
 	}
 }
 
