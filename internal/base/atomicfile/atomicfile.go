@@ -22,7 +22,15 @@ const leftoverAge = time.Hour
 // in the same directory, syncs it, and renames it to path. Then it syncs the directory, since a power
 // failure could otherwise undo the rename. The directory must exist. Write also removes temporary
 // files that earlier, interrupted writes of path left behind.
-func Write(path string, data []byte, perm fs.FileMode) (err error) {
+func Write(path string, data []byte, perm fs.FileMode) error {
+	return WriteWith(path, perm, func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	})
+}
+
+// WriteWith is like Write, with the content that fill writes to the temporary file.
+func WriteWith(path string, perm fs.FileMode, fill func(*os.File) error) (err error) {
 	dir := filepath.Dir(path)
 	for _, old := range Leftovers(path) {
 		if fi, err := os.Lstat(old); err == nil && time.Since(fi.ModTime()) > leftoverAge {
@@ -43,7 +51,7 @@ func Write(path string, data []byte, perm fs.FileMode) (err error) {
 	if err := f.Chmod(perm); err != nil {
 		return err
 	}
-	if _, err := f.Write(data); err != nil {
+	if err := fill(f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
