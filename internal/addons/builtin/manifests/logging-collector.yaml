@@ -38,7 +38,7 @@ receivers:
 # The exporter opensearch drops what it cannot deliver. This connector makes its errors temporary, so
 # that the exporters before the relay try again.
 connectors:
-  failover: {priority_levels: [[logs/elasticsearch]], retry_interval: 2s}
+  failover: {priority_levels: [[logs/elasticsearch]], retry_interval: 2s, sending_queue: {enabled: false}}
   {{- end}}
 
 {{$to := "http://store:9428/insert/opentelemetry/v1/logs"}}
