@@ -78,7 +78,7 @@ func missing(v view) *fault {
 		}
 	case len(v.servers) == 0:
 		return &fault{
-			what: "no DNS pod is ready: " + cmp.Or(v.unready["kube-dns"], "none runs on this node"),
+			what: "no DNS pod is ready: " + cmp.Or(v.unready["kube-dns"], "the Service kube-dns has no endpoints"),
 			hint: "kubectl -n kube-system logs -l k8s-app=kube-dns; if it reports a loop or no name servers, set addons.dns.forward",
 		}
 	}
