@@ -28,8 +28,8 @@ func (c *cluster) applySecret(t *testing.T, master, addon, secret string) {
 	c.must(t, "addon", "apply", addon, file, "--yes", "--root", filepath.Join(c.Dir, master))
 }
 
-// appliers freezes the agent that applies the add-ons, until its supervisor kills it. Its lease expires, and
-// the next holder prunes what it has created.
+// appliers kills the agent that applies the add-ons. Its lease expires, and the next holder prunes what it
+// has created.
 func (c *cluster) appliers(t *testing.T) {
 	etcd, k := c.etcd(t), kubectl{c.kubectl, c.Kubeconfig()}
 	holder := func() string {
@@ -55,14 +55,14 @@ func (c *cluster) appliers(t *testing.T) {
 	}
 
 	c.applySecret(t, "m1", "fenced", "first")
-	frozen := holder()
-	other := slices.DeleteFunc(c.masters(t), func(m string) bool { return m == frozen })[0]
-	c.must(t, "dev", "pause", frozen, "hactl-agent")
+	first := holder()
+	other := slices.DeleteFunc(c.masters(t), func(m string) bool { return m == first })[0]
+	c.must(t, "dev", "kill", first, "hactl-agent")
 	c.applySecret(t, other, "fenced", "second")
 	secrets("[second]")
 	c.waitHealthy(t)
 
-	c.must(t, "addon", "rm", "fenced", "--yes", "--root", filepath.Join(c.Dir, frozen))
+	c.must(t, "addon", "rm", "fenced", "--yes", "--root", filepath.Join(c.Dir, first))
 	secrets("[]")
 	testwait.For(t, "the lease to end with the last add-on", time.Minute, func() error {
 		if now := holder(); now != "" {

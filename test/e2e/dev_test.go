@@ -118,7 +118,7 @@ func TestThreeMasters(t *testing.T) {
 
 	t.Run("rights", func(t *testing.T) { c.rights(t) })
 
-	t.Run("the applier of add-ons hangs", c.appliers)
+	t.Run("the applier of add-ons is killed", c.appliers)
 
 	t.Run("acceptance", func(t *testing.T) { acceptance.Run(t, c.acceptance(t)) })
 
