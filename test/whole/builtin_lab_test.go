@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/images"
 )
 
@@ -61,7 +62,7 @@ func joinsProveTheNetwork(s site) {
 	token := s.hactl("m1", "token", "create", "--worker")
 	join := func(node, want string) {
 		s.t.Helper()
-		out, _ := s.Exec(s.t.Context(), node, "sh", "-c", `hactl join --worker "$0" 2>&1; echo "exit $?"`, token)
+		out, _ := s.Exec(s.t.Context(), node, "sh", "-c", `"$0" join --worker "$1" 2>&1; echo "exit $?"`, hostcluster.Hactl, token)
 		if !strings.Contains(out, want) || strings.Contains(out, "exit 0") == strings.Contains(want, "8472") {
 			s.t.Fatalf("join on %s does not say %q:\n%s", node, want, out)
 		}
