@@ -63,7 +63,7 @@ func (c *cluster) addonCommands(t *testing.T) {
 	}
 	has := func(want string) {
 		t.Helper()
-		out, err := exec.CommandContext(t.Context(), c.kubectl, "--kubeconfig", c.Kubeconfig(), "-n", "till", "get", "configmap/settings", "secret/login",
+		out, err := exec.CommandContext(t.Context(), c.kubectl, "--kubeconfig", filepath.Join(c.Dir, superAdmin), "-n", "till", "get", "configmap/settings", "secret/login",
 			"--ignore-not-found", "-o", "jsonpath={range .items[*]}{.kind}{.data.colour} {end}").Output()
 		if got := strings.TrimSpace(string(out)); err != nil || got != want {
 			t.Fatalf("the cluster has %q (%v), want %q", got, err, want)
