@@ -155,6 +155,8 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 		"empty fields":    {oldFormat + "mastersAsNodes: # later\naddons:\n  dns:\n  network: ~\n  metrics: {}\n"},
 		"some are on":     {oldFormat + "addons:\n    dns: {enabled: true} # ours\n    metrics:\n        patches: []\n", aWorker},
 		"IPv6":            {strings.Replace(oldFormat, "10.0.0.1", `"fd00::1"`, 1) + "kubernetes:\n  serviceCIDR: fd01::/112\n"},
+		"tunnels":         {oldFormat + "apiServer:\n  egress: {mode: tunnel}\n"},
+		"API server":      {oldFormat + "apiServer:\n  port: 6445\n"},
 		"set in drop-ins": {oldFormat, "mastersAsNodes: tainted"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -172,8 +174,12 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 				t.Fatalf("the copy: %v\n%s", err, old)
 			}
 			after, err := LoadFrom(os.ReadFile, names)
-			if before.APIVersion = V1; err != nil || !reflect.DeepEqual(after, before) {
-				t.Fatalf("%v: the meaning has changed:\n%s", err, m.Text)
+			if err != nil || after.Tunnels() != before.Tunnels() {
+				t.Fatalf("%v: the way to Services has changed:\n%s", err, m.Text)
+			}
+			before.APIVersion, before.APIServer.Egress.Mode = V1, after.APIServer.Egress.Mode
+			if !reflect.DeepEqual(after, before) {
+				t.Fatalf("the meaning has changed:\n%s", m.Text)
 			}
 			for line := range strings.Lines(files[0]) {
 				if _, comment, has := strings.Cut(line, "#"); has && !strings.Contains(string(m.Text), "#"+comment) {

@@ -28,10 +28,15 @@ type KeptDefault struct {
 	Effect      string // of V1's default
 }
 
-// differences lists the fields whose defaults depend on the format, with their values in c.
+// differences lists the fields whose defaults depend on the format, with their effective values in c. A
+// default may also depend on an earlier field.
 func differences(c *Cluster) []KeptDefault {
 	enabled := func(name, effect string) KeptDefault {
 		return KeptDefault{"addons." + name + ".enabled", fmt.Sprint(c.Addons.ByName(name).Enabled), effect}
+	}
+	egress := EgressDirect
+	if c.Tunnels() {
+		egress = EgressTunnel
 	}
 	return []KeptDefault{
 		{"mastersAsNodes", c.MastersAsNodes.String(), "tainted or schedulable makes every master a node, with a kubelet and containerd from the package hactl-node"},
@@ -39,6 +44,7 @@ func differences(c *Cluster) []KeptDefault {
 		enabled(AddonKubeProxy, "true runs kube-proxy with nftables on every node; remove your own kube-proxy or its replacement first"),
 		enabled(AddonDNS, "true runs CoreDNS at the tenth address of the service range; remove your own DNS first"),
 		enabled(AddonMetrics, "true runs metrics-server, for kubectl top and autoscaling; remove your own first"),
+		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs only through nodes on which this release has run hactl join --worker"},
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},
 		{"kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "leave it, a running cluster cannot change its range"},
 	}
@@ -87,24 +93,24 @@ func (m *Migration) convert(before *Cluster, dropIns []source) error {
 	if after.APIVersion != V1 {
 		return fmt.Errorf("%s also sets apiVersion; remove it there", d.where("apiVersion"))
 	}
-	now := differences(after)
 	for i, old := range differences(before) {
-		if old.Value == now[i].Value {
+		if old.Value == differences(after)[i].Value {
 			continue
 		}
 		m.Kept = append(m.Kept, old)
 		if text, err = withField(text, strings.Split(old.Path, "."), old.Value); err != nil {
 			return err
 		}
+		d, after = decode()
 	}
-	d, after = decode()
-	now = differences(after)
+	now := differences(after)
 	for i, old := range differences(before) {
 		if old.Value != now[i].Value && len(d.faults) == 0 {
 			return fmt.Errorf("a drop-in resets %s to its default, which differs in %s; write %s there", old.Path, V1, old.Value)
 		}
 	}
-	if after.APIVersion = before.APIVersion; len(d.faults) > 0 || !reflect.DeepEqual(after, before) {
+	after.APIVersion, after.APIServer.Egress.Mode = before.APIVersion, before.APIServer.Egress.Mode
+	if len(d.faults) > 0 || !reflect.DeepEqual(after, before) {
 		return errors.New("its layout does not allow adding fields")
 	}
 	if marked {
