@@ -260,6 +260,8 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		var err error
 		api, data, err = who.ask(ctx)
 		switch {
+		case apiclient.Is(err, http.StatusUnauthorized) && !joined && r.cfg.ownToken != "":
+			return "an API server does not know this master's new token yet", nil // each has its own cache
 		case apiclient.Is(err, http.StatusUnauthorized):
 			return "", exitcode.Errorf(exitcode.Refused, "the cluster does not take the token: it expired or was revoked").
 				WithHint("hactl token create --worker, on a master")

@@ -352,7 +352,7 @@ func (r *run) runKubelet(ctx context.Context) (string, error) {
 	case s.Active == units.Inactive:
 	case changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")):
 		return "restarted: its configuration changed", r.cfg.Host.Restart(ctx, kubeletUnit, false)
-	case r.restart || r.settings != nil && strings.HasSuffix(program, " (deleted)"):
+	case r.restart || r.settings != nil && !r.nested && strings.HasSuffix(program, " (deleted)"): // bootstrap upgrades no kubelet
 		return r.kubelet + " " + r.version + " is restarted", r.cfg.Host.Restart(ctx, kubeletUnit, false)
 	}
 	return r.kubelet + " " + r.version + " runs", r.cfg.Host.Start(ctx, kubeletUnit)

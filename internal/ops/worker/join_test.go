@@ -52,6 +52,7 @@ type world struct {
 	active map[string]time.Time
 	units  map[string][]byte
 	calls  []string
+	unseen int // requests that are refused before the API server has seen the token
 }
 
 func newWorld(t *testing.T) *world {
@@ -129,6 +130,11 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	refuse := func(code int) { http.Error(rw, `{"message": "no"}`, code) }
+	if w.unseen > 0 {
+		w.unseen--
+		refuse(http.StatusUnauthorized)
+		return
+	}
 	if r.Header.Get("Authorization") != "Bearer "+token && len(r.TLS.PeerCertificates) == 0 {
 		refuse(http.StatusUnauthorized)
 		return

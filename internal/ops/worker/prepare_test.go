@@ -249,3 +249,15 @@ func TestAJoinWaitsForTheRuntime(t *testing.T) {
 		t.Error(w.talk.String())
 	}
 }
+
+// A master uses its token a moment after it has created it, possibly at another API server.
+func TestAMasterWaitsForItsOwnToken(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.unseen = 1
+	if err := w.join(); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("a user's token: %v", err)
+	}
+	w.unseen, w.cfg.ownToken = 1, "abcdef"
+	w.ok(w.join())
+}
