@@ -19,8 +19,12 @@ func TestNeedrestartReadsItsFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		unit := "podmaster@kube-scheduler.service"
+		if name == "files/needrestart-hactl-node.conf" {
+			unit = "kubelet.service"
+		}
 		program := "use strict; use warnings FATAL => 'all'; my %nrconf;\n" + string(text) +
-			"my ($own) = grep { 'podmaster@kube-scheduler.service' =~ $_ } keys %{$nrconf{override_rc}};\ndefined $own or die 'it restarts podmaster@kube-scheduler';\n"
+			"my ($own) = grep { '" + unit + "' =~ $_ } keys %{$nrconf{override_rc}};\ndefined $own or die 'it restarts " + unit + "';\n"
 		if out, err := exec.CommandContext(t.Context(), "perl", "-e", program).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}

@@ -82,6 +82,7 @@ contents:
   - {src: cni/host-local, dst: /usr/libexec/hactl/node/cni/host-local}
   - {src: cni/loopback, dst: /usr/libexec/hactl/node/cni/loopback}
   - {src: cni/portmap, dst: /usr/libexec/hactl/node/cni/portmap}
+  - {src: files/needrestart-hactl-node.conf, dst: /etc/needrestart/conf.d/hactl-node.conf, type: config, packager: deb}
   - {src: copyright/hactl-node, dst: /usr/share/doc/hactl-node/copyright}
 ---
 name: podmaster
