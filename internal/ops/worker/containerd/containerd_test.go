@@ -191,3 +191,40 @@ func TestTheMirrorGoes(t *testing.T) {
 		t.Errorf("with the administrator's own file: %v", err)
 	}
 }
+
+// After Undo, the file is the administrator's last one. Each mutant tells Plan and Undo something else than
+// the Record did.
+func TestUndoMutants(t *testing.T) {
+	loses := func(mutate func(*machine)) bool {
+		for _, edits := range []bool{false, true} {
+			m, want := newMachine(t), debian
+			m.apply("")
+			mutate(m)
+			m.apply("registry.example.com")
+			if edits {
+				want = "root = '/data'\n" + m.read(ConfigFile)
+				m.write(ConfigFile, want)
+			}
+			mutate(m)
+			if _, err := Undo(m.Layout, m.record); err != nil {
+				t.Fatal(err)
+			}
+			if m.read(ConfigFile) != want {
+				return true
+			}
+		}
+		return false
+	}
+	if loses(func(*machine) {}) {
+		t.Error("a setting is lost")
+	}
+	for name, mutate := range map[string]func(*machine){
+		"whatever is there is hactl's": func(m *machine) { m.record.Written = sum([]byte(m.read(ConfigFile))) },
+		"there was no file":            func(m *machine) { m.record.Original = "" },
+		"hactl has written nothing":    func(m *machine) { m.record.Written = "" },
+	} {
+		if !loses(mutate) {
+			t.Errorf("the mutant %q is not caught", name)
+		}
+	}
+}

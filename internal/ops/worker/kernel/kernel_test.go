@@ -78,3 +78,32 @@ func TestNothingChangesThatCannotBeUndone(t *testing.T) {
 		t.Errorf("%v, %v", values(l), err)
 	}
 }
+
+// After two joins, Undo restores the values from before the first. Each mutant tells the second one something
+// else.
+func TestUndoMutants(t *testing.T) {
+	restores := func(told func(layout.Layout, Before) Before) bool {
+		l := newMachine(t)
+		var saved Before
+		apply := func(before Before) error {
+			return Apply(t.Context(), l, Needs{true, true, "eth1"}, before, func(b Before) error { saved = b; return nil })
+		}
+		err := apply(nil)
+		err = errors.Join(err, apply(told(l, saved)))
+		if err = errors.Join(err, Undo(l, saved)); err != nil {
+			t.Fatal(err)
+		}
+		return maps.Equal(values(l), fresh)
+	}
+	if !restores(func(_ layout.Layout, b Before) Before { return b }) {
+		t.Error("a setting is lost")
+	}
+	for name, told := range map[string]func(layout.Layout, Before) Before{
+		"each join is the first":        func(layout.Layout, Before) Before { return nil },
+		"what is there now is original": func(l layout.Layout, _ Before) Before { return values(l) },
+	} {
+		if restores(told) {
+			t.Errorf("the mutant %q is not caught", name)
+		}
+	}
+}
