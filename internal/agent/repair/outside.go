@@ -143,7 +143,7 @@ func (o *Outsider) stopRunning(ctx context.Context, known collect.Outside) {
 func (o *Outsider) stop(ctx context.Context, unit string) error {
 	if m, ok := o.Manager.(interface {
 		StopSocket(ctx context.Context, unit string) error
-	}); ok && unit == master.Balancer {
+	}); ok && (unit == master.Balancer || unit == master.Egress) {
 		if err := m.StopSocket(ctx, unit); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -140,4 +141,25 @@ func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *
 		}
 	}
 	return o, h, faults
+}
+
+type hostWithSockets struct{ host }
+
+func (h *hostWithSockets) StopSocket(_ context.Context, unit string) error {
+	h.log = append(h.log, "stop "+unit+".socket")
+	return nil
+}
+
+// The next client of a socket would start its unit again.
+func TestAnOutsiderStopsSocketsFirst(t *testing.T) {
+	h := &hostWithSockets{host{units: map[string]bool{}}}
+	for _, unit := range []string{"hactl-lb", "kube-apiserver", "hactl-egress"} {
+		if err := (&Outsider{Manager: h}).stop(t.Context(), unit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := []string{"stop hactl-lb.socket", "stop hactl-lb", "stop kube-apiserver", "stop hactl-egress.socket", "stop hactl-egress"}
+	if !slices.Equal(h.log, want) {
+		t.Errorf("%q, want %q", h.log, want)
+	}
 }
