@@ -1,6 +1,8 @@
 package bootstrap
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,5 +42,41 @@ func TestEgressUnits(t *testing.T) {
 	}
 	if strings.Contains(string(files["hactl-egress.service"]), "apiserver.key") {
 		t.Error("the proxy cannot see its key")
+	}
+}
+
+type enabler struct {
+	installer
+	have, enabled []string
+}
+
+func (e *enabler) Rendered() ([]string, error) { return e.have, nil }
+
+func (e *enabler) Enable(_ context.Context, names ...string) error {
+	e.enabled = append(e.enabled, names...)
+	return nil
+}
+
+// An upgrade of Kubernetes renders the API server's flags from cluster.yaml, which may be newer than the units.
+func TestAnAPIServerIsNotRestartedWithoutItsProxy(t *testing.T) {
+	for _, c := range []struct{ have, added []string }{{nil, egressUnits}, {egressUnits, nil}} {
+		l := layout.Layout{Root: t.TempDir()}
+		if err := l.MkdirAll(); err != nil {
+			t.Fatal(err)
+		}
+		sd := &enabler{have: c.have}
+		r := newRun(Config{Layout: l, Host: sd, Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"})
+		r.cluster = config.Default()
+		r.cluster.Name, r.cluster.Masters = "prod", []config.Master{{Name: m1, Address: "127.0.9.1"}}
+		r.cluster.APIServer.Egress.Mode, r.self = config.EgressTunnel, r.cluster.Masters[0]
+		r.journal, _ = open(t, l, CommandBootstrap)
+		if err := r.renderAPIServer(t.Context(), []string{apiServerUnit}); err != nil {
+			t.Fatal(err)
+		}
+		r.journal.close()
+		want := append(slices.Clone(c.added), apiServerUnit)
+		if !slices.Equal(r.order, want) || len(sd.installed) != len(want) || !slices.Equal(sd.enabled, c.added) {
+			t.Errorf("with %v: restarted %v, installed %v, enabled %v", c.have, r.order, sd.installed, sd.enabled)
+		}
 	}
 }

@@ -82,7 +82,8 @@ var apiServerUnit, etcdUnit = systemd.FileName(master.APIServer), systemd.FileNa
 
 // renderAPIServer updates the API server's unit file, and records that the units must be restarted.
 // The new flags need an etcd member of this release. If that was not restarted since hactl was
-// upgraded, it comes first.
+// upgraded, it comes first. They also need the egress proxy, which cluster.yaml may have gained since
+// the last hactl bootstrap.
 func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if address := r.cluster.EtcdLocalAddress(r.self); backstop.Free(address) != nil {
 		return exitcode.Errorf(exitcode.Refused, "another process listens on %s, where the API server connects to etcd", address).
@@ -97,6 +98,16 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 		return err
 	}
 	want := map[string][]byte{apiServerUnit: all[apiServerUnit]}
+	newProxy, err := r.lacksEgress()
+	if err != nil {
+		return err
+	}
+	if newProxy {
+		for _, name := range egressUnits {
+			want[name] = all[name]
+		}
+		units = slices.Concat(egressUnits, units)
+	}
 	if len(outdated) > 0 || slices.Contains(r.journal.Restart, etcdUnit) {
 		want[etcdUnit] = all[etcdUnit]
 		units = append([]string{etcdUnit}, without(slices.Clone(units), etcdUnit)...)
@@ -104,7 +115,10 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 	if err := r.restartLater(units); err != nil {
 		return err
 	}
-	return r.cfg.Host.Install(ctx, want)
+	if err := r.cfg.Host.Install(ctx, want); err != nil || !newProxy {
+		return err
+	}
+	return r.cfg.Host.Enable(ctx, egressUnits...)
 }
 
 // restartLater records that the units must be restarted.
