@@ -53,6 +53,20 @@ func (e extensions) work(after string, masters ...string) {
 	e.t.Logf("%s: three calls in a row on each master had succeeded after %v", after, time.Since(began).Round(time.Second))
 }
 
+// keep waits until each master has n tunnels of its own. Calls would also succeed through borrowed ones.
+func (e extensions) keep(n int, masters ...string) {
+	e.t.Helper()
+	want := fmt.Sprintf("%d tunnels", n)
+	for _, master := range masters {
+		e.until(want+" on "+master, func() error {
+			if got := e.sh(master, "systemctl show --property=StatusText --value hactl-egress.service"); got != want {
+				return fmt.Errorf("its proxy says %q", got)
+			}
+			return nil
+		})
+	}
+}
+
 // warns waits until the status has a reason with the code, or no longer has.
 func (e extensions) warns(code string, want bool) {
 	e.t.Helper()
@@ -75,6 +89,7 @@ func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
 		}
 	})
 	s.says("successfully rolled out", "rollout", "status", "-n", e.namespace, "deployment/webhook", "--timeout=10s")
+	e.keep(2, "m1", "m2", "m3")
 	e.work("at first", "m1", "m2", "m3")
 
 	const lost, left = "w1", "w2" // each has a pod of the webhook
@@ -88,9 +103,11 @@ func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
 
 	// The returned worker must find all masters by itself.
 	s.sh(left, "systemctl stop hactl-tunnel")
+	e.keep(1, "m1", "m2", "m3")
 	e.work("through the worker that returned", "m1", "m2", "m3")
 
 	s.ok(s.Cut(ctx, lost, "m3"))
+	e.keep(0, "m3")
 	e.work("through the other masters' tunnels", "m3")
 	s.ok(s.HealBetween(ctx, lost, "m3"))
 
