@@ -81,10 +81,13 @@ func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
 	return f(req)
 }
 
-// get returns an object in that version of its API or, without one, in the preferred; nil if the object
-// or its kind does not exist.
+// get returns an object in that version of its API or, without one that is served, in the preferred; nil if
+// the object or its kind does not exist.
 func get(ctx context.Context, c client.Client, ref addons.Ref, version ...string) (*unstructured.Unstructured, error) {
 	mapping, err := c.RESTMapper().RESTMapping(kindOf(ref), version...)
+	if len(version) > 0 && meta.IsNoMatchError(err) { // its CRD may be about to get that version
+		mapping, err = c.RESTMapper().RESTMapping(kindOf(ref))
+	}
 	live := &unstructured.Unstructured{}
 	if err == nil {
 		live.SetGroupVersionKind(mapping.GroupVersionKind)

@@ -38,6 +38,19 @@ var formerManagers = []ssa.FieldManager{
 	{Name: "helm", OperationType: metav1.ManagedFieldsOperationApply},
 }
 
+// cleanup returns what adopting the item removes. No dry run shows that, so it spares what may exist nowhere
+// else, such as a Secret's keys or a namespace's Pod Security labels.
+func (it *item) cleanup() (opts ssa.ApplyCleanupOptions) {
+	if it.live == nil || ownerOf(it.live) != "" {
+		return opts
+	}
+	opts.Annotations = []string{lastApplied}
+	if !holdsData(it.Ref) && !isSecret(it.want) {
+		opts.FieldManagers = formerManagers
+	}
+	return opts
+}
+
 // apply applies the items in order, and sets their errors. One that fails holds up only the webhooks.
 func (p *pass) apply(ctx context.Context, items []*item) error {
 	for i, it := range items {
@@ -83,11 +96,7 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 	if !p.mayWrite(it) {
 		return p.compare(ctx, it)
 	}
-	var opts ssa.ApplyOptions
-	if it.live != nil && ownerOf(it.live) == "" {
-		opts.Cleanup = ssa.ApplyCleanupOptions{FieldManagers: formerManagers, Annotations: []string{lastApplied}}
-	}
-	change, err := p.manager(it).Apply(ctx, it.body(), opts)
+	change, err := p.manager(it).Apply(ctx, it.body(), ssa.ApplyOptions{Cleanup: it.cleanup()})
 	if err = p.explain(ctx, it, err); errors.Is(err, errRecreate) {
 		return p.recreate(ctx, it)
 	} else if err != nil {

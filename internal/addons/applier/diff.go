@@ -43,7 +43,7 @@ type Change struct {
 	// Before and After are YAML, with the values of Secrets masked; empty: it does not exist, or is unchanged.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
-	// Reason says why it is refused or kept, or why the server could not check it.
+	// Reason says why it is refused or kept, or what the server could not check.
 	Reason string `json:"reason,omitempty"`
 }
 
@@ -112,6 +112,8 @@ func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
 		c.Action, c.Reason = Recreate, it.reason()
 	case it.err != nil:
 		return Change{Ref: it.Ref, Index: it.index, Action: Refused, Reason: it.reason()}
+	case c.Reason == "" && it.cleanup().FieldManagers != nil:
+		c.Reason = "adopted: it also loses the fields from kubectl, Helm or kubeadm that the manifest lacks"
 	}
 	if c.Action != Unchanged && !p.mayWrite(it) {
 		c.Action, c.Reason = Keep, "the policy is "+string(p.Policy)

@@ -106,7 +106,7 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		return nil
 	}
 	switch owner := ownerOf(it.live); {
-	case owner == p.Name || owner == "" && p.Adopt:
+	case owner == p.Name || owner == "" && p.Adopt && !it.bareNamespace():
 		return nil
 	case owner != "":
 		others, err := p.others(ctx)
@@ -124,6 +124,11 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		return claimed("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
 	}
 	return nil
+}
+
+// bareNamespace reports whether the item only asks that a namespace exists, as --create-namespace does.
+func (it *item) bareNamespace() bool {
+	return stageOf(it.Ref) == namespaces && len(it.want.GetLabels()) == 1 && len(it.want.GetAnnotations()) == 0 // the label is ours
 }
 
 func ownerOf(live *unstructured.Unstructured) string { return live.GetLabels()[addons.Label] }
