@@ -121,6 +121,7 @@ func TestSettings(t *testing.T) {
 		"files differ during a roll-out": func(c *cluster) {
 			c.bootstrap("m1", dns, base, "dns")
 			c.bootstrap("m2", none, base, "dns") // from before there were add-ons
+			c.bootstrap("m2", "addons: {dns: {replicas: 3}}", base, "dns")
 			c.bootstrap("m2", dns, base, "dns")
 			c.bootstrap("m1", proxy, base, "kube-proxy")
 			c.bootstrap("m2", dns, base, "kube-proxy")      // it keeps its file

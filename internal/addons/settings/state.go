@@ -62,6 +62,7 @@ func (s *state) offer(name string, f file) {
 	case s.Serials[f.Digest] > m.Serial: // it catches up
 		m.Serial = s.Serials[f.Digest]
 	case m.Digest == "" && len(f.Enabled) == 0 && s.Serial > 0: // its file may be from before the first add-on
+	case m.Serial == 0 && len(f.Enabled) == 0 && len(s.File.Enabled) > 0: // and so is an edit of that file
 	default:
 		maps.DeleteFunc(s.Overrides, func(addon string, _ bool) bool {
 			return slices.Contains(f.Enabled, addon) != slices.Contains(s.File.Enabled, addon)
