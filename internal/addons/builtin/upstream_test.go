@@ -48,7 +48,7 @@ func upstreams(kubernetes string) []upstream {
 			"-arg --hostname-override=$(MY_NODE_NAME)":   "the variable has another name",
 			"+arg --hostname-override=$(NODE_NAME)":      "the variable has another name",
 			"-arg --v=2":                                 "it logs every connection",
-			"+arg --fail-open=false":                     "policies must hold while it restarts, whatever its default",
+			"+arg --fail-open=false":                     "policies must hold after a crash, whatever its default",
 			"+arg --metrics-bind-address=127.0.0.1:9080": "not for the whole network",
 			"-privileged":                                "NET_ADMIN is enough for nftables and the queue",
 			"+no privilege escalation":                   "it needs none",
