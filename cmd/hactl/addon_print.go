@@ -56,7 +56,7 @@ func printAddon(out io.Writer, a addon.Info) error {
 }
 
 func changeLine(verb string, c addon.Change) string {
-	line := verb + " " + c.Ref.String()
+	line := verb + " " + c.String()
 	if c.Reason != "" {
 		line += " (" + c.Reason + ")"
 	}

@@ -101,7 +101,7 @@ func refusals(changes []applier.Change, files *manifest.Set) error {
 	for _, c := range slices.SortedStableFunc(slices.Values(changes), func(a, b applier.Change) int { return a.Index - b.Index }) {
 		if files == nil || c.Index < 0 {
 			if c.Action == applier.Refused {
-				others = append(others, plain.Text(c.Ref.String()+": "+c.Reason))
+				others = append(others, plain.Text(c.String()+": "+c.Reason))
 			}
 			continue
 		}
