@@ -64,8 +64,11 @@ func (s site) on(some []*hosts.Host, script string) {
 	errs := make([]error, len(some))
 	for i, h := range some {
 		wg.Go(func() {
-			if _, err := s.sh(h.Name(), script); err != nil {
+			out, err := s.sh(h.Name(), script)
+			if err != nil {
 				errs[i] = fmt.Errorf("%s: %w", h.Name(), err)
+			} else if i == 0 {
+				s.t.Logf("%s and others: %s\n%s", h.Name(), script, out)
 			}
 		})
 	}
