@@ -128,6 +128,9 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	defer closeSystemd()
 	cfg.JoinOnly, cfg.InPlaceOf = join, c.String("in-place-of")
 	cfg.LostFor = c.Duration("lost-for")
+	cfg.Confirm = confirmer(c, e, refuseUnattended)
+	// An upgrade runs the command like this, with flags that every release knows.
+	cfg.KeepAddons = cfg.File == "" && slices.Contains(ignore, preflight.All) && !e.onTerminal() && !c.Bool("yes")
 	cfg.Given = bootstrap.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()

@@ -28,6 +28,7 @@ type Config struct {
 	Store   *addons.Store
 	Master  string
 	Cluster *config.Cluster // its configuration
+	Keep    []string        // add-ons that Record must not disable
 }
 
 // Settings reads and changes what the built-in add-ons are rendered from.
@@ -44,6 +45,29 @@ func New(cfg Config) *Settings {
 	return s
 }
 
+// ErrKept means that a file was not recorded, because it disables an add-on of Config.Keep.
+var ErrKept = errors.New("cluster.yaml would disable an add-on that pods need")
+
+// Disables returns the add-ons that Record would disable. It writes nothing.
+func (s *Settings) Disables(ctx context.Context) ([]string, error) {
+	f, err := fileOf(s.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	st, _, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return st.disabledBy(s.Master, f), nil
+}
+
+// disabledBy offers a master's file, and returns the add-ons that it has disabled.
+func (s *state) disabledBy(master string, f file) []string {
+	before := slices.DeleteFunc(builtin.Names(), func(name string) bool { return !s.enabled(name) })
+	s.offer(master, f)
+	return slices.DeleteFunc(before, s.enabled)
+}
+
 // Record offers this master's file to the cluster, and renders what changes. It returns the add-ons that
 // are then enabled.
 func (s *Settings) Record(ctx context.Context) (enabled []string, err error) {
@@ -53,7 +77,9 @@ func (s *Settings) Record(ctx context.Context) (enabled []string, err error) {
 	}
 	st, _, err := s.update(ctx, func(st *state) error {
 		if st.Serial > 0 || len(f.Enabled) > 0 {
-			st.offer(s.Master, f)
+			if slices.ContainsFunc(st.disabledBy(s.Master, f), func(name string) bool { return slices.Contains(s.Keep, name) }) {
+				return ErrKept
+			}
 			st.report(s.Master, s.own)
 		}
 		return nil

@@ -225,3 +225,27 @@ func TestSettings(t *testing.T) {
 		})
 	}
 }
+
+func TestWhatIsKeptIsNotDisabled(t *testing.T) {
+	c := &cluster{T: t, client: etcdtest.Start(t, 1, etcdtest.Options{}).Client(), members: []string{"m1"}}
+	var err error
+	c.store, err = addons.NewStore(c.client, bytes.Repeat([]byte{1}, 32))
+	c.check(err)
+	c.bootstrap("m1", both, base, "dns kube-proxy")
+	before := c.revision()
+	for file, want := range map[string]string{none: "kube-proxy dns", dns: "kube-proxy"} {
+		s := c.master("m1", file, base)
+		s.Keep = []string{config.AddonKubeProxy}
+		if got, err := s.Disables(t.Context()); err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%q disables %v (%v), want %s", file, got, err, want)
+		}
+		if _, err := s.Record(t.Context()); !errors.Is(err, ErrKept) || c.revision() != before {
+			t.Errorf("%q: %v, revision %d after %d", file, err, c.revision(), before)
+		}
+	}
+	s := c.master("m1", proxy, base)
+	s.Keep = []string{config.AddonKubeProxy}
+	_, err = s.Record(t.Context())
+	c.check(err)
+	c.enabled("kube-proxy")
+}

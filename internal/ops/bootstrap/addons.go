@@ -4,59 +4,137 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/settings"
 	"github.com/hactl/hactl/internal/base/etcdclient"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// addonsTime limits RecordAddons.
-const addonsTime = 30 * time.Second
+const (
+	addonsTime = 30 * time.Second // limits the requests for the add-ons
+	// previewTime limits them before the first step, when etcd may be what the command will repair.
+	previewTime = 5 * time.Second
+)
+
+// essentialAddons are those without which running pods fail.
+var essentialAddons = []string{config.AddonKubeProxy, config.AddonNetwork, config.AddonDNS}
 
 // RecordAddons offers a master's configuration to the cluster as the source of its built-in add-ons, and
-// returns those that are enabled. The agents apply them.
-func RecordAddons(ctx context.Context, l layout.Layout, c *config.Cluster, name string) (enabled []string, err error) {
+// returns those that are enabled. The agents apply them. It returns settings.ErrKept instead of disabling
+// one of keep.
+func RecordAddons(ctx context.Context, l layout.Layout, c *config.Cluster, name string, keep ...string) (enabled []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, addonsTime)
+	defer cancel()
+	err = withSettings(l, c, name, func(s *settings.Settings) error {
+		s.Keep = keep
+		enabled, err = s.Record(ctx)
+		return err
+	})
+	return enabled, err
+}
+
+// withSettings calls f with a connection to the master's own etcd member.
+func withSettings(l layout.Layout, c *config.Cluster, name string, f func(*settings.Settings) error) error {
 	keys, err := pki.New(pki.Config{Dir: l.PKI()})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	gossip, err := keys.ReadGossipKey()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	conf, err := master.EtcdTLS(l)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	self, _ := c.MasterByName(name)
 	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer client.Close()
 	store, err := addons.NewStore(client, gossip)
 	if err != nil {
+		return err
+	}
+	return f(settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: c}))
+}
+
+// disables returns the running add-ons that the configuration disables.
+func (r *run) disables(ctx context.Context, within time.Duration) (names []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	err = withSettings(r.cfg.Layout, r.cluster, r.self.Name, func(s *settings.Settings) error {
+		names, err = s.Disables(ctx)
+		return err
+	})
+	return names, err
+}
+
+// previewDisables is disables before the first step. If it fails, the step serve finds out.
+func (r *run) previewDisables(ctx context.Context) ([]string, error) {
+	own, err := readLocalState(r.cfg.Layout, r.cluster)
+	if err != nil || own.Phase != rendezvous.Member {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, addonsTime)
-	defer cancel()
-	return settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: c}).Record(ctx)
+	return r.disables(ctx, previewTime)
+}
+
+// keepsAddons reports whether the command has another purpose, which no question may hold up.
+func (r *run) keepsAddons() bool { return r.cfg.KeepAddons || r.repairs() }
+
+// confirmDisabling asks before essential add-ons among names are disabled, once for each.
+func (r *run) confirmDisabling(names []string) error {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !slices.Contains(essentialAddons, name) || slices.Contains(r.mayDisable, name)
+	})
+	if len(names) == 0 || r.keepsAddons() {
+		return nil
+	}
+	if r.cfg.Confirm != nil {
+		yes, err := r.cfg.Confirm(fmt.Sprintf("%s disables add-ons that running pods need. Delete %s from cluster %s?", r.cfg.File, list(names), r.cluster.Name))
+		if err != nil {
+			return err
+		}
+		if !yes {
+			return exitcode.Errorf(exitcode.Refused, "disabling %s was not confirmed", list(names)).WithHint("set addons.%s.enabled: true in %s", names[0], r.cfg.File)
+		}
+	}
+	r.mayDisable = append(r.mayDisable, names...)
+	return nil
 }
 
 // recordAddons returns what to add to the note of the step serve. A file without add-ons must not fail
 // because of them, nor one that is run again for a larger quota.
-func (r *run) recordAddons(ctx context.Context, outOfSpace bool) (string, error) {
-	enabled, err := RecordAddons(ctx, r.cfg.Layout, r.cluster, r.self.Name)
+func (r *run) recordAddons(ctx context.Context, outOfSpace bool) (note string, err error) {
+	var enabled []string
+	disabled, err := r.disables(ctx, addonsTime)
+	if err == nil {
+		if err := r.confirmDisabling(disabled); err != nil {
+			return "", err
+		}
+		keep := slices.DeleteFunc(slices.Clone(essentialAddons), func(name string) bool { return slices.Contains(r.mayDisable, name) })
+		enabled, err = RecordAddons(ctx, r.cfg.Layout, r.cluster, r.self.Name, keep...)
+	}
 	switch {
-	case err == nil && len(enabled) == 0:
-		return "", nil
 	case err == nil:
-		return "; add-ons: " + list(enabled), nil
+		if len(enabled) > 0 {
+			note = "; add-ons: " + list(enabled)
+		}
+		if len(disabled) > 0 {
+			note += "; disabled add-ons: " + list(disabled)
+		}
+		return note, nil
+	case errors.Is(err, settings.ErrKept):
+		return "; the add-ons stay as they are: " + err.Error() + " (see hactl bootstrap --dry-run)", nil
 	case ctx.Err() == nil && (outOfSpace || len(r.cluster.Addons.Enabled()) == 0 || errors.Is(err, addons.ErrNewer)):
 		return "; the add-ons stay as they are: " + err.Error(), nil
 	}

@@ -43,8 +43,11 @@ type Config struct {
 	DryRun    bool        // say what would be done, and change nothing
 	Restore   *Restore    // create the cluster from a backup; nil: create an empty one
 
-	// Confirm is asked before Leave and Reset change anything; nil: the answer is yes.
+	// Confirm is asked before Leave and Reset change anything, and before Run disables an add-on that
+	// pods need; nil: the answer is yes.
 	Confirm func(question string) (bool, error)
+	// KeepAddons makes Run leave the add-ons as they are instead of asking. A repair always does.
+	KeepAddons bool
 
 	Hactl, Podmaster string     // the paths of this program and of podmaster
 	Host             units.Host // runs the units

@@ -54,6 +54,8 @@ type run struct {
 	order []string     // unit files in the order in which they are started
 	spare *SpareRecord // this machine was a spare before; nil: it was not
 
+	mayDisable []string // essential add-ons for which that is confirmed
+
 	card            cardState
 	rendezvous      Rendezvous // nil: this machine needs none
 	rendezvousEnded chan error
@@ -83,6 +85,12 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	}
 	if !cfg.Rejoin { // which does not start the old data
 		if err := RefuseMixedState(cfg.Layout); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Confirm != nil && !r.keepsAddons() {
+		disabled, _ := r.previewDisables(ctx)
+		if err := r.confirmDisabling(disabled); err != nil {
 			return nil, err
 		}
 	}
@@ -180,6 +188,11 @@ func (r *run) plan(ctx context.Context) error {
 		note(StepUnits, "write %s", strings.Join(changed, ", "))
 	}
 	note(StepStart, "enable and start what is not running")
+	if disabled, err := r.previewDisables(ctx); err != nil {
+		note(StepServe, "whether add-ons would be disabled is not known: %v", err)
+	} else if len(disabled) > 0 {
+		note(StepServe, "disable running add-ons, and delete their objects: %s", list(disabled))
+	}
 	if r.cfg.Node != nil && r.cluster.MastersAreNodes() {
 		note(StepNode, "make this master a %s node, and give its control plane priority over pods", r.cluster.MastersAsNodes)
 	}
