@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,6 +26,8 @@ type Settings struct {
 	// Complete says that kube-proxy and DNS are built in, too, so that a node can check its network.
 	Complete bool      `json:"complete"`
 	Machines []Machine `json:"machines,omitempty"`
+	// NFTables says that the built-in kube-proxy runs, and demands a kernel for its mode nftables.
+	NFTables bool `json:"nftables,omitempty"`
 }
 
 // Machine is a node that cluster.yaml names.
@@ -41,6 +44,9 @@ const (
 	notLoadBalance = "node.kubernetes.io/exclude-from-external-load-balancers"
 )
 
+// anyKernel matches a patch after which kube-proxy does not, or may not, check the kernel's version.
+var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KUBE_PROXY_NFTABLES_SKIP_KERNEL_VERSION_CHECK`)
+
 // SettingsOf returns the settings of a cluster. They are nil for a hactl/v1alpha1 cluster that uses none
 // of the fields for nodes: its administrator prepares them.
 func SettingsOf(c *config.Cluster) *Settings {
@@ -53,6 +59,8 @@ func SettingsOf(c *config.Cluster) *Settings {
 		Ranges: k.PodRanges(), Domain: k.ClusterDomain, Pause: images.Pause, Mirror: c.Images.Mirror,
 		Network: on(config.AddonNetwork), Complete: on(config.AddonNetwork) && on(config.AddonKubeProxy) && on(config.AddonDNS),
 	}
+	s.NFTables = on(config.AddonKubeProxy) &&
+		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })
 	if len(s.Ranges) == 0 { // the network plugin assigns addresses
 		s.Ranges = k.ServiceRanges()
 	}
@@ -102,7 +110,7 @@ func (s *Settings) Machine(name string) (Machine, bool) {
 // For returns the part of s on which one node's own files depend.
 func (s Settings) For(node string) *Settings {
 	m, named := s.Machine(node)
-	if s.Machines = nil; named {
+	if s.Machines, s.NFTables = nil, false; named {
 		s.Machines = []Machine{{Name: m.Name, Addresses: m.Addresses, Taints: m.Taints}}
 	}
 	return &s

@@ -123,3 +123,16 @@ func TestWorkersCanReadTheListOfIPv6Masters(t *testing.T) {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
+
+func TestWhenKubeProxyNeedsNFTables(t *testing.T) {
+	c := config.DefaultV1()
+	for value, want := range map[string]bool{"--v=2": true, "--proxy-mode=nftables": true, "--proxy-mode=iptables": false} {
+		c.Addons.KubeProxy.Patches = []config.Patch{{Patch: "[{op: add, path: /spec/template/spec/containers/0/args/-, value: " + value + "}]"}}
+		if got := SettingsOf(c).NFTables; got != want {
+			t.Errorf("%s: %v", value, got)
+		}
+	}
+	if c.Addons.KubeProxy.Patches, c.Addons.KubeProxy.Enabled = nil, false; SettingsOf(c).NFTables {
+		t.Error("also without the add-on")
+	}
+}

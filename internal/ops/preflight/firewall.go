@@ -28,6 +28,8 @@ func FirewallRules(c *config.Cluster) string {
 			switch {
 			case p.Port == c.FrontDoor.Port, p.Port == c.APIServer.Port, c.Tunnels() && p.Port == c.APIServer.Egress.Port:
 				all = append(all, p.Port)
+			case c.Addons.Monitoring.Enabled && p.Port == c.Agent.Port: // Prometheus may run on any node
+				all = append(all, p.Port)
 			default:
 				tcp = append(tcp, p.Port)
 			}

@@ -36,3 +36,26 @@ func TestFirewallRulesForNodes(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestKubeProxyNeedsItsKernel(t *testing.T) {
+	for release, old := range map[string]bool{"4.19.0": true, "5.10.0-32-amd64": true, "5.13.0": false, "6.1.0-9": false, "": false} {
+		for _, nftables := range []bool{true, false} {
+			r := &Report{}
+			r.judge(&Facts{Kernel: Kernel{Release: release}}, worker{cfg: WorkerConfig{NFTables: nftables}}.checks(), nil)
+			refused := slices.ContainsFunc(r.Findings, func(f finding.Finding) bool { return f.Check == CheckKubeProxy && f.Level == Error })
+			if refused != (old && nftables) {
+				t.Errorf("Linux %s, nftables %v: refused: %v", release, nftables, refused)
+			}
+		}
+	}
+}
+
+func TestFirewallRulesLetPrometheusReachTheAgents(t *testing.T) {
+	c := config.DefaultV1()
+	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11"}}
+	for _, c.Addons.Monitoring.Enabled = range []bool{false, true} {
+		if got := FirewallRules(c); strings.Contains(got, "--add-port=9443/tcp") != c.Addons.Monitoring.Enabled {
+			t.Errorf("monitoring %v:\n%s", c.Addons.Monitoring.Enabled, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ const (
 	CheckForwarding = "Forwarding"
 	CheckRuntime    = "Runtime"
 	CheckPlugins    = "CNIPlugins"
+	CheckKubeProxy  = "KubeProxy"
 )
 
 // WorkerConfig describes the machine that should become a worker.
@@ -28,6 +30,8 @@ type WorkerConfig struct {
 	Swap, Cgroup1 bool
 	// Prepares says that hactl will turn forwarding on.
 	Prepares bool
+	// NFTables says that kube-proxy is known to run in that mode.
+	NFTables bool
 	// Master is the cluster whose master the machine is, or will be; nil: it is only a worker. A master
 	// joins last, so it also checks now what that would find missing.
 	Master *config.Cluster
@@ -113,7 +117,26 @@ func (w worker) checks() []check {
 	if w.cfg.Master != nil {
 		all = append(all, check{CheckRuntime, nil, w.judgeRuntime}, check{CheckPlugins, nil, w.judgePlugins})
 	}
+	if w.cfg.NFTables {
+		all = append(all, check{CheckKubeProxy, nil, judgeKubeProxy})
+	}
 	return all
+}
+
+// KubeProxy is the check that WorkerConfig.NFTables adds, for a worker that has since asked its cluster.
+func KubeProxy(ignore []string) *Report {
+	r := &Report{}
+	r.judge(&Facts{Kernel: lookKernel("")}, []check{{CheckKubeProxy, nil, judgeKubeProxy}}, ignore)
+	return r
+}
+
+// judgeKubeProxy goes by the version, as kube-proxy does (pkg/proxy/nftables).
+func judgeKubeProxy(f *Facts, v *verdict) {
+	var x, y int
+	if _, err := fmt.Sscanf(f.Kernel.Release, "%d.%d", &x, &y); err == nil && (x < 5 || x == 5 && y < 13) {
+		v.Add(Error, "install a newer kernel; or add --proxy-mode=iptables with addons.kube-proxy.patches in cluster.yaml (docs/addons.md), and run hactl bootstrap on each master",
+			"kube-proxy's mode nftables needs Linux 5.13 or newer, and this is %s", f.Kernel.Release)
+	}
 }
 
 // noNode is the other way out for a master that lacks what a node needs.

@@ -119,10 +119,15 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return "the machine passes the checks", r.tell(report)
+}
+
+// tell prints a report's findings, and returns its error.
+func (r *run) tell(report *preflight.Report) error {
 	for _, f := range report.Findings {
 		r.Say("%s %s: %s\n  try: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Fix))
 	}
-	return "the machine passes the checks", report.Err()
+	return report.Err()
 }
 
 // port returns the port of the control-plane endpoint, as far as it is known before the masters are asked.

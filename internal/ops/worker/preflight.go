@@ -24,6 +24,7 @@ func (r *run) check(ctx context.Context) (report *preflight.Report, err error) {
 	}
 	cfg := preflight.WorkerConfig{
 		Kubelet: r.kubelet, Port: r.port(), Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),
+		NFTables: r.settings != nil && r.settings.NFTables,
 	}
 	if m := r.cfg.master; m != nil && m.cluster.MastersAreNodes() {
 		cfg.Master = m.cluster

@@ -61,7 +61,19 @@ func (r *run) prepare(ctx context.Context) (string, error) {
 		return "", err
 	}
 	about, err := r.askRuntime(ctx)
+	if err == nil {
+		r.warnOfCgroupfs()
+	}
 	return "forwarding and bridge filtering are on; " + about, err
+}
+
+// warnOfCgroupfs warns of a driver that the administrator may never have chosen.
+func (r *run) warnOfCgroupfs() {
+	if _, err := os.Stat(r.cfg.Layout.Under("/sys/fs/cgroup/cgroup.controllers")); err == nil && r.driver == cri.Cgroupfs {
+		r.Say("warning: with systemd and cgroup v2, the cgroupfs driver can make a node unstable. " +
+			"hactl keeps SystemdCgroup = false, which containerd config default also writes\n" +
+			"  try: unless you chose it, drain the node, change the driver to systemd, run the same command again, and reboot")
+	}
 }
 
 func (r *run) kernelNeeds() kernel.Needs {

@@ -261,3 +261,21 @@ func TestAMasterWaitsForItsOwnToken(t *testing.T) {
 	w.unseen, w.cfg.ownToken = 1, "abcdef"
 	w.ok(w.join())
 }
+
+func TestCgroupfsOnCgroupV2IsWarnedOf(t *testing.T) {
+	w := newWhole(t)
+	warns := func(driver string) bool {
+		var said strings.Builder
+		w.cfg.Progress = &said
+		r, err := newRun(w.cfg)
+		w.ok(err)
+		r.driver = driver
+		r.warnOfCgroupfs()
+		return strings.Contains(said.String(), "SystemdCgroup = false")
+	}
+	v1 := warns(cri.Cgroupfs)
+	w.write("/sys/fs/cgroup/cgroup.controllers", "cpu\n")
+	if v2, systemd := warns(cri.Cgroupfs), warns(cri.Systemd); v1 || !v2 || systemd {
+		t.Errorf("cgroup v1: %v, v2: %v, with systemd's driver: %v", v1, v2, systemd)
+	}
+}

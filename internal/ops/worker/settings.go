@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -33,6 +34,11 @@ func (r *run) learn() error {
 			return err
 		}
 		r.settings = published
+		if published != nil && published.NFTables { // the step preflight could not know
+			if err := r.tell(preflight.KubeProxy(r.cfg.Ignore)); err != nil {
+				return err
+			}
+		}
 	}
 	if r.settings = cmp.Or(r.settings, r.record.Settings); r.settings == nil {
 		r.addresses = r.record.NodeIP
