@@ -17,6 +17,8 @@ const keyTerm = layout.KeyAddonsLease + "term"
 type Inventory struct {
 	Objects []Ref `json:"objects"`
 	Applied int64 `json:"applied"` // the last generation that was applied without errors
+	// Started has, for each Job that Kubernetes deletes after its end, the generation that has created it.
+	Started map[string]int64 `json:"started,omitempty"`
 }
 
 // Inventory returns an add-on's inventory, which is empty if it has none.

@@ -170,6 +170,12 @@ func expiringJob(w *world) {
 	check(w.T, remove(w.Context(), w.kube, w.live(job)))
 	w.pass("x")
 	w.equal("the Job", w.live(job), "<nil>")
+
+	w.want("x", job, invalid)
+	w.expect("x", addons.Failed)
+	check(w.T, remove(w.Context(), w.kube, w.live(job)))
+	w.expect("x", addons.Failed)
+	w.equal("the Job beside an object that fails", w.live(job), "<nil>")
 }
 
 func placeholders(w *world) {

@@ -69,6 +69,11 @@ func (p *pass) apply(ctx context.Context, items []*item) error {
 		if interrupted(it.err) {
 			return it.err
 		}
+		if p.noteStart(it) {
+			if err := p.writeInventory(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	return ctx.Err()
 }
@@ -84,8 +89,32 @@ func (p *pass) canServe(it *item, earlier []*item) bool {
 
 // finished reports whether the item is a Job that Kubernetes has deleted after its end, as it asks.
 func (p *pass) finished(it *item) bool {
-	_, expires, _ := unstructured.NestedInt64(it.want.Object, "spec", "ttlSecondsAfterFinished")
-	return expires && it.Kind == "Job" && it.live == nil && p.inventory.Applied == p.Generation
+	return it.expires() && it.live == nil && p.started(it)
+}
+
+func (it *item) expires() bool {
+	_, ttl, _ := unstructured.NestedInt64(it.want.Object, "spec", "ttlSecondsAfterFinished")
+	return ttl && it.Kind == "Job"
+}
+
+func (p *pass) started(it *item) bool {
+	return p.inventory.Applied == p.Generation || p.inventory.Started[it.String()] == p.Generation
+}
+
+// noteStart adds an expiring Job that has just been applied to the inventory, so that it runs once even if
+// other objects fail. It reports whether the inventory has changed.
+func (p *pass) noteStart(it *item) bool {
+	if it.err != nil || !it.expires() || p.started(it) || p.Policy == addons.LeaveAlone || it.live != nil && it.live.GetDeletionTimestamp() != nil {
+		return false
+	}
+	started := map[string]int64{it.String(): p.Generation}
+	for job, generation := range p.inventory.Started {
+		if generation == p.Generation {
+			started[job] = generation
+		}
+	}
+	p.inventory.Started = started
+	return true
 }
 
 // converge creates or updates one object, as far as the policy allows.

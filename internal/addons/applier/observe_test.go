@@ -68,3 +68,18 @@ func TestAnObjectThatExists(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExpiringJobRunsOnceInAGeneration(t *testing.T) {
+	job := &item{Ref: addons.Ref{Group: "batch", Kind: "Job", Name: "j"}, err: errors.New("refused")}
+	job.want = &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"ttlSecondsAfterFinished": int64(0)}}}
+	p := &pass{Record: addons.Record{Generation: 1}} // which is never applied without errors
+	if p.noteStart(job) || p.finished(job) {
+		t.Error("it has finished, but was never created")
+	}
+	if job.err = nil; !p.noteStart(job) || !p.finished(job) {
+		t.Error("it would run again")
+	}
+	if p.Generation++; p.finished(job) {
+		t.Error("it would not run in the next generation")
+	}
+}

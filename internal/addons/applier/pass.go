@@ -118,7 +118,11 @@ func (p *pass) save(ctx context.Context, refs []addons.Ref, applied int64) error
 	if applied == p.inventory.Applied && slices.Equal(refs, p.inventory.Objects) {
 		return nil
 	}
-	p.inventory = addons.Inventory{Objects: refs, Applied: applied}
+	p.inventory.Objects, p.inventory.Applied = refs, applied
+	return p.writeInventory(ctx)
+}
+
+func (p *pass) writeInventory(ctx context.Context) error {
 	return p.record(ctx, func(ctx context.Context) error { return p.fenced.SetInventory(ctx, p.inventory) })
 }
 
