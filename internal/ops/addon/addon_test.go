@@ -240,3 +240,13 @@ func TestWait(t *testing.T) {
 		})
 	}
 }
+
+func TestEnablingTheNetworkSaysWhatNodesNeed(t *testing.T) {
+	for _, prepared := range []bool{false, true} {
+		var said strings.Builder
+		(&session{Options: Options{Name: config.AddonNetwork, Progress: &said}, prepared: prepared}).warnOfNodes(enabled)
+		if strings.Contains(said.String(), "addons.network.enabled: true") == prepared {
+			t.Errorf("prepared: %v; it said %q", prepared, said.String())
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // Result is the -o json of the commands other than ls: a contract, see docs/reference/json.md.
@@ -111,6 +112,7 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 	case isBuiltIn(s.Name) && s.builtIns == nil:
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").WithHint("the same command on a master")
 	}
+	s.warnOfNodes(w)
 	spec := before.Spec
 	s.edit(w, &spec)
 	r, err := s.review(ctx, before.Record, spec, files)
@@ -154,4 +156,12 @@ func (s *session) write(ctx context.Context, reviewed addons.Addon, w wish, file
 
 func (s *session) say(format string, args ...any) {
 	fmt.Fprintln(s.Progress, plain.Text(fmt.Sprintf(format, args...)))
+}
+
+// warnOfNodes says what enabling the network leaves undone.
+func (s *session) warnOfNodes(w wish) {
+	if s.Name == config.AddonNetwork && w == enabled && !s.prepared {
+		s.say("warning: this does not prepare the nodes for the pod network; only cluster.yaml does")
+		s.say("  try: set addons.network.enabled: true there, run hactl bootstrap on each master, then hactl join --worker on each worker")
+	}
 }

@@ -57,7 +57,9 @@ type store interface {
 // session is one command's connection to the cluster.
 type session struct {
 	Options
-	store    store
+	store store
+	// prepared says that cluster.yaml enables the network, so that nodes get what it needs.
+	prepared bool
 	builtIns *settings.Settings // nil: this machine is no master
 	dryRun   func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error)
 }
@@ -89,7 +91,7 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &session{Options: o, store: store}
+	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled}
 	for name := range collect.Locals(cluster, o.Layout) {
 		s.builtIns = settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: cluster})
 	}
