@@ -129,7 +129,7 @@ spec:
       serviceAccountName: kube-network-policies
       containers:
         - name: kube-network-policies
-          image: registry.k8s.io/networking/kube-network-policies:v1.1.2
+          image: registry.k8s.io/networking/kube-network-policies:v1.1.1
           command: [/bin/netpol]
           args:
             - --hostname-override=$(NODE_NAME)
