@@ -35,8 +35,8 @@ func TestOneMaster(t *testing.T) {
 	c.up(t, "--masters", "1", "--drop-in", dropIn)
 	t.Run("ABAC", func(t *testing.T) { acceptance.RunABAC(t, c.acceptance(t)) })
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
-	t.Run("etcd's own tools", func(t *testing.T) { c.servesStockEtcdTools(t) })
 	t.Run("hactl addon", c.addonCommands)
+	t.Run("etcd's own tools", func(t *testing.T) { c.servesStockEtcdTools(t) }) // last: it stops the master
 }
 
 func (c *cluster) acceptance(t *testing.T) acceptance.Config {
