@@ -95,7 +95,7 @@ func (h *host) start(mode string) {
 	for _, p := range h.proxies {
 		eps = append(eps, "http://"+p.addr())
 	}
-	gate := freeAddr(h.w.t)
+	gate := etcdtest.Address(h.w.root) + ":6440" // a free ephemeral port could be taken before podmaster listens
 	self, err := os.Executable()
 	if err != nil {
 		h.w.t.Fatal(err)
@@ -234,16 +234,6 @@ func (w *world) phase() { w.wait(time.Duration(w.rng.Int64N(int64(800 * time.Mil
 
 // wait lets the fault last.
 func (w *world) wait(d time.Duration) { <-time.After(d) }
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
-}
 
 // killWork kills whatever still writes to log.
 func killWork(log string) error {
