@@ -79,7 +79,7 @@ func (n Nodes) attend(ctx context.Context) error {
 	go func() { ended <- joining.LabelNew(ctx, api, s, nodesEvery) }()
 	err = <-ended // both begin again when one ends
 	cancel()
-	_ = <-ended // canceled
+	<-ended //nolint:errcheck // it was canceled
 	return err
 }
 
