@@ -37,13 +37,16 @@ func testImages() []images.Image {
 	}
 	dns := shell("glibc-dns-testing:2.0.0")
 	dns.Debian = debian("/usr/bin/dig", "/usr/bin/getent")
+	// Debian's busybox, unlike the original, hides variables with names such as data-1 from its commands.
+	busybox := shell("busybox:1.37.0-1")
+	busybox.Debian, busybox.Links = debian("/bin/bash"), map[string]string{"/bin/sh": "bash"}
 	nonroot := shell("nonroot:1.5")
 	nonroot.User = "1234"
 	return []images.Image{
 		agnhost("agnhost:2.63.0", nil, "pause"), agnhost("agnhost:2.55", nil, "pause"),
 		agnhost("nautilus:1.8", map[string]string{"/data.json": `{"image": "nautilus.jpg"}`}, "test-webserver"),
 		agnhost("kitten:1.8", map[string]string{"/data.json": `{"image": "kitten.jpg"}`}, "test-webserver"),
-		shell("busybox:1.37.0-1"), dns, nonroot, nginx("nginx:1.15-4"), nginx("nginx:1.27-0"),
+		busybox, dns, nonroot, nginx("nginx:1.15-4"), nginx("nginx:1.27-0"),
 		{Name: registry + "nonewprivs:1.4", Programs: built("/usr/local/bin/nnp", "nnp"), Setuid: true, Cmd: []string{"nnp"}},
 		{Name: registry + "sample-apiserver:1.29.2", Programs: built("/sample-apiserver", "sample-apiserver"), Entrypoint: []string{"/sample-apiserver"}},
 		{Name: "registry.k8s.io/etcd:3.6.8-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},

@@ -14,10 +14,10 @@ import (
 )
 
 // spec is one test of the suite.
-type spec struct {
-	Name   string
-	Serial bool // it needs the cluster for itself
-}
+type spec struct{ Name string }
+
+// serial reports whether the spec needs the cluster for itself. Only its name says so in Ginkgo's JSON.
+func (s spec) serial() bool { return strings.Contains(s.Name, "[Serial]") }
 
 // round is one pass over some of the specs.
 type round struct {
@@ -40,7 +40,6 @@ func (r round) has(s spec) bool { return r.specs.MatchString(s.Name) }
 type outcome struct {
 	ContainerHierarchyTexts    []string
 	LeafNodeType, LeafNodeText string
-	IsSerial                   bool
 	State                      string
 	Failure                    struct{ Message string }
 	CapturedGinkgoWriterOutput string
@@ -95,7 +94,7 @@ func list(ctx context.Context, program string) ([]spec, error) {
 	var specs []spec
 	for _, o := range outcomes {
 		if o.isSpec() {
-			specs = append(specs, spec{o.name(), o.IsSerial})
+			specs = append(specs, spec{o.name()})
 		}
 	}
 	if err == nil && len(specs) == 0 {

@@ -93,7 +93,7 @@ func (s *suite) run(ctx context.Context, r round, specs []spec) error {
 				at = 1
 			}
 			g.SetLimit(at)
-			for _, batch := range batches(slices.DeleteFunc(slices.Clone(specs), func(s spec) bool { return s.Serial != serial }), at) {
+			for _, batch := range batches(slices.DeleteFunc(slices.Clone(specs), func(s spec) bool { return s.serial() != serial }), at) {
 				g.Go(func() error {
 					err := s.runBatch(ctx, r, batch)
 					if err == nil {
