@@ -2,13 +2,19 @@ package main
 
 import (
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
 )
 
 // testImages returns the images that conformance specs run, under the names in Kubernetes'
 // test/utils/image/manifest.go. Where the originals have Alpine's programs, these have Debian's.
-func testImages() []images.Image {
+func testImages() ([]images.Image, error) {
 	const registry = "registry.k8s.io/e2e-test-images/"
+	cert, key, err := node.Pair("localhost")
+	if err != nil {
+		return nil, err
+	}
+	pair := map[string]string{"/localhost.crt": string(cert), "/localhost.key": string(key)} // for porter, and as a page to probe
 	debian := func(files ...string) images.Debian {
 		return images.Debian{
 			Packages: []string{"bash", "bind9-dnsutils", "busybox", "curl", "libc-bin", "netcat-openbsd", "nginx", "wget"},
@@ -43,14 +49,14 @@ func testImages() []images.Image {
 	nonroot := shell("nonroot:1.5")
 	nonroot.User = "1234"
 	return []images.Image{
-		agnhost("agnhost:2.63.0", nil, "pause"), agnhost("agnhost:2.55", nil, "pause"),
+		agnhost("agnhost:2.63.0", pair, "pause"), agnhost("agnhost:2.55", pair, "pause"),
 		agnhost("nautilus:1.8", map[string]string{"/data.json": `{"image": "nautilus.jpg"}`}, "test-webserver"),
 		agnhost("kitten:1.8", map[string]string{"/data.json": `{"image": "kitten.jpg"}`}, "test-webserver"),
 		busybox, dns, nonroot, nginx("nginx:1.15-4"), nginx("nginx:1.27-0"),
 		{Name: registry + "nonewprivs:1.4", Programs: built("/usr/local/bin/nnp", "nnp"), Setuid: true, Cmd: []string{"nnp"}},
 		{Name: registry + "sample-apiserver:1.29.2", Programs: built("/sample-apiserver", "sample-apiserver"), Entrypoint: []string{"/sample-apiserver"}},
 		{Name: "registry.k8s.io/etcd:3.6.8-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},
-	}
+	}, nil
 }
 
 const nginxConf = `daemon off;

@@ -42,7 +42,11 @@ type suite struct {
 
 // install puts the suite on the first worker, and its images into the registry.
 func install(ctx context.Context, c *whole.Cluster, e2e string, rec *record, parallel int) (*suite, error) {
-	if err := c.Registry.Push(ctx, testImages()...); err != nil {
+	all, err := testImages()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Registry.Push(ctx, all...); err != nil {
 		return nil, err
 	}
 	out, err := c.Hactl(ctx, c.Masters[0], "version", "-o", "json")
