@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -129,8 +130,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	cfg.JoinOnly, cfg.InPlaceOf = join, c.String("in-place-of")
 	cfg.LostFor = c.Duration("lost-for")
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
-	// An upgrade runs the command like this, with flags that every release knows.
-	cfg.KeepAddons = cfg.File == "" && slices.Contains(ignore, preflight.All) && !e.onTerminal() && !c.Bool("yes")
+	cfg.KeepAddons = rollout.IsWorker(os.Getppid())
 	cfg.Given = bootstrap.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()

@@ -1,0 +1,37 @@
+package rollout
+
+import (
+	"bufio"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestAWorkerIsKnownByItsCommandLine(t *testing.T) {
+	for line, want := range map[string]bool{
+		"upgrade work --name m1": true, // as the agents of all releases start it
+		"upgrade work":           true,
+		"upgrade workers":        false,
+		"upgrade apply":          false,
+		"script upgrade work":    false,
+	} {
+		args := strings.Fields(line)
+		cmd := exec.Command("sh", args...) // the first is the name of its script
+		cmd.Dir = t.TempDir()
+		stdin, inErr := cmd.StdinPipe()
+		stdout, outErr := cmd.StdoutPipe()
+		if err := errors.Join(inErr, outErr, os.WriteFile(filepath.Join(cmd.Dir, args[0]), []byte("echo; read line; exit 0"), 0o600), cmd.Start()); err != nil {
+			t.Fatal(err)
+		}
+		_, err := bufio.NewReader(stdout).ReadByte()
+		if IsWorker(cmd.Process.Pid) != want {
+			t.Errorf("%s: want %v", line, want)
+		}
+		if err := errors.Join(err, stdin.Close(), cmd.Wait()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
