@@ -103,6 +103,8 @@ func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
 		case "":
 		case noNamespace:
 			it.err = p.validateElsewhere(ctx, it)
+		case noCRD, otherCRD:
+			c.Reason, it.err = "not fully checked: "+why, validateAgainst(p.defines[kindOf(it.Ref)], it)
 		default:
 			c.Reason, it.err = "not checked: "+why, nil
 		}
@@ -140,7 +142,11 @@ func (p *pass) dryRun(ctx context.Context, it *item, c *Change) error {
 	return p.explain(ctx, it, err)
 }
 
-const noNamespace = "its namespace does not exist yet"
+const (
+	noNamespace = "its namespace does not exist yet"
+	noCRD       = "its CRD does not exist yet"
+	otherCRD    = "its CRD changes"
+)
 
 // validateElsewhere returns the faults in the fields of an item whose namespace is missing, as at every first
 // install. It tries one that always exists, and ignores what depends on that: policies, quotas, names in use.
@@ -162,18 +168,18 @@ func (p *pass) unchecked(it *item, earlier []Change) string {
 	coming := func(is func(Change) bool) bool {
 		return slices.ContainsFunc(earlier, func(c Change) bool { return c.Action != Unchanged && c.Action != Refused && is(c) })
 	}
-	switch {
+	switch crd := p.defines[kindOf(it.Ref)]; {
 	case it.err == nil || errors.Is(it.err, errRecreate) || errors.As(it.err, new(claimed)) || interrupted(it.err):
 	case apierrors.IsNotFound(it.err) && coming(func(c Change) bool { return c.Kind == "Namespace" && c.Name == it.Namespace && c.Action != Update }):
 		return noNamespace
 	case apierrors.IsInternalError(it.err) && strings.Contains(it.err.Error(), "failed calling webhook"):
 		return it.reason() // the add-on may be what mends the webhook
-	case meta.IsNoMatchError(it.err):
-		return "its CRD does not exist yet"
-	case coming(func(c Change) bool {
-		return stageOf(c.Ref) == definitions && c.Action == Update && p.defines[c.Name] == kindOf(it.Ref)
+	case crd != nil && meta.IsNoMatchError(it.err):
+		return noCRD
+	case crd != nil && coming(func(c Change) bool {
+		return c.Action == Update && stageOf(c.Ref) == definitions && c.Name == crd.GetName()
 	}):
-		return "its CRD changes"
+		return otherCRD
 	case it.Kind == "Pod" && apierrors.IsForbidden(it.err) && coming(func(c Change) bool { return c.Kind == "ServiceAccount" || c.Kind == "PriorityClass" }):
 		return "its service account or priority class does not exist yet"
 	}

@@ -7,7 +7,7 @@
 //	prune     what is in the inventory and no longer wanted           prune.go
 //	judge     health, for the add-on's status                         health.go
 //
-// Diff is a pass that writes nothing.
+// Diff is a pass that writes nothing. schema.go checks for it what the server has no CRD for yet.
 //
 // Guarantees, wherever a pass is killed or frozen:
 //

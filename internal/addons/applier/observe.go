@@ -38,18 +38,16 @@ func (c claimed) Error() string { return string(c) }
 
 // observe returns the add-on's objects in the order of applying, each with what Kubernetes has.
 func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured) ([]*item, error) {
-	p.defines = map[string]schema.GroupKind{}
-	defined := map[schema.GroupKind]bool{} // by the add-on's CRDs: whether the kind is namespaced
+	p.defines = map[schema.GroupKind]*unstructured.Unstructured{}
 	for _, o := range objects {
 		if stageOf(addons.RefOf(o)) == definitions {
-			p.defines[o.GetName()] = definedBy(o)
-			defined[definedBy(o)] = text(o, "spec", "scope") == "Namespaced"
+			p.defines[definedBy(o)] = o
 		}
 	}
 	items, seen := make([]*item, len(objects)), map[addons.Ref]bool{}
 	for i, o := range objects {
 		it := &item{index: i, want: prepare(o, p.Name)}
-		it.err = p.place(it.want, defined)
+		it.err = p.place(it.want)
 		it.Ref = addons.RefOf(it.want)
 		if it.err == nil && seen[it.Ref] {
 			it.err = errors.New("the add-on has it twice")
@@ -77,10 +75,12 @@ func order(a, b addons.Ref) int {
 }
 
 // place gives a namespaced object a namespace, and takes it from any other.
-func (p *pass) place(o *unstructured.Unstructured, defined map[schema.GroupKind]bool) error {
+func (p *pass) place(o *unstructured.Unstructured) error {
 	gvk := o.GroupVersionKind()
-	namespaced, known := defined[gvk.GroupKind()]
-	if !known {
+	var namespaced bool
+	if crd := p.defines[gvk.GroupKind()]; crd != nil {
+		namespaced = text(crd, "spec", "scope") == "Namespaced"
+	} else {
 		mapping, err := p.kube.RESTMapper().RESTMapping(gvk.GroupKind(), gvk.Version)
 		if meta.IsNoMatchError(err) {
 			return fmt.Errorf("the cluster has no kind %s in %s: is its CRD missing?", gvk.Kind, gvk.GroupVersion())

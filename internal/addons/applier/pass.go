@@ -26,9 +26,9 @@ type pass struct {
 	rules    rules
 	verified map[addons.Ref]string // the resourceVersion at which an object was last found to match its manifest
 
-	inventory addons.Inventory            // as etcd has it
-	claims    claims                      // nil: not read yet
-	defines   map[string]schema.GroupKind // the kind of each of the add-on's CRDs
+	inventory addons.Inventory                                // as etcd has it
+	claims    claims                                          // nil: not read yet
+	defines   map[schema.GroupKind]*unstructured.Unstructured // the add-on's CRDs
 
 	repaired, drifted, kept []addons.Ref
 	leaving                 []addons.Ref // they are being deleted, or wait for their heir
