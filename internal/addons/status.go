@@ -24,6 +24,7 @@ type Status struct {
 	Since      time.Time `json:"since,omitzero"`    // when the state began
 	Message    string    `json:"message,omitempty"` // why it is not ready; it may quote users' text
 	Ready      int       `json:"ready"`             // how many of its objects are
+	Outage     bool      `json:"outage,omitempty"`  // a Deployment or DaemonSet that is not ready has no available pod at all
 	Drifted    []Ref     `json:"drifted,omitempty"` // objects that differ, and that the policy leaves so; at most MaxListed
 	Kept       []Ref     `json:"kept,omitempty"`    // objects that it no longer has, and that only PruneAll deletes; at most MaxListed
 }

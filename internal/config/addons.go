@@ -67,3 +67,6 @@ type PatchTarget struct {
 	Kind string `yaml:"kind"`
 	Name string `yaml:"name"`
 }
+
+// EssentialAddons returns the built-in add-ons without which running pods fail.
+func EssentialAddons() []string { return []string{AddonKubeProxy, AddonNetwork, AddonDNS} }

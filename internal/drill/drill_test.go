@@ -300,6 +300,9 @@ var judgements = []struct {
 	{"a sick cluster", "kill-apiserver", "", func(r *status.Report) {
 		r.Verdict, r.Reasons = status.Degraded, []status.Reason{{Text: "m2 is lost"}}
 	}, "", "m2 is lost"},
+	{"a sick add-on is no reason", "kill-apiserver", "m2", func(r *status.Report) {
+		r.Verdict, r.Reasons = status.Degraded, []status.Reason{{Level: status.LevelDegraded, Code: status.CodeAddonFailed}}
+	}, "m2", ""},
 	{"what somebody has drained", "drain-apiserver", "", func(r *status.Report) {
 		r.Reasons = []status.Reason{{Level: status.Warning, Code: status.CodeBackendDrained, Text: "m2 is drained"}}
 	}, "", "m2 is drained"},

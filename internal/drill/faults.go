@@ -151,7 +151,7 @@ func Judge(r *status.Report, f Fault, on, here string) (string, error) {
 
 // Able returns the masters on which f can be caused now: at least one, or an error.
 func Able(r *status.Report, f Fault, here string) ([]string, error) {
-	if r.Verdict != status.Healthy {
+	if !r.ControlPlaneHealthy() {
 		why := "part of its state is unknown"
 		if len(r.Reasons) > 0 {
 			why = r.Reasons[0].Text

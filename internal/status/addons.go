@@ -2,14 +2,20 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // AddonPatience is how long an add-on may be pending or being removed before that is a warning.
 const AddonPatience = 5 * time.Minute
+
+// addonGrace is how long an essential add-on may fail before it degrades the cluster: one error of an API
+// server fails it until the next pass.
+const addonGrace = time.Minute
 
 // Addon is the state of an add-on, as its applier recorded it in etcd.
 type Addon struct {
@@ -21,6 +27,7 @@ type Addon struct {
 	Objects int          `json:"objects"`
 	Ready   int          `json:"ready"`
 	Drifted int          `json:"drifted,omitempty"` // objects that differ, and that its policy leaves so
+	Outage  bool         `json:"outage,omitempty"`  // one of its Deployments or DaemonSets has no available pod
 }
 
 // Tone is the meaning of its state.
@@ -42,8 +49,27 @@ func (a Addon) Words() string {
 	return string(a.State)
 }
 
-// addons only warns. Upgrades, drills and restarts need a healthy cluster, and must not depend on what runs in it:
-// they do not endanger it more than usual, and an upgrade may be the fix.
+// level is how serious it is that the add-on is failed or degraded. Pods that are missing only on some nodes
+// are a warning, however long a roll-out takes or a node is down.
+func (a Addon) level(now time.Time) Level {
+	lasts := !a.Since.IsZero() && now.Sub(a.Since) > addonGrace // a record of a newer hactl has no time
+	if a.BuiltIn && slices.Contains(config.EssentialAddons(), a.Name) && (a.State == addons.Failed && lasts || a.State == addons.Degraded && a.Outage) {
+		return LevelDegraded
+	}
+	return Warning
+}
+
+// Blocks reports whether a reason holds up upgrades and drills. An add-on never does: they do not endanger it
+// more than usual, and an upgrade may be the fix.
+func (x Reason) Blocks() bool {
+	return x.Level != Warning && x.Code != CodeAddonFailed && x.Code != CodeAddonDegraded
+}
+
+// ControlPlaneHealthy reports whether the cluster is healthy, or would be without its add-ons.
+func (r *Report) ControlPlaneHealthy() bool {
+	return r.Verdict == Healthy || r.Verdict == Degraded && len(r.Reasons) > 0 && !slices.ContainsFunc(r.Reasons, Reason.Blocks)
+}
+
 func (j *judge) addons() {
 	if j.r.Etcd.Quorum != Yes || !j.oneReady() {
 		return // nothing can be applied, and that has its own reason
@@ -53,9 +79,9 @@ func (j *judge) addons() {
 		late := !a.Since.IsZero() && j.r.Time.Sub(a.Since) > AddonPatience
 		switch {
 		case a.State == addons.Failed:
-			j.add(Warning, CodeAddonFailed, object, hint, "add-on %s cannot be applied%s", a.Name, because(a.Message))
+			j.add(a.level(j.r.Time), CodeAddonFailed, object, hint, "add-on %s cannot be applied%s", a.Name, because(a.Message))
 		case a.State == addons.Degraded:
-			j.add(Warning, CodeAddonDegraded, object, hint, "add-on %s is not ready%s", a.Name, because(a.Message))
+			j.add(a.level(j.r.Time), CodeAddonDegraded, object, hint, "add-on %s is not ready%s", a.Name, because(a.Message))
 		case a.State == addons.Removing && late:
 			j.add(Warning, CodeAddonStuck, object, hint, "the objects of add-on %s are still being deleted%s", a.Name, because(a.Message))
 		case a.State == addons.Pending && late:

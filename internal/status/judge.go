@@ -57,8 +57,8 @@ func Judge(r *Report) {
 	}
 	j.masters()
 	j.backups()
-	j.addons()
 	j.unknown()
+	j.addons() // last: they hide nothing about the control plane
 
 	slices.SortStableFunc(j.reasons, func(a, b Reason) int { return cmp.Compare(weight(b.Level), weight(a.Level)) })
 	r.Reasons = j.reasons

@@ -28,6 +28,7 @@ func TestApplier(t *testing.T) {
 		"a Job that expires":   expiringJob,
 		"placeholders":         placeholders,
 		"diff":                 diff,
+		"a CRD that comes":     comingCRD,
 		"Secrets":              secrets,
 		"lead":                 lead,
 		"killed while pruning": killedWhilePruning,
@@ -147,7 +148,7 @@ func swap(w *world) {
 func noNodes(w *world) {
 	const api = "{apiVersion: apiregistration.k8s.io/v1, kind: APIService, metadata: {name: v1.NS.example}, spec: {group: NS.example, version: v1, groupPriorityMinimum: 1, versionPriority: 1}}"
 	w.wantAs("x", func(s *addons.Spec) { s.BuiltIn = true }, deployment(2, "a"), api)
-	w.expect("x", addons.Waiting)
+	w.equal("an outage without pods", w.expect("x", addons.Waiting).Outage, true)
 	w.equal("an APIService without pods", w.live(api), "<nil>")
 	web := w.live(deployment(2, "a"))
 	web.Object["status"] = map[string]any{
@@ -155,7 +156,7 @@ func noNodes(w *world) {
 		"conditions": []any{map[string]any{"type": "Available", "status": "True"}},
 	}
 	check(w.T, w.kube.Status().Update(w.Context(), web))
-	w.pass("x")
+	w.equal("an outage with one pod", w.pass("x").Outage, false)
 	if w.live(api) == nil {
 		w.Error("no APIService, although one of two pods is available")
 	}

@@ -49,6 +49,12 @@ func (p *pass) unready(it *item) string {
 	return ""
 }
 
+// noPodAvailable tells an outage from a roll-out or a node that is down, in which some pods serve.
+func noPodAvailable(it *item) bool {
+	count, counts := map[string]string{"Deployment.apps": "availableReplicas", "DaemonSet.apps": "numberAvailable"}[kindOf(it.Ref).String()]
+	return counts && (it.live == nil || number(it.live, "status", count) == 0)
+}
+
 // status sums up a pass that left these items, and failed if failed is not nil.
 func (p *pass) status(ctx context.Context, items []*item, failed error) (addons.Status, error) {
 	s := addons.Status{Generation: p.Generation, State: addons.Ready, Drifted: listed(p.drifted), Kept: listed(p.kept)}
@@ -56,6 +62,7 @@ func (p *pass) status(ctx context.Context, items []*item, failed error) (addons.
 	for _, it := range items {
 		if why := p.unready(it); why != "" {
 			unready = append(unready, fmt.Sprintf("%s: %s", it.Ref, why))
+			s.Outage = s.Outage || noPodAvailable(it)
 		} else if it.err == nil {
 			s.Ready++
 		}

@@ -87,7 +87,7 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 			}
 			return err
 		},
-		Well: func(ctx context.Context) bool { return d.report(ctx).Verdict == status.Healthy },
+		Well: func(ctx context.Context) bool { return d.report(ctx).ControlPlaneHealthy() },
 	}.Do(ctx, r)
 	if !r.Harmed.IsZero() {
 		d.conclude(ctx, r, clients, err)

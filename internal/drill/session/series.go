@@ -72,7 +72,7 @@ func (d session) healthy(ctx context.Context) *status.Report {
 	ctx, cancel := context.WithTimeout(ctx, wellWithin)
 	defer cancel()
 	for {
-		if r := d.report(ctx); r.Verdict == status.Healthy || !sleep.For(ctx, time.Second) {
+		if r := d.report(ctx); r.ControlPlaneHealthy() || !sleep.For(ctx, time.Second) {
 			return r
 		}
 	}

@@ -24,9 +24,6 @@ const (
 	previewTime = 5 * time.Second
 )
 
-// essentialAddons are those without which running pods fail.
-var essentialAddons = []string{config.AddonKubeProxy, config.AddonNetwork, config.AddonDNS}
-
 // RecordAddons offers a master's configuration to the cluster as the source of its built-in add-ons, and
 // returns those that are enabled. The agents apply them. It returns settings.ErrKept instead of disabling
 // one of keep.
@@ -94,7 +91,7 @@ func (r *run) keepsAddons() bool { return r.cfg.KeepAddons || r.repairs() }
 // confirmDisabling asks before essential add-ons among names are disabled, once for each.
 func (r *run) confirmDisabling(names []string) error {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return !slices.Contains(essentialAddons, name) || slices.Contains(r.mayDisable, name)
+		return !slices.Contains(config.EssentialAddons(), name) || slices.Contains(r.mayDisable, name)
 	})
 	if len(names) == 0 || r.keepsAddons() {
 		return nil
@@ -121,7 +118,7 @@ func (r *run) recordAddons(ctx context.Context, outOfSpace bool) (note string, e
 		if err := r.confirmDisabling(disabled); err != nil {
 			return "", err
 		}
-		keep := slices.DeleteFunc(slices.Clone(essentialAddons), func(name string) bool { return slices.Contains(r.mayDisable, name) })
+		keep := slices.DeleteFunc(config.EssentialAddons(), func(name string) bool { return slices.Contains(r.mayDisable, name) })
 		enabled, err = RecordAddons(ctx, r.cfg.Layout, r.cluster, r.self.Name, keep...)
 	}
 	switch {

@@ -33,7 +33,7 @@ func (r *run) awaitOthers(ctx context.Context, report *status.Report) {
 			lastStarting = time.Now()
 			r.SayWaiting("still starting: " + list(r.result.Starting))
 		}
-		if report.Verdict == status.Healthy || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !sleep.For(ctx, pauseTime) {
+		if report.ControlPlaneHealthy() || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !sleep.For(ctx, pauseTime) {
 			return
 		}
 		var err error
@@ -60,7 +60,7 @@ func (r *run) companions() (names []string) {
 // stillStarting lists the other masters that do not serve yet, and are companions or have just started
 // their processes. A master that is down, or whose processes keep exiting, is not starting.
 func stillStarting(r *status.Report, self string, companions []string) (names []string) {
-	if r.Verdict == status.Healthy {
+	if r.ControlPlaneHealthy() {
 		return nil
 	}
 	for _, m := range r.Masters {

@@ -36,6 +36,7 @@ func (c *Collector) addons(ctx context.Context) []status.Addon {
 		if s := a.Status; s.State != addons.Disabled {
 			shown = append(shown, status.Addon{
 				Name: a.Name, BuiltIn: a.BuiltIn, State: s.State, Since: s.Since, Message: s.Message, Objects: a.Objects, Ready: s.Ready, Drifted: len(s.Drifted),
+				Outage: s.Outage,
 			})
 		}
 	}

@@ -46,7 +46,7 @@ func meaning(r *status.Report) string {
 		return "Some parts of Kubernetes could not be checked:"
 	case has(status.CodeSingletonNoHolder, status.CodeSingletonSilent, status.CodeFrontDoorSick, status.CodeBalancerNotServing):
 		return "The Kubernetes API works, but users will notice this:"
-	case r.Verdict == status.Degraded:
+	case !r.ControlPlaneHealthy():
 		return "Kubernetes works for its users. Fix this before something else fails:"
 	case has(status.CodeAddonFailed, status.CodeAddonDegraded):
 		return "The control plane works, but an add-on does not:"

@@ -12,7 +12,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/finding"
 	"github.com/hactl/hactl/internal/ops/upgrade"
-	"github.com/hactl/hactl/internal/status"
 )
 
 // The names of the checks. They never change, because users name them with --ignore.
@@ -218,7 +217,7 @@ func judgeWebhooks(f *Facts, v *verdict) {
 
 func judgeCluster(f *Facts, v *verdict) {
 	for _, r := range f.Report.Reasons {
-		if r.Level != status.Warning {
+		if r.Blocks() {
 			fix := r.Hint
 			if fix == "" {
 				fix = "hactl status"

@@ -99,6 +99,9 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 		{"not healthy", func(f *Facts) {
 			f.Report.Reasons = append(f.Report.Reasons, status.Reason{Level: status.LevelDegraded, Object: "m3", Text: "it does not answer", Hint: "switch it on"})
 		}, "error Cluster: m3: it does not answer", "switch it on"},
+		{"only an add-on is not", func(f *Facts) {
+			f.Report.Reasons = append(f.Report.Reasons, status.Reason{Level: status.LevelDegraded, Code: status.CodeAddonFailed})
+		}, "", ""},
 		{"no backup", func(f *Facts) { f.Report.Backups.Made = time.Time{} }, "error Backup: there is no backup", "hactl backup save"},
 		{"nobody tells of backups", func(f *Facts) { f.Report.Backups = nil }, "error Backup: there is no backup", ""},
 		{"an old backup", func(f *Facts) { f.Report.Backups.Made = now.Add(-30 * time.Hour) }, "error Backup: the newest backup is 30 hours old", ""},
