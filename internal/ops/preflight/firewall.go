@@ -10,135 +10,198 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// FirewallRules returns the commands that open a master's ports, the same on each master, for
-// firewalld, nftables and ufw. The API is open to everybody, the other ports only to masters.
+const vxlanPort = 8472
+
+// FirewallRules returns the commands that open the ports of masters and nodes, for firewalld, nftables
+// and ufw. The API is open to everybody, and the other ports to the machines that use them. Only if the
+// configuration names no node are the masters' ports for nodes open to everybody, too.
 func FirewallRules(c *config.Cluster) string {
-	var all, tcp, udp []int
-	addresses := map[string][]string{} // by family, with nftables' names
+	masters, nodes := source{name: "master"}, source{name: "node"}
 	for _, m := range c.Masters {
-		family := "ip"
-		if a, err := netip.ParseAddr(m.Address); err == nil && a.Unmap().Is6() {
-			family = "ip6"
+		masters.addresses = append(masters.addresses, m.Address)
+		if c.MastersAreNodes() {
+			nodes.addresses = append(nodes.addresses, strings.Split(m.NodeIP(), ",")...)
 		}
-		addresses[family] = append(addresses[family], m.Address)
+	}
+	for _, w := range c.Workers {
+		nodes.addresses = append(nodes.addresses, strings.Split(w.NodeIP(), ",")...)
+	}
+	return masterRules(c, masters, nodes) + nodeRules(c, masters, nodes)
+}
+
+func masterRules(c *config.Cluster, masters, nodes source) string {
+	var api []int
+	for _, m := range c.Masters {
 		for _, p := range c.Ports(m) {
 			if p.Address != m.Address {
 				continue // only used on the machine itself
 			}
-			switch {
-			case p.Port == c.FrontDoor.Port, p.Port == c.APIServer.Port, c.Tunnels() && p.Port == c.APIServer.Egress.Port:
-				all = append(all, p.Port)
-			case c.Addons.Monitoring.Enabled && p.Port == c.Agent.Port: // Prometheus may run on any node
-				all = append(all, p.Port)
-			default:
-				tcp = append(tcp, p.Port)
+			if p.Port == c.FrontDoor.Port || p.Port == c.APIServer.Port {
+				api = append(api, p.Port)
+			} else {
+				masters.tcp = append(masters.tcp, p.Port)
 			}
 			if slices.Contains(networks(p), "udp") {
-				udp = append(udp, p.Port)
+				masters.udp = append(masters.udp, p.Port)
 			}
 		}
 	}
-	r := rules{tidy(all), tidy(tcp), tidy(udp), addresses}
-	return fmt.Sprintf("# Ports %s are for all users of the API, including workers; the others only for masters.\n", join(r.all, ", ")) +
-		"# Run the part for your firewall on every master, and again when a master is added.\n" +
-		r.firewalld() + r.nftables() + r.ufw() + nodeRules(c)
+	if c.Tunnels() {
+		nodes.tcp = append(nodes.tcp, c.APIServer.Egress.Port)
+	}
+	if c.Addons.Monitoring.Enabled { // Prometheus may run on any node
+		nodes.tcp = append(nodes.tcp, c.Agent.Port)
+	}
+	head := fmt.Sprintf("# Ports %s are for all users of the API, including workers; the others only for masters.\n", join(api, ", "))
+	switch {
+	case len(nodes.tcp) == 0:
+	case len(nodes.addresses) == 0:
+		head += fmt.Sprintf("# Nodes need %s, too. cluster.yaml names no workers, so these rules let everybody in there.\n", join(nodes.tcp, ", "))
+		api = append(api, nodes.tcp...)
+	default:
+		head += fmt.Sprintf("# Nodes need %s, too. These rules admit only the nodes that cluster.yaml names.\n", join(nodes.tcp, ", "))
+	}
+	return head + "# Run the part for your firewall on every master, and again when a master is added.\n" +
+		rules{all: api, sources: []source{masters, nodes}}.String()
 }
 
-// nodeRules returns what a master that is a node needs in addition.
-func nodeRules(c *config.Cluster) string {
-	if !c.MastersAreNodes() {
+// nodeRules returns what every node needs, also a master that is one.
+func nodeRules(c *config.Cluster, masters, nodes source) string {
+	if len(nodes.addresses) == 0 {
+		if c.Addons.Network.Enabled {
+			return "\n# For the rules that nodes need, name them under workers in cluster.yaml.\n"
+		}
 		return ""
 	}
-	var nodes []string
-	for _, m := range c.Masters {
-		nodes = append(nodes, strings.Split(m.NodeIP(), ",")...)
+	nodes.tcp, nodes.udp = []int{kubeletPort}, []int{vxlanPort}
+	if !c.MastersAreNodes() {
+		masters.tcp = nodes.tcp
 	}
-	for _, w := range c.Workers {
-		nodes = append(nodes, strings.Split(w.NodeIP(), ",")...)
-	}
-	return fmt.Sprintf(`
-# The masters are nodes. Every node, also one that cluster.yaml does not name, must accept the other nodes on
-# %[1]d/tcp (kubelet) and 8472/udp (the built-in pod network), and accept and forward its pods' traffic.
-nodes="%[2]s" pods="%[3]s"
-# firewalld
-for source in $pods; do firewall-cmd --permanent --zone=trusted --add-source=$source; done
-for node in $nodes; do
-  case $node in *:*) family=ipv6 ;; *) family=ipv4 ;; esac
-  for port in "%[1]d protocol=tcp" "8472 protocol=udp"; do
-    firewall-cmd --permanent --add-rich-rule="rule family=$family source address=$node port port=$port accept"
-  done
-done
-firewall-cmd --reload
-# ufw
-for source in $pods; do ufw allow from $source; ufw route allow from $source; ufw route allow to $source; done
-for node in $nodes; do ufw allow proto tcp from $node to any port %[1]d; ufw allow proto udp from $node to any port 8472; done
-`, kubeletPort, strings.Join(nodes, " "), strings.ReplaceAll(c.Kubernetes.ClusterCIDR, ",", " "))
+	pods := strings.FieldsFunc(c.Kubernetes.ClusterCIDR, func(r rune) bool { return r == ',' })
+	return "\n# Run this on every node, and again when one is added; it admits only the machines that cluster.yaml names.\n" +
+		"# It opens the kubelet and VXLAN, and passes the pods' traffic. NodePorts are open to everybody: they are\n" +
+		"# translated to pods' addresses before the firewall sees them.\n" +
+		rules{sources: []source{masters, nodes}, pods: pods}.String()
 }
 
-func tidy(ports []int) []int { return slices.Compact(slices.Sorted(slices.Values(ports))) }
-
 func join(ports []int, by string) string {
-	words := make([]string, len(ports))
-	for i, p := range ports {
-		words[i] = strconv.Itoa(p)
+	var words []string
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(ports))) {
+		words = append(words, strconv.Itoa(p))
 	}
 	return strings.Join(words, by)
 }
 
+// rules is what one kind of machine accepts.
 type rules struct {
-	all      []int // TCP, for everybody
-	tcp, udp []int // for masters
-	masters  map[string][]string
+	all     []int // TCP, from everybody
+	sources []source
+	pods    []string // ranges whose traffic is accepted and forwarded
 }
 
-var families = []struct{ nft, firewalld string }{{"ip", "ipv4"}, {"ip6", "ipv6"}}
+func (r rules) String() string { return r.firewalld() + r.nftables() + r.ufw() }
+
+// source is a group of machines, with the ports that it may reach.
+type source struct {
+	name      string // of one of them
+	addresses []string
+	tcp, udp  []int
+}
+
+type opening struct {
+	protocol string
+	ports    []int
+}
+
+func (s source) openings() []opening {
+	return slices.DeleteFunc([]opening{{"tcp", s.tcp}, {"udp", s.udp}}, func(o opening) bool { return len(o.ports) == 0 })
+}
+
+// loop writes a shell loop over addresses, with the lines that body returns for each opening.
+func (s source) loop(b *strings.Builder, addresses []string, body func(opening) string) {
+	if len(addresses) == 0 || len(s.openings()) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "for %s in %s; do\n", s.name, strings.Join(addresses, " "))
+	for _, o := range s.openings() {
+		b.WriteString(body(o))
+	}
+	b.WriteString("done\n")
+}
+
+// family is an address family, by the firewalls' names for it.
+type family struct{ nft, firewalld string }
+
+var families = []family{{"ip", "ipv4"}, {"ip6", "ipv6"}}
+
+// among returns the addresses or ranges that are of the family.
+func (f family) among(all []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(text string) bool {
+		text, _, _ = strings.Cut(text, "/")
+		a, _ := netip.ParseAddr(text) // the configuration is valid
+		return a.Unmap().Is6() != (f.nft == "ip6")
+	})
+}
 
 func (r rules) firewalld() string {
 	var b strings.Builder
 	b.WriteString("\n# firewalld\n")
-	for _, f := range families {
-		if len(r.masters[f.nft]) == 0 {
-			continue
+	for _, s := range r.sources {
+		for _, f := range families {
+			s.loop(&b, f.among(s.addresses), func(o opening) string {
+				return fmt.Sprintf("  for port in %s; do\n    firewall-cmd --permanent --add-rich-rule=\"rule family=%s source address=$%s port port=$port protocol=%s accept\"\n  done\n",
+					join(o.ports, " "), f.firewalld, s.name, o.protocol)
+			})
 		}
-		fmt.Fprintf(&b, "for master in %s; do\n", strings.Join(r.masters[f.nft], " "))
-		for _, p := range []struct {
-			name  string
-			ports []int
-		}{{"tcp", r.tcp}, {"udp", r.udp}} {
-			fmt.Fprintf(&b, "  for port in %s; do\n", join(p.ports, " "))
-			fmt.Fprintf(&b, "    firewall-cmd --permanent --add-rich-rule=\"rule family=%s source address=$master port port=$port protocol=%s accept\"\n  done\n", f.firewalld, p.name)
-		}
-		b.WriteString("done\n")
 	}
-	b.WriteString("firewall-cmd --permanent")
-	for _, p := range r.all {
-		fmt.Fprintf(&b, " --add-port=%d/tcp", p)
+	if len(r.all) > 0 {
+		fmt.Fprintf(&b, "firewall-cmd --permanent --add-port=%s/tcp\n", join(r.all, "/tcp --add-port="))
 	}
-	b.WriteString("\nfirewall-cmd --reload\n")
+	for _, pods := range r.pods {
+		fmt.Fprintf(&b, "firewall-cmd --permanent --zone=trusted --add-source=%s\n", pods)
+	}
+	b.WriteString("firewall-cmd --reload\n")
 	return b.String()
 }
 
 func (r rules) nftables() string {
-	var b strings.Builder
+	var b, pods strings.Builder
 	b.WriteString("\n# nftables: lines for the input chain in /etc/nftables.conf, before rules that drop or reject;\n# then: systemctl reload nftables\n")
 	for _, f := range families {
-		if len(r.masters[f.nft]) == 0 {
-			continue
+		for _, s := range r.sources {
+			for _, o := range s.openings() {
+				if from := f.among(s.addresses); len(from) > 0 {
+					fmt.Fprintf(&b, "#   %s saddr { %s } %s dport { %s } accept\n", f.nft, strings.Join(from, ", "), o.protocol, join(o.ports, ", "))
+				}
+			}
 		}
-		from := fmt.Sprintf("#   %s saddr { %s }", f.nft, strings.Join(r.masters[f.nft], ", "))
-		fmt.Fprintf(&b, "%s tcp dport { %s } accept\n", from, join(r.tcp, ", "))
-		fmt.Fprintf(&b, "%s udp dport { %s } accept\n", from, join(r.udp, ", "))
+		for _, from := range f.among(r.pods) {
+			fmt.Fprintf(&pods, "#   %s saddr %s accept\n", f.nft, from)
+		}
 	}
-	fmt.Fprintf(&b, "#   tcp dport { %s } accept\n", join(r.all, ", "))
+	if len(r.all) > 0 {
+		fmt.Fprintf(&b, "#   tcp dport { %s } accept\n", join(r.all, ", "))
+	}
+	if len(r.pods) > 0 {
+		b.WriteString("# and for both the input and the forward chain:\n#   ct state established,related accept\n#   ct status dnat accept\n" + pods.String() +
+			"# The file's \"flush ruleset\" would delete the rules of kube-proxy and the pod network: flush only your own table.\n")
+	}
 	return b.String()
 }
 
 func (r rules) ufw() string {
 	var b strings.Builder
 	b.WriteString("\n# ufw\n")
-	fmt.Fprintf(&b, "for master in %s; do\n", strings.Join(slices.Concat(r.masters["ip"], r.masters["ip6"]), " "))
-	fmt.Fprintf(&b, "  ufw allow proto tcp from $master to any port %s\n", join(r.tcp, ","))
-	fmt.Fprintf(&b, "  ufw allow proto udp from $master to any port %s\ndone\n", join(r.udp, ","))
-	fmt.Fprintf(&b, "ufw allow %s/tcp\n", join(r.all, ","))
+	for _, s := range r.sources {
+		s.loop(&b, s.addresses, func(o opening) string {
+			return fmt.Sprintf("  ufw allow proto %s from $%s to any port %s\n", o.protocol, s.name, join(o.ports, ","))
+		})
+	}
+	if len(r.all) > 0 {
+		fmt.Fprintf(&b, "ufw allow %s/tcp\n", join(r.all, ","))
+	}
+	for _, pods := range r.pods {
+		fmt.Fprintf(&b, "ufw allow from %[1]s; ufw route allow from %[1]s; ufw route allow to %[1]s\n", pods)
+	}
 	return b.String()
 }

@@ -31,8 +31,11 @@ func TestAMasterThatWillBeANode(t *testing.T) {
 func TestFirewallRulesForNodes(t *testing.T) {
 	c := config.DefaultV1()
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11", SecondAddress: "fd00::11"}}
-	c.Workers = []config.Worker{{Name: "w1", Address: "10.0.0.21"}}
-	if got := FirewallRules(c); !strings.Contains(got, `nodes="10.0.0.11 fd00::11 10.0.0.21" pods="10.244.0.0/16"`) || !strings.Contains(got, "port 10250;") {
+	c.Workers = []config.Worker{{Name: "w1", Address: "10.0.0.21", SecondAddress: "fd00::21"}}
+	c.Kubernetes.ClusterCIDR, c.MastersAsNodes, c.Addons.Monitoring.Enabled = "10.244.0.0/16,fd00:244::/56", config.MastersNone, true
+	golden(t, "firewall-nodes.txt", FirewallRules(c))
+	c.MastersAsNodes = config.MastersSchedulable
+	if got := FirewallRules(c); !strings.Contains(got, "ip6 saddr { fd00::11, fd00::21 } udp dport { 8472 }") || strings.Contains(got, "8132") {
 		t.Error(got)
 	}
 }
@@ -50,12 +53,13 @@ func TestKubeProxyNeedsItsKernel(t *testing.T) {
 	}
 }
 
-func TestFirewallRulesLetPrometheusReachTheAgents(t *testing.T) {
+func TestFirewallRulesWithoutNamedNodes(t *testing.T) {
 	c := config.DefaultV1()
-	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11"}}
-	for _, c.Addons.Monitoring.Enabled = range []bool{false, true} {
-		if got := FirewallRules(c); strings.Contains(got, "--add-port=9443/tcp") != c.Addons.Monitoring.Enabled {
-			t.Errorf("monitoring %v:\n%s", c.Addons.Monitoring.Enabled, got)
+	c.Masters, c.MastersAsNodes = []config.Master{{Name: "m1", Address: "10.0.0.11"}}, config.MastersNone
+	for monitoring, open := range map[bool]string{false: "6443,6444,8132", true: "6443,6444,8132,9443"} {
+		c.Addons.Monitoring.Enabled = monitoring
+		if got := FirewallRules(c); !strings.Contains(got, "ufw allow "+open+"/tcp") || strings.Contains(got, "8472") {
+			t.Errorf("monitoring %v:\n%s", monitoring, got)
 		}
 	}
 }
