@@ -136,3 +136,23 @@ func TestWhenKubeProxyNeedsNFTables(t *testing.T) {
 		t.Error("also without the add-on")
 	}
 }
+
+// With Cilium or Calico, a join neither prepares the built-in network nor waits for what is switched off.
+func TestWhatIsSwitchedOffIsNotAwaited(t *testing.T) {
+	for name, k := range map[string]struct {
+		off               func(*config.Addons)
+		network, complete bool
+	}{
+		"nothing":    {func(*config.Addons) {}, true, true},
+		"network":    {func(a *config.Addons) { a.Network.Enabled = false }, false, false},
+		"kube-proxy": {func(a *config.Addons) { a.KubeProxy.Enabled = false }, true, false},
+		"dns":        {func(a *config.Addons) { a.DNS.Enabled = false }, true, false},
+		"metrics":    {func(a *config.Addons) { a.Metrics.Enabled = false }, true, true},
+	} {
+		c := config.DefaultV1()
+		k.off(&c.Addons)
+		if s := SettingsOf(c); s.Network != k.network || s.Complete != k.complete {
+			t.Errorf("without %s: %+v", name, s)
+		}
+	}
+}

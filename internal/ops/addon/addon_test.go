@@ -43,6 +43,7 @@ type cluster struct {
 	changes []applier.Change
 	asked   string
 	answer  func() bool
+	mutate  func(*session) // nil: it is told the truth
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -67,6 +68,9 @@ func (c *cluster) do(w wish, text string, o Options) (*Result, error) {
 	s := &session{Options: o, store: c.store}
 	s.dryRun = func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error) {
 		return c.changes, nil
+	}
+	if c.mutate != nil {
+		c.mutate(s)
 	}
 	return s.change(c.Context(), w, files)
 }

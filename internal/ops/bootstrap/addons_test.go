@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -8,7 +9,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-func TestDisablingEssentialAddonsIsConfirmed(t *testing.T) {
+// confirmationFaults returns what goes wrong when a run is told something else.
+func confirmationFaults(mutate func(*run)) (faults []string) {
 	for name, c := range map[string]struct {
 		cfg               Config
 		disabled, allowed string
@@ -24,19 +26,36 @@ func TestDisablingEssentialAddonsIsConfirmed(t *testing.T) {
 		questions, disabled := 0, strings.Fields(c.disabled)
 		c.cfg.Confirm = func(question string) (bool, error) {
 			if questions++; !strings.Contains(question, disabled[0]) {
-				t.Errorf("%s: %s", name, question)
+				faults = append(faults, name+": "+question)
 			}
 			return c.yes, nil
 		}
 		r := newRun(c.cfg)
 		r.cluster = config.DefaultV1()
+		mutate(r)
 		for range 2 { // before the first step, and in the step serve
 			if err := r.confirmDisabling(disabled); (exitcode.Of(err) == exitcode.Refused) != c.refused {
-				t.Errorf("%s: %v", name, err)
+				faults = append(faults, fmt.Sprintf("%s: %v", name, err))
 			}
 		}
 		if got := strings.Join(r.mayDisable, " "); got != c.allowed || questions != c.questions {
-			t.Errorf("%s: may disable %q after %d questions", name, got, questions)
+			faults = append(faults, fmt.Sprintf("%s: may disable %q after %d questions", name, got, questions))
+		}
+	}
+	return faults
+}
+
+func TestDisablingEssentialAddonsIsConfirmed(t *testing.T) {
+	for _, fault := range confirmationFaults(func(*run) {}) {
+		t.Error(fault)
+	}
+	for name, mutate := range map[string]func(*run){
+		"nobody is asked":                    func(r *run) { r.cfg.Confirm = nil },
+		"an upgrade is a user's command":     func(r *run) { r.cfg.KeepAddons = false },
+		"a restore is an ordinary bootstrap": func(r *run) { r.cfg.Restore = nil },
+	} {
+		if len(confirmationFaults(mutate)) == 0 {
+			t.Errorf("not caught: %s", name)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -55,7 +56,8 @@ func (n network) lookup(_ context.Context, protocol string, to netip.Addr, servi
 func (n network) connect(_ context.Context, to netip.AddrPort) error { return n.try("connect %s", to) }
 func (n network) stalls(context.Context, netip.Addr) bool            { return n.try("large") != nil }
 
-func TestCheckNamesTheCause(t *testing.T) {
+// misjudged returns the cases in which the check errs when its view is changed, and whether a broken network passed.
+func misjudged(ctx context.Context, mutate func(*view)) (faults []string, brokenPasses bool) {
 	two := []server{here, there}
 	for name, c := range map[string]struct {
 		view
@@ -81,12 +83,48 @@ func TestCheckNamesTheCause(t *testing.T) {
 		"no IPv6":           {view{servers: two, pod: network{"fd00"}}, false, true, "other address family"},
 	} {
 		c.node = here.node
-		said, f := check(t.Context(), c.view)
+		mutate(&c.view)
+		said, f := check(ctx, c.view)
 		if f != nil {
 			said = f.what + "; " + f.hint
 		}
 		if (f == nil) != c.passes || f != nil && f.traffic != c.traffic || !strings.Contains(said, c.says) {
-			t.Errorf("%s: %q, %+v; want %q", name, said, f, c.says)
+			faults = append(faults, fmt.Sprintf("%s: %q, %+v; want %q", name, said, f, c.says))
+		}
+		brokenPasses = brokenPasses || f == nil && !c.passes
+	}
+	return faults, brokenPasses
+}
+
+func TestCheckNamesTheCause(t *testing.T) {
+	faults, _ := misjudged(t.Context(), func(*view) {})
+	for _, fault := range faults {
+		t.Error(fault)
+	}
+}
+
+func TestCheckMutants(t *testing.T) {
+	untried := func(probe string) func(*view) {
+		return func(v *view) {
+			if lost, runs := v.pod.(network); runs {
+				v.pod = slices.DeleteFunc(lost, func(entry string) bool { return strings.Contains(entry, probe) })
+			}
+		}
+	}
+	for name, mutate := range map[string]func(*view){
+		"UDP is enough":                 untried("tcp"),
+		"TCP is enough":                 untried("udp"),
+		"small packets are enough":      untried("large"),
+		"a pod is as good as a Service": untried("service"),
+		"any answer is the name's":      untried("name"),
+		"resolving is reaching":         untried("connect"),
+		"one family is enough":          untried("fd00"),
+		"the node's own pod is a peer":  func(v *view) { v.node = "elsewhere" },
+		"what is installed is ready":    func(v *view) { v.unready = nil },
+		"any taint excuses a node":      func(v *view) { v.starting = 0 },
+	} {
+		if _, brokenPasses := misjudged(t.Context(), mutate); !brokenPasses {
+			t.Errorf("not caught: %s", name)
 		}
 	}
 }
