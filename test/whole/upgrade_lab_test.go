@@ -1,0 +1,67 @@
+//go:build lab
+
+package whole
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/programs"
+)
+
+const patchedProxy = `addons:
+  metrics: {enabled: false}
+  kube-proxy:
+    patches:
+      - target: {kind: DaemonSet, name: kube-proxy}
+        patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
+`
+
+// kube-proxy gets a new version after the last API server, keeps its patch, and goes back with a rollback.
+func TestAddonsFollowAnUpgrade(t *testing.T) {
+	const proxy = "registry.k8s.io/kube-proxy:"
+	dir, old, err := programs.Find(t.Context(), programs.Between)
+	site{t: t}.ok(err)
+	_, young, err := programs.Find(t.Context(), programs.Kube)
+	site{t: t}.ok(err)
+	next, err := images.Upstream(proxy + young)
+	site{t: t}.ok(err)
+	s := prepared(t, Options{
+		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Config: patchedProxy, Images: next,
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
+	})
+	for _, m := range s.Masters {
+		s.sh(m, "mkdir -p /srv/kube && ln -s /opt/hactl/old/* /srv/kube")
+	}
+	s.ok(s.Start(t.Context()))
+	s.kubectl("run", "client", "--image="+images.BusyboxName, "--", "sleep", "3600")
+	runs := func(version string) {
+		t.Helper()
+		want := strings.TrimSpace(strings.Repeat(proxy+version+" true ", len(s.Masters)))
+		s.says(want, "get", "-n", "kube-system", "pods", "-l", "k8s-app=kube-proxy,team=platform",
+			"-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready} {end}")
+		s.says("10.96.0.1", "exec", "client", "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
+	}
+	runs(old)
+
+	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	runs(young)
+	changed, err := time.Parse(time.RFC3339, s.kubectl("get", "-n", "kube-system", "controllerrevisions", "-l", "k8s-app=kube-proxy",
+		"-o", "jsonpath={.items[?(@.revision==2)].metadata.creationTimestamp}"))
+	s.ok(err)
+	for _, m := range s.Masters {
+		started, err := strconv.ParseInt(s.sh(m, `date +%s -d "$(systemctl show --value -p ExecMainStartTimestamp kube-apiserver)"`), 10, 64)
+		s.ok(err)
+		if changed.Unix() < started {
+			t.Errorf("kube-proxy was upgraded at %v, before the API server of %s (%v)", changed, m, time.Unix(started, 0))
+		}
+	}
+
+	s.hactl("m2", "upgrade", "rollback", "--yes")
+	runs(old)
+	s.says("restarts: 0", "get", "pod", "client", "-o", "jsonpath=restarts: {.status.containerStatuses[0].restartCount}")
+}
