@@ -21,7 +21,7 @@ import (
 // the bindings are known to work. So a cluster that is being upgraded master by master, or has no
 // API server, keeps using the old certificates.
 func (h *Host) Bind(ctx context.Context) ([]string, error) {
-	if !kube.RBAC(h.config) {
+	if !h.RBAC() {
 		return nil, nil
 	}
 	changes, err := bindings.Ensure(ctx, h.layout.Kubeconfig("super-admin"))
@@ -46,5 +46,8 @@ func recordBound(l layout.Layout) error {
 // system:masters.
 func (h *Host) Bound() bool {
 	_, err := os.Stat(h.layout.BoundFile())
-	return err == nil && kube.RBAC(h.config)
+	return err == nil && h.RBAC()
 }
+
+// RBAC reports whether the API servers authorize by RBAC.
+func (h *Host) RBAC() bool { return kube.RBAC(h.config) }

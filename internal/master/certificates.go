@@ -66,7 +66,7 @@ func (h *Host) ensure(dryRun, learned bool) ([]pki.Change, error) {
 			return nil, err
 		}
 	}
-	store, err := pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: h.config.Name, Bound: h.Bound(), DryRun: dryRun})
+	store, err := pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: h.config.Name, Bound: h.Bound(), RBAC: h.RBAC(), DryRun: dryRun})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,9 @@
 package pki
 
-import "crypto/x509/pkix"
+import (
+	"crypto/x509/pkix"
+	"slices"
+)
 
 // Names in the certificates that get their rights from RBAC.
 const (
@@ -12,11 +15,22 @@ const (
 const orgEverything = "system:masters"
 
 // subject is the current subject for want. Until RBAC is known to give it its rights, it is in
-// system:masters, except if somebody else has the CA's key and would have to sign twice.
+// system:masters, except if somebody else has the CA's key and would have to sign twice, or it can wait.
 func (s *Store) subject(want leaf) pkix.Name {
 	name := want.subject
-	if want.rbac && !s.bound && !Elsewhere(s.dir, want.ca+".key") {
+	if want.rbac && !s.bound && !Elsewhere(s.dir, want.ca+".key") && !s.canWait(want) {
 		name.Organization = []string{orgEverything}
 	}
 	return name
+}
+
+// canWait reports whether want can do without rights until the bindings exist. The certificate for
+// kubelets can, unless it has rights now. It should: an API server that finds a new one closes its
+// connections to kubelets, which would fail a new cluster's first kubectl logs.
+func (s *Store) canWait(want leaf) bool {
+	if !s.rbac || want.subject.CommonName != KubeletClient {
+		return false
+	}
+	have, err := readCerts(s.file(want.name + ".crt"))
+	return err != nil || !slices.Contains(have[0].Subject.Organization, orgEverything)
 }

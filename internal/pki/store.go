@@ -36,6 +36,7 @@ type Config struct {
 	// their rights. Otherwise they are in system:masters, which works without RBAC, but has more
 	// rights than they should have.
 	Bound  bool
+	RBAC   bool             // the cluster uses RBAC, so it is or will be Bound
 	DryRun bool             // write nothing, and return the changes that would be made
 	Now    func() time.Time // default time.Now
 }
@@ -44,7 +45,7 @@ type Config struct {
 type Store struct {
 	dir, cluster string
 	renewBefore  time.Duration
-	bound        bool
+	bound, rbac  bool
 	now          func() time.Time
 	write        func(path string, data []byte, perm fs.FileMode) error // tests interrupt writes here
 }
@@ -71,7 +72,7 @@ func New(cfg Config) (*Store, error) {
 	if cfg.DryRun {
 		write = func(string, []byte, fs.FileMode) error { return nil }
 	}
-	return &Store{dir: cfg.Dir, cluster: cfg.Cluster, renewBefore: cfg.RenewBefore, bound: cfg.Bound, now: cfg.Now, write: write}, nil
+	return &Store{dir: cfg.Dir, cluster: cfg.Cluster, renewBefore: cfg.RenewBefore, bound: cfg.Bound, rbac: cfg.RBAC, now: cfg.Now, write: write}, nil
 }
 
 // Change is something that Ensure or Renew did or, in a dry run, would do.

@@ -117,7 +117,7 @@ func (o Options) host() (*master.Host, error) {
 }
 
 func (o Options) store(host *master.Host) (*pki.Store, error) {
-	return pki.New(pki.Config{Dir: o.Layout.PKI(), DryRun: o.DryRun, Bound: host != nil && host.Bound()})
+	return pki.New(pki.Config{Dir: o.Layout.PKI(), DryRun: o.DryRun, Bound: host != nil && host.Bound(), RBAC: host != nil && host.RBAC()})
 }
 
 func (o Options) kubeconfigPaths() (paths []string) {
