@@ -119,11 +119,11 @@ func (c *Cluster) EtcdClientURLs() []string {
 	return urls
 }
 
-// EndpointAddress is the host:port that clients use. Without frontDoor.host it is the balancer
-// of m.
+// EndpointAddress is the host:port that clients use. Without frontDoor.host and frontDoor.vip it is
+// the balancer of m.
 func (c *Cluster) EndpointAddress(m Master) string {
-	if c.FrontDoor.Host != "" {
-		return hostPort(c.FrontDoor.Host, c.FrontDoor.Port)
+	if host := c.FrontDoor.Endpoint(); host != "" {
+		return hostPort(host, c.FrontDoor.Port)
 	}
 	return c.BalancerAddress(m)
 }

@@ -83,6 +83,10 @@ type FrontDoor struct {
 	// keepalived, so every master's balancer also listens there. As with Backup, Marshal omits it
 	// unless it is set.
 	Virtual bool `yaml:"virtual,omitempty"`
+	// VIP is an address that hactl moves, or an IPv4 and an IPv6 address with a comma between them.
+	VIP          string   `yaml:"vip,omitempty"`
+	VIPInterface string   `yaml:"vipInterface,omitempty"` // empty: the one in VIP's subnet
+	VIPHooks     VIPHooks `yaml:"vipHooks,omitempty"`
 }
 
 // Kubernetes is the version of Kubernetes, the path of its binaries, and the cluster's networks.

@@ -61,6 +61,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.addons(c)
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
+	k.vip(c)
 	k.kubernetes(c)
 	k.dns(c)
 	k.telemetry(c.Addons)

@@ -19,10 +19,7 @@ func (h *Host) Leaves() (pki.Leaves, error) {
 	leaves := pki.Leaves{
 		Self:      pki.Master{Name: h.self.Name, Address: h.self.Address},
 		ServiceIP: serviceIP.String(),
-		SANs:      h.config.FrontDoor.SANs,
-	}
-	if host := h.config.FrontDoor.Host; host != "" {
-		leaves.SANs = append([]string{host}, leaves.SANs...)
+		SANs:      h.config.FrontDoor.Names(),
 	}
 	if domain := h.config.Kubernetes.ClusterDomain; domain != config.DefaultClusterDomain {
 		// The name in cluster.local stays: it is the issuer of service account tokens.

@@ -58,9 +58,10 @@ var effects = map[string][]string{
 	CodeMasterUnreachable: {CodeEtcdNoQuorum, CodeEtcdNoSpare, CodeSpareTakesOver, CodeSpareHeld},
 	CodeEtcdDataLost:      {CodeEtcdNoQuorum, CodeEtcdNoSpare},
 	CodeEtcdUnreachable:   {CodeEtcdNoQuorum, CodeEtcdNoSpare},
-	CodeEtcdNoQuorum:      {CodeAPIServerNone, CodeFrontDoor, CodeSingletonUnknown},
-	CodeEtcdAlarm:         {CodeEtcdUsage, CodeAPIServerNone, CodeFrontDoor},
-	CodeAPIServerNone:     {CodeFrontDoor},
+	CodeEtcdNoQuorum:      {CodeAPIServerNone, CodeFrontDoor, CodeVIPNoHolder, CodeSingletonUnknown},
+	CodeEtcdAlarm:         {CodeEtcdUsage, CodeAPIServerNone, CodeFrontDoor, CodeVIPNoHolder},
+	CodeAPIServerNone:     {CodeFrontDoor, CodeVIPNoHolder},
+	CodeVIPNoHolder:       {CodeFrontDoor},
 	CodeRestoreUnfinished: {CodeNothingAnswers, CodeEtcdNoQuorum, CodeEtcdNoSpare},
 }
 

@@ -36,6 +36,8 @@ const (
 	CodeFrontDoor           = "front-door"             // nothing is served at the control-plane endpoint
 	CodeFrontDoorSick       = "front-door-sick"        // it leads to an API server that is not ready, although another one is
 	CodeFrontDoorUnknown    = "front-door-unknown"     // the control-plane endpoint could not be tried
+	CodeVIPNoHolder         = "vip-no-holder"          // no master holds the virtual IP
+	CodeVIPNoStandby        = "vip-no-standby"         // no other master could take it
 	CodeBalancerNotServing  = "balancer-not-serving"   // a balancer serves nothing
 	CodeBalancerUnknown     = "balancer-unknown"       // a balancer could not be tried
 	CodeBalancerBackend     = "balancer-backend"       // a balancer does not use an API server that is ready

@@ -50,6 +50,7 @@ func Judge(r *Report) {
 		j.apiServers()
 		j.caches()
 		j.frontDoor()
+		j.vip()
 		j.balancers()
 		j.singletons()
 	} else {

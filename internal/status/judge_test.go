@@ -92,6 +92,9 @@ var rules = []struct {
 		r.APIServers[0].Ready, r.APIServers[1].Ready, r.APIServers[2].Ready = No, No, ""
 	}, Degraded, []string{"apiserver-not-ready m1/kube-apiserver", "apiserver-not-ready m2/kube-apiserver", "apiserver-unknown m3/kube-apiserver"}},
 
+	{"virtual IP is held", 3, func(r *Report) { r.VIP = vipOn("m1", "m2") }, Healthy, nil},
+	{"virtual IP has no standby", 3, func(r *Report) { r.VIP = vipOn("m1") }, Healthy, []string{"vip-no-standby vip"}},
+	{"virtual IP has no holder", 3, func(r *Report) { r.VIP = vipOn("") }, Degraded, []string{"vip-no-holder vip"}},
 	{"control-plane endpoint serves", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: Yes} }, Healthy, nil},
 	{"control-plane endpoint does not", 3, func(r *Report) { r.FrontDoor = &FrontDoor{Address: "x:6443", Serving: No} }, Down, []string{"front-door front door"}},
 	{"control-plane endpoint leads to a sick one", 3, func(r *Report) {

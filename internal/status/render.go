@@ -97,6 +97,9 @@ func headline(b *strings.Builder, r *Report) {
 			fmt.Fprintf(b, " (%s)", plain.Text(f.Why))
 		}
 	}
+	if r.VIP != nil {
+		fmt.Fprintf(b, "\n%s", plain.Text(vipLine(r)))
+	}
 	if len(r.Addons) > 0 {
 		fmt.Fprintf(b, "\n%s", plain.Text(addonsLine(r)))
 	}

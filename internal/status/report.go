@@ -42,6 +42,7 @@ type Report struct {
 	// Unknown is what could not be determined.
 	Unknown    []Unknown   `json:"unknown"`
 	FrontDoor  *FrontDoor  `json:"frontDoor,omitempty"` // nil: each master's own balancer is the control-plane endpoint
+	VIP        *VIP        `json:"vip,omitempty"`       // nil: the configuration has no frontDoor.vip
 	Masters    []Master    `json:"masters"`
 	Etcd       Etcd        `json:"etcd"`
 	APIServers []APIServer `json:"apiServers"`

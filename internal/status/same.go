@@ -17,7 +17,7 @@ func Same(a, b *Report) bool {
 			return x.Name == y.Name && x.ID == y.ID && x.Role == y.Role && x.Reachable == y.Reachable
 		}) &&
 		slices.EqualFunc(a.APIServers, b.APIServers, func(x, y APIServer) bool { return x.Master == y.Master && x.Ready == y.Ready }) &&
-		slices.EqualFunc(a.Singletons, b.Singletons, sameSingleton) &&
+		slices.EqualFunc(a.Singletons, b.Singletons, sameSingleton) && sameVIP(a.VIP, b.VIP) &&
 		slices.EqualFunc(a.Balancers, b.Balancers, func(x, y Balancer) bool {
 			return x.Name == y.Name && x.Serving == y.Serving && slices.EqualFunc(x.Backends, y.Backends, func(k, l Backend) bool {
 				return k.Name == l.Name && k.State == l.State

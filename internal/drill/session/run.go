@@ -41,12 +41,12 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 		return nil, err
 	}
 	switch cluster := d.Cluster.Config; {
-	case f.BreaksBalancer() && (d.Cluster.Dev || cluster.FrontDoor.Host == ""):
+	case f.BreaksBalancer() && (d.Cluster.Dev || cluster.FrontDoor.Endpoint() == ""):
 		m, _ := cluster.MasterByName(on)
 		k.Server = "https://" + cluster.BalancerAddress(m)
 	case d.Cluster.Endpoint != "":
 		k.Server = "https://" + d.Cluster.Endpoint
-	case cluster.FrontDoor.Host != "":
+	case cluster.FrontDoor.Endpoint() != "":
 		k.Server = "https://" + cluster.EndpointAddress(config.Master{})
 	}
 	orders, within := f.Orders(before, on), wellWithin

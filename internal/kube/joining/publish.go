@@ -207,7 +207,7 @@ func kubeadmConfiguration(c *config.Cluster) object {
 		"clusterName": c.Name, "kubernetesVersion": c.Kubernetes.Version, "certificatesDir": "/etc/kubernetes/pki",
 		"networking": object{"dnsDomain": c.Kubernetes.ClusterDomain, "serviceSubnet": c.Kubernetes.ServiceCIDR, "podSubnet": c.Kubernetes.ClusterCIDR},
 	}
-	if c.FrontDoor.Host != "" {
+	if c.FrontDoor.Endpoint() != "" {
 		o["controlPlaneEndpoint"] = c.EndpointAddress(config.Master{})
 	}
 	return o

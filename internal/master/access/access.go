@@ -24,7 +24,7 @@ const DashboardUser = "dashboard"
 func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byte, error) {
 	if server == "" {
 		switch cluster, err := config.Load(l); {
-		case err == nil && cluster.FrontDoor.Host != "":
+		case err == nil && cluster.FrontDoor.Endpoint() != "":
 			server = "https://" + cluster.EndpointAddress(config.Master{})
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return nil, err

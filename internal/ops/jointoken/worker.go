@@ -42,7 +42,7 @@ func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, un
 	if !until.IsZero() {
 		t.Until = until.UTC().Truncate(time.Second)
 	}
-	if cluster.FrontDoor.Host != "" {
+	if cluster.FrontDoor.Endpoint() != "" {
 		t.Servers = append(t.Servers, cluster.EndpointAddress(config.Master{}))
 	}
 	for _, m := range cluster.Masters {

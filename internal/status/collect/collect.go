@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"net"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"time"
 
@@ -74,8 +72,8 @@ func New(cfg Config) (*Collector, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, err
 	}
-	if f := cfg.Cluster.FrontDoor; cfg.FrontDoor == "" && f.Host != "" {
-		cfg.FrontDoor = net.JoinHostPort(f.Host, strconv.Itoa(f.Port))
+	if cfg.FrontDoor == "" && cfg.Cluster.FrontDoor.Endpoint() != "" {
+		cfg.FrontDoor = cfg.Cluster.EndpointAddress(config.Master{})
 	}
 	c := &Collector{cfg: cfg, call: CallTimeout, timeout: Timeout}
 	if cfg.Etcd == nil {
@@ -140,6 +138,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 			r.Masters[i].Root = c.cfg.Locals[m.Name].Root
 		}
 	}
+	splitVIP(r, cl)
 	status.Judge(r)
 	return r
 }
