@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -151,9 +152,14 @@ type savedList struct {
 	Drained []string `json:"drained,omitempty"`
 }
 
-// saveList writes s to path, for a start while the source or DNS is down.
+// saveList writes s to path, for a start while the source or DNS is down. It leaves a file with the same
+// content alone: after a crash, clients wait for this, and the disk may be busy.
 func saveList(path string, s savedList) error {
 	s.Version, s.Saved = 1, s.Saved.UTC()
+	if old, err := loadList(path, s.Source); err == nil && old.Source == s.Source && slices.Equal(old.Backends, s.Backends) &&
+		slices.Equal(old.Drained, s.Drained) && maps.EqualFunc(old.Addresses, s.Addresses, slices.Equal) {
+		return nil
+	}
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode the list of backends: %w", err)
