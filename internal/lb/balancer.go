@@ -38,6 +38,9 @@ type Balancer struct {
 	names    map[string]*name // by host name
 	returned time.Time        // when a backend last returned; rebalancing follows
 	patient  time.Time        // until then no backend is judged early; see hang.go
+	strain   pool.Strain      // see overload.go
+	hurried  time.Time        // when the probers were last hurried; see network.go
+	called   time.Time        // when Config.Distress was last called
 	serving  bool             // at least one backend is usable
 	override Source           // from the admin API
 

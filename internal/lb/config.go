@@ -56,6 +56,11 @@ type Config struct {
 	// Generation returns the only generation of the cluster to serve, as the backends' certificates
 	// name it. It is called each second. Nil, or without known: see pool.Allegiance.
 	Generation func() (id string, known bool)
+	// Distress is called, on a master, when it can reach none of the backends except the one called
+	// Name. It must not block. Nil: this is no master.
+	Distress func()
+	// DistressPort is the UDP port at which the backends' machines send such calls; 0: they do not.
+	DistressPort int
 	// Data sets limits and times of the data path. The balancer itself sets Router, Logger and
 	// Hello: ClientHellos are replayed if the check is https.
 	Data dataplane.Config

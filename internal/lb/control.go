@@ -61,18 +61,28 @@ func (b *Balancer) control(ctx context.Context) error {
 func (b *Balancer) observed(m *member, r probe.Result) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := time.Now()
+	b.observe(m, r, time.Now())
+}
+
+// observe is observed for a caller that holds mu.
+func (b *Balancer) observe(m *member, r probe.Result, now time.Time) {
 	if r.Answer == pool.Silent && b.stillServes(m, r, now) {
 		r.Answer, r.Why = pool.Red, r.Why+", but it still answers its clients"
 	}
+	if r.Answer == pool.Silent {
+		b.callIfCutOff(r.Took, now)
+	}
 	b.learn(m, r, now)
+	b.noteStrain(m, r, now)
 	b.count(m, r, now)
+	b.noteLoss(m, r, now)
 }
 
 // count makes the result of a probe count. The caller holds mu.
 func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 	m.last, m.lastAt = r, now
 	defer b.noteProbed()
+	restarted := m.gone
 	if r.Answer == pool.OK {
 		m.failures, m.good, m.gone = 0, now, false
 	} else {
@@ -92,13 +102,23 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 		b.log.Info("backend changed", "backend", m.backend.Name, "address", m.backend.Address,
 			"from", change.From.String(), "to", change.To.String(), "why", r.Why, "connections", m.target.Active())
 		if change.To == pool.Ready {
-			b.returns(m, change.From, now)
+			b.returns(m, change.From, restarted, now)
 		}
 	}
-	if changed || hangs || moved {
+	if changed || hangs || moved || b.awaitsOthers(now) {
 		m.hangs = m.hangs || hangs
 		b.refresh(now) // resets the connections of backends that hang
 	}
+}
+
+// awaitsOthers reports whether a backend's connections may be reset as soon as another one answers.
+func (b *Balancer) awaitsOthers(now time.Time) bool {
+	for _, m := range b.members {
+		if m.hangs || m.calls(now) {
+			return true
+		}
+	}
+	return false
 }
 
 // noteProbed closes allProbed once the first probe of every backend has ended.
@@ -116,10 +136,11 @@ func (b *Balancer) noteProbed() {
 }
 
 // returns is called when m has become ready. The first ready backends of a new balancer need
-// neither a slow start nor connections of others.
-func (b *Balancer) returns(m *member, from pool.State, now time.Time) {
+// neither a slow start nor connections of others. Nor does one that was only overloaded: that would
+// shift load to the others, and then close their connections.
+func (b *Balancer) returns(m *member, from pool.State, restarted bool, now time.Time) {
 	m.distrustedAt, m.distrustedUntil = time.Time{}, time.Time{} // it is probably another process now
-	if from == pool.Starting && now.Sub(b.started) < 5*time.Second {
+	if from == pool.Starting && now.Sub(b.started) < 5*time.Second || from != pool.Starting && !restarted && b.strain.Overloaded(now) {
 		return
 	}
 	m.returned, b.returned = now, now
@@ -149,6 +170,7 @@ func (b *Balancer) anyUsable(now time.Time) bool {
 // whose connections are reset. The caller holds mu.
 func (b *Balancer) refresh(now time.Time) {
 	b.markForeign(now)
+	shunned := b.shun(now)
 	entries := make([]pool.Entry[targetHandle], 0, len(b.members))
 	for _, m := range b.members {
 		entries = append(entries, pool.Entry[targetHandle]{
@@ -161,6 +183,9 @@ func (b *Balancer) refresh(now time.Time) {
 		})
 	}
 	b.pool.Set(entries)
+	for _, m := range shunned {
+		b.engine.Cut(m.target)
+	}
 	b.cutForeign()
 	b.cutHanging(now)
 	b.tellServing(now)

@@ -27,10 +27,13 @@
 //	hang.go              noteHang, cutHanging: once another backend has answered a probe since,
 //	dataplane/engine.go  Cut resets the old connections, and their clients connect again
 //
+// overload.go postpones that while the backends are overloaded. network.go has the faults that the
+// checks do not show in time: lost packets, and a master that is cut off (package distress).
+//
 // Invariants:
 //
-//   - Old connections are reset only if they would hang, because their backend is silent or its
-//     etcd has not answered for long, and another backend is ready.
+//   - Old connections are reset only if they would hang, because their backend is silent, is behind a
+//     bad network or has had no etcd for long, and another backend is ready.
 //   - A list of backends with an error in it changes nothing.
 //   - If no backend is ready, all are tried.
 //   - No byte passes through this package, so a stuck control loop, a full disk or an

@@ -198,6 +198,12 @@ func (b *Balancer) startProber(m *member) {
 	ctx, stop := context.WithCancel(b.runProbers)
 	m.stop = stop
 	b.probers.Go(func() error { return m.prober.Run(ctx) })
+	if address := m.backend.Address; b.cfg.DistressPort != 0 && b.cfg.Check.Fall <= earlyQuestions {
+		b.probers.Go(func() error {
+			b.hearDistress(ctx, m, address)
+			return nil
+		})
+	}
 }
 
 func (m *member) stopProber() {

@@ -11,7 +11,8 @@ import (
 // etcd hangs answers its probes, but not its clients' requests. Their connections are reset, in
 // the second case after stuckMost, so that the clients reconnect instead of waiting. This
 // happens only once another backend has answered a probe since the hang began. If all backends
-// seem to hang, the fault may be ours, and a reset would not help anybody.
+// seem to hang, the fault may be ours, and a reset would not help anybody. Nor would it while they are
+// overloaded (overload.go).
 
 // stillServes reports whether m has sent something to a client since the silent probe was
 // sent, or very recently. Then it is only too busy for the probe. It should get no new
@@ -23,9 +24,12 @@ func (b *Balancer) stillServes(m *member, silent probe.Result, now time.Time) bo
 // noteHang records since when m has not answered its probes, or its etcd has not answered it.
 func (m *member) noteHang(r probe.Result, now time.Time) {
 	note(&m.silentSince, r.Answer == pool.Silent, now.Add(-r.Took))
-	note(&m.stuckSince, r.Stuck, now.Add(-r.Took))
-	if m.hangsSince().IsZero() {
-		m.hangs = false
+	// /readyz waits for etcd twice, so a probe that timed out does not say that etcd is back.
+	if r.Stuck || r.Verified || r.Answer == pool.OK || r.Answer == pool.Gone {
+		note(&m.stuckSince, r.Stuck, now.Add(-r.Took))
+	}
+	if m.silentSince.IsZero() {
+		m.hangs = false // unless it is stuck for too long, which is decided anew with each result
 	}
 }
 
@@ -93,6 +97,7 @@ func (b *Balancer) unanswered(m *member, silent time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
+	b.callIfCutOff(silent, now)
 	sent := now.Add(-silent)
 	d := doubt{sent: sent, answered: m.lastAt, heard: m.target.Heard(), other: b.answeredSince(sent, now)}
 	if !m.usable(now) || !b.mayJudgeEarly(now) || !d.hangs(now, b.cfg.Check.Timeout/2) {
@@ -132,13 +137,14 @@ func (b *Balancer) learn(m *member, r probe.Result, now time.Time) {
 // since. The caller holds mu.
 func (b *Balancer) cutHanging(now time.Time) {
 	for _, m := range b.members {
-		if !m.hangs || !b.othersWork(m.hangsSince(), now) {
+		if !m.hangs || !b.othersWork(m.hangsSince(), now) || b.spares(m, now) {
 			continue
 		}
 		m.hangs = false
 		if n := m.target.Active(); n > 0 {
 			b.log.Info("backend hangs, its connections are reset", "backend", m.backend.Name, "connections", n)
 			b.engine.Cut(m.target)
+			b.noteCut(m, now)
 		}
 	}
 }

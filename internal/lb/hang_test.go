@@ -39,18 +39,18 @@ func TestDoubt(t *testing.T) {
 func TestOneEarlyJudgementAtATime(t *testing.T) {
 	t0 := time.Unix(1000, 0)
 	for name, tc := range map[string]struct {
-		other   member
+		early   bool // another one was judged early
 		patient time.Time
 		fall    int
 		want    bool
 	}{
 		"yes":                               {fall: 2, want: true},
-		"another one was judged just now":   {other: member{early: true}, fall: 2},
+		"another one was judged just now":   {early: true, fall: 2},
 		"a judgement was wrong lately":      {patient: t0.Add(time.Minute), fall: 2},
 		"a judgement was wrong long ago":    {patient: t0.Add(-time.Minute), fall: 2, want: true},
 		"a user wants three silent answers": {fall: 3},
 	} {
-		b := &Balancer{cfg: Config{Check: Check{Fall: tc.fall}}, members: map[string]*member{"other": &tc.other, "m": {}}, patient: tc.patient}
+		b := &Balancer{cfg: Config{Check: Check{Fall: tc.fall}}, members: map[string]*member{"other": {early: tc.early}, "m": {}}, patient: tc.patient}
 		if got := b.mayJudgeEarly(t0); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}

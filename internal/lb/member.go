@@ -37,6 +37,13 @@ type member struct {
 	stuckSince  time.Time // the same for probes that found that its etcd does not answer
 	hangs       bool      // its connections are to be reset; see hang.go
 	early       bool      // they were before Check.Timeout, and no probe has ended since
+	wasCut      bool      // they were although its machine responded, and no probe has succeeded since; see overload.go
+
+	path      probe.Path
+	loss      pool.Loss
+	called    time.Time // when its master last said that it is cut off
+	shunned   string    // why it is not used although it may be ready; see network.go
+	shunnedAt time.Time
 
 	sighted    bool   // it has answered, so generation is known
 	generation string // of its cluster; see generation.go
@@ -73,6 +80,7 @@ func (b *Balancer) probing(m *member) probe.Config {
 	case CheckHTTPS:
 		https := probe.HTTPSConfig{
 			Network: network, Address: address, Path: k.Path, Name: k.Name, Roots: k.Roots, Certificate: k.Certificate, Token: k.Token,
+			Over: &m.path,
 		}
 		cfg.Check, cfg.Close = probe.HTTPS(https)
 		cfg.Alive = probe.Alive(https)
@@ -87,7 +95,7 @@ func (b *Balancer) probing(m *member) probe.Config {
 
 // usable reports whether m should get new connections.
 func (m *member) usable(now time.Time) bool {
-	return m.health.State == pool.Ready && !m.drained && !m.foreign && m.removed.IsZero() && !now.Before(m.distrustedUntil)
+	return m.health.State == pool.Ready && !m.drained && !m.foreign && m.removed.IsZero() && !now.Before(m.distrustedUntil) && m.shunned == ""
 }
 
 // fails reports whether connections to m fail one after the other. Those that get no answer

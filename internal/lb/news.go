@@ -16,15 +16,15 @@ const newsPatience = 30 * time.Second
 
 // standing is the part of a member's state whose changes are news.
 type standing struct {
-	state                    pool.State
-	usable, drained, removed bool
+	state                           pool.State
+	usable, drained, removed, lossy bool
 }
 
 // noteNews updates Status.Changed. The caller holds mu.
 func (b *Balancer) noteNews(now time.Time) {
 	all := make(map[string]standing, len(b.members))
 	for key, m := range b.members {
-		all[key] = standing{m.health.State, m.usable(now), m.drained, !m.removed.IsZero()}
+		all[key] = standing{m.health.State, m.usable(now), m.drained, !m.removed.IsZero(), m.loss.Lossy()}
 	}
 	if !maps.Equal(all, b.standings) {
 		b.standings = all

@@ -55,6 +55,7 @@ type BackendStatus struct {
 	Drained     bool       `json:"drained"`           // by an operator
 	Removed     bool       `json:"removed"`           // no longer in the list; its old connections finish
 	Distrusted  bool       `json:"distrusted"`        // its probes say that it is ready, but connections to it fail
+	Lossy       bool       `json:"lossy,omitempty"`   // many packets to or from it are lost
 	Foreign     bool       `json:"foreign,omitempty"` // it is in another generation of the cluster
 	Why         string     `json:"why"`
 	Since       time.Time  `json:"since"` // since when Why has been true
@@ -80,6 +81,22 @@ func (s Status) Connections(backend string) (n int64) {
 		}
 	}
 	return n
+}
+
+// LosesPackets reports whether the balancer's own machine seems to lose packets: those to most backends
+// that answer are lost, and to more than one.
+func (s Status) LosesPackets() bool {
+	lossy, others := 0, 0
+	for _, b := range s.Backends {
+		switch {
+		case b.Removed, b.Probe.Answer == pool.Gone.String():
+		case b.Lossy:
+			lossy++
+		case b.Probe.Answer != pool.Silent.String():
+			others++
+		}
+	}
+	return lossy > max(1, others)
 }
 
 // Probe is a backend's last probe.
@@ -126,7 +143,8 @@ func (m *member) status(now time.Time) BackendStatus {
 	s := BackendStatus{
 		Name: m.backend.Name, Address: m.backend.Address, Host: m.host, Zone: m.backend.Zone, Weight: m.backend.Weight,
 		State: m.health.State, Usable: m.usable(now), Drained: m.drained, Foreign: m.foreign, Removed: !m.removed.IsZero(),
-		Distrusted: m.health.State == pool.Ready && now.Before(m.distrustedUntil), Why: m.health.Why, Since: m.health.Since,
+		Distrusted: m.health.State == pool.Ready && (now.Before(m.distrustedUntil) || m.shunned != ""), Lossy: m.loss.Lossy(),
+		Why: m.health.Why, Since: m.health.Since,
 		Connections: t.Active, Total: t.Total, BytesUp: t.BytesUp, BytesDown: t.BytesDown,
 		Failed: t.Failed, Replayed: t.Replayed,
 	}
@@ -137,6 +155,8 @@ func (m *member) status(now time.Time) BackendStatus {
 		s.Why, s.Since = "drained by an operator", m.drainedAt
 	case s.Foreign:
 		s.Why = "it is in another generation of the cluster"
+	case s.Distrusted && m.shunned != "":
+		s.Why, s.Since = m.shunned, m.shunnedAt
 	case s.Distrusted:
 		s.Why, s.Since = "fails connections; its last probe: "+m.last.Why, m.distrustedAt
 	}

@@ -31,6 +31,7 @@ type HTTPSConfig struct {
 	// handshake, and a bearer token for each probe.
 	Certificate func() *tls.Certificate
 	Token       func() string
+	Over        *Path // is kept up to date; may be nil
 }
 
 // HTTPS returns a check that is OK if GET Path returns 200 over verified TLS, and a function
@@ -70,6 +71,7 @@ func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
 	cfg.Path = cmp.Or(cfg.Path, "/readyz")
 	cfg.Name = cmp.Or(cfg.Name, "kubernetes")
 	cfg.Alive = cmp.Or(cfg.Alive, "/livez/ping")
+	cfg.Over = cmp.Or(cfg.Over, &Path{})
 	return cfg
 }
 
@@ -113,7 +115,7 @@ func (cfg HTTPSConfig) transport() *http.Transport {
 		GetClientCertificate: who,
 	})
 	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return d.DialContext(ctx, cfg.Network, cfg.Address)
+		return cfg.Over.dial(ctx, d, cfg.Network, cfg.Address)
 	}
 	return t
 }
@@ -136,6 +138,7 @@ func (e *untrustedError) Error() string { return "certificate: " + e.err.Error()
 func (e *untrustedError) Unwrap() error { return e.err }
 
 func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) Result {
+	ctx, lost := watchLoss(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+cfg.Name+path, nil)
 	if err != nil {
 		return Result{Answer: pool.Red, Why: err.Error()}
@@ -149,12 +152,13 @@ func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) 
 		return failure(err)
 	}
 	defer resp.Body.Close()
+	cfg.Over.responded()
 	// Read all of the body, so that the connection can be reused.
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err != nil {
 		return failure(err)
 	}
-	r := Result{Answer: pool.OK, Why: "says 200", Verified: true, Generation: clusterid.Among(resp.TLS.PeerCertificates[0].DNSNames)}
+	r := Result{Answer: pool.OK, Why: "says 200", Lost: lost(), Verified: true, Generation: clusterid.Among(resp.TLS.PeerCertificates[0].DNSNames)}
 	if resp.StatusCode != http.StatusOK {
 		r.Answer, r.Why = pool.Red, fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body)))
 		r.Stuck = strings.Contains(string(body), "[-]etcd")

@@ -7,4 +7,6 @@
 //
 // If a Prober was itself delayed (its own timer fired late), it ignores the probes that were
 // under way, because their times say nothing about the backend.
+//
+// The HTTPS check also asks TCP whether packets were lost, and whether the machine responds (Path).
 package probe

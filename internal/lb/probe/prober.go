@@ -21,6 +21,7 @@ type Result struct {
 	Answer pool.Answer
 	Why    string        // in words
 	Stuck  bool          // it says that its etcd does not answer
+	Lost   bool          // TCP had to send a packet again
 	Took   time.Duration // from the start to the answer
 	// Verified says that a server with a valid certificate has answered, and Generation is the cluster ID
 	// in that certificate, if it has one.
@@ -67,11 +68,18 @@ const lateBy = 250 * time.Millisecond
 // kickPause is the shortest time between two probes caused by Kick.
 const kickPause = 100 * time.Millisecond
 
+// After Hurry, so many probes follow each other with such a pause.
+const (
+	hurriedProbes = 24
+	hurriedPause  = 25 * time.Millisecond
+)
+
 // Prober probes one backend until its Run ends.
 type Prober struct {
 	cfg    Config
 	kick   chan struct{}
 	factor atomic.Int64 // multiplies Every
+	hurry  atomic.Int32 // how many hurried probes are left
 
 	running sync.Mutex                   // held by Run
 	recent  [recentAnswers]time.Duration // how long the last answers took; only Run uses it
@@ -107,6 +115,10 @@ func (p *Prober) Kick() {
 	default:
 	}
 }
+
+// Hurry makes each of the next answers lead to another probe almost at once. A slow backend
+// thereby gets no more probes at a time.
+func (p *Prober) Hurry() { p.hurry.Store(hurriedProbes) }
 
 // Slow multiplies the configured interval by factor.
 func (p *Prober) Slow(factor int) { p.factor.Store(int64(max(1, factor))) }
@@ -174,6 +186,11 @@ func (p *Prober) Run(ctx context.Context) error {
 		if underWay[ended.of] {
 			delete(underWay, ended.of)
 			p.settle(ended.Result, underWay, now)
+			if soon := now.Add(hurriedPause); ended.Verified && len(underWay) == 0 && p.hurry.Load() > 0 && soon.Before(due) {
+				p.hurry.Add(-1)
+				due = soon
+				timer.Reset(hurriedPause)
+			}
 		}
 		if kick && now.Sub(kicked) >= kickPause {
 			kicked = now

@@ -34,12 +34,15 @@ func Masters(l layout.Layout) (lb.Source, *config.Cluster, error) {
 	}), cluster, nil
 }
 
-// OnMaster sets the addresses that o lacks to those of the named master, if cluster has it.
+// OnMaster sets the addresses that o lacks to those of the named master, if cluster has it. Any other
+// machine listens to the masters' distress calls.
 func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string) {
 	m, ok := cluster.MasterByName(name)
 	if !ok {
+		o.Balancer.DistressPort = cluster.FrontDoor.Port
 		return
 	}
+	o.Distress = net.JoinHostPort(m.Address, strconv.Itoa(cluster.FrontDoor.Port))
 	if len(o.Listen) == 0 {
 		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddress()
 		// Every node has the API at the same address. It is not in the socket unit, so that a master

@@ -1,0 +1,49 @@
+package lb
+
+import (
+	"time"
+
+	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/internal/lb/probe"
+)
+
+// An overloaded backend can look like one that hangs. A reset fails its clients' requests and sends
+// them to the next backend, with new handshakes and lists, which then seems to hang, too. So while
+// the backends are overloaded, they keep their connections. A reset itself counts as overload, and so
+// does the return of a backend that was reset but not restarted.
+
+// sparedMost is how long a backend may hang before overload no longer protects its connections.
+const sparedMost = 10 * time.Second
+
+// noteStrain looks for signs of overload in a result that has not been counted yet: a good answer
+// that was slow, or that follows bad ones of the same process.
+func (b *Balancer) noteStrain(m *member, r probe.Result, now time.Time) {
+	if r.Answer != pool.OK {
+		return
+	}
+	switch {
+	case m.gone:
+	case m.wasCut:
+		b.strain.Assume(now)
+	case m.failures > 0, r.Took > b.cfg.Check.Timeout/4 && !r.Lost:
+		b.strain.Sign(now)
+	}
+	m.wasCut = false
+}
+
+// spares reports whether m, which seems to hang, keeps its connections for now.
+func (b *Balancer) spares(m *member, now time.Time) bool {
+	return b.strain.Overloaded(now) && b.reaches(m, now) && now.Sub(m.hangsSince()) < sparedMost
+}
+
+// noteCut records that m's connections were reset because it seemed to hang.
+func (b *Balancer) noteCut(m *member, now time.Time) {
+	if m.wasCut = b.reaches(m, now); m.wasCut {
+		b.strain.Assume(now)
+	}
+}
+
+// reaches reports whether m's machine responds. No overload explains that it does not.
+func (b *Balancer) reaches(m *member, now time.Time) bool {
+	return m.path.Unreachable(now) < b.cfg.Check.Timeout/10
+}
