@@ -31,6 +31,7 @@ type parts struct {
 	learners     *member.Learners
 	rejoiner     *member.Rejoiner
 	upkeep       *member.Upkeep
+	loss         *member.PacketLoss
 	watchdog     *repair.Watchdog
 	quarantine   *repair.Quarantine
 	missing      *spare.Missing
@@ -88,6 +89,7 @@ func (a *Agent) list() []supervise.Part {
 	add("reset-apiserver-cache", (&kubetasks.CacheReset{Layout: l, Manager: a.cfg.Manager, Renew: p.certificates.Ensure, Record: record, Logger: log}).Run)
 	add("check-apiserver-cache", p.cache.Run)
 	add("etcd-upkeep", p.upkeep.Run)
+	add("avoid-packet-loss", p.loss.Run)
 	add("record-trends", (&observe.Trends{File: l.TrendsFile(), Member: a.probes.MemberGauges, Balancer: a.balancer.Status, Logger: log}).Run)
 	add("role-bindings", p.bindings.Run)
 	add("render-addons", p.addons.Render)

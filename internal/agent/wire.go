@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/settings"
 	agentaddons "github.com/hactl/hactl/internal/agent/addons"
@@ -109,7 +111,19 @@ func (a *Agent) wireMember() error {
 		OtherDisks: func() []upkeep.Disk { return p.gossip.Disks() }, // gossip is created later, since it announces this disk
 		Record:     a.events.Record, Logger: log,
 	}
+	p.loss = &member.PacketLoss{Balancer: a.balancer.StatusAfter, Own: a.etcd.Own(), Others: a.soundMembers, Record: a.events.Record}
 	return nil
+}
+
+// soundMembers returns the members of the other masters that do not say that they lose packets.
+func (a *Agent) soundMembers() map[string]*clientv3.Client {
+	members := map[string]*clientv3.Client{}
+	for i, m := range a.cfg.Cluster.Masters {
+		if i != a.index && !a.parts.gossip.Lossy(m.Name) {
+			members[m.Name] = a.etcd.Member(i)
+		}
+	}
+	return members
 }
 
 func (a *Agent) wirePeers() error {
@@ -134,7 +148,7 @@ func (a *Agent) wirePeers() error {
 	})
 	p.gossip, err = peers.NewGossip(peers.GossipConfig{
 		Cluster: c, Self: a.self, Key: a.key, Balancer: a.balancer, APIServerReady: a.probes.APIServerReady, SyncTime: p.upkeep.SyncTime,
-		Logger: log, Registerer: a.registry,
+		Lossy: p.loss.Lossy, Logger: log, Registerer: a.registry,
 	})
 	return err
 }

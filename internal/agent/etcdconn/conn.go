@@ -86,6 +86,9 @@ func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 // Own returns the connection to this master's member.
 func (c *Conn) Own() *clientv3.Client { return c.members[c.own] }
 
+// Member returns the connection to the member of the master with that index.
+func (c *Conn) Member(index int) *clientv3.Client { return c.members[index] }
+
 // HasLearner reports whether this master's member knew of a learner when it last answered.
 func (c *Conn) HasLearner() bool { return c.learner.Load() }
 

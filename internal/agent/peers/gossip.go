@@ -30,6 +30,7 @@ type GossipConfig struct {
 	Balancer       *lb.Client // this master's
 	APIServerReady health.Check
 	SyncTime       func() time.Duration // of etcd's disk; 0: unknown
+	Lossy          func() bool          // this machine loses packets
 	Logger         *slog.Logger
 	Registerer     prometheus.Registerer
 }
@@ -62,11 +63,11 @@ func (g *Gossip) meta(ready bool) gossip.Meta {
 	c, self := g.cfg.Cluster, g.cfg.Self
 	return gossip.Meta{
 		Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self),
-		Agent: c.AgentAddress(self), Ready: ready, Sync: int(g.cfg.SyncTime().Milliseconds()),
+		Agent: c.AgentAddress(self), Ready: ready, Sync: int(g.cfg.SyncTime().Milliseconds()), Lossy: g.cfg.Lossy(),
 	}
 }
 
-// Announce gossips whether this master's API server is ready, and how fast its disk is, until ctx ends.
+// Announce gossips whether this master's API server is ready, and how good its disk and network are, until ctx ends.
 func (g *Gossip) Announce(ctx context.Context) error {
 	return supervise.Every(ctx, readyEvery, func(ctx context.Context) error {
 		now := g.meta(g.cfg.APIServerReady(ctx) == nil)
@@ -127,12 +128,18 @@ func (g *Gossip) Alive(name string) bool {
 	})
 }
 
-// Disks returns how fast the disks of the other live masters are.
+// Lossy reports whether the named master has said that it loses packets.
+func (g *Gossip) Lossy(name string) bool {
+	peers, _ := g.Peers()
+	return slices.ContainsFunc(peers, func(p gossip.Peer) bool { return p.Name == name && p.Meta.Lossy })
+}
+
+// Disks returns how fast the disks of the other live masters are, except those that lose packets.
 func (g *Gossip) Disks() []upkeep.Disk {
 	peers, _ := g.Peers()
 	var disks []upkeep.Disk
 	for _, p := range peers {
-		if !p.Self && p.State == gossip.Alive {
+		if !p.Self && p.State == gossip.Alive && !p.Meta.Lossy {
 			disks = append(disks, upkeep.Disk{Member: p.Name, Sync: time.Duration(p.Meta.Sync) * time.Millisecond})
 		}
 	}

@@ -1,0 +1,115 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// lossEvery is the shortest pause between two looks at the balancer.
+const lossEvery = 250 * time.Millisecond
+
+// PacketLoss moves etcd's leadership away from this master while it loses packets, which its balancer
+// sees in its health checks. It does not take the restart lock, which would need writes.
+type PacketLoss struct {
+	// Balancer returns the status of this master's balancer, once it has changed since known.
+	Balancer func(ctx context.Context, known time.Time) (lb.Status, error)
+	Own      *clientv3.Client
+	// Others returns the members of the masters that do not say that they lose packets, too, by name.
+	// Their connections are open: a handshake would take seconds now.
+	Others func() map[string]*clientv3.Client
+	Record func(event.Event)
+
+	lossy atomic.Bool
+	rule  upkeep.Loss
+}
+
+// Lossy reports whether this master loses packets.
+func (p *PacketLoss) Lossy() bool { return p.lossy.Load() }
+
+// Run watches until ctx ends.
+func (p *PacketLoss) Run(ctx context.Context) error {
+	var known time.Time
+	for {
+		s, err := p.Balancer(ctx, known)
+		p.lossy.Store(err == nil && s.LosesPackets())
+		if known = s.Changed; p.Lossy() {
+			known = time.Time{} // the member may become the leader without any news
+			p.check(ctx, time.Now())
+		}
+		if !sleep.For(ctx, lossEvery) {
+			return nil
+		}
+	}
+}
+
+// check hands over if that is due and another member can take over.
+func (p *PacketLoss) check(ctx context.Context, now time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	defer cancel()
+	own, err := etcdconn.Status(ctx, p.Own)
+	if err != nil || !p.rule.Due(own.Leader == own.Header.GetMemberId(), now) {
+		return
+	}
+	to, ok := p.successor(ctx, own)
+	if !ok {
+		return
+	}
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), etcdconn.Timeout)
+	defer cancel()
+	began := time.Now()
+	if _, err = p.Own.MoveLeader(ctx, to.id); err != nil {
+		err = fmt.Errorf("move the leader to %s: %w", to.name, err)
+	}
+	took := time.Since(began)
+	p.rule.Tried(now.Add(took))
+	p.Record(event.Event{
+		Source: sourceUpkeep, Unit: "hactl-etcd", Action: string(upkeep.MoveLeader), Reason: "the leader's host loses packets",
+		Detail: "to " + to.name, Result: event.ResultOf(err), Took: took.Seconds(),
+	})
+}
+
+type candidate struct {
+	name string
+	id   uint64
+}
+
+// successor returns the first of the others to answer that can lead.
+func (p *PacketLoss) successor(ctx context.Context, own *etcdserverpb.StatusResponse) (candidate, bool) {
+	others := p.Others()
+	answers := make(chan candidate, len(others))
+	for name, member := range others {
+		go func() {
+			c := candidate{name: name}
+			if s, err := etcdconn.Status(ctx, member); err == nil && canSucceed(s, own) {
+				c.id = s.Header.GetMemberId()
+			}
+			answers <- c
+		}()
+	}
+	for range others {
+		if c := <-answers; c.id != 0 {
+			return c, true
+		}
+	}
+	return candidate{}, false
+}
+
+// mostBehind is how many entries a successor may lack. Writes stop while it catches up.
+const mostBehind = 1000
+
+// canSucceed reports whether s is the status of a healthy voter that follows the leader closely.
+func canSucceed(s, leader *etcdserverpb.StatusResponse) bool {
+	return !s.IsLearner && len(s.Errors) == 0 && s.Leader == leader.Leader && s.Header.GetMemberId() != leader.Leader &&
+		s.RaftAppliedIndex+mostBehind >= leader.RaftAppliedIndex
+}
