@@ -179,6 +179,10 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		r.set("WatchdogSignal", "SIGKILL")
 	}
 	r.set("Restart", "always")
+	if box.Recent {
+		r.set("RestartPreventExitStatus", "2")
+		r.set("Environment", "GOTRACEBACK=crash") // or a panic would have that status, too
+	}
 	if box.SocketUnit != "" {
 		// Its clients wait at the socket. With any other time, systemd may take 250 ms longer. Only
 		// one that ends by itself pauses: it may be unable to start. (+: a sandbox for this command
@@ -245,13 +249,18 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 	if !box.MakesCode {
 		r.on("MemoryDenyWriteExecute")
 	}
-	r.on("RestrictNamespaces", "RestrictRealtime", "RestrictSUIDSGID")
+	if box.Namespaces {
+		r.set("RestrictNamespaces", "net")
+	} else {
+		r.on("RestrictNamespaces")
+	}
+	r.on("RestrictRealtime", "RestrictSUIDSGID")
 	r.on("PrivateDevices", "PrivateMounts", "ProtectClock", "ProtectControlGroups", "ProtectHostname", "ProtectKernelLogs", "ProtectKernelModules", "ProtectKernelTunables")
 	if box.SystemBus {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
 	} else {
-		if !noUsers {
+		if !noUsers && !box.Namespaces {
 			r.on("PrivateUsers")
 		}
 		r.set("ProtectProc", "invisible")

@@ -35,6 +35,11 @@ type Sandbox struct {
 	MakesCode bool
 	// Capabilities lists those that it keeps. Empty: none.
 	Capabilities string
+	// Namespaces: it creates network namespaces and changes the host's network, for which its
+	// Capabilities must be those of the host's root.
+	Namespaces bool
+	// Recent: older releases lack its command. After a rollback it stops, instead of restarting forever.
+	Recent bool
 	// Shares: it works in directories on servers that may be unavailable. Making these directories
 	// read-only or writable would block its start forever, so only the system's own directories are
 	// made read-only, except those that contain one of Destinations.
@@ -80,6 +85,7 @@ const (
 	unitBalancer  = "hactl-lb"
 	unitEgress    = "hactl-egress"
 	unitTunnel    = "hactl-tunnel"
+	unitPods      = "hactl-pods"
 	unitAgent     = "hactl-agent"
 	podmasters    = "podmaster@"
 )
@@ -118,6 +124,11 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 		// Of the kubelet's files it needs the certificate. Its node may be a master.
 		hidden := slices.DeleteFunc(hide(logs, l.State()).powers(), func(h Hidden) bool { return h.Path == kubeletDir })
 		return Sandbox{Hidden: append(hidden, hide(kubeletDir+"/pods")...).secrets(l), OOMScoreAdjust: -800}
+	case unit == unitPods:
+		return Sandbox{
+			Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
+			Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
+		}
 	case unit == unitAgent:
 		return Sandbox{
 			ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.Kubernetes(), l.State(), run, logs, "/var/backups/hactl"},
