@@ -5,6 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/addons"
 	"github.com/hactl/hactl/internal/agent/backups"
+	"github.com/hactl/hactl/internal/agent/endpoints"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/lifecycle"
@@ -17,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
 )
 
@@ -105,6 +107,9 @@ func (a *Agent) list() []supervise.Part {
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: &p.troubles, Record: record, Logger: log}.Run)
 	add("nodes", p.nodes.Run)
 	add("telemetry", p.telemetry.Run)
+	if c.PodAccess() != config.PodsStock {
+		add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.self, Layout: l, Balancer: a.balancer, Logger: log}.Run)
+	}
 	if c.HasSpares() {
 		add("count-missing-masters", p.missing.Run)
 	}

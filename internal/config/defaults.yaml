@@ -115,6 +115,7 @@ apiServer:
     mode: auto                    # tunnel: through nodes; direct; auto: tunnel with hactl/v1 and mastersAsNodes: none
     port: 8132                    # where masters accept nodes' tunnels
     #- extraRanges: [10.97.0.0/16] # besides serviceCIDR and clusterCIDR
+  #- podAccess: endpoints         # the kubernetes Service: balancer (default of hactl/v1), endpoints or stock
   #- extraArgs: {max-requests-inflight: "800"} # flags without dashes; they override hactl's
 
 # Components that run once in the whole cluster. hactl can run these two by name;

@@ -129,6 +129,7 @@ type APIServer struct {
 	AuthenticationFile string            `yaml:"authenticationFile,omitempty"`
 	AuthorizationFile  string            `yaml:"authorizationFile,omitempty"`
 	Egress             Egress            `yaml:"egress,omitdefault"`
+	PodAccess          string            `yaml:"podAccess,omitempty"` // empty: as Cluster.PodAccess says
 	ExtraArgs          map[string]string `yaml:"extraArgs,omitempty"` // flag name without dashes → value; overrides hactl's
 }
 

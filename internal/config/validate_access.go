@@ -35,6 +35,7 @@ func (k *checker) apiServer(a APIServer) {
 	}
 	k.authorizers(a)
 	k.egress(a)
+	k.podAccess(a)
 	k.file("apiServer.abacPolicyFile", a.ABACPolicyFile, false)
 	k.file("apiServer.tokenAuthFile", a.TokenAuthFile, false)
 	k.file("apiServer.authenticationFile", a.AuthenticationFile, false)

@@ -1,0 +1,128 @@
+//go:build e2e
+
+package endpoints
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/programs"
+)
+
+// A real API server advertises 192.0.2.2. The lease of 192.0.2.1 is a copy of its own that never
+// expires, so only the keeper can end it. What the keeper writes must equal what the server has written.
+func TestARealAPIServerAgrees(t *testing.T) {
+	const live, lost, prefix = "192.0.2.2", "192.0.2.1", "/registry/masterleases/"
+	ok := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx := t.Context()
+	bin, _, err := programs.Find(ctx, programs.Kube)
+	ok(err)
+	etcd, l, c := etcdtest.Start(t, 1, etcdtest.Options{}), layout.Layout{Root: t.TempDir()}, config.Default()
+	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
+	ok(l.MkdirAll())
+	_, err = master.EnsureSecrets(l, c)
+	ok(err)
+	host, err := master.New(c, "m1", l, master.Binaries{})
+	ok(err)
+	ok(host.WriteFiles())
+	kubeconfig, err := pki.ReadKubeconfig(l.Kubeconfig("super-admin"))
+	ok(err)
+	at, err := url.Parse(kubeconfig.Server)
+	ok(err)
+	file := func(name string) string { return filepath.Join(l.PKI(), name) }
+	cmd := exec.Command(filepath.Join(bin, "kube-apiserver"),
+		"--etcd-servers="+etcd.Endpoints()[0], "--bind-address="+at.Hostname(), "--secure-port="+at.Port(), "--advertise-address="+live,
+		"--service-cluster-ip-range=10.96.0.0/16", "--tls-cert-file="+file("apiserver.crt"), "--tls-private-key-file="+file("apiserver.key"),
+		"--client-ca-file="+file("ca.crt"), "--service-account-issuer=test", "--service-account-key-file="+file("sa.pub"),
+		"--service-account-signing-key-file="+file("sa.key"))
+	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	ok(cmd.Start())
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+
+	k := &keeper{
+		member: etcd.Client(), prefix: prefix, log: slog.New(slog.DiscardHandler),
+		connect: func() (*apiclient.Client, error) { return kube.API(l.Kubeconfig("super-admin")) },
+	}
+	api, err := k.connect()
+	ok(err)
+	defer api.Close()
+	read := func() (text string) {
+		for _, path := range []string{endpointsPath, slicePath} {
+			var o struct{ Subsets, Endpoints, Ports any }
+			err := api.Do(ctx, http.MethodGet, path, nil, &o)
+			text = fmt.Sprint(text, o, err)
+		}
+		return text
+	}
+	shows := func(address string) (text string) {
+		testwait.For(t, address+" in both objects", 3*time.Minute, func() error {
+			if text = read(); strings.Count(text, address+"]") != 2 {
+				return errors.New(text)
+			}
+			return nil
+		})
+		return text
+	}
+	follows := func(h health, want string) {
+		t.Helper()
+		testwait.For(t, "the keeper", 3*time.Minute, func() error {
+			if _, err := k.follow(ctx, h); err != nil || k.writing {
+				return fmt.Errorf("it still writes: %v", err) //nolint:errorlint // it may be nil
+			}
+			return nil
+		})
+		if got := read(); got != want {
+			t.Fatalf("with %v:\n%s\nthe API server had written:\n%s", h, got, want)
+		}
+	}
+
+	one := shows(live)
+	got, err := k.member.Get(ctx, prefix+live)
+	if err != nil || len(got.Kvs) != 1 {
+		t.Fatalf("the lease is not where it is expected: %v, %v", got, err)
+	}
+	_, err = k.member.Put(ctx, prefix+lost, strings.ReplaceAll(string(got.Kvs[0].Value), live, lost))
+	ok(err)
+	two := shows(lost)
+	follows(health{live: false, lost: false}, two)
+
+	// The first attempt fails after the lease is gone.
+	connect := k.connect
+	k.connect = func() (*apiclient.Client, error) { return nil, errors.New("no API") }
+	if _, err := k.follow(ctx, health{live: true, lost: false}); err == nil {
+		t.Fatal("no error")
+	}
+	k.connect = connect
+	follows(health{live: true, lost: false}, one)
+	follows(health{live: true, lost: true}, two)
+	if settled, err := k.follow(ctx, health{live: true, lost: true}); !settled || err != nil {
+		t.Errorf("it does not come to rest: %v", err)
+	}
+	// Nobody renews the lease that was put back.
+	got, err = k.member.Get(ctx, prefix+lost)
+	if err != nil || len(got.Kvs) != 1 || got.Kvs[0].Lease == 0 {
+		t.Errorf("it would never expire: %v, %v", got, err)
+	}
+}
