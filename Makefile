@@ -191,7 +191,7 @@ bench: build kube ## print the measures
 	$(GO) run ./bench/dev
 
 .PHONY: bench-failover
-bench-failover: build kube ## what clients notice of each single failure, 50 times each, on three systemd hosts, and of the same with stock etcd, HAProxy and keepalived; writes the table in docs/benchmarks.md (a night; root, Debian packages); BENCH='-repeats 5 -only killed'
+bench-failover: build kube ## what nodes, pods and people notice of failures, with hactl and with a stock and a tuned control plane; writes the table in docs/benchmarks.md (at most 90 min, goes on where it stopped; root, Debian packages); BENCH='-smoke -stack tuned'
 	@$(KUBEBIN) peers >/dev/null
 	$(GO) run ./bench/failover -write -peers "$$($(KUBEBIN) --where peers)" $(BENCH)
 
