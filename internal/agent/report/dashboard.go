@@ -58,6 +58,7 @@ func (d *Dashboard) Page() (*dashboard.Dashboard, error) {
 	}}
 	return dashboard.New(dashboard.Config{
 		Report: col.Report,
+		Nodes:  col.KubeNodes,
 		Events: func(ctx context.Context) (told []event.Event, silent []string, err error) {
 			told, without := events.Gather(ctx, names)
 			for _, s := range without {

@@ -63,6 +63,7 @@ func (c Cluster) Dashboard() (http.Handler, error) {
 	events := c.Events(time.Now().Add(-dashboard.Memory), "")
 	d, err := dashboard.New(dashboard.Config{
 		Report: col.Report,
+		Nodes:  col.KubeNodes,
 		Events: func(ctx context.Context) (_ []event.Event, unreachable []string, _ error) {
 			r, err := events.Next(ctx)
 			for _, s := range r.Unreachable {

@@ -11,11 +11,7 @@ import (
 // kubernetesVersion asks the API server at address which version it runs; empty: it does not say.
 // Unlike the health checks, that needs credentials.
 func (c *Collector) kubernetesVersion(ctx context.Context, address string) string {
-	admin, err := pki.ReadKubeconfig(c.cfg.Layout.Kubeconfig("admin"))
-	if err != nil {
-		return ""
-	}
-	client, err := apiclient.New(apiclient.Config{Server: "https://" + address, CA: admin.CA, Cert: admin.Cert, Key: admin.Key})
+	client, err := c.asAdmin(address)
 	if err != nil {
 		return ""
 	}
@@ -27,4 +23,13 @@ func (c *Collector) kubernetesVersion(ctx context.Context, address string) strin
 		return "" // the health checks report what is wrong with it
 	}
 	return v.GitVersion
+}
+
+// asAdmin returns the administrator's client for the API server at address. The caller closes it.
+func (c *Collector) asAdmin(address string) (*apiclient.Client, error) {
+	admin, err := pki.ReadKubeconfig(c.cfg.Layout.Kubeconfig("admin"))
+	if err != nil {
+		return nil, err
+	}
+	return apiclient.New(apiclient.Config{Server: "https://" + address, CA: admin.CA, Cert: admin.Cert, Key: admin.Key})
 }

@@ -113,7 +113,7 @@ func serve(t *testing.T, state prepared) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.latest, d.asked = look{report: state.report, events: state.events, silent: state.silent(), trends: state.trends()}, time.Now().Add(time.Hour)
+	d.latest, d.asked = look{report: state.report, events: state.events, silent: state.silent(), trends: state.trends(), nodes: nodeList{all: state.nodes}}, time.Now().Add(time.Hour)
 	server := httptest.NewServer(d.Handler())
 	t.Cleanup(server.Close)
 	return server.URL
@@ -175,6 +175,19 @@ func TestClickedThrough(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A young cluster's first event is near the left end of its timeline, and its address and nodes are there.
+func TestYoungCluster(t *testing.T) {
+	b := open(start(t), t, serve(t, young(t)), 1600, "light")
+	if x := value[float64](b, `parseFloat(document.querySelector(".lane text").getAttribute("x"))`); x > 50 {
+		t.Errorf("the first %v %% of the timeline are empty", x)
+	}
+	for id, want := range map[string]string{"address": "virtual IP 10.245.1.10 on m2", "nodes": "3 of 4 ready"} {
+		if got := value[string](b, `document.getElementById("`+id+`").innerText`); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
+			t.Errorf("the section %s says %q, want %q", id, got, want)
+		}
 	}
 }
 

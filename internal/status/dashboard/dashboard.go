@@ -33,6 +33,8 @@ type Config struct {
 	Events func(context.Context) (events []event.Event, silent []string, err error)
 	// Trends returns the metrics of the masters that answer, by name. Nil: the page has none.
 	Trends func(context.Context) map[string][]trend.Sample
+	// Nodes returns Kubernetes' nodes, with the help of a new report. Nil: the page has none.
+	Nodes func(context.Context, *status.Report) ([]status.KubeNode, error)
 }
 
 // Dashboard serves the page, and remembers the latest answers.
@@ -52,6 +54,7 @@ type look struct {
 	silent []string      // masters whose events cannot be read now
 	why    string        // why no master's events can be read; empty: some can
 	trends map[string][]trend.Sample
+	nodes  nodeList
 }
 
 // New checks cfg.
@@ -82,7 +85,10 @@ func (d *Dashboard) look(ctx context.Context) look {
 			maps.Copy(next.trends, d.cfg.Trends(ctx))
 		})
 	}
-	wg.Go(func() { next.report = d.cfg.Report(ctx) })
+	wg.Go(func() {
+		next.report = d.cfg.Report(ctx)
+		next.nodes = d.latest.nodes.renewed(ctx, next.report, d.cfg.Nodes)
+	})
 	wg.Go(func() {
 		var err error
 		if told, next.silent, err = d.cfg.Events(ctx); err != nil {

@@ -8,21 +8,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"time"
 )
 
 //go:embed page.html page.css page.js
 var files embed.FS
 
 var page = template.Must(template.ParseFS(files, "page.html"))
-
-// spans are the periods that the page can show.
-var spans = []struct {
-	Name   string
-	Length time.Duration
-}{{"1h", time.Hour}, {"6h", 6 * time.Hour}, {"24h", 24 * time.Hour}, {"7d", Memory}}
-
-const usualSpan = 1
 
 // Handler serves the page, and the report behind it as status.json, on a loopback address.
 func (d *Dashboard) Handler() http.Handler {
@@ -53,15 +44,9 @@ func (d *Dashboard) Handlers() map[string]http.Handler {
 }
 
 func (d *Dashboard) page(w http.ResponseWriter, r *http.Request) {
-	span := usualSpan
-	for i, s := range spans {
-		if r.URL.Query().Get("span") == s.Name {
-			span = i
-		}
-	}
 	now := d.look(r.Context())
 	var b bytes.Buffer
-	if err := page.Execute(&b, draw(now, span)); err != nil {
+	if err := page.Execute(&b, draw(now, r.URL.Query().Get("span"))); err != nil {
 		http.Error(w, "draw the page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -25,6 +26,9 @@ func ongoing(events []event.Event) map[string]time.Time {
 		singleton, one := strings.CutPrefix(e.Unit, "podmaster@")
 		if e.Unit == "hactl-etcd" {
 			singleton = "etcd" // its leader
+		}
+		if e.Unit == config.VIPUnit {
+			singleton, one = config.VIPSingleton, true
 		}
 		switch e.Action {
 		case "eject":

@@ -3,12 +3,14 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/status/trend"
@@ -19,6 +21,8 @@ type prepared struct {
 	name, broken string // what a reader should say is broken
 	report       *status.Report
 	events       []event.Event
+	nodes        []status.KubeNode
+	age          time.Duration // 0: more than a day
 }
 
 // silent are the masters whose agents do not respond.
@@ -37,7 +41,7 @@ func (p prepared) trends() map[string][]trend.Sample {
 	all := map[string][]trend.Sample{}
 	now, silent := p.report.Time, p.silent()
 	for i, m := range p.report.Masters {
-		for age := 24 * time.Hour; age > 0; age -= trend.Every {
+		for age := cmp.Or(p.age, 24*time.Hour); age > 0; age -= trend.Every {
 			if m.Name == "m2" && age < 3*time.Hour && age > 160*time.Minute || slices.Contains(silent, m.Name) && age < time.Minute {
 				continue
 			}
@@ -88,7 +92,7 @@ func preparedStates(t testing.TB) []prepared {
 			})
 		}
 		event.Sort(events)
-		return prepared{name, broken, r, events}
+		return prepared{name: name, broken: broken, report: r, events: events}
 	}
 	return []prepared{
 		state("healthy", "nothing; three hours ago m2 rebooted and m1 took over etcd, ten minutes ago the API server of m1 hung and was restarted", "healthy", func(r *status.Report) {
@@ -151,6 +155,7 @@ func preparedStates(t testing.TB) []prepared {
 			r.Masters[2].OwnEtcd = &status.OwnEtcd{Data: status.DataWhole, AloneSince: r.Time.Add(-8 * time.Minute)}
 		}),
 		busy(t),
+		young(t),
 	}
 }
 
@@ -235,5 +240,25 @@ func busy(t testing.TB) prepared {
 		})
 	}
 	event.Sort(events)
-	return prepared{"busy", "it works; the API server of m4 is killed again and again (12 times), and the disk of m5 is nearly full", r, events}
+	return prepared{name: "busy", broken: "it works; the API server of m4 is killed again and again (12 times), and the disk of m5 is nearly full", report: r, events: events, nodes: workers(500)}
+}
+
+// young is a cluster with nodes and a virtual IP, which was made eight minutes ago.
+func young(t testing.TB) prepared {
+	t.Helper()
+	r := report(t, "healthy")
+	withVIP(r)
+	status.Judge(r)
+	nodes := workers(4)
+	nodes[1].Name, nodes[1].State, nodes[2].State = "ip-10-245-1-22.eu-central-1.compute.internal", "Ready,SchedulingDisabled", "NotReady"
+	at := func(ago time.Duration, master, unit, action string) event.Event {
+		return event.Event{Time: r.Time.Add(-ago * time.Second), Master: master, Source: "supervisor", Unit: unit, Action: action, Reason: "elected", Result: "ok"}
+	}
+	return prepared{
+		name: "young", broken: "the node w3 is not ready, and another is cordoned; the virtual IP moved from m3 to m2 three minutes ago",
+		report: r, nodes: nodes, age: 8 * time.Minute, events: []event.Event{
+			at(480, "m1", "hactl-etcd", "leads"), at(460, "m1", "podmaster@kube-scheduler", "holds"), at(455, "m3", config.VIPUnit, "holds"),
+			at(181, "m3", config.VIPUnit, "yields"), at(180, "m2", config.VIPUnit, "holds"),
+		},
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -130,7 +131,7 @@ type sign struct{ Sign, Kind, Means string }
 
 var signs = []sign{
 	{"", "leads", "leads etcd"}, {"", "down", "a process was not running"}, {"", "dark", "unknown"},
-	{"★", "", "became etcd's leader"}, {"◆", "", "took over a singleton, such as the scheduler"}, {"▼", "", "stopped leading etcd or running a singleton"},
+	{"★", "", "became etcd's leader"}, {"◆", "", "took over a singleton, such as the scheduler, or the virtual IP"}, {"▼", "", "stopped leading etcd or running a singleton"},
 	{"✕", "", "a process exited"}, {"⟳", "", "hactl restarted a process"}, {"‖", "", "hactl did not restart a process"},
 	{"⊘", "", "load balancers avoided its API server"}, {"➜", "", "drained: clients go elsewhere"}, {"▣", "", "backup or test restore"},
 	{"✎", "", "new certificates or keys"}, {"⇧", "", "upgrade"}, {"△", "", "warning"}, {"!", "", "failed"}, {"●", "", "anything else"},
@@ -218,10 +219,10 @@ func once(all []told) []told {
 	return rows
 }
 
-// ticks are round times: every ten minutes, hours or days.
+// ticks are round times: minutes, hours or days.
 func ticks(from, to time.Time) []tick {
 	every, layout := 24*time.Hour, "Jan 2"
-	for _, d := range []time.Duration{10 * time.Minute, time.Hour, 4 * time.Hour} {
+	for _, d := range []time.Duration{time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour, 4 * time.Hour} {
 		if to.Sub(from) <= 6*d {
 			every, layout = d, "15:04"
 			break
@@ -302,7 +303,7 @@ func spells(events []event.Event, now time.Time) []spell {
 			}
 			leads = len(out)
 			out = append(out, spell{e.Master, "leads", "leads etcd, " + e.Detail, e.Time, now})
-		case e.Action == "yields" && leads >= 0 && e.Master == out[leads].master && !strings.HasPrefix(e.Unit, "podmaster@"):
+		case e.Action == "yields" && leads >= 0 && e.Master == out[leads].master && e.Unit == "hactl-etcd":
 			out[leads].until, leads = e.Time, -1
 		case e.Action == "ended" && !isDown:
 			down[key] = len(out)
@@ -344,15 +345,19 @@ func followed(events []event.Event) []time.Duration {
 // that another event describes it, an empty sign that it has no mark.
 func inWords(e event.Event, good time.Duration) (text, sign string, tone status.Tone) {
 	unit := strings.TrimPrefix(strings.TrimPrefix(e.Unit, "podmaster@"), "disk:")
+	duty := "runs " + unit
+	if e.Unit == config.VIPUnit {
+		duty = "holds the virtual IP"
+	}
 	switch {
 	case e.Action == "leads":
 		return "leads etcd", "★", status.ToneGood
 	case e.Action == "holds":
-		return "runs " + unit, "◆", status.ToneGood
+		return duty, "◆", status.ToneGood
 	case e.Action == "active", e.Action == "admit", e.Action == "yields" && good > 0 && good < handOver:
 		return "", "", ""
 	case e.Action == "yields":
-		text = fmt.Sprintf("no longer runs %s (%s)", unit, e.Reason)
+		text = fmt.Sprintf("no longer %s (%s)", duty, e.Reason)
 		if unit == "hactl-etcd" {
 			text = "no longer leads etcd"
 		}

@@ -20,7 +20,9 @@ type view struct {
 	At       time.Time
 	Causes   []causeView
 	Unknown  []string
+	Address  []cellView
 	Masters  []masterView
+	Nodes    *nodesView
 	Flows    flows
 	Addons   []status.Addon
 	Gauges   []gauge
@@ -61,9 +63,10 @@ type cellView struct {
 }
 
 // draw turns a look into the page's content. It is pure.
-func draw(l look, span int) view {
+func draw(l look, spanName string) view {
 	r := l.report
 	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
+	v.Address, v.Nodes = address(r), l.nodes.view()
 	open := ongoing(l.events)
 	for _, c := range status.Causes(r.Reasons) {
 		v.Causes = append(v.Causes, viewCause(r, c, open))
@@ -76,11 +79,12 @@ func draw(l look, span int) view {
 		v.Masters = append(v.Masters, viewMaster(r, &r.Masters[i]))
 		names = append(names, r.Masters[i].Name)
 	}
-	for i, s := range spans {
-		v.Spans = append(v.Spans, spanView{s.Name, i == span})
+	offered, shown := spansOf(l, spanName)
+	for _, s := range offered {
+		v.Spans = append(v.Spans, spanView{s.Name, s == shown})
 	}
-	since := r.Time.Add(-spans[span].Length)
-	v.Span, v.Timeline = spans[span].Name, timeline(l.events, names, since, r.Time)
+	since := r.Time.Add(-shown.Length)
+	v.Span, v.Timeline = shown.Name, timeline(l.events, names, since, r.Time)
 	serving := slices.DeleteFunc(slices.Clone(names), r.IsSpare)
 	v.Flows, v.Plots = drawFlows(r, serving), plots(l, serving, since, r.Time)
 	switch {
@@ -155,6 +159,9 @@ func viewMaster(r *status.Report, m *status.Master) masterView {
 			k.Restarts = fmt.Sprintf("restarts: %d, last: %s", p.Restarts, cmp.Or(p.LastExit, "not known why"))
 		}
 		v.Processes = append(v.Processes, k)
+	}
+	if r.VIP.HeldBy() == m.Name {
+		v.Holds = append(v.Holds, "virtual IP "+r.VIP.Addresses[0])
 	}
 	for _, s := range r.Singletons {
 		v.HoldsUnknown = v.HoldsUnknown || s.Known != status.Linearizable

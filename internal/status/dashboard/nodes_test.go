@@ -1,0 +1,56 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+func workers(n int) (all []status.KubeNode) {
+	for i := range n {
+		all = append(all, status.KubeNode{Name: fmt.Sprint("w", i+1), Address: fmt.Sprintf("10.245.%d.%d", 1+i/200, 21+i%200), Version: "v1.36.3", State: "Ready"})
+	}
+	return all
+}
+
+func TestNodesAreShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var nodes []status.KubeNode
+		var fails error
+		d, err := New(Config{
+			Report: func(context.Context) *status.Report { return report(t, "healthy") },
+			Events: func(context.Context) ([]event.Event, []string, error) { return nil, nil, nil },
+			Nodes:  func(context.Context, *status.Report) ([]status.KubeNode, error) { return nodes, fails },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		after := func(wait time.Duration, wants ...string) {
+			t.Helper()
+			time.Sleep(wait)
+			_, text := get(t, d, "localhost", "/")
+			for _, want := range wants {
+				if !strings.Contains(text, want) || strings.Contains(text, "<script>alert") {
+					t.Errorf("the page lacks %q, or has a node's markup", want)
+				}
+			}
+		}
+		const none = `aria-label="nodes" hidden`
+		after(0, none)
+		nodes = workers(5000)
+		nodes[4998].State, nodes[4999].State, nodes[4999].Roles = "Ready,SchedulingDisabled", "NotReady", evil
+		after(fresh, none) // not asked again yet
+		after(nodesFresh, "4999 of 5000 ready", "Not all nodes are ready", `<table><tr><td><b>w5000</b></td><td class="bad">NotReady`, `<td class="odd">Ready,SchedulingDisabled`, "and 4988 more")
+		nodes, fails = nil, errors.New("no API server is ready")
+		after(nodesFresh, "no API server is ready", "when last checked", `<td class="unknown">NotReady`)
+		nodes, fails = workers(2), nil
+		after(fresh, "2 of 2 ready")
+	})
+}
