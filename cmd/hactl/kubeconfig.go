@@ -21,7 +21,7 @@ func kubeconfigCommand(e *env) *cli.Command {
 			"For the user dashboard, the file is new, valid for a year, and only for `hactl dashboard --kubeconfig FILE` on another machine.",
 		Flags: []cli.Flag{
 			rootFlag(),
-			&cli.StringFlag{Name: "server", EnvVars: []string{"HACTL_SERVER"}, Usage: "`URL` of the API; default: frontDoor.host, or else this master's balancer"},
+			&cli.StringFlag{Name: "server", EnvVars: []string{"HACTL_SERVER"}, Usage: "`URL` of the API; default: frontDoor.host, frontDoor.vip, or else this master's balancer"},
 			&cli.StringFlag{Name: "user", Value: "admin", EnvVars: []string{"HACTL_USER"}, Usage: strings.Join(append(pki.KubeconfigNames(), access.DashboardUser), ", ")},
 		},
 		Action: func(c *cli.Context) error { return kubeconfigPrint(c, e) },

@@ -22,17 +22,23 @@ const DashboardUser = "dashboard"
 // Kubeconfig returns the master's kubeconfig of user. server is the API's URL; empty: the control-plane
 // endpoint, or else the master's own load balancer.
 func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byte, error) {
+	var alone *config.Cluster // the cluster, if the file is for this master's balancer
 	if server == "" {
 		switch cluster, err := config.Load(l); {
 		case err == nil && cluster.FrontDoor.Endpoint() != "":
 			server = "https://" + cluster.EndpointAddress(config.Master{})
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
+		case err == nil:
+			alone = cluster
+		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
 	}
 	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
 	if err != nil {
 		return nil, pki.WithHint(fmt.Errorf("read the kubeconfig: %w", err))
+	}
+	if alone != nil {
+		warnOfOneMaster(l, warnings, alone)
 	}
 	k.Server = cmp.Or(server, k.Server)
 	warnIfUnnamed(l, warnings, k)
