@@ -96,8 +96,31 @@ func (l *Lab) DialContext(ctx context.Context, network, address string) (net.Con
 	if err != nil {
 		return nil, err
 	}
-	var conn net.Conn
-	err = l.inside(func() (err error) {
+	return l.dial(ctx, l.network(), network, address)
+}
+
+// Dialer returns a DialContext that connects from the network namespace of a process in the host: 1
+// for the host's own, or one in a pod. It takes IP addresses only, and works until that process ends.
+func (h *Host) Dialer(ctx context.Context, pid int) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
+	status, err := h.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Each of the three /proc belongs to the PID namespace in which the next number counts.
+	path := fmt.Sprintf("/proc/%d/root/proc/%d/root/proc/%d/ns/net", h.lab.state.KeeperPID, status.Leader, pid)
+	if _, err := netns(path); err != nil {
+		return nil, fmt.Errorf("%s: %w", h.name, err)
+	}
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if _, err := netip.ParseAddrPort(address); err != nil { // a name would be looked up outside
+			return nil, fmt.Errorf("dial %s: %w", address, err)
+		}
+		return h.lab.dial(ctx, path, network, address)
+	}, nil
+}
+
+func (l *Lab) dial(ctx context.Context, namespace, network, address string) (conn net.Conn, err error) {
+	err = l.within(namespace, func() (err error) {
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
 		return err
 	})
@@ -134,10 +157,15 @@ func (l *Lab) resolve(address string) (string, error) {
 	return address, nil
 }
 
-// inside calls f on a thread that is in the lab's network namespace. Sockets that f opens in its
+// network returns the path of the lab's network namespace.
+func (l *Lab) network() string { return fmt.Sprintf("/proc/%d/ns/net", l.state.KeeperPID) }
+
+func (l *Lab) inside(f func() error) error { return l.within(l.network(), f) }
+
+// within calls f on a thread that is in a network namespace of the lab. Sockets that f opens in its
 // own goroutine belong to that namespace.
-func (l *Lab) inside(f func() error) error {
-	ns, err := unix.Open(fmt.Sprintf("/proc/%d/ns/net", l.state.KeeperPID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+func (l *Lab) within(namespace string, f func() error) error {
+	ns, err := unix.Open(namespace, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("lab %s: its network: %w", l.Name(), err)
 	}
@@ -175,7 +203,7 @@ func (l *Lab) Sealed() error {
 	if err != nil {
 		return err
 	}
-	lab, err := netns(fmt.Sprintf("/proc/%d/ns/net", l.state.KeeperPID))
+	lab, err := netns(l.network())
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	RetryAfter bool
 	// Good reports whether a status code is a success; default 2xx.
 	Good func(code int) bool
+	// Ended, if it is set, gets each result as soon as there is one, from any goroutine.
+	Ended func(Result)
 }
 
 // Result is the result of one request.
@@ -83,6 +85,9 @@ func Run(ctx context.Context, cfg Config) []Result {
 	schedule(ctx, cfg.Every, func(i int, due time.Time) {
 		wg.Go(func() {
 			r := one(context.WithoutCancel(ctx), client, cfg, i, due)
+			if cfg.Ended != nil {
+				cfg.Ended(r)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, r)
