@@ -185,7 +185,7 @@ func (b *Balancer) Reload() {
 // Ready returns nil if at least one backend is ready.
 func (b *Balancer) Ready() error {
 	if b.leaving.Load() {
-		return errors.New("stopping")
+		return errors.New(WhyStopping)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

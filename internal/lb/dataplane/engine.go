@@ -60,6 +60,7 @@ func (e *Engine) Listen(fd int) error {
 	if err := PrepareListener(fd, e.cfg.DeadAfter); err != nil {
 		return err
 	}
+	_ = ignoreClients(fd, false) // the last balancer may have died in Vacate; fails for a unix socket
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	fds := append([]int32(nil), e.listenerFDs()...)
