@@ -82,6 +82,9 @@ func (l Layout) AgentSocket() string { return l.path("run/hactl/agent.sock") }
 // LBAdminSocket is the load balancer's admin API.
 func (l Layout) LBAdminSocket() string { return l.path("run/hactl/lb.sock") }
 
+// VIPTokenFile has the fencing token for which the virtual IP's release hook has yet to run.
+func (l Layout) VIPTokenFile() string { return l.path("run/hactl/vip-token") }
+
 // EgressSocket is the proxy through which the API server reaches Services.
 func (l Layout) EgressSocket() string { return l.path("run/hactl/egress.sock") }
 

@@ -1,0 +1,106 @@
+// Package daemon runs package vip as the unit hactl-vip: with cluster.yaml's settings, the master's
+// balancer, and its supervisor's watchdog.
+package daemon
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	sd "github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/internal/vip"
+	"github.com/hactl/hactl/internal/vip/link"
+)
+
+// Run takes part in moving c's virtual IP until ctx ends.
+func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.Layout, log *slog.Logger) error {
+	dir := filepath.Join(l.PKI(), "etcd")
+	conf, err := pki.ClientTLS(pki.Files{
+		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
+	})
+	if err != nil {
+		return err
+	}
+	own := self.EtcdClientURL()
+	others := slices.DeleteFunc(c.EtcdClientURLs(), func(url string) bool { return url == own })
+	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: append([]string{own}, others...), TLS: conf, Logger: log, Pin: new(etcddata.Pin(l.State()))})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	lock, err := client.Lock(config.VIPSingleton)
+	if err != nil {
+		return err
+	}
+	me, err := process.Self()
+	if err != nil {
+		return err
+	}
+	hooks := c.FrontDoor.VIPHooks
+	keeper, err := vip.New(vip.Config{
+		Places: link.Places(c.FrontDoor, self), Lock: lock,
+		Candidate: etcdlock.Candidate{Name: self.Name, Address: self.Address, ID: rand.Text(), Since: time.Now().UTC(), Host: me.Host, PID: me.PID, Start: me.Start},
+		Alive: func(c etcdlock.Candidate) bool {
+			return process.Identity{Host: c.Host, PID: c.PID, Start: c.Start}.Alive()
+		},
+		Balancer: balancer{lb.NewClient(l.LBAdminSocket()), c.VirtualAddresses()},
+		Hooks:    vip.Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Owed: l.VIPTokenFile()},
+		Report:   notifier(), Logger: log,
+	})
+	if err != nil {
+		return err
+	}
+	return keeper.Run(ctx)
+}
+
+// notifier tells the supervisor the state when it changes, and at least once a second.
+func notifier() func(string) {
+	last, at := "", time.Time{}
+	return func(state string) {
+		if state != last || time.Since(at) > time.Second {
+			last, at = state, time.Now()
+			_, _ = sd.SdNotify(false, "READY=1\nWATCHDOG=1\nSTATUS="+strings.ReplaceAll(state, "\n", "; "))
+		}
+	}
+}
+
+// balancer is the master's own, through its admin socket.
+type balancer struct {
+	client    *lb.Client
+	addresses []string
+}
+
+func (b balancer) Check(ctx context.Context) error {
+	s, err := b.client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, address := range b.addresses {
+		if !slices.Contains(s.Listen, address) {
+			return fmt.Errorf("the balancer does not listen on %s", address)
+		}
+	}
+	switch {
+	case s.Ready:
+		return nil
+	case s.Why == lb.WhyStopping:
+		return errors.New("the balancer is stopping")
+	}
+	return vip.ErrNoBackend
+}
+
+func (b balancer) Vacate(ctx context.Context) error { return b.client.Vacate(ctx, b.addresses) }

@@ -1,0 +1,270 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/vip/link"
+)
+
+const (
+	checkEvery = 250 * time.Millisecond
+	// grace is how long a master stays a candidate while its checks fail: enough for a balancer or a
+	// link to restart.
+	grace = time.Second
+	// overloadGrace replaces it while the balancer has no ready API server. The others then rarely have one.
+	overloadGrace = 10 * time.Second
+	// retryAfter is the pause after a failed campaign, and hookRetryAfter after a failed hook.
+	retryAfter, hookRetryAfter = time.Second, 5 * time.Second
+)
+
+// ErrNoBackend is wrapped by Balancer.Check's error if the balancer works, but no API server is ready.
+var ErrNoBackend = errors.New("the balancer has no ready API server")
+
+// Balancer is the master's load balancer.
+type Balancer interface {
+	// Check returns nil if it serves at the addresses.
+	Check(ctx context.Context) error
+	// Vacate ends the connections to the addresses between requests. New ones wait until ctx ends.
+	Vacate(ctx context.Context) error
+}
+
+// Config sets up a Keeper. Only Hooks is optional.
+type Config struct {
+	Places    []link.Place // the addresses, which move together
+	Lock      *etcdlock.Lock
+	Candidate etcdlock.Candidate            // this process
+	Alive     func(etcdlock.Candidate) bool // see etcdlock.Lock.Enlist
+	Balancer  Balancer
+	Hooks     Hooks
+	// Report is told the state in words after each check, several times a second.
+	Report func(state string)
+	Logger *slog.Logger
+}
+
+// Keeper is one master's part in moving the addresses.
+type Keeper struct {
+	cfg       Config
+	addresses string // as in the lease
+	elector   *lease.Elector
+	hooks     hookRunner
+	unfit     latest.Value[error] // why this master is no candidate
+	failure   latest.Value[error] // why the last campaign ended, until the next one is under way
+	silent    latest.Value[int64] // the token of a lease whose holder no longer answers; 0: none
+	hears     atomic.Bool         // the holder answers, so its silence would be noticed
+	changes   latest.Change       // of the interfaces
+}
+
+// New starts nothing.
+func New(cfg Config) (*Keeper, error) {
+	var texts []string
+	for _, p := range cfg.Places {
+		texts = append(texts, p.Address.String())
+	}
+	if len(texts) == 0 {
+		return nil, errors.New("vip: no address")
+	}
+	k := &Keeper{cfg: cfg, addresses: strings.Join(texts, ",")}
+	k.hooks = hookRunner{Hooks: cfg.Hooks, addresses: k.addresses, master: cfg.Candidate.Name, log: cfg.Logger, busy: make(chan struct{}, 1)}
+	k.unfit.Set(errors.New("not checked yet"))
+	var err error
+	k.elector, err = lease.New(lease.Config{
+		Lock: &earlyLock{Lock: cfg.Lock, me: cfg.Candidate.Name, silent: &k.silent, log: cfg.Logger}, Holder: cfg.Candidate.Name, Address: k.addresses,
+		RenewEvery: renewEvery, Logger: cfg.Logger,
+	})
+	return k, err
+}
+
+// Run takes part until ctx ends, and then hands the addresses over.
+func (k *Keeper) Run(ctx context.Context) error {
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	parts.Go(func() { k.check(life) })
+	parts.Go(func() {
+		if err := link.Follow(life, k.changes.Notify); err != nil {
+			k.cfg.Logger.Warn("changes of the interfaces are noticed late", "err", err)
+		}
+	})
+	if !k.routed() {
+		parts.Go(func() { k.witness(life) })
+	}
+	k.removeAll() // a killed process may have left them
+	k.hooks.release(ctx)
+	defer k.hooks.release(context.WithoutCancel(ctx)) // waits for one that a lost lease has begun
+	for k.await(ctx, true) {
+		fit, cancel := context.WithCancel(ctx)
+		parts.Go(func() { k.await(fit, false); cancel() })
+		err := k.campaign(fit)
+		interrupted := fit.Err() != nil
+		cancel()
+		switch {
+		case errors.Is(err, lease.ErrStuck):
+			return err
+		case err == nil || interrupted:
+		case errors.Is(err, errHook):
+			k.note(&k.failure, err)
+			sleep.For(ctx, hookRetryAfter)
+		default:
+			k.note(&k.failure, err)
+			sleep.For(ctx, retryAfter)
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) routed() bool { return len(k.cfg.Hooks.Take) > 0 }
+
+// await waits until this master is fit to be a candidate, or unfit. It returns false if ctx ends first.
+func (k *Keeper) await(ctx context.Context, fit bool) bool {
+	for ctx.Err() == nil {
+		why, changed := k.unfit.Get()
+		if (why == nil) == fit {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+func (k *Keeper) campaign(ctx context.Context) error {
+	if err := k.refuseForeign(ctx); err != nil {
+		return err
+	}
+	presence, err := k.cfg.Lock.Enlist(ctx, k.cfg.Candidate, k.cfg.Alive)
+	if err != nil {
+		return err
+	}
+	k.note(&k.failure, nil)
+	ctx, cancel := context.WithCancel(ctx)
+	withdrawn := make(chan error, 1)
+	go func() {
+		err := presence.Run(ctx)
+		cancel()
+		_ = presence.Withdraw(context.WithoutCancel(ctx)) // if this fails, the entry expires
+		withdrawn <- err
+	}()
+	err = k.elector.Run(ctx, k.hold)
+	cancel()
+	return errors.Join(err, <-withdrawn)
+}
+
+// refuseForeign returns an error if a machine answers for an address that no master holds.
+func (k *Keeper) refuseForeign(ctx context.Context) error {
+	if k.routed() {
+		return nil
+	}
+	for _, p := range k.cfg.Places {
+		l, err := p.Find()
+		if err != nil {
+			return err
+		}
+		owner, err := l.Owner(ctx)
+		if err != nil {
+			return err
+		}
+		if owner == nil {
+			continue
+		}
+		switch held, err := k.isHeld(ctx, p.Address); {
+		case err != nil:
+			return err
+		case !held:
+			return fmt.Errorf("another machine has %s: %s, on %s", p.Address, owner, l.Name)
+		}
+	}
+	return nil
+}
+
+// isHeld reports whether a master renews a lease for the address. The record alone does not tell: it may
+// come from the backup of a cluster that is still running beside this one.
+func (k *Keeper) isHeld(ctx context.Context, address netip.Addr) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, lease.DefaultTTL)
+	defer cancel()
+	rec, err := k.cfg.Lock.Read(ctx)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel = context.WithTimeout(ctx, holdFor)
+	defer cancel()
+	for next := range k.cfg.Lock.Watch(ctx, rec) {
+		if next.Beat != rec.Beat && slices.Contains(strings.Split(next.Address, ","), address.String()) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// check decides whether this master is fit to be a candidate, until ctx ends.
+func (k *Keeper) check(ctx context.Context) {
+	var passed time.Time
+	for ok := true; ok; ok = sleep.For(ctx, checkEvery) {
+		call, cancel := context.WithTimeout(ctx, grace)
+		err := k.cfg.Balancer.Check(call)
+		cancel()
+		patience := grace
+		if errors.Is(err, ErrNoBackend) {
+			patience = overloadGrace
+		}
+		for _, p := range k.cfg.Places {
+			if _, missing := p.Find(); missing != nil {
+				err, patience = missing, grace
+			}
+		}
+		if err == nil {
+			passed = time.Now()
+		}
+		if ctx.Err() == nil && (err == nil || time.Since(passed) > patience) {
+			k.note(&k.unfit, err)
+		}
+		k.cfg.Report(k.state())
+	}
+}
+
+// note sets an obstacle, and logs it if it is new.
+func (k *Keeper) note(obstacle *latest.Value[error], err error) {
+	if old, _ := obstacle.Get(); fmt.Sprint(old) == fmt.Sprint(err) {
+		return
+	}
+	if err != nil {
+		k.cfg.Logger.Warn("this master cannot hold the virtual IP", "err", err)
+	}
+	obstacle.Set(err)
+}
+
+func (k *Keeper) state() string {
+	s, _ := k.elector.Status()
+	unfit, _ := k.unfit.Get()
+	failure, _ := k.failure.Get()
+	switch {
+	case unfit != nil:
+		return unfit.Error()
+	case failure != nil:
+		return failure.Error()
+	case s.Role == lease.Holding && remaining(s) > 0:
+		return fmt.Sprintf("holding, token %d", s.Token)
+	case s.Role == lease.Stopping:
+		return "hands over"
+	case s.Role != lease.Waiting || s.Err != nil:
+		return "waits for etcd"
+	case k.hears.Load():
+		return "stands by, and hears " + s.Record.Holder
+	}
+	return "stands by"
+}

@@ -1,0 +1,60 @@
+package link
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestChoose(t *testing.T) {
+	interfaces := []net.Interface{{Index: 1, Name: "eth0", Flags: net.FlagRunning}, {Index: 2, Name: "eth1", Flags: net.FlagRunning}, {Index: 3, Name: "eth2"}}
+	on := func(index int, prefix string, flags uint8) address {
+		return address{netip.MustParsePrefix(prefix), index, flags}
+	}
+	v4, v6 := netip.MustParseAddr("10.0.0.10"), netip.MustParseAddr("fd00::10")
+	own, vip, other := on(1, "10.0.0.11/24", unix.IFA_F_PERMANENT), on(1, "10.0.0.10/32", 0), on(2, "192.168.0.5/24", 0)
+	for _, c := range []struct {
+		place Place
+		all   []address
+		want  string
+	}{
+		{Place{Address: v4}, []address{on(2, "10.0.5.5/16", 0), own}, "eth0 false"},
+		{Place{Address: v4}, []address{own, vip}, "eth0 true"},
+		{Place{Address: v4}, []address{vip, own}, "eth0 false"},
+		{Place{Address: v4}, []address{vip, other}, "no interface is in the subnet"},
+		{Place{Address: v4}, []address{on(3, "10.0.0.11/24", 0)}, "eth2 is down"},
+		{Place{Address: v4}, []address{own, on(1, "10.0.0.10/32", unix.IFA_F_PERMANENT)}, ErrConfigured.Error()},
+		{Place{Address: v4}, []address{on(1, "10.0.0.10/24", 0)}, ErrConfigured.Error()}, // from DHCP
+		{Place{Address: v4, Name: "eth1"}, []address{own, other}, "eth1 false"},
+		{Place{Address: v4, Name: "eth9"}, []address{own}, "no interface eth9"},
+		{Place{Address: v4, Beside: other.Addr()}, []address{own, other}, "eth1 false"},
+		{Place{Address: v6}, []address{on(1, "fd00::10/128", 0), on(1, "fd00::11/64", 0)}, "eth0 true"},
+		{Place{Address: v6}, []address{on(1, "fd00::11/64", unix.IFA_F_TENTATIVE)}, "no address of its own"},
+		{Place{Address: v6, Name: "eth0"}, []address{own, on(1, "fe80::1/64", 0)}, "no address of its own"},
+	} {
+		l, err := c.place.choose(interfaces, c.all)
+		if got := fmt.Sprintln(l.Name, l.Has, err); !strings.Contains(got, c.want) {
+			t.Errorf("%+v among %v: got %q, want %q", c.place, c.all, got, c.want)
+		}
+	}
+}
+
+func FuzzClaimant(f *testing.F) {
+	mac, v4, v6 := net.HardwareAddr{2, 0, 0, 0, 0, 7}, netip.MustParseAddr("10.0.0.10"), netip.MustParseAddr("fd00::10")
+	f.Add(arp(arpReply, mac, v4, mac, v4))
+	f.Add(arp(arpRequest, mac, netip.IPv4Unspecified(), noMAC, v4))
+	f.Add(ndp(advertisement, override, v6, targetMAC, mac))
+	f.Add(append(ndp(advertisement, 0, v6, sourceMAC, mac), 9, 255, 0, 0, 0, 0, 0, 0))
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		for _, addr := range []netip.Addr{v4, v6} {
+			if by := claimant(packet, addr); by != nil && (len(by) != macBytes || !bytes.Contains(packet, addr.AsSlice())) {
+				t.Errorf("%s claims %s in %x", by, addr, packet)
+			}
+		}
+	})
+}

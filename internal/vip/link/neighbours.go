@@ -1,0 +1,137 @@
+package link
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Neighbours speaks ARP or neighbour discovery about a Link's address.
+type Neighbours struct {
+	link Link
+	fd   int
+	file *os.File // owns fd
+}
+
+// etherARP is ARP's protocol number in network byte order.
+var etherARP = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))
+
+// Neighbours opens a raw socket, which needs CAP_NET_RAW.
+func (l Link) Neighbours() (*Neighbours, error) {
+	if len(l.HardwareAddr) != macBytes {
+		return nil, fmt.Errorf("%s is not an Ethernet interface", l.Name)
+	}
+	const flags = unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
+	domain, kind, protocol, bind := unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_ICMPV6, l.bindICMP
+	if l.Address.Is4() {
+		domain, kind, protocol, bind = unix.AF_PACKET, unix.SOCK_DGRAM, 0, l.bindARP
+	}
+	fd, err := unix.Socket(domain, kind|flags, protocol)
+	if err != nil {
+		return nil, fmt.Errorf("open a raw socket: %w", err)
+	}
+	if err := bind(fd); err != nil {
+		return nil, errors.Join(fmt.Errorf("bind to %s: %w", l.Name, err), unix.Close(fd))
+	}
+	return &Neighbours{link: l, fd: fd, file: os.NewFile(uintptr(fd), l.Name)}, nil
+}
+
+func (l Link) bindARP(fd int) error {
+	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: l.Index})
+}
+
+func (l Link) bindICMP(fd int) error {
+	return errors.Join(
+		unix.BindToDevice(fd, l.Name),
+		unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255), // RFC 4861, 7.1
+		unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_LOOP, 0),
+	)
+}
+
+// Close closes the socket.
+func (n *Neighbours) Close() error { return n.file.Close() }
+
+// Announce tells all neighbours that the address is here.
+func (n *Neighbours) Announce() error {
+	addr, mac := n.link.Address, n.link.HardwareAddr
+	if addr.Is6() {
+		return n.sendICMP(ndp(advertisement, override, addr, targetMAC, mac), netip.IPv6LinkLocalAllNodes())
+	}
+	// Some devices learn only from requests, and others only from replies.
+	return errors.Join(n.sendARP(arp(arpRequest, mac, addr, noMAC, addr), nil), n.sendARP(arp(arpReply, mac, addr, mac, addr), nil))
+}
+
+// Ask asks once who has the address, listens for the whole of wait, and returns the machine that
+// claimed it last, or nil. If likely is not nil, IPv4 asks only that machine.
+func (n *Neighbours) Ask(likely net.HardwareAddr, wait time.Duration) (owner net.HardwareAddr, err error) {
+	addr, mac := n.link.Address, n.link.HardwareAddr
+	if addr.Is6() {
+		err = n.sendICMP(ndp(solicitation, 0, addr, sourceMAC, mac), solicitedNode(addr))
+	} else { // without a sender, so that no cache changes (RFC 5227, 2.1.1)
+		err = n.sendARP(arp(arpRequest, mac, netip.IPv4Unspecified(), noMAC, addr), likely)
+	}
+	if err == nil {
+		err = n.file.SetReadDeadline(time.Now().Add(wait))
+	}
+	for packet := make([]byte, 256); err == nil; {
+		var size int
+		size, err = n.file.Read(packet)
+		if by := claimant(packet[:size], addr); by != nil && !slices.Equal(by, mac) {
+			owner = slices.Clone(by)
+		}
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return owner, nil
+	}
+	return nil, fmt.Errorf("ask for %s on %s: %w", addr, n.link.Name, err)
+}
+
+func (n *Neighbours) sendARP(packet []byte, mac net.HardwareAddr) error {
+	to := &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: n.link.Index, Halen: macBytes, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+	copy(to.Addr[:], mac)
+	return unix.Sendto(n.fd, packet, 0, to)
+}
+
+func (n *Neighbours) sendICMP(packet []byte, to netip.Addr) error {
+	return unix.Sendto(n.fd, packet, 0, &unix.SockaddrInet6{Addr: to.As16(), ZoneId: uint32(n.link.Index)})
+}
+
+// Owner returns the other machine that has the address, or nil if three questions get no answer.
+func (l Link) Owner(ctx context.Context) (owner net.HardwareAddr, err error) {
+	n, err := l.Neighbours()
+	if err != nil {
+		return nil, err
+	}
+	defer n.Close()
+	for range 3 {
+		if owner, err = n.Ask(nil, 200*time.Millisecond); owner != nil || err != nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return owner, errors.Join(err, ctx.Err())
+}
+
+// Stranger is like Owner, but returns nil for a machine that also has one of the known addresses.
+func (l Link) Stranger(ctx context.Context, known []string) (net.HardwareAddr, error) {
+	owner, err := l.Owner(ctx)
+	if owner == nil || err != nil {
+		return nil, err
+	}
+	for _, text := range known {
+		if l.Address, err = netip.ParseAddr(text); err != nil {
+			continue
+		}
+		if mac, err := l.Owner(ctx); err != nil || slices.Equal(mac, owner) {
+			return nil, err
+		}
+	}
+	return owner, nil
+}

@@ -1,0 +1,267 @@
+//go:build faults
+
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/vip/link"
+)
+
+// The kernel removes what a killed or frozen process leaves behind (kube-vip/kube-vip#996).
+func TestTheKernelRemovesIt(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.holder()
+	first.kill("vip")
+	second := l.holder(first)
+	second.signal("vip", syscall.SIGSTOP)
+	third := l.holder(first, second)
+	second.signal("vip", syscall.SIGCONT)
+	second.says("hears " + third.name)
+	l.holder(first, second)
+}
+
+// A holder that is cut off gives the address up. Until then, the next one must not find it a duplicate
+// (kube-vip/kube-vip#523). In the middle of that, the next one loses its power.
+func TestPartitionThenPowerCut(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	first.cutOff()
+	second := l.holder(first)
+	if !strings.Contains(l.read("log"), "the holder has fallen silent") {
+		t.Error("the others waited for the lease to expire")
+	}
+	second.cutOff()
+	second.kill("etcd", "lb", "vip")
+	l.nobodyHolds() // one member is no quorum
+	first.connect()
+	l.holder(second)
+}
+
+func TestANewHolderDetectsNoDuplicate(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	first.signal("vip", syscall.SIGSTOP)
+	first.sh(fmt.Sprintf("ip address replace %s/128 dev eth0 nodad valid_lft 600 preferred_lft 0", l.v6))
+	l.await("another master to use the IPv6 address", func() error {
+		for _, m := range l.others(first) {
+			if have := strings.Join(m.virtual(), ""); strings.Contains(have, l.v6) && !strings.Contains(have, "tentative") {
+				return nil
+			}
+		}
+		return errors.New("none does")
+	})
+}
+
+// A stall of etcd takes the address away, but costs no process (kube-vip/kube-vip#282). A balancer that
+// hangs costs the address.
+func TestStalls(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	l.holder()
+	for _, m := range l.masters {
+		m.signal("etcd", syscall.SIGSTOP)
+	}
+	l.nobodyHolds()
+	for _, m := range l.masters {
+		m.signal("etcd", syscall.SIGCONT)
+	}
+	holder := l.settled() // so all three processes are still there
+	holder.signal("lb", syscall.SIGSTOP)
+	l.holder(holder)
+	holder.says("balancer")
+}
+
+func TestLinksRestart(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	// It is no source (kube-vip/kube-vip#1017), which is also how a node finds its address (#741), and it is
+	// not the first address, which flannel takes (#1385).
+	unobtrusive := func() {
+		t.Helper()
+		m := l.holder()
+		for to, own := range map[string]string{l.ip4(1): l.ip4(m.host), l.ip6(1): l.ip6(m.host), l.ip6(8): l.ip6(m.host)} {
+			if route := m.sh("ip route get " + to); !strings.Contains(route, "src "+own+" ") {
+				t.Errorf("on %s: %s", m.name, route)
+			}
+		}
+		if first, _, _ := strings.Cut(m.sh("ip -o -4 address show dev eth0"), "\n"); !strings.Contains(first, l.ip4(m.host)) {
+			t.Errorf("the first address of %s: %s", m.name, first)
+		}
+	}
+	unobtrusive()
+
+	// networkd removes addresses that it does not know (acassen/keepalived#1385).
+	m := l.holder()
+	m.sh(fmt.Sprintf("ip address del %s/32 dev eth0; ip address del %s/128 dev eth0", l.v4, l.v6))
+	unobtrusive()
+
+	// The machine's own address comes back after it, before the process can react.
+	m = l.holder()
+	m.signal("vip", syscall.SIGSTOP)
+	m.sh(fmt.Sprintf("ip address del %[1]s/24 dev eth0; ip address add %[1]s/24 dev eth0", l.ip4(m.host)))
+	m.signal("vip", syscall.SIGCONT)
+	l.await("the own address to be first", func() error {
+		if list := m.sh("ip -o -4 address show dev eth0"); strings.Contains(list[:strings.Index(list, l.ip4(m.host))], l.v4) {
+			return errors.New(list)
+		}
+		return nil
+	})
+	unobtrusive()
+
+	// Every master's interface is created again, as a VLAN is with its bond (acassen/keepalived#2564).
+	for _, m := range l.masters {
+		m.sh("ip link del eth0")
+	}
+	for _, m := range l.masters {
+		m.plug()
+	}
+	unobtrusive()
+}
+
+func TestAForeignOwnerIsNamed(t *testing.T) {
+	l := newLab(t, "")
+	stranger := l.machine("x", 99)
+	stranger.sh(fmt.Sprintf("ip address add %s/24 dev eth0; ip address add %s/64 dev eth0 nodad", l.v4, l.v6))
+	for _, address := range []string{l.v4, l.v6} { // as preflight asks
+		here, err := link.Place{Address: netip.MustParseAddr(address)}.Find()
+		l.must(err)
+		l.await("the owner of "+address, func() error {
+			if mac, err := here.Stranger(t.Context(), []string{l.ip4(11)}); mac.String() != stranger.mac() {
+				return errors.Join(fmt.Errorf("it is %q", mac), err)
+			}
+			return nil
+		})
+		if mac, err := here.Stranger(t.Context(), []string{l.ip4(99)}); mac != nil || err != nil {
+			t.Errorf("a known machine with %s: %s, %v", address, mac, err)
+		}
+	}
+	// The record names a holder, as after a restore beside the original cluster.
+	lock, err := l.client.Lock(config.VIPSingleton)
+	l.must(err)
+	l.await("a record", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		rec, err := lock.Read(ctx)
+		if err == nil {
+			_, err = lock.Take(ctx, rec, lease.Claim{ID: "old", Holder: "m1", Address: l.v4 + "," + l.v6, TTL: time.Second})
+		}
+		return err
+	})
+	l.startAll()
+	for _, m := range l.masters {
+		m.says(l.v4 + ": " + stranger.mac())
+	}
+	if strings.Contains(l.read("log"), "the lease begins") {
+		t.Error("the address was taken from its owner")
+	}
+	stranger.cutOff()
+	l.holder()
+}
+
+// Writers with slow answers and with pauses lose no request to an ordered move, or to a stop.
+func TestPlannedMoves(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	var writers sync.WaitGroup
+	var written [4]atomic.Int64
+	var done atomic.Bool
+	defer writers.Wait()
+	defer done.Store(true)
+	for i := range written {
+		write, takes := l.writer([]string{l.v4, l.v6}[i%2]), time.Duration(i/2)*400*time.Millisecond
+		writers.Go(func() {
+			for ; !done.Load(); sleep.For(t.Context(), 700*time.Millisecond) {
+				if err := write(takes); err != nil {
+					t.Errorf("writer %d: %v", i, err)
+				}
+				written[i].Add(1)
+			}
+		})
+	}
+	allWrite := func() {
+		for i := range written {
+			written[i].Store(0)
+		}
+		l.await("all writers", func() error {
+			for i := range written {
+				if written[i].Load() == 0 {
+					return fmt.Errorf("writer %d waits", i)
+				}
+			}
+			return nil
+		})
+	}
+	allWrite()
+	lock, err := l.client.Lock(config.VIPSingleton)
+	l.must(err)
+	to := l.others(first)[0]
+	l.must(lock.Move(t.Context(), to.name, "the test"))
+	l.holder(l.others(to)...)
+	allWrite()
+	to.signal("vip", syscall.SIGTERM)
+	l.must(to.parts["vip"].Wait())
+	if have := to.virtual(); len(have) > 0 {
+		t.Errorf("a stopped master has %q", have)
+	}
+	l.holder(to)
+	allWrite()
+}
+
+func TestHooks(t *testing.T) {
+	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/hook, take], release: [/bin/sh, DIR/hook, release], timeout: 1s}")
+	// The first take hangs.
+	l.must(os.WriteFile(filepath.Join(l.dir, "hook"), []byte(`cd "${0%/*}"
+echo "$1 $HACTL_VIP_MASTER $HACTL_VIP_TOKEN $HACTL_VIP" >>calls
+if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
+`), 0o600))
+	calls := func(n int) (found [][]string) {
+		t.Helper()
+		l.await(fmt.Sprint(n, " calls"), func() error {
+			if found = regexp.MustCompile(`(\w+) (m\d) (\d+) `+l.v4+","+l.v6).FindAllStringSubmatch(l.read("calls"), -1); len(found) < n {
+				return errors.New(l.read("calls"))
+			}
+			return nil
+		})
+		return found
+	}
+	named := func(call []string) *machine { return l.masters[call[2][1]-'1'] }
+	l.startAll()
+	named(calls(1)[0]).says("take hook: killed after 1s: no answer from the cloud")
+
+	holder := named(calls(3)[2])
+	info, err := etcdlock.Get(t.Context(), l.client, config.VIPSingleton, false)
+	l.must(err)
+	holder.kill("vip")
+	holder.start("vip") // it owes a release
+	all := calls(5)
+	var last int64
+	for i, want := range []string{"take", "release", "take", "release", "take"} {
+		token, _ := strconv.ParseInt(all[i][3], 10, 64)
+		if all[i][1] != want || (token > last) != (want == "take") || token < last || i == 2 && token != info.Token {
+			t.Fatalf("the second lease has the token %d; the calls:\n%s", info.Token, l.read("calls"))
+		}
+		last = token
+	}
+}
