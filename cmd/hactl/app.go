@@ -40,7 +40,7 @@ func commandGroups(e *env) []group {
 		}},
 		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},
 		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptionsAt(c, e) })}},
-		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e), egressCommand(e)}},
+		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e), egressCommand(e), vipCommand(e)}},
 	}
 }
 

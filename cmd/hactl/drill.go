@@ -36,7 +36,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 						return err
 					}
 					rows := plain.Rows{{"NAME", "WHAT HAPPENS"}}
-					for _, f := range drill.Faults() {
+					for _, f := range append(drill.Faults(), drill.VIPFaults()...) {
 						rows.Add(f.Name, f.What)
 					}
 					return plain.Table(e.stdout, rows)
@@ -50,7 +50,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 					"random causes one failure after another, each on a healthy cluster.",
 				Flags: []cli.Flag{
 					where,
-					&cli.StringFlag{Name: "on", EnvVars: []string{"HACTL_ON"}, Usage: "the `MASTER` on which to cause it; default: the last suitable one"},
+					&cli.StringFlag{Name: "on", EnvVars: []string{"HACTL_ON"}, Usage: "the `MASTER` on which to cause it; default: a suitable one, preferably with the virtual IP"},
 					&cli.StringFlag{Name: "singleton", EnvVars: []string{"HACTL_SINGLETON"}, Usage: "the singleton whose process or podmaster alone is to fail, by its `NAME` in cluster.yaml; default: " + config.KubeScheduler},
 					&cli.DurationFlag{Name: "for", Value: 15 * time.Second, EnvVars: []string{"HACTL_FOR"}, Usage: "how long the failure lasts; with random: how long to continue, by default 1h"},
 					&cli.StringFlag{Name: "at", EnvVars: []string{"HACTL_AT"}, Usage: "ask now, and begin at this `TIME`: 02:30 (the next one, local time), 2027-01-31T02:30:00Z, or 10m from now"},
@@ -75,7 +75,7 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 	if err != nil {
 		return err
 	}
-	name, all := c.Args().First(), drill.Faults()
+	name, all := c.Args().First(), append(drill.Faults(), drill.VIPFaults()...)
 	at := slices.IndexFunc(all, func(f drill.Fault) bool { return f.Name == name })
 	if at < 0 && name != atRandom || c.NArg() != 1 {
 		return unknownFault(c, all)

@@ -22,7 +22,7 @@ func (d *Draw) Next(r *status.Report, here string) (f Fault, on string, lasts ti
 	var why error
 	for range 2 * len(Faults()) {
 		if len(d.left) == 0 {
-			d.left = Faults()
+			d.left = faultsOf(r)
 			d.dice.Shuffle(len(d.left), func(i, j int) { d.left[i], d.left[j] = d.left[j], d.left[i] })
 		}
 		f, d.left = d.left[0], d.left[1:]

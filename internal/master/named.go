@@ -145,6 +145,11 @@ func directReferences(c *config.Cluster) []Reference {
 		}
 	}
 	flags("apiServer.extraArgs.", a.ExtraArgs)
+	for _, arg := range slices.Concat(c.FrontDoor.VIPHooks.Take, c.FrontDoor.VIPHooks.Release) {
+		for _, path := range pathsInArgument(arg) {
+			all = append(all, Reference{path, "frontDoor.vipHooks", false})
+		}
+	}
 	for _, s := range c.Singletons {
 		flags(s.Name+"'s extraArgs.", s.ExtraArgs)
 		for _, arg := range s.Command {

@@ -25,7 +25,7 @@ func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Order) error {
 	if err := r.renewCertificates(ctx); err != nil {
 		return err
 	}
-	units := []string{master.Etcd, master.APIServer}
+	units := []string{master.Etcd, master.APIServer, master.VIP}
 	for _, name := range r.singletons() { // podmaster itself is a client of etcd
 		units = append(units, master.Podmaster+name)
 	}

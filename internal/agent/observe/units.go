@@ -164,7 +164,7 @@ func dutyOf(s units.State) (duty, which string) {
 	switch {
 	case s.Name == master.Etcd && len(parts) == 3 && parts[0] == "leader": // leader, 3 members, term 5
 		return "leads", parts[2]
-	case strings.HasPrefix(s.Name, "podmaster@") && len(parts) >= 2 && parts[0] == "holding": // holding, token 4001, pid 77
+	case (strings.HasPrefix(s.Name, "podmaster@") || s.Name == master.VIP) && len(parts) >= 2 && parts[0] == "holding": // holding, token 4001, pid 77
 		return "holds", parts[1]
 	}
 	return "", ""

@@ -45,6 +45,9 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 		}
 	case u.Name == master.Egress:
 		parts = []string{c.TunnelAddress(self), fmt.Sprint(c.TunnelRanges())}
+	case u.Name == master.VIP:
+		f := c.FrontDoor
+		parts = append(c.EtcdClientURLs(), fmt.Sprintf("%s %q %q %q %q %v", self.Address, c.VirtualAddresses(), f.VIPInterface, f.VIPHooks.Take, f.VIPHooks.Release, f.VIPHooks.Limit()))
 	case u.Name == master.Agent:
 		parts = []string{self.Address} // it picks up changes of everything else
 	case u.Name == master.APIServer, strings.HasPrefix(u.Name, master.Podmaster) && ofKubernetes(c, u.Name):
@@ -52,7 +55,7 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 	default:
 		return ""
 	}
-	if slices.Contains([]string{master.Etcd, master.Egress, master.Balancer, master.Agent}, u.Name) {
+	if slices.Contains([]string{master.Etcd, master.Egress, master.Balancer, master.VIP, master.Agent}, u.Name) {
 		// An upgrade puts another program at the same path. Podmasters keep running with the old
 		// one, and so do the programs that they run.
 		parts = append(parts, release)

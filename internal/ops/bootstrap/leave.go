@@ -130,8 +130,12 @@ func (r *leaving) identify() error {
 	return nil
 }
 
+// podmasters lists the units that hand a lease over when they stop.
 func (r *leaving) podmasters() []string {
 	var names []string
+	if r.cluster.FrontDoor.VIP != "" {
+		names = append(names, vipUnit)
+	}
 	for _, s := range r.cluster.Singletons {
 		names = append(names, systemd.FileName(master.Podmaster+s.Name))
 	}

@@ -39,10 +39,7 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 		case master.Agent:
 			s.Reads, s.Writes, s.Hidden = []string{c.APIServer.OwnAuthorization()}, agentDirs(c, l), nil
 		case master.Balancer:
-			s.Socket = &units.Socket{Description: "hactl front door", Addresses: []string{c.BalancerAddress(self)}}
-			if virtual := c.VirtualAddress(); virtual != "" {
-				s.Socket.Addresses = append(s.Socket.Addresses, virtual)
-			}
+			s.Socket = &units.Socket{Description: "hactl front door", Addresses: append([]string{c.BalancerAddress(self)}, c.VirtualAddresses()...)}
 		}
 		plan.Services = append(plan.Services, s)
 	}

@@ -40,7 +40,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			if ready.IsZero() {
 				ready = time.Now()
 			}
-			if notUsedYet(report, r.self.Name) && time.Since(ready) < settle && sleep.For(ctx, pauseTime) {
+			if (notUsedYet(report, r.self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle && sleep.For(ctx, pauseTime) {
 				continue
 			}
 			r.awaitOthers(ctx, report)

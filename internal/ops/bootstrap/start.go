@@ -20,6 +20,9 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.settleRestore(); err != nil { // its member votes, and its units are enabled
 		return "", err
 	}
+	if err := r.dropVIP(ctx); err != nil {
+		return "", err
+	}
 	// First restart the running units that changed, one after the other; then start the rest
 	// together.
 	for _, name := range r.order {
@@ -117,6 +120,11 @@ func (r *run) restart(ctx context.Context, name string) error {
 			return r.unitError(ctx, name, err)
 		}
 		return r.journal.restarted(name)
+	}
+	if r.cluster.FrontDoor.VIP != "" && otherEndpoints { // its clients have no other address; it starts with the target
+		if err := r.stop(ctx, vipUnit); err != nil {
+			return err
+		}
 	}
 	// So the socket is stopped as well, as it must be if its own address changed. Refused clients
 	// go to another master's balancer immediately.

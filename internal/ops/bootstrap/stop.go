@@ -30,7 +30,7 @@ func (c *command) stopAll(ctx context.Context) (string, error) {
 // stopRank orders units for stopping: the reverse of the order in Host.Units, and last the
 // target, which would stop them simultaneously.
 func stopRank(name string) int {
-	for i, prefix := range []string{"hactl-agent", "podmaster@", Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd"} {
+	for i, prefix := range []string{"hactl-agent", "podmaster@", master.VIP, Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd"} {
 		if len(name) >= len(prefix) && name[:len(prefix)] == prefix {
 			return i
 		}

@@ -37,6 +37,7 @@ type Facts struct {
 	// Duplicates are the hardware addresses of other machines that also use Master.Address.
 	Duplicates    []string
 	DuplicatesErr error
+	VIPs          []VIP
 
 	Peers          []Peer
 	Closed         []Way // ports of Peers that cannot be reached from here

@@ -93,6 +93,7 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	if f.Master.Name != "" {
 		look(func(ctx context.Context) { ports = lookPorts(ctx, f.Cluster, f.Master) })
 		look(func(ctx context.Context) { f.Duplicates, f.DuplicatesErr = lookDuplicates(ctx, f.Master.Address) })
+		look(func(ctx context.Context) { f.VIPs = lookVIPs(ctx, &f) })
 	}
 	wg.Wait()
 	f.Ports = ports

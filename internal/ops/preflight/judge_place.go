@@ -109,6 +109,7 @@ func judgeAddress(f *Facts, v *verdict) {
 	if f.DuplicatesErr != nil {
 		unknown(v, fmt.Errorf("check whether another machine has %s: %w", m.Address, f.DuplicatesErr))
 	}
+	judgeVIPs(f, v)
 }
 
 func judgeFirewall(f *Facts, v *verdict) {

@@ -91,6 +91,10 @@ var faults = []fault{
 	{"a drop-in of another name", func(f *Facts) {
 		f.Misnamed = []*config.FieldError{{At: "/d/10-port.yml", Err: errors.New("not read")}}
 	}, CheckConfig, Warning, "/d/10-port.yml: not read", "mv /d/10-port.yml /d/10-port.yaml"},
+	{"a virtual IP that is taken", func(f *Facts) { f.VIPs = []VIP{{Owner: []byte{2, 0, 0, 0, 0, 7}}} }, CheckAddress, Error, "02:00:00:00:00:07", "choose another"},
+	{"a virtual IP that a running cluster cannot hold", func(f *Facts) {
+		f.VIPs, f.Old.Intent = []VIP{{Unusable: errors.New("eth0 is down")}}, intent("prod", "m1", etcddata.Used)
+	}, CheckAddress, Warning, "eth0 is down", "frontDoor.vipInterface"},
 	{"a front door among the services", func(f *Facts) { f.Cluster.FrontDoor.Host = "10.96.0.1" }, CheckConfig, Error, "10.96.0.1", "hactl config validate"},
 	{"a front door among the pods of a cluster that runs", func(f *Facts) {
 		f.Cluster.FrontDoor.Host, f.Old.Intent = "10.244.3.3", intent("prod", "m1", etcddata.Used)

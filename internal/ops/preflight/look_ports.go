@@ -26,6 +26,9 @@ func lookPorts(ctx context.Context, c *config.Cluster, m config.Master) []PortUs
 	if c.FrontDoor.Virtual {
 		ports = append(ports, config.Port{Address: c.FrontDoor.Host, Port: c.FrontDoor.Port, User: "the load balancer", Path: "frontDoor.port"})
 	}
+	for _, a := range c.FrontDoor.VIPs() {
+		ports = append(ports, config.Port{Address: a.String(), Port: c.FrontDoor.Port, User: "the load balancer", Path: "frontDoor.port"})
+	}
 	for _, p := range ports {
 		for _, network := range networks(p) {
 			out = append(out, PortUse{Port: p, Net: network})

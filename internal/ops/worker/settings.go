@@ -92,6 +92,7 @@ func (r *run) chooseAddresses(own []nodeip.Address) error {
 		}
 		given = append(given, a)
 	}
+	own = nodeip.Without(own, r.cluster.FrontDoor.VIPs())
 	chosen, iface, err := nodeip.Choose(own, given, r.settings.Ranges)
 	if err != nil {
 		return exitcode.Errorf(exitcode.Refused, "the address of node %s: %w", r.record.Node, err).

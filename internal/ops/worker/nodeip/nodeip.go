@@ -45,6 +45,11 @@ func Own() ([]Address, error) {
 	return all, nil
 }
 
+// Without returns own without the virtual IPs, which the machine may have now, but a node must never have.
+func Without(own []Address, virtual []netip.Addr) []Address {
+	return slices.DeleteFunc(slices.Clone(own), func(a Address) bool { return slices.Contains(virtual, a.Addr()) })
+}
+
 // transients reads /proc/net/if_inet6.
 func transients(table string) (found []netip.Addr) {
 	for line := range strings.Lines(table) {
