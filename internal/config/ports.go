@@ -86,15 +86,6 @@ func (c *Cluster) APIServerAddress(m Master) string { return hostPort(m.Address,
 // BalancerAddress is host:port of m's own load balancer.
 func (c *Cluster) BalancerAddress(m Master) string { return hostPort(m.Address, c.FrontDoor.Port) }
 
-// VirtualAddress is host:port of a control-plane endpoint that moves among the masters, where all
-// balancers listen in addition to BalancerAddress; empty: it does not move.
-func (c *Cluster) VirtualAddress() string {
-	if !c.FrontDoor.Virtual {
-		return ""
-	}
-	return hostPort(c.FrontDoor.Host, c.FrontDoor.Port)
-}
-
 // AgentAddress is host:port of m's agent API (mTLS).
 func (c *Cluster) AgentAddress(m Master) string { return hostPort(m.Address, c.Agent.Port) }
 

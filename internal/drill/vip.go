@@ -28,11 +28,10 @@ func vipHolder(r *status.Report) []string {
 	return nil
 }
 
-// preferred returns the master on which a failure is caused by default: the holder of the virtual IP, through
-// which the clients go, or else the last.
-func preferred(r *status.Report, can []string) string {
-	if holder := r.VIP.HeldBy(); slices.Contains(can, holder) {
-		return holder
+// Aim is like Judge, but prefers the holder of the virtual IP, through which the clients go.
+func Aim(r *status.Report, f Fault, on, here string) (string, error) {
+	if can, _ := Able(r, f, here); on == "" && slices.Contains(can, r.VIP.HeldBy()) {
+		on = r.VIP.HeldBy()
 	}
-	return can[len(can)-1]
+	return Judge(r, f, on, here)
 }

@@ -10,10 +10,11 @@ import (
 // VIP is the unit that moves the virtual IP, if the configuration has one.
 const VIP = config.VIPUnit
 
-// vip stops before the balancer, which closes its clients' connections for the hand-over.
-func (h *Host) vip() units.Unit {
+// VIPUnit is not among Units, since it needs a supervisor that opens the balancer's sockets. It stops before the
+// balancer, which closes its clients' connections for the hand-over.
+func (h *Host) VIPUnit() units.Unit {
 	u := h.hactl(VIP, "virtual IP, on one master at a time", 10*time.Second, "vip")
-	u.After = []string{Balancer}
+	u.After, u.LogFile = []string{Balancer}, h.layout.LogFile(VIP)
 	u.StopTimeout += h.config.FrontDoor.VIPHooks.Limit()
 	return u
 }

@@ -44,7 +44,7 @@ func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string
 	}
 	o.Distress = net.JoinHostPort(m.Address, strconv.Itoa(cluster.FrontDoor.Port))
 	if len(o.Listen) == 0 {
-		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddress()
+		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddresses()
 		// Every node has the API at the same address. It is not in the socket unit, so that a master
 		// becomes a node by a reload, which interrupts no client. Masters that share a machine are no nodes.
 		_, err := os.Stat(filepath.Join(l.State(), layout.WorkerJournalName))

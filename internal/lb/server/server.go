@@ -37,8 +37,8 @@ type Options struct {
 	Balancer lb.Config
 	// Listen are the addresses for clients; see listen.Open. Default: all inherited sockets.
 	Listen []string
-	// Virtual is an address that another machine may have now. It is served if its socket is inherited.
-	Virtual string
+	// Virtual are addresses that another machine may have now. Each is served if its socket is inherited.
+	Virtual []string
 	// Loopback is one more address for clients. If it is taken, the others are served all the same.
 	Loopback string
 	// Distress is the UDP address at which a master tells workers that it is cut off; empty: none.

@@ -29,14 +29,17 @@ func (p *process) bind(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	var virtual *os.File // only systemd can listen at an address that another machine has now
-	if o.Virtual != "" {
-		if virtual, inherited, err = listen.Take(o.Virtual, inherited); err != nil {
+	var virtual []*os.File // only systemd can listen at an address that another machine has now
+	for _, address := range o.Virtual {
+		var socket *os.File
+		if socket, inherited, err = listen.Take(address, inherited); err != nil {
 			return err
 		}
-		if virtual == nil {
-			p.log.Warn("the virtual IP is not served: systemd has passed no socket for it", "address", o.Virtual, "try", "hactl bootstrap")
+		if socket == nil {
+			p.log.Warn("the virtual IP is not served: systemd has passed no socket for it", "address", address, "try", "hactl bootstrap")
+			continue
 		}
+		virtual = append(virtual, socket)
 	}
 	var loopback *os.File
 	if o.Loopback != "" {
@@ -51,9 +54,7 @@ func (p *process) bind(ctx context.Context, o Options) error {
 	if p.cfg.Listeners, unused, err = listen.Open(ctx, o.Listen, inherited); err != nil {
 		return notListening(err)
 	}
-	if virtual != nil {
-		p.cfg.Listeners = append(p.cfg.Listeners, virtual)
-	}
+	p.cfg.Listeners = append(p.cfg.Listeners, virtual...)
 	if loopback != nil {
 		p.cfg.Listeners = append(p.cfg.Listeners, loopback)
 	} else if o.Loopback != "" {

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,6 +25,10 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 	all, err := h.Units()
 	if err != nil {
 		return units.Plan{}, err
+	}
+	if c.FrontDoor.VIP != "" {
+		balancer := slices.IndexFunc(all, func(u units.Unit) bool { return u.Name == master.Balancer })
+		all = slices.Insert(all, balancer+1, h.VIPUnit())
 	}
 	self, _ := c.MasterByName(name)
 	plan := units.Plan{Layout: l, Target: Target, Description: "hactl: a master of cluster " + c.Name}

@@ -260,7 +260,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
 	} else {
-		if !noUsers && !box.Namespaces {
+		if !noUsers && !box.Frames && !box.Namespaces {
 			r.on("PrivateUsers")
 		}
 		r.set("ProtectProc", "invisible")
@@ -305,6 +305,9 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 	}
 	r.comment("Netlink is how Go lists the host's addresses.")
 	r.set("RestrictAddressFamilies", "AF_INET AF_INET6 AF_UNIX AF_NETLINK")
+	if box.Frames {
+		r.set("RestrictAddressFamilies", "AF_PACKET")
+	}
 	r.set("SystemCallArchitectures", "native")
 	r.set("SystemCallFilter", "@system-service")
 	r.set("SystemCallFilter", "~@privileged @resources")

@@ -40,6 +40,9 @@ type Sandbox struct {
 	Namespaces bool
 	// Recent: older releases lack its command. After a rollback it stops, instead of restarting forever.
 	Recent bool
+	// Frames: it changes the host's addresses and sends Ethernet frames, for which its Capabilities must be
+	// those of the host's root.
+	Frames bool
 	// Shares: it works in directories on servers that may be unavailable. Making these directories
 	// read-only or writable would block its start forever, so only the system's own directories are
 	// made read-only, except those that contain one of Destinations.
@@ -86,6 +89,7 @@ const (
 	unitEgress    = "hactl-egress"
 	unitTunnel    = "hactl-tunnel"
 	unitPods      = "hactl-pods"
+	unitVIP       = "hactl-vip"
 	unitAgent     = "hactl-agent"
 	podmasters    = "podmaster@"
 )
@@ -128,6 +132,12 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 		return Sandbox{
 			Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
 			Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
+		}
+	case unit == unitVIP:
+		// Its hooks may be written in any language.
+		return Sandbox{
+			ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l)).data(l).powers().secrets(l, "pki/etcd/healthcheck-client.key"),
+			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW", Frames: true, Children: true, MakesCode: true, Nice: -5, OOMScoreAdjust: -900,
 		}
 	case unit == unitAgent:
 		return Sandbox{
