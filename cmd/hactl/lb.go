@@ -27,6 +27,7 @@ func lbCommand(e *env) *cli.Command {
 			lbStatusCommand(e),
 			lbDrainCommand(e, true),
 			lbDrainCommand(e, false),
+			lbPodsCommand(e),
 		},
 	}
 }

@@ -28,6 +28,9 @@ type Settings struct {
 	Machines []Machine `json:"machines,omitempty"`
 	// NFTables says that the built-in kube-proxy runs, and demands a kernel for its mode nftables.
 	NFTables bool `json:"nftables,omitempty"`
+	// Service is where pods reach the API, and Pods are their ranges, if the node's balancer is to serve them.
+	Service netip.AddrPort `json:"service,omitzero"`
+	Pods    []netip.Prefix `json:"pods,omitempty"`
 }
 
 // Machine is a node that cluster.yaml names.
@@ -52,7 +55,7 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
 	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.Mirror == "" &&
-		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) {
+		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer {
 		return nil
 	}
 	s := &Settings{
@@ -61,6 +64,9 @@ func SettingsOf(c *config.Cluster) *Settings {
 	}
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })
+	if ip, err := k.ServiceIP(); err == nil && c.PodAccess() == config.PodsBalancer {
+		s.Service, s.Pods = netip.AddrPortFrom(ip, 443), k.PodRanges()
+	}
 	if len(s.Ranges) == 0 { // the network plugin assigns addresses
 		s.Ranges = k.ServiceRanges()
 	}

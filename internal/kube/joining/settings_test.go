@@ -156,3 +156,24 @@ func TestWhatIsSwitchedOffIsNotAwaited(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoseNodesServePods(t *testing.T) {
+	for _, tc := range []struct {
+		cluster         *config.Cluster
+		podAccess, want string
+	}{
+		{config.DefaultV1(), "", "10.96.0.1:443 [10.244.0.0/16]"},
+		{config.DefaultV1(), config.PodsEndpoints, ""},
+		{config.Default(), "", ""},
+		{config.Default(), config.PodsBalancer, "10.96.0.1:443 [10.244.0.0/16]"},
+	} {
+		got := ""
+		tc.cluster.APIServer.PodAccess = tc.podAccess
+		if s := SettingsOf(tc.cluster); s != nil && s.Service.IsValid() {
+			got = fmt.Sprint(s.Service, " ", s.Pods)
+		}
+		if got != tc.want {
+			t.Errorf("%s with %q: %q, want %q", tc.cluster.APIVersion, tc.podAccess, got, tc.want)
+		}
+	}
+}

@@ -261,7 +261,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	return "this machine's own at " + r.endpoint(), r.follow(ctx)
 }
 
-// follow starts the timer that updates the list of masters, and the tunnels to them.
+// follow starts the timer that updates the list of masters, the tunnels to them, and the pods' way to the balancer.
 func (r *run) follow(ctx context.Context) error {
 	l := r.cfg.Layout
 	service, timer, err := systemd.RenderTimer(units.Unit{
@@ -280,6 +280,9 @@ func (r *run) follow(ctx context.Context) error {
 		}
 	}
 	if err := r.tunnel(ctx); err != nil {
+		return err
+	}
+	if err := r.servePods(ctx); err != nil {
 		return err
 	}
 	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
@@ -439,6 +442,9 @@ func (r *run) plan(ctx context.Context) error {
 	note(StepCluster, "%s", about)
 	if r.cfg.master == nil {
 		note(StepBalancer, "write %s and %s; start a balancer at %s", r.cfg.Layout.ConfigFile(), caFile(r.cfg.Layout), r.endpoint())
+	}
+	if r.settings != nil && r.settings.Service.IsValid() {
+		note(StepBalancer, "lead pods' connections to %s through the balancer, with an interface and an nftables table named %s", r.settings.Service, podsName)
 	}
 	if r.settings != nil {
 		note(StepMachine, "set %s, now and at every boot", strings.Join(kernel.Keys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), ", "))

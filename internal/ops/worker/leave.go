@@ -126,8 +126,10 @@ func (r *run) stopBalancer(ctx context.Context) (string, error) {
 	if err := r.cfg.Host.Disable(ctx, names...); err != nil {
 		return "", err
 	}
-	if err := r.removeTunnel(ctx); err != nil {
-		return "", err
+	for _, name := range []string{tunnelUnit, podsUnit} {
+		if err := r.removeUnit(ctx, name); err != nil {
+			return "", err
+		}
 	}
 	if r.record.Master {
 		return "", r.record.write(r.cfg.Layout)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/units"
@@ -39,7 +38,7 @@ func keepTunnelFile(l layout.Layout, settings string, dryRun bool) (changed bool
 
 // tunnel starts this node's tunnel if the masters want one, and else removes it.
 func (r *run) tunnel(ctx context.Context) (err error) {
-	l, host, settings := r.cfg.Layout, r.cfg.Host, r.data[joining.KeyTunnel]
+	l, settings := r.cfg.Layout, r.data[joining.KeyTunnel]
 	if m := r.cfg.master; m != nil { // its configuration may not be published yet
 		if settings, err = joining.TunnelSettings(m.cluster); err != nil {
 			return err
@@ -49,43 +48,16 @@ func (r *run) tunnel(ctx context.Context) (err error) {
 		return err
 	}
 	if settings == "" {
-		return r.removeTunnel(ctx)
+		return r.removeUnit(ctx, tunnelUnit)
 	}
 	if err := os.MkdirAll(l.Under("/var/lib/kubelet/pods"), 0o750); err != nil { // its sandbox can only hide what exists
 		return err
 	}
-	files, err := host.Render(ctx, units.Plan{Layout: l, Services: []units.Service{{Fingerprint: version.String(), Unit: units.Unit{
+	return r.keepUnit(ctx, units.Unit{
 		Name: tunnelName, Description: "hactl: the API servers' way to the Services of cluster " + r.cluster.Name,
 		Exec:   append([]string{r.cfg.Hactl, "egress", "tunnel"}, l.RootArgs()...),
 		Notify: true, WatchdogSec: 30 * time.Second, StopTimeout: 10 * time.Second,
-	}}}})
-	if err != nil {
-		return err
-	}
-	outdated, err := host.Outdated(units.ByName(files))
-	if err != nil {
-		return err
-	}
-	if err := host.Install(ctx, units.ByName(files)); err != nil {
-		return err
-	}
-	if err := host.Enable(ctx, tunnelUnit); err != nil {
-		return err
-	}
-	if len(outdated) > 0 {
-		return host.Restart(ctx, tunnelUnit, false)
-	}
-	return host.Start(ctx, tunnelUnit)
-}
-
-func (r *run) removeTunnel(ctx context.Context) error {
-	if text, err := r.cfg.Host.Installed(tunnelUnit); err != nil || len(text) == 0 {
-		return err
-	}
-	if err := units.StopInstalled(ctx, r.cfg.Host, tunnelUnit); err != nil {
-		return err
-	}
-	return r.cfg.Host.Remove(ctx, tunnelUnit)
+	})
 }
 
 // lacksTunnel reports whether the masters want a tunnel that this node has not installed.

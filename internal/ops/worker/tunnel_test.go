@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -53,4 +54,35 @@ func TestTheTunnelFollowsTheMasters(t *testing.T) {
 	delete(w.data, joining.KeyTunnel)
 	w.ok(w.join())
 	want("no longer wanted", "")
+}
+
+func TestThePodsUnitFollowsTheSettings(t *testing.T) {
+	w := newWhole(t)
+	want := func(when string, on bool) {
+		t.Helper()
+		if w.active[podsUnit].IsZero() == on || (w.units[podsUnit] != nil) != on {
+			t.Fatalf("%s: calls %v", when, w.calls)
+		}
+	}
+	w.ok(w.join())
+	want("not wanted", false)
+	w.cfg.Ticket = nil
+	for _, service := range []netip.AddrPort{netip.MustParseAddrPort("10.96.0.1:443"), {}, netip.MustParseAddrPort("10.96.0.1:443")} {
+		w.settings.Service, w.settings.Pods = service, w.settings.Ranges
+		if w.publish(); !w.rejoins() {
+			t.Errorf("the timer does not apply %v", service)
+		}
+		w.ok(w.join())
+		want("changed", service.IsValid())
+	}
+	if w.rejoins() {
+		t.Error("the timer applies them again")
+	}
+	unit := string(w.units[podsUnit])
+	if !strings.Contains(unit, "--from 10.244.0.0/16") || !strings.Contains(unit, "RestrictNamespaces=net") || strings.Contains(unit, "PrivateUsers") {
+		t.Errorf("it could not work:\n%s", unit)
+	}
+	_, err := Leave(t.Context(), w.cfg)
+	w.ok(err)
+	want("left", false)
 }

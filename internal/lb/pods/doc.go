@@ -1,0 +1,20 @@
+// Package pods leads a node's connections to the kubernetes Service through the node's balancer. It is
+// the unit hactl-pods (design/decisions/0032).
+//
+//	pod ─▶ 10.96.0.1:443 ─▶ mark, DNAT to an API server ─▶ NetworkPolicies ─▶ veth ─▶ relay ─▶ balancer
+//	                               rules.go                                  link.go  relay.go
+//
+// A connection is addressed to an API server, as by kube-proxy, and forwarded like any other. Only its
+// route differs: it leads to a network namespace of this process, which has the API servers' addresses.
+//
+// Guarantees:
+//
+//   - A network plugin sees what it sees without this package: the pod's address, an API server's address
+//     and port, and a packet that is forwarded.
+//   - Nothing listens on the node's addresses. Only the node itself and the pods' range are diverted.
+//   - nft flush ruleset leaves the rules alone, and the kernel removes them when the process ends. The
+//     service proxy then decides again.
+//   - While the balancer is down, connections go directly to an API server.
+//
+// Connections that are being relayed end with the process, by a reset.
+package pods

@@ -1,0 +1,146 @@
+//go:build faults
+
+package pods
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+)
+
+func TestOnlyTheNodeAndItsPodsAreDiverted(t *testing.T) {
+	onNodes(t, func(n *node) {
+		early := n.reaches(n.pod, "m2")
+		n.start()
+		n.echoes(n.reaches(n.self, "balancer"))
+		c := n.reaches(n.pod, "balancer")
+		n.echoes(c)
+
+		fmt.Fprintln(c, "last")
+		n.ok(c.CloseWrite())
+		if rest, err := io.ReadAll(c); err != nil || string(rest) != "last\n" {
+			n.Errorf("after a half-close: %q, %v", rest, err)
+		}
+		c = n.reaches(n.pod, "balancer")
+		fmt.Fprintln(c, "reset") // as when the balancer ejects a server
+		n.isReset(c)
+		fmt.Fprintln(early, "its client connects again, and is then protected")
+		n.isReset(early)
+
+		n.sh(n.self, "nft add rule $IP kube-proxy post iifname lan masquerade")
+		n.reaches(n.lan, "m2") // another machine that routes the Service through this one
+		if ports := n.sh(n.self, "ss -Hltn"); strings.Count(ports, "\n") != 1 {
+			n.Errorf("more than the balancer listens on the node:\n%s", ports)
+		}
+	})
+}
+
+// Calico applies a pod's egress policy in the hooks forward and input, kube-network-policies in postrouting.
+const policy = `nft -f - <<END
+table inet netpol {
+	set allowed { typeof $IP daddr; elements = { $M1, $M2 }; }
+	chain frompod { $IP saddr $POD meta l4proto tcp ct state new jump judge; }
+	chain judge { $IP daddr @allowed tcp dport 6444 accept; counter drop; }
+%s
+}
+END`
+
+func TestPoliciesSeeAnAPIServer(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		n.greet(n.self, "[$NODE]:7443", "balancer")
+		denied := func() bool {
+			ctx, cancel := context.WithCancel(n.Context())
+			defer cancel()
+			connected := make(chan error, 1)
+			go func() { _, _, err := n.dial(ctx, n.pod); connected <- err }()
+			testwait.For(n, "a verdict", waitLimit, func() error {
+				if len(connected) == 0 && strings.Contains(n.sh(n.self, "nft list table inet netpol"), "packets 0 ") {
+					return errors.New("none")
+				}
+				return nil
+			})
+			cancel()
+			err := <-connected
+			return errors.Is(err, context.Canceled)
+		}
+		// respected reports whether a policy for the masters lets the pod through, and an empty one does not.
+		respected := func(hooks ...string) bool {
+			chains := ""
+			for _, hook := range hooks {
+				chains += fmt.Sprintf("chain on-%[1]s { type filter hook %[1]s priority 95; jump frompod; }\n", hook)
+			}
+			n.sh(n.self, fmt.Sprintf(policy, chains))
+			defer n.sh(n.self, "nft delete table inet netpol")
+			if denied() {
+				return false
+			}
+			n.sh(n.self, "nft flush set inet netpol allowed")
+			return denied()
+		}
+		if !respected("postrouting") || !respected("forward", "input") {
+			n.Error("a policy is not respected")
+		}
+		n.reaches(n.pod, "balancer")
+
+		// The mutant addresses connections to the node's balancer.
+		n.sh(n.self, `nft 'add table $IP mutant; add chain $IP mutant pre { type nat hook prerouting priority -115; }'
+			nft 'add rule $IP mutant pre tcp dport 443 dnat to [$NODE]:7443'`)
+		if respected("postrouting") || respected("forward", "input") {
+			n.Error("the mutant is not caught")
+		}
+	})
+}
+
+func TestFlushesAndKills(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		c := n.reaches(n.pod, "balancer")
+		n.sh(n.self, "nft flush ruleset")
+		n.echoes(c)
+		n.reaches(n.pod, "balancer")
+		n.sh(n.self, kubeProxy+"\nip -4 rule del priority 8 || ip -6 rule del priority 8")
+		n.soonReaches("balancer")
+
+		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+			c = n.reaches(n.pod, "balancer")
+			n.ok(n.daemon.Process.Signal(signal))
+			if err := n.daemon.Wait(); err != nil && signal == syscall.SIGTERM {
+				n.Fatal(err)
+			}
+			n.isReset(c) // a watch sends nothing, so it must be told
+			n.reaches(n.pod, "m2")
+			if signal == syscall.SIGKILL {
+				n.start()
+			}
+		}
+		if left := n.sh(n.self, "nft list tables; ip link; ip -4 rule; ip -6 rule"); strings.Contains(left, name) || strings.Contains(left, "fwmark") {
+			n.Errorf("something is left:\n%s", left)
+		}
+	})
+}
+
+func TestAMasterIsLostAndThenTheBalancer(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		c := n.reaches(n.pod, "balancer")
+		n.sh(n.lan, "ip addr flush dev eth0 scope global; ip addr add $M2/$BITS dev eth0")
+		n.reaches(n.pod, "balancer") // nobody has noticed yet
+		n.usable("$M2")
+		n.addresses("$M2")
+		n.echoes(c)
+
+		n.status.Store(nil) // it hangs, and its socket still accepts
+		n.soonReaches("m2")
+		n.usable("$M2")
+		n.soonReaches("balancer")
+		n.ok(n.balancer.Close())
+		n.reaches(n.pod, "m2")
+	})
+}

@@ -1,0 +1,170 @@
+package pods
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// name is that of the nftables table and of the interface.
+	name = "hactl-pods"
+	// The packet mark. kube-proxy, portmap, Calico, Cilium and the AWS plugin use higher bits.
+	mark, markMask = 0x68, 0x7f
+	// tableOwner is NFT_TABLE_F_OWNER: only the socket that created the table can change it, and the
+	// table ends with that socket.
+	tableOwner = 2
+)
+
+// rules is the nftables table. Both hooks, prerouting for pods and output for the node, have two chains:
+//
+//	filter, priority -120:  [saddr PODS] daddr SERVICE tcp dport 443  set the mark
+//	nat, priority -110:     marked, daddr SERVICE tcp dport 443       dnat to TARGET
+//
+// Service proxies have the priority -100. Their choice counts while there is no target.
+type rules struct {
+	conn    *nftables.Conn
+	table   *nftables.Table
+	nat     []*nftables.Chain
+	service netip.AddrPort
+	target  netip.AddrPort // zero: none
+}
+
+func newRules(service netip.AddrPort, from []netip.Prefix) (*rules, error) {
+	r := &rules{service: service, table: &nftables.Table{Name: name, Family: nftables.TableFamilyIPv4}}
+	if service.Addr().Is6() {
+		r.table.Family = nftables.TableFamilyIPv6
+	}
+	var socket *netlink.Conn
+	var err error
+	r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
+	if err != nil {
+		return nil, err
+	}
+	if err := createOwned(socket, r.table); err != nil {
+		return nil, errors.Join(err, r.close())
+	}
+	chain := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
+		return r.conn.AddChain(&nftables.Chain{Table: r.table, Name: name, Type: kind, Hooknum: hook, Priority: &priority})
+	}
+	pods := chain("mark-prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -120)
+	for _, p := range from {
+		if p.Addr().BitLen() == service.Addr().BitLen() {
+			r.add(pods, r.toService(), address(p, false), setMark())
+		}
+	}
+	// Replies are marked for filters that check the reverse path, such as firewalld's.
+	r.add(pods, []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(name + "\x00"))}, setMark())
+	r.add(chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), setMark())
+	r.nat = []*nftables.Chain{
+		chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110),
+		chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
+	}
+	if err := r.conn.Flush(); err != nil {
+		return nil, errors.Join(err, r.close())
+	}
+	return r, nil
+}
+
+// createOwned creates a table with the flag tableOwner, which package nftables does not send.
+func createOwned(socket *netlink.Conn, t *nftables.Table) error {
+	attributes, err := netlink.MarshalAttributes([]netlink.Attribute{
+		{Type: unix.NFTA_TABLE_NAME, Data: []byte(t.Name + "\x00")},
+		{Type: unix.NFTA_TABLE_FLAGS, Data: binary.BigEndian.AppendUint32(nil, tableOwner)},
+	})
+	if err != nil {
+		return err
+	}
+	batch := []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES}
+	if _, err := socket.SendMessages([]netlink.Message{
+		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_BEGIN, Flags: netlink.Request}, Data: batch},
+		{
+			Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE, Flags: netlink.Request | netlink.Acknowledge | netlink.Create},
+			Data:   append([]byte{byte(t.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
+		},
+		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_END, Flags: netlink.Request}, Data: batch},
+	}); err != nil {
+		return err
+	}
+	_, err = socket.Receive()
+	return err
+}
+
+// point addresses new connections to target; zero: to none.
+func (r *rules) point(target netip.AddrPort) error {
+	if target == r.target {
+		return nil
+	}
+	for _, c := range r.nat {
+		r.conn.FlushChain(c)
+		if target.IsValid() {
+			r.add(c, r.toService(), isMarked(), []expr.Any{
+				&expr.Immediate{Register: 1, Data: target.Addr().AsSlice()},
+				&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, target.Port())},
+				&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(r.table.Family), RegAddrMin: 1, RegProtoMin: 2},
+			})
+		}
+	}
+	if err := r.conn.Flush(); err != nil {
+		return fmt.Errorf("change the nftables table %s: %w", name, err)
+	}
+	r.target = target
+	return nil
+}
+
+// close removes the table.
+func (r *rules) close() error { return r.conn.CloseLasting() }
+
+func (r *rules) add(c *nftables.Chain, parts ...[]expr.Any) {
+	r.conn.AddRule(&nftables.Rule{Table: r.table, Chain: c, Exprs: slices.Concat(parts...)})
+}
+
+func (r *rules) toService() []expr.Any {
+	a := r.service.Addr()
+	return append(address(netip.PrefixFrom(a, a.BitLen()), true),
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{unix.IPPROTO_TCP}),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		equals(binary.BigEndian.AppendUint16(nil, r.service.Port())),
+	)
+}
+
+// address matches a packet whose source, or destination, is in p.
+func address(p netip.Prefix, destination bool) []expr.Any {
+	size, offset := uint32(4), uint32(12)
+	if p.Addr().Is6() {
+		size, offset = 16, 8
+	}
+	if destination {
+		offset += size
+	}
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: size, Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen()), Xor: make([]byte, size)},
+		equals(p.Masked().Addr().AsSlice()),
+	}
+}
+
+func isMarked() []expr.Any { return append(loadMark(markMask, 0), equals(native(mark))) }
+
+func setMark() []expr.Any {
+	return append(loadMark(^uint32(markMask), mark), &expr.Meta{Key: expr.MetaKeyMARK, Register: 1, SourceRegister: true})
+}
+
+func loadMark(and, xor uint32) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: native(and), Xor: native(xor)},
+	}
+}
+
+func equals(data []byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
+
+func native(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }

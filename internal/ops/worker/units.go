@@ -1,0 +1,64 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// podsName is the unit that leads pods through the node's balancer (package lb/pods).
+const (
+	podsName = "hactl-pods"
+	podsUnit = podsName + ".service"
+)
+
+// servePods starts that unit if the cluster wants it, and else removes it. Its rules end with it.
+func (r *run) servePods(ctx context.Context) error {
+	if r.settings == nil || !r.settings.Service.IsValid() {
+		return r.removeUnit(ctx, podsUnit)
+	}
+	exec := []string{r.cfg.Hactl, "lb", "pods", "--service", r.settings.Service.String(), "--balancer", r.endpoint()}
+	for _, p := range r.settings.Pods {
+		exec = append(exec, "--from", p.String())
+	}
+	return r.keepUnit(ctx, units.Unit{
+		Name: podsName, Description: "hactl: the pods' way to the API of cluster " + r.cluster.Name,
+		Exec:   append(exec, r.cfg.Layout.RootArgs()...),
+		Notify: true, WatchdogSec: 10 * time.Second, StopTimeout: 10 * time.Second,
+	})
+}
+
+// keepUnit installs and starts a unit, or restarts it if it is out of date.
+func (r *run) keepUnit(ctx context.Context, u units.Unit) error {
+	host, name := r.cfg.Host, u.Name+".service"
+	files, err := host.Render(ctx, units.Plan{Layout: r.cfg.Layout, Services: []units.Service{{Fingerprint: version.String(), Unit: u}}})
+	if err != nil {
+		return err
+	}
+	outdated, err := host.Outdated(units.ByName(files))
+	if err != nil {
+		return err
+	}
+	if err := host.Install(ctx, units.ByName(files)); err != nil {
+		return err
+	}
+	if err := host.Enable(ctx, name); err != nil {
+		return err
+	}
+	if len(outdated) > 0 {
+		return host.Restart(ctx, name, false)
+	}
+	return host.Start(ctx, name)
+}
+
+func (r *run) removeUnit(ctx context.Context, name string) error {
+	if text, err := r.cfg.Host.Installed(name); err != nil || len(text) == 0 {
+		return err
+	}
+	if err := units.StopInstalled(ctx, r.cfg.Host, name); err != nil {
+		return err
+	}
+	return r.cfg.Host.Remove(ctx, name)
+}
