@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	var err error
 	switch role := strings.SplitN(os.Getenv(roleEnv), " ", 3); role[0] {
 	case "test":
-		_ = flag.Set("test.parallel", "8") // they mostly wait
+		_ = flag.Set("test.parallel", "4") // they mostly wait, but each starts nine processes
 		os.Exit(m.Run())
 	case "":
 		err = again()
