@@ -46,6 +46,7 @@ type lab struct {
 	cert, key []byte // everybody's, and the CA
 	masters   []*machine
 	client    *etcdlock.Client
+	requests  atomic.Int64 // that have reached the API server
 }
 
 // machine is a network namespace with the interface eth0.
@@ -142,6 +143,7 @@ func (l *lab) serve() {
 	l.must(err)
 	s := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
+		l.requests.Add(1)
 		takes, _ := time.ParseDuration(r.URL.Query().Get("takes"))
 		sleep.For(r.Context(), takes)
 		_, _ = io.WriteString(w, "{}")

@@ -12,13 +12,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -179,54 +176,51 @@ func TestAForeignOwnerIsNamed(t *testing.T) {
 	l.holder()
 }
 
-// Writers with slow answers and with pauses lose no request to an ordered move, or to a stop.
+// An ordered move and a stop lose neither a write that waits for its answer, nor the next one on a
+// connection that was idle.
 func TestPlannedMoves(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
-	first := l.settled()
-	var writers sync.WaitGroup
-	var written [4]atomic.Int64
-	var done atomic.Bool
-	defer writers.Wait()
-	defer done.Store(true)
-	for i := range written {
-		write, takes := l.writer([]string{l.v4, l.v6}[i%2]), time.Duration(i/2)*400*time.Millisecond
-		writers.Go(func() {
-			for ; !done.Load(); sleep.For(t.Context(), 700*time.Millisecond) {
-				if err := write(takes); err != nil {
-					t.Errorf("writer %d: %v", i, err)
-				}
-				written[i].Add(1)
-			}
-		})
-	}
+	to := l.others(l.settled())[0]
+	writers := []func(time.Duration) error{l.writer(l.v4), l.writer(l.v6), l.writer(l.v4), l.writer(l.v6)}
 	allWrite := func() {
-		for i := range written {
-			written[i].Store(0)
+		t.Helper()
+		for _, write := range writers {
+			l.must(errors.Join(write(0), write(0))) // after two, HTTP/2 has exchanged its settings
 		}
-		l.await("all writers", func() error {
-			for i := range written {
-				if written[i].Load() == 0 {
-					return fmt.Errorf("writer %d waits", i)
-				}
+	}
+	during := func(move func()) {
+		t.Helper()
+		allWrite()
+		before, answers := l.requests.Load(), make(chan error, 2)
+		for _, write := range writers[:2] {
+			go func() { answers <- write(time.Second) }()
+		}
+		l.await("two slow writes", func() error {
+			if n := l.requests.Load() - before; n < 2 {
+				return fmt.Errorf("%d have arrived", n)
 			}
 			return nil
 		})
+		move()
+		l.must(errors.Join(<-answers, <-answers))
+		allWrite()
 	}
-	allWrite()
 	lock, err := l.client.Lock(config.VIPSingleton)
 	l.must(err)
-	to := l.others(first)[0]
-	l.must(lock.Move(t.Context(), to.name, "the test"))
-	l.holder(l.others(to)...)
-	allWrite()
-	to.signal("vip", syscall.SIGTERM)
-	l.must(to.parts["vip"].Wait())
-	if have := to.virtual(); len(have) > 0 {
-		t.Errorf("a stopped master has %q", have)
-	}
-	l.holder(to)
-	allWrite()
+	l.await("etcd", func() error { return l.client.Check(t.Context()) })
+	during(func() {
+		l.must(lock.Move(t.Context(), to.name, "the test"))
+		l.holder(l.others(to)...)
+	})
+	during(func() {
+		to.signal("vip", syscall.SIGTERM)
+		l.must(to.parts["vip"].Wait())
+		if have := to.virtual(); len(have) > 0 {
+			t.Errorf("a stopped master has %q", have)
+		}
+		l.holder(to)
+	})
 }
 
 func TestHooks(t *testing.T) {
@@ -251,8 +245,11 @@ if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 	named(calls(1)[0]).says("take hook: killed after 1s: no answer from the cloud")
 
 	holder := named(calls(3)[2])
-	info, err := etcdlock.Get(t.Context(), l.client, config.VIPSingleton, false)
-	l.must(err)
+	var info etcdlock.Info
+	l.await("the lease", func() (err error) {
+		info, err = etcdlock.Get(t.Context(), l.client, config.VIPSingleton, false)
+		return err
+	})
 	holder.kill("vip")
 	holder.start("vip") // it owes a release
 	all := calls(5)
