@@ -177,6 +177,7 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 			if err != nil || after.Tunnels() != before.Tunnels() {
 				t.Fatalf("%v: the way to Services has changed:\n%s", err, m.Text)
 			}
+			before.APIServer.PodAccess = before.PodAccess() // written out
 			before.APIVersion, before.APIServer.Egress.Mode = V1, after.APIServer.Egress.Mode
 			if !reflect.DeepEqual(after, before) {
 				t.Fatalf("the meaning has changed:\n%s", m.Text)

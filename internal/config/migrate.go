@@ -47,6 +47,7 @@ func differences(c *Cluster) []KeptDefault {
 		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs only through nodes on which this release has run hactl join --worker"},
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},
 		{"kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "leave it, a running cluster cannot change its range"},
+		{"apiServer.podAccess", c.PodAccess(), "balancer leads pods through their node's balancer, with an nftables table on every node"},
 	}
 }
 
@@ -109,6 +110,7 @@ func (m *Migration) convert(before *Cluster, dropIns []source) error {
 			return fmt.Errorf("a drop-in resets %s to its default, which differs in %s; write %s there", old.Path, V1, old.Value)
 		}
 	}
+	after.APIServer.PodAccess = before.APIServer.PodAccess
 	after.APIVersion, after.APIServer.Egress.Mode = before.APIVersion, before.APIServer.Egress.Mode
 	if len(d.faults) > 0 || !reflect.DeepEqual(after, before) {
 		return errors.New("its layout does not allow adding fields")
