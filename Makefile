@@ -67,7 +67,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 	@deploy/vagrant/lxc/packages prometheus
 	@$(KUBEBIN) kwok >/dev/null
 	@$(KUBEBIN) peers >/dev/null
-	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier
+	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
@@ -85,7 +85,7 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 .PHONY: faults
 faults: build kube ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/...
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.
 RANDOM_FAULTS = unshare --net --pid --mount-proc --fork --kill-child sh -c 'ip link set lo up && "$$@"; exit $$?' sh bin/faults-random
@@ -113,7 +113,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
-	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/status/dashboard ./internal/addons/monitoring
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures
