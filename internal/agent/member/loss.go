@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"fmt"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 const lossEvery = 250 * time.Millisecond
 
 // PacketLoss moves etcd's leadership away from this master while it loses packets, which its balancer
-// sees in its health checks. It does not take the restart lock, which would need writes.
+// sees in its health checks. It does not take the restart lock, which would need writes; instead, the
+// others must be a healthy majority.
 type PacketLoss struct {
 	// Balancer returns the status of this master's balancer, once it has changed since known.
 	Balancer func(ctx context.Context, known time.Time) (lb.Status, error)
@@ -53,7 +55,7 @@ func (p *PacketLoss) Run(ctx context.Context) error {
 	}
 }
 
-// check hands over if that is due and another member can take over.
+// check hands over if that is due and the others can take over.
 func (p *PacketLoss) check(ctx context.Context, now time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	defer cancel()
@@ -61,7 +63,11 @@ func (p *PacketLoss) check(ctx context.Context, now time.Time) {
 	if err != nil || !p.rule.Due(own.Leader == own.Header.GetMemberId(), now) {
 		return
 	}
-	to, ok := p.successor(ctx, own)
+	list, err := p.Own.MemberList(ctx, clientv3.WithSerializable())
+	if err != nil {
+		return
+	}
+	to, ok := successor(own, list.Members, p.askOthers(ctx))
 	if !ok {
 		return
 	}
@@ -84,22 +90,49 @@ type candidate struct {
 	id   uint64
 }
 
-// successor returns the first of the others to answer that can lead.
-func (p *PacketLoss) successor(ctx context.Context, own *etcdserverpb.StatusResponse) (candidate, bool) {
+// askOthers yields the status of each of the others as it arrives.
+func (p *PacketLoss) askOthers(ctx context.Context) iter.Seq2[string, *etcdserverpb.StatusResponse] {
+	type answer struct {
+		name   string
+		status *etcdserverpb.StatusResponse // nil: none
+	}
 	others := p.Others()
-	answers := make(chan candidate, len(others))
+	answers := make(chan answer, len(others))
 	for name, member := range others {
 		go func() {
-			c := candidate{name: name}
-			if s, err := etcdconn.Status(ctx, member); err == nil && canSucceed(s, own) {
-				c.id = s.Header.GetMemberId()
-			}
-			answers <- c
+			s, _ := etcdconn.Status(ctx, member)
+			answers <- answer{name, s}
 		}()
 	}
-	for range others {
-		if c := <-answers; c.id != 0 {
-			return c, true
+	return func(yield func(string, *etcdserverpb.StatusResponse) bool) {
+		for range others {
+			if a := <-answers; a.status != nil && !yield(a.name, a.status) {
+				return
+			}
+		}
+	}
+}
+
+// successor returns the first of the others that can lead, once a majority of the voters can. With fewer, every
+// write would still wait for the old leader's packets, and so would an election if the move failed.
+func successor(leader *etcdserverpb.StatusResponse, members []*etcdserverpb.Member, others iter.Seq2[string, *etcdserverpb.StatusResponse]) (first candidate, ok bool) {
+	voters := 0
+	for _, m := range members {
+		if !m.IsLearner {
+			voters++
+		}
+	}
+	sound := map[uint64]bool{} // one member may answer for another
+	for name, s := range others {
+		if !canSucceed(s, leader) {
+			continue
+		}
+		id := s.Header.GetMemberId()
+		if len(sound) == 0 {
+			first = candidate{name, id}
+		}
+		if sound[id] = true; len(sound) > voters/2 {
+			return first, true
 		}
 	}
 	return candidate{}, false
