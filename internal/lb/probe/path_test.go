@@ -77,11 +77,20 @@ func TestAMachineThatRefusesIsReachable(t *testing.T) {
 	}
 }
 
-func TestHurryAddsALimitedNumberOfProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ok := func(context.Context, bool) Result { return Result{Answer: pool.OK, Verified: true} }
-		if n := run(t, Config{Check: ok, Every: time.Hour}, time.Minute, (*Prober).Hurry).count(pool.OK); n < hurriedProbes || n > 1+hurriedProbes {
-			t.Errorf("%d probes, want the first and %d", n, hurriedProbes)
+func TestHurryAddsFewProbesAndNoneForABusyBackend(t *testing.T) {
+	probes := func(takes time.Duration, do func(*Prober)) (n int) {
+		synctest.Test(t, func(t *testing.T) {
+			ok := func(context.Context, bool) Result {
+				time.Sleep(takes)
+				return Result{Answer: pool.OK, Verified: true}
+			}
+			n = run(t, Config{Check: ok}, time.Minute, do).count(pool.OK)
+		})
+		return n
+	}
+	for takes, want := range map[time.Duration]int{0: hurriedProbes, 150 * time.Millisecond: 0} {
+		if more := probes(takes, (*Prober).Hurry) - probes(takes, func(*Prober) {}); more > want || more < want-2 {
+			t.Errorf("answers take %v: %d more probes, want about %d", takes, more, want)
 		}
-	})
+	}
 }

@@ -68,11 +68,9 @@ const lateBy = 250 * time.Millisecond
 // kickPause is the shortest time between two probes caused by Kick.
 const kickPause = 100 * time.Millisecond
 
-// After Hurry, so many probes follow each other with such a pause.
-const (
-	hurriedProbes = 24
-	hurriedPause  = 25 * time.Millisecond
-)
+// hurriedProbes is how many probes Hurry adds. If a fifth of the packets are lost, so many in a row lose none
+// once in 200 times.
+const hurriedProbes = 12
 
 // Prober probes one backend until its Run ends.
 type Prober struct {
@@ -116,9 +114,17 @@ func (p *Prober) Kick() {
 	}
 }
 
-// Hurry makes each of the next answers lead to another probe almost at once. A slow backend
-// thereby gets no more probes at a time.
+// Hurry makes each of the next answers lead to another probe soon.
 func (p *Prober) Hurry() { p.hurry.Store(hurriedProbes) }
+
+// hurriedPause returns the time from r to a hurried probe. It grows with the backend's load, because a fault
+// of the network may hurry the balancers of thousands of nodes at once.
+func (p *Prober) hurriedPause(r Result) time.Duration {
+	if r.Lost {
+		return p.cfg.Every / 20
+	}
+	return max(p.cfg.Every/20, slowFactor*r.Took)
+}
 
 // Slow multiplies the configured interval by factor.
 func (p *Prober) Slow(factor int) { p.factor.Store(int64(max(1, factor))) }
@@ -186,10 +192,10 @@ func (p *Prober) Run(ctx context.Context) error {
 		if underWay[ended.of] {
 			delete(underWay, ended.of)
 			p.settle(ended.Result, underWay, now)
-			if soon := now.Add(hurriedPause); ended.Verified && len(underWay) == 0 && p.hurry.Load() > 0 && soon.Before(due) {
+			if soon := now.Add(p.hurriedPause(ended.Result)); ended.Verified && len(underWay) == 0 && p.hurry.Load() > 0 && soon.Before(due) {
 				p.hurry.Add(-1)
 				due = soon
-				timer.Reset(hurriedPause)
+				timer.Reset(soon.Sub(now))
 			}
 		}
 		if kick && now.Sub(kicked) >= kickPause {
