@@ -40,7 +40,7 @@ type Balancer struct {
 	patient  time.Time        // until then no backend is judged early; see hang.go
 	strain   pool.Strain      // see overload.go
 	hurried  time.Time        // when the probers were last hurried; see network.go
-	called   time.Time        // when Config.Distress was last called
+	called   time.Time        // when it last made a distress call
 	serving  bool             // at least one backend is usable
 	override Source           // from the admin API
 

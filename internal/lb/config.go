@@ -56,13 +56,13 @@ type Config struct {
 	// Generation returns the only generation of the cluster to serve, as the backends' certificates
 	// name it. It is called each second. Nil, or without known: see pool.Allegiance.
 	Generation func() (id string, known bool)
-	// Distress is called, on a master, when it can reach none of the backends except the one called
-	// Name. It must not block. Nil: this is no master.
-	Distress func()
-	// DistressPort is the UDP port at which the backends' machines send such calls; 0: they do not.
-	DistressPort int
-	// Data sets limits and times of the data path. The balancer itself sets Router, Logger and
-	// Hello: ClientHellos are replayed if the check is https.
+	// Master says that the backend called Name runs on this machine. If the balancer reaches no other
+	// one, it tells the balancers that follow it; see distress.go.
+	Master bool
+	// MastersPort is the port of those balancers on the backends' machines; 0: they are not followed.
+	MastersPort int
+	// Data sets limits and times of the data path. The balancer itself sets Router, Logger,
+	// Greeting and Hello: ClientHellos are replayed if the check is https.
 	Data dataplane.Config
 	// ReplayPlain turns replay on for the checks tcp and none, too; see dataplane.Config.
 	ReplayPlain bool
@@ -149,6 +149,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.Data.Hello = c.Check.Kind == CheckHTTPS || c.ReplayPlain
 	c.Data.ReplayPlain = c.ReplayPlain
+	if c.Master {
+		c.Data.Greeting = distressGreeting
+	}
 	return c, c.validate()
 }
 

@@ -28,7 +28,7 @@
 //	dataplane/engine.go  Cut resets the old connections, and their clients connect again
 //
 // overload.go postpones that while the backends are overloaded. network.go has the faults that the
-// checks do not show in time: lost packets, and a master that is cut off (package distress).
+// checks do not show in time: lost packets, and a master that is cut off (distress.go).
 //
 // Invariants:
 //

@@ -198,7 +198,7 @@ func (b *Balancer) startProber(m *member) {
 	ctx, stop := context.WithCancel(b.runProbers)
 	m.stop = stop
 	b.probers.Go(func() error { return m.prober.Run(ctx) })
-	if address := m.backend.Address; b.cfg.DistressPort != 0 && b.cfg.Check.Fall <= earlyQuestions {
+	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= earlyQuestions {
 		b.probers.Go(func() error {
 			b.hearDistress(ctx, m, address)
 			return nil

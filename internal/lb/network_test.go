@@ -1,41 +1,66 @@
 package lb
 
 import (
+	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/hactl/hactl/internal/lb/distress"
 )
 
-// A master's call moves the clients of its API server, whose checks still succeed.
+// A master's call moves a worker's clients from its API server, whose checks still succeed.
 func TestDistressCallMovesClients(t *testing.T) {
 	ca := newCA(t)
 	a, b := newAPIServerAt(t, ca, "a", "127.0.0.2:0"), newAPIServer(t, ca, "b")
-	beacon, err := distress.Listen(t.Context(), a.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = beacon.Run(t.Context()) }()
-	r := newRig(t, ca, Config{
-		Source: sourceOf(a, b), Algorithm: "round-robin", Check: seldom(ca), DistressPort: a.ln.Addr().(*net.TCPAddr).Port,
-		DrainTimeout: time.Millisecond,
+	master := newRig(t, ca, Config{Listeners: []*os.File{listener(t, "127.0.0.2:0")}, Source: sourceOf(a), Master: true})
+	worker := newRig(t, ca, Config{
+		Source: sourceOf(a, b), Algorithm: "round-robin", Check: seldom(ca), DrainTimeout: time.Millisecond,
+		MastersPort: int(netip.MustParseAddrPort(master.addr).Port()),
 	})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	worker.until("a", "ready")
+	worker.until("b", "ready")
 	var c *client
 	eventually(t, "a connection to a", func() bool {
-		c = r.client()
+		c = worker.client()
 		name, _ := c.name()
 		return name == "a"
 	})
 	eventually(t, "it to move", func() bool {
-		beacon.Call() // the first may come before the balancer follows
+		master.engine.Tell(distressCall) // the first may come before the worker follows
 		name, _ := c.name()
 		return name == "b"
 	})
+}
+
+// A master of an earlier release forwards the greeting. The answer must be no call, and must not be empty:
+// that would count against the API server, and the worker would ask again soon.
+func TestOnlyMastersAreFollowed(t *testing.T) {
+	ca := newCA(t)
+	r := newRig(t, ca, Config{Source: sourceOf(newAPIServer(t, ca, "a"))})
+	if said := awaitCall(t.Context(), r.addr); said != "HTTP/1.0" {
+		t.Errorf("it says %q", said)
+	}
+}
+
+func TestAFollowerReadsLittle(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	go func() {
+		if c, err := ln.Accept(); err == nil {
+			for err == nil {
+				_, err = io.WriteString(c, "endless ")
+			}
+			_ = c.Close()
+		}
+	}()
+	if said := awaitCall(t.Context(), ln.Addr().String()); said != "endless " {
+		t.Errorf("it says %q", said)
+	}
 }
 
 // After a crash, clients wait for the new balancer, so it does not wait for the disk.

@@ -12,8 +12,12 @@ import (
 // the backends are overloaded, they keep their connections. A reset itself counts as overload, and so
 // does the return of a backend that was reset but not restarted.
 
-// sparedMost is how long a backend may hang before overload no longer protects its connections.
-const sparedMost = 10 * time.Second
+// These say how long a backend may hang before overload no longer protects its connections. A starved
+// server may wait long for its etcd, but it hardly sends nothing at all, to anybody.
+const (
+	sparedStuck  = 10 * time.Second
+	sparedSilent = 3 * time.Second
+)
 
 // noteStrain looks for signs of overload in a result that has not been counted yet: a good answer
 // that was slow, or that follows bad ones of the same process.
@@ -33,7 +37,11 @@ func (b *Balancer) noteStrain(m *member, r probe.Result, now time.Time) {
 
 // spares reports whether m, which seems to hang, keeps its connections for now.
 func (b *Balancer) spares(m *member, now time.Time) bool {
-	return b.strain.Overloaded(now) && b.reaches(m, now) && now.Sub(m.hangsSince()) < sparedMost
+	most := sparedSilent
+	if m.silentSince.IsZero() {
+		most = sparedStuck
+	}
+	return b.strain.Overloaded(now) && b.reaches(m, now) && now.Sub(m.hangsSince()) < most
 }
 
 // noteCut records that m's connections were reset because it seemed to hang.

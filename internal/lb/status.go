@@ -27,6 +27,8 @@ type Status struct {
 	ListFrom string    `json:"listFrom"`                  // "source", or "disk" if the source has had no list yet
 	ListErr  string    `json:"listError,omitempty"`       // why the source's latest list is not in use
 	FilesErr string    `json:"checkFilesError,omitempty"` // which files of the checks are bad now; their last good contents are used
+	// Overloaded says that the backends seem to be, so that resets are postponed.
+	Overloaded bool `json:"overloaded,omitempty"`
 	// Unresolved are the backends whose last look-up failed.
 	Unresolved []UnresolvedBackend `json:"unresolved,omitempty"`
 	Backends   []BackendStatus     `json:"backends"` // by name
@@ -129,6 +131,7 @@ func (b *Balancer) Status() Status {
 	}
 	s.ListErr, s.Unresolved = b.listErr, b.unresolved()
 	now := time.Now()
+	s.Overloaded = b.strain.Overloaded(now)
 	for _, m := range b.members {
 		s.Backends = append(s.Backends, m.status(now))
 	}

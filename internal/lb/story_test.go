@@ -46,7 +46,7 @@ func (s story) tell(t *testing.T) (got ending) {
 	log := &lines{}
 	r := newRig(t, ca, Config{
 		Source: sourceOf(servers[:]...), Algorithm: "round-robin", Check: seldom(ca), Name: "a",
-		Logger: slog.New(slog.NewTextHandler(log, nil)), Distress: func() { got.calls++ }, DrainTimeout: time.Millisecond,
+		Logger: slog.New(slog.NewTextHandler(log, nil)), Master: true, DrainTimeout: time.Millisecond,
 	})
 	var members []*member
 	for _, server := range servers {
@@ -80,6 +80,7 @@ func (s story) tell(t *testing.T) (got ending) {
 			}
 		}
 	}
+	got.calls = len(log.with("no other master can be reached"))
 	for _, m := range members {
 		if got.status.Backends = append(got.status.Backends, m.status(now)); m.usable(now) {
 			got.usable += m.backend.Name
@@ -153,12 +154,17 @@ func TestOverloadedBackendsAreNotCutInTurn(t *testing.T) {
 			"..ts......",
 		}, "a...", "bc"},
 		"one freezes during the overload": {story{
-			"s.s.s.s.______________________",
+			"s.s.s.s.______",
+			".s.s.s.s.s.s.s",
+			"s.s.s.s.s.s.s.",
+		}, "a......", "bc"},
+		"one loses its etcd during the overload": {story{
+			"s.s.s.s.eeeeeeeeeeeeeeeeeeeeee",
 			".s.s.s.s.s.s.s.s.s.s.s.s.s.s.s",
 			"s.s.s.s.s.s.s.s.s.s.s.s.s.s.s.",
-		}, "a.............", "bc"},
-		"one freezes, and the overload ends": {story{
-			"s.s.s.s.____________",
+		}, "a..............", "bc"},
+		"one loses its etcd, and the overload ends": {story{
+			"s.s.s.s.eeeeeeeeeeee",
 			".s.s.s.s............",
 			"s.s.s.s.............",
 		}, "a........", "bc"},
@@ -236,6 +242,35 @@ func TestMasterKnowsThatItLosesPackets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if got := c.tell(t).status.LosesPackets(); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+// In each story a must keep its clients. A mutant is the same balancer, which mistakes one letter for another.
+func TestMutantsLeaveABackendThatIsNeeded(t *testing.T) {
+	for mutant, c := range map[string]struct {
+		story
+		from      int // the first backend that it is mistaken about
+		is, seems string
+	}{
+		"a call is believed without an answer from another": {story{"..!.", "..tt", "..tt"}, 1, "t", "."},
+		"who is cut off, too, is an alternative":            {story{"!.", "!.", "!."}, 1, "!", "."},
+		"who is gone is an alternative to loss":             {story{"..lllll", "xxxxxxx", "xxxxxxx"}, 1, "x", "."},
+		"our own loss is a backend's":                       {story{"lllll", "l.l..", ".l.l."}, 1, "l", "."},
+		"slow answers are no overload":                      {story{"s.s.s.s.__.", ".s.s.s.s.s.", "s.s.s.s.s.s"}, 0, "s", "."},
+		"who is silent is unreachable":                      {story{"s.s.s.s.__.", ".s.s.s.s.s.", "s.s.s.s.s.s"}, 0, "_", "u"},
+	} {
+		t.Run(mutant, func(t *testing.T) {
+			mistaken := c.story
+			for i := c.from; i < len(mistaken); i++ {
+				mistaken[i] = strings.ReplaceAll(mistaken[i], c.is, c.seems)
+			}
+			if got := c.tell(t); got.cuts != "" || !strings.Contains(got.usable, "a") {
+				t.Errorf("reset %q, usable %q", got.cuts, got.usable)
+			}
+			if got := mistaken.tell(t); !strings.Contains(got.cuts, "a") {
+				t.Error("the mutant is not caught")
 			}
 		})
 	}

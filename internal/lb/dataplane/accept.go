@@ -69,6 +69,9 @@ func (l *loop) leaveListeners(fds []int32) {
 		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_DEL, int(fd), nil)
 		l.acceptAll(fd)
 	}
+	for l.followers.head != nil {
+		l.close(l.followers.head, false)
+	}
 }
 
 // acceptAll accepts all waiting connections of a listener that is about to be closed.
@@ -94,7 +97,7 @@ func (l *loop) admit(fd int32, addr netip.Addr) {
 		l.refuse(fd)
 		return
 	}
-	if e.open.Add(1) > int64(e.cfg.MaxConns) && !l.dropSilent() {
+	if e.open.Add(1) > int64(e.cfg.MaxConns) && !l.dropFollower() && !l.dropSilent() {
 		e.open.Add(-1)
 		e.limits.leave(addr)
 		e.count.shed.Add(1)

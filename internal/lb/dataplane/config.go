@@ -52,6 +52,8 @@ type Config struct {
 	// Hello, and a protocol in which the client speaks first and its first message may arrive
 	// twice.
 	ReplayPlain bool
+	// Greeting is what a follower sends instead of a ClientHello; see Tell. Empty: there are none.
+	Greeting string
 
 	// HelloTimeout is how long a client may take to send its ClientHello; default 5s.
 	HelloTimeout time.Duration

@@ -15,6 +15,7 @@ const (
 	stDialing         // waiting for the backend to accept
 	stAnswering       // hello sent, waiting for the backend's first byte
 	stStreaming       // forwarding in both directions; nothing can be repeated any more
+	stFollowing       // has no backend, and waits for Tell
 )
 
 // end is one socket of a connection.

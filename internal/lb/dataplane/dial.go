@@ -52,6 +52,10 @@ func (l *loop) helloReceived(c *conn, p []byte, r result) {
 		}
 		return
 	case helloNot:
+		if string(c.hello) == l.eng.cfg.Greeting {
+			l.park(c)
+			return
+		}
 		l.eng.count.notTLS.Add(1)
 	case helloTooBig:
 		l.eng.count.helloTooBig.Add(1)

@@ -235,7 +235,7 @@ func (e *Engine) CloseOlder(than time.Time, quiet time.Duration) (left int) {
 				}
 			}
 			for _, c := range l.conns {
-				if c.state != stFree && c.born <= limit {
+				if c.state != stFree && c.state != stFollowing && c.born <= limit {
 					others.Add(1)
 				}
 			}

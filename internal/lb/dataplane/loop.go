@@ -47,6 +47,8 @@ type loop struct {
 	tryQ   queue // connections whose backend has not sent its first byte, and can be replaced
 	lastQ  queue // the same, if there is no better backend: it gets more time
 
+	followers queue // they have no time limit
+
 	buf        []byte
 	events     []unix.EpollEvent
 	ev         *unix.EpollEvent
@@ -201,6 +203,8 @@ func (l *loop) advance(c *conn) {
 	switch c.state {
 	case stHello:
 		l.readClient(c)
+	case stFollowing:
+		l.mindFollower(c)
 	case stDialing, stAnswering:
 		if c.client.failed {
 			l.close(c, true) // the client has reset it

@@ -39,10 +39,10 @@ func Masters(l layout.Layout) (lb.Source, *config.Cluster, error) {
 func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string) {
 	m, ok := cluster.MasterByName(name)
 	if !ok {
-		o.Balancer.DistressPort = cluster.FrontDoor.Port
+		o.Balancer.MastersPort = cluster.FrontDoor.Port
 		return
 	}
-	o.Distress = net.JoinHostPort(m.Address, strconv.Itoa(cluster.FrontDoor.Port))
+	o.Balancer.Master = true
 	if len(o.Listen) == 0 {
 		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddresses()
 		// Every node has the API at the same address. It is not in the socket unit, so that a master

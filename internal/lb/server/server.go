@@ -23,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/lb/distress"
 	"github.com/hactl/hactl/internal/lb/handover"
 )
 
@@ -41,8 +40,6 @@ type Options struct {
 	Virtual []string
 	// Loopback is one more address for clients. If it is taken, the others are served all the same.
 	Loopback string
-	// Distress is the UDP address at which a master tells workers that it is cut off; empty: none.
-	Distress string
 	// Metrics is the loopback address of /metrics, /livez and /readyz; empty: none.
 	Metrics string
 	// Args are the arguments of a successor, which must call handover.Detached first.
@@ -54,7 +51,6 @@ type process struct {
 	cfg     lb.Config
 	sockets []*os.File // duplicates for a successor: listeners, then metrics
 	metrics net.Listener
-	beacon  *distress.Beacon // nil: none
 	log     *slog.Logger
 	program string // the binary to start a successor from
 	args    []string
@@ -81,13 +77,6 @@ func Run(ctx context.Context, o Options) error {
 	}
 	if err := p.bind(ctx, o); err != nil {
 		return err
-	}
-	if o.Distress != "" {
-		if p.beacon, err = distress.Listen(ctx, o.Distress); err != nil {
-			p.log.Warn("workers will notice later if this master is cut off", "err", err)
-		} else {
-			p.cfg.Distress = p.beacon.Call
-		}
 	}
 	b, err := lb.New(p.cfg)
 	if err == nil {
@@ -122,9 +111,6 @@ func (p *process) serve(ctx context.Context, b *lb.Balancer, registry *prometheu
 		return b.Run(ctx)
 	})
 	g.Go(func() error { return p.signals(ctx, b, stop) })
-	if p.beacon != nil {
-		g.Go(func() error { return p.beacon.Run(ctx) })
-	}
 	if p.metrics != nil {
 		g.Go(func() error {
 			// Metrics end when accepting does: a successor needs the port while our connections

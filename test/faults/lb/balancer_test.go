@@ -32,6 +32,8 @@ type balancer struct {
 	heir int    // its successor's process
 
 	statsSocket string // of HAProxy
+
+	postponed bool // it has postponed a reset, because the backends were overloaded
 }
 
 // startOurs runs `hactl lb run` on 127.0.5.1 in front of the backends.

@@ -93,6 +93,7 @@ func TestFaults(t *testing.T) {
 func (f fault) run(t *testing.T, p *plane, balancers []*balancer) {
 	for _, b := range balancers {
 		b.allBack(t)
+		b.postponed = false
 	}
 	lasts := f.brief
 	if long() {
@@ -123,10 +124,10 @@ func (f fault) run(t *testing.T, p *plane, balancers []*balancer) {
 	for i, b := range balancers {
 		t.Logf("%s: %s", b.name, seen[i])
 	}
-	f.judge(t, seen[0], struck)
+	f.judge(t, seen[0], struck, balancers[0].postponed)
 }
 
-func (f fault) judge(t *testing.T, o *observed, struck time.Time) {
+func (f fault) judge(t *testing.T, o *observed, struck time.Time, postponed bool) {
 	t.Helper()
 	o.mustSee(t, 60)
 	for _, r := range load.Failed(o.fresh) {
@@ -139,6 +140,9 @@ func (f fault) judge(t *testing.T, o *observed, struck time.Time) {
 		keptMayLose = 1
 	}
 	for i, n := range o.keptFailed() {
+		if postponed && i < len(o.hasty) {
+			continue // it may give up more than once before the reset
+		}
 		if n > keptMayLose {
 			t.Errorf("kept client %d lost %d requests, want at most %d", i, n, keptMayLose)
 		}
@@ -159,8 +163,10 @@ func (b *balancer) empties(t *testing.T, address string) {
 	b.until(t, address, pool.Ejected)
 	ejected := time.Since(start)
 	testwait.For(t, "its old connections to end", patience, func() error {
-		for _, m := range b.mustStatus(t).Backends {
+		s := b.mustStatus(t)
+		for _, m := range s.Backends {
 			if m.Address == address && m.Connections > 0 {
+				b.postponed = b.postponed || s.Overloaded
 				return fmt.Errorf("%d are left", m.Connections)
 			}
 		}
