@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/lease/standby"
 )
 
 // stoppedArg is the argument with which the ExecStopPost= of podmaster's own unit calls it.
@@ -13,6 +15,9 @@ const stoppedArg = "__stopped"
 // hiddenMain is the main function of podmaster's helper processes, which run the same program. done
 // is false for an ordinary command line.
 func hiddenMain(args []string) (err error, done bool) {
+	if len(args) > 2 && args[1] == standby.Arg {
+		return standby.Main(args[2:], os.NewFile(singleton.BeginFD, "begin")), true
+	}
 	if len(args) != 2 {
 		return nil, false
 	}

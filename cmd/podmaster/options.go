@@ -28,6 +28,7 @@ type options struct {
 	lease     lease.Config
 	lock      *etcdlock.Lock // the Lock of lease, without the recorder of --history
 	command   []string
+	warm      bool // the command is a kube-scheduler that is to stand by
 
 	unit         string
 	source, dest string
@@ -248,6 +249,9 @@ func (o *options) mode(c *cli.Context) error {
 		return fmt.Errorf("--unit %q: want UNIT.service", unit)
 	}
 	o.unit = unit
+	if o.warm = c.Bool("warm-scheduler"); o.warm && o.oneShot {
+		return errors.New("--warm-scheduler and --oneshot: give one of them")
+	}
 	if o.lease.Suspends && len(o.command) == 0 {
 		return errors.New("--suspend: only for a command, not for --unit or --source-file")
 	}

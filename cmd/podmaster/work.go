@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/lease/standby"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -88,12 +89,23 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 		suspend = p.elector.Config().TTL / 3
 		events.Suspended = p.notifier.Suspended
 	}
-	p.child, err = singleton.NewChild(singleton.ChildConfig{
+	cfg := singleton.ChildConfig{
 		Command: o.command, Stdin: e.stdin, Key: o.key, Holder: o.whoami, StopTime: p.elector.Config().StopTime, StopGrace: o.stopGrace,
 		Suspend: suspend, OneShot: o.oneShot, CrashBudget: o.crashBudget, CrashWindow: o.crashWindow,
 		Health: probe, Orphan: func(token int64) json.RawMessage { return o.cleanup(token, nil) }, Logger: o.log, Events: events,
-	})
-	p.work = p.child
+	}
+	p.child, err = singleton.NewChild(cfg)
+	if p.work = p.child; err != nil || !o.warm {
+		return err
+	}
+	if err := standby.Check(o.command); err != nil { // a cold scheduler is better than none
+		o.log.Warn("--warm-scheduler is not used: the command starts when the lease begins", "err", err)
+		return nil
+	}
+	cfg.Command = append([]string{"/proc/self/exe", standby.Arg}, o.command...)
+	if p.child, err = singleton.NewChild(cfg); err == nil {
+		p.work = singleton.NewWarm(p.child)
+	}
 	return err
 }
 

@@ -134,7 +134,7 @@ func (e *Elector) Run(ctx context.Context, lead func(context.Context, *Term) err
 			if ctx.Err() != nil {
 				return nil
 			}
-			if yield != paused {
+			if yield == nil || yield != paused && !yield.Compete {
 				c.yieldUntil = e.cfg.Clock.Now() + 2*e.cfg.YieldFor
 			}
 		default:

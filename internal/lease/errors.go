@@ -33,6 +33,8 @@ var (
 type Yield struct {
 	To     string // the candidate's name; empty: any
 	Reason string // for the log and the record
+	// Compete lets this candidate campaign again immediately. Only Config.Delay then favours the others.
+	Compete bool
 }
 
 func (y *Yield) Error() string {

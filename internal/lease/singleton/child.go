@@ -150,8 +150,11 @@ func (c *Child) PID() int {
 
 // Lead runs the command for one lease: see lease.Elector.Run.
 func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
-	p := policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
-	return p.lead(ctx, term, "the command", c.runOnce)
+	return c.policy().lead(ctx, term, "the command", c.runOnce)
+}
+
+func (c *Child) policy() policy {
+	return policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
 }
 
 // margin is how long before the lease's deadline the supervisor acts.
@@ -166,10 +169,9 @@ func (c *Child) margin() time.Duration {
 // dead, or lease.ErrUnconfirmed if that is not certain.
 func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	deadline, _ := term.Deadline()
-	margin := c.margin()
-	command := c.command(term)
-	command.Slack, command.Suspend = margin-c.cfg.StopTime/16, c.cfg.Suspend
-	job := supervisorJob{Command: &command, Deadline: deadline - margin}
+	command := c.command()
+	command.Env = append(command.Env, "PODMASTER_TOKEN="+strconv.FormatInt(term.Token(), 10))
+	job := supervisorJob{Command: &command, Deadline: deadline - c.margin(), Orphan: c.orphan(term)}
 	if command.Foreground {
 		defer func() {
 			if err := takeTerminal(c.cfg.Stdin); err != nil {
@@ -177,16 +179,36 @@ func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 			}
 		}()
 	}
-	if c.cfg.Orphan != nil {
-		job.Orphan = c.cfg.Orphan(term.Token())
-	}
 	g, err := startSupervised(ctx, c.cfg.Supervisor, job, c.cfg.Stdin)
 	if err != nil {
-		if errors.Is(err, lease.ErrUnconfirmed) {
-			return ending{}, err
-		}
-		return ending{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+		return notStarted(err)
 	}
+	end, err := c.supervise(ctx, term, g, c.cfg.Health)
+	if err == nil && command.Foreground && end.why == "" && (end.Signal == syscall.SIGINT || end.Signal == syscall.SIGQUIT) {
+		// The signal came from the terminal, where the command is in the foreground. It was
+		// meant for podmaster, too.
+		return end, &ExitError{Exit: end.Exit}
+	}
+	return end, err
+}
+
+func (c *Child) orphan(term *lease.Term) json.RawMessage {
+	if c.cfg.Orphan == nil {
+		return nil
+	}
+	return c.cfg.Orphan(term.Token())
+}
+
+// notStarted is runOnce's result for an error of the start.
+func notStarted(err error) (ending, error) {
+	if errors.Is(err, lease.ErrUnconfirmed) {
+		return ending{}, err
+	}
+	return ending{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+}
+
+// supervise passes the lease's deadlines on to a command that has started, and probes it, until it has ended.
+func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, health *Health) (ending, error) {
 	c.setRunning(g)
 	defer c.setRunning(nil)
 	c.cfg.Logger.Info("the command runs", "pid", g.pid, "token", term.Token())
@@ -197,19 +219,14 @@ func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	defer func() { cancel(); <-followed }()
 	go func() {
 		defer close(followed)
-		g.follow(runCtx, term, margin, c.setSuspended)
+		g.follow(runCtx, term, c.margin(), c.setSuspended)
 	}()
 	sick := make(chan error, 1)
-	if c.cfg.Health != nil {
-		go c.cfg.Health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
+	if health != nil {
+		go health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
 	}
 	end, err := c.await(ctx, term, g, sick)
 	call(c.cfg.Events.Ended, end.String())
-	if err == nil && command.Foreground && end.why == "" && (end.Signal == syscall.SIGINT || end.Signal == syscall.SIGQUIT) {
-		// The signal came from the terminal, where the command is in the foreground. It was
-		// meant for podmaster, too.
-		return end, &ExitError{Exit: end.Exit}
-	}
 	return end, err
 }
 
@@ -239,7 +256,7 @@ func (c *Child) setRunning(g *supervised) {
 
 // command returns the command with its environment, without the variables that are meant for
 // podmaster alone, such as those of the notify socket and the watchdog.
-func (c *Child) command(term *lease.Term) supervisedCommand {
+func (c *Child) command() supervisedCommand {
 	var env []string
 	for _, kv := range os.Environ() {
 		switch name, _, _ := strings.Cut(kv, "="); name {
@@ -250,8 +267,11 @@ func (c *Child) command(term *lease.Term) supervisedCommand {
 		}
 	}
 	env = append(env, c.cfg.Env...)
-	env = append(env, "PODMASTER_TOKEN="+strconv.FormatInt(term.Token(), 10), "PODMASTER_KEY="+c.cfg.Key, "PODMASTER_HOLDER="+c.cfg.Holder)
-	return supervisedCommand{Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin)}
+	env = append(env, "PODMASTER_KEY="+c.cfg.Key, "PODMASTER_HOLDER="+c.cfg.Holder)
+	return supervisedCommand{
+		Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin),
+		Slack: c.margin() - c.cfg.StopTime/16, Suspend: c.cfg.Suspend,
+	}
 }
 
 // await waits until the command has ended, and stops it if it is unhealthy or ctx ends.

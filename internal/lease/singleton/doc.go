@@ -14,7 +14,8 @@
 //	child.go       the lease is lost: SIGTERM, and SIGKILL a moment later
 //	supervisor.go  that did not happen in time: the supervisor kills or suspends the command at the deadline
 //
-// unit.go and manifest.go do the same for a systemd unit and for a static pod's manifest.
+// unit.go and manifest.go do the same for a systemd unit and for a static pod's manifest. warm.go starts
+// a command before its lease.
 // cmd/podmaster/run.go puts the parts together.
 //
 // The supervisor is a second process of this binary, between podmaster and the command. It is the

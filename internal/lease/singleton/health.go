@@ -68,6 +68,13 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 	return &Health{cfg: cfg, client: client}, nil
 }
 
+// with returns a Health with other times or counts.
+func (h *Health) with(change func(*HealthConfig)) *Health {
+	other := *h
+	change(&other.cfg)
+	return &other
+}
+
 // newPool returns nil if pem contains no certificate.
 func newPool(pem []byte) *x509.CertPool {
 	pool := x509.NewCertPool()

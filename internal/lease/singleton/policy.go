@@ -1,6 +1,7 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type policy struct {
 	clock   lease.Clock
 	log     *slog.Logger
 	failed  func(code int) // Events.Failed
+	// handOver, if not nil, ends the lease whenever the work has ended, and counts those ends.
+	handOver *budget
 }
 
 // ending is how one run of the work ended.
@@ -44,7 +47,7 @@ func (e ending) OK() bool { return e.why == "" && e.Exit.OK() }
 // lead calls runOnce again and again during one lease. If one-shot work ends because podmaster was
 // stopped, lead returns how it ended, because the caller must know whether the work was finished.
 func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce func(context.Context, *lease.Term) (ending, error)) error {
-	crashes := budget{limit: p.budget, window: p.window}
+	crashes := cmp.Or(p.handOver, &budget{limit: p.budget, window: p.window})
 	pause := backoff.Backoff{Base: DefaultRestartPause, Max: 10 * time.Second}
 	log := p.log.With("token", term.Token())
 	for {
@@ -72,6 +75,10 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 		if crashes.spend(now) {
 			log.Warn("the crash budget is used up: the lease is handed over", "work", what, "how", end.String(), "ends", crashes.used(), "within", p.window)
 			return &lease.Yield{Reason: fmt.Sprintf("crashed: %d ends within %v, the last one: %s", crashes.used(), p.window, end)}
+		}
+		if p.handOver != nil {
+			log.Warn("the work ended: the lease is handed over to a standby", "work", what, "how", end.String())
+			return &lease.Yield{Reason: "ended: " + end.String(), Compete: true}
 		}
 		wait := pause.Next()
 		if term.Valid() {

@@ -29,6 +29,12 @@ type cleaner interface {
 	Clean(ctx context.Context) error
 }
 
+// waiter is Work that also runs, without effect, while the candidate waits.
+type waiter interface {
+	StandBy()
+	Dismiss()
+}
+
 // Config has the parts of one singleton.
 type Config struct {
 	Client    *etcdlock.Client
@@ -102,6 +108,10 @@ func (r *Runtime) Run(ctx context.Context) error {
 	if err := r.clean(ctx); err != nil {
 		r.withdraw(ctx, presence)
 		return err
+	}
+	if w, ok := r.cfg.Work.(waiter); ok {
+		w.StandBy()
+		defer w.Dismiss()
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan struct{})

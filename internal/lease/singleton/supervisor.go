@@ -32,7 +32,8 @@ type supervisorJob struct {
 	File    supervisedFile     `json:"file,omitempty"`
 	Unit    *supervisedUnit    `json:"unit,omitempty"`
 	Orphan  json.RawMessage    `json:"orphan,omitempty"` // for SupervisorMain's orphan
-	// Deadline is the moment by which the work must be dead, on CLOCK_BOOTTIME.
+	// Deadline is the moment by which the work must be dead, on CLOCK_BOOTTIME. A standby gets
+	// it, and Orphan, with the order Begin.
 	Deadline time.Duration `json:"deadline"`
 }
 
@@ -43,6 +44,9 @@ type supervisorOrder struct {
 	Signal   syscall.Signal `json:"signal,omitempty"`   // send this to the command's process group
 	Stop     bool           `json:"stop,omitempty"`     // send SIGTERM
 	Disarm   bool           `json:"disarm,omitempty"`   // the unit has ended: exit without doing anything
+
+	Begin  bool            `json:"begin,omitempty"`  // the standby's lease has begun, and lasts until Deadline
+	Orphan json.RawMessage `json:"orphan,omitempty"` // with Begin
 }
 
 // supervisorReport is a message from the supervisor to podmaster.
@@ -132,7 +136,11 @@ func (g *supervisor) run(orders *json.Decoder) error {
 		done = g.command.Done()
 	}
 	deadline, reported := g.job.Deadline, time.Duration(0)
-	fired, stopTimer := g.clock.At(deadline)
+	var fired <-chan struct{}
+	stopTimer := func() {}
+	if g.command == nil || !g.job.Command.Standby {
+		fired, stopTimer = g.clock.At(deadline)
+	}
 	for {
 		select {
 		case o, ok := <-incoming:
@@ -148,6 +156,11 @@ func (g *supervisor) run(orders *json.Decoder) error {
 				fired, stopTimer = g.clock.At(deadline)
 				if g.command != nil {
 					g.command.extend(g.clock, deadline)
+				}
+			}
+			if o.Begin {
+				if g.job.Orphan = o.Orphan; !g.command.begin(g.clock, deadline) {
+					return g.end(true)
 				}
 			}
 			if g.command != nil && !g.command.obey(o) {

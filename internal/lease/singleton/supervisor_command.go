@@ -28,6 +28,8 @@ type supervisedCommand struct {
 	// Suspend is how long the command is suspended at the deadline, and again after each order,
 	// until a later deadline arrives. Then it is killed. 0: it is killed at the deadline.
 	Suspend time.Duration `json:"suspend,omitempty"`
+	// Standby starts the command without a deadline: see Warm.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // runningCommand is a command that the supervisor has started.
@@ -35,6 +37,7 @@ type runningCommand struct {
 	*process.Process
 	slack     time.Duration
 	killTimer *process.Fuse // nil: none
+	beginW    *os.File      // the other end of a standby's BeginFD
 
 	suspends bool   // at the deadline it is suspended, not killed
 	resume   func() // continues it; nil: it is not suspended
@@ -50,15 +53,21 @@ func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*ru
 			return nil, fmt.Errorf("guard: %w", err)
 		}
 		r.killTimer = killTimer
-		r.moveKillTimer(deadline)
 	}
-	// Check the clock as late as possible before the fork.
-	if clock.Now() >= deadline {
+	var extra []*os.File
+	if c.Standby {
+		beginR, beginW, err := os.Pipe()
+		if err != nil {
+			return nil, fmt.Errorf("guard: %w", err)
+		}
+		defer beginR.Close()
+		extra, r.beginW = []*os.File{beginR}, beginW
+	} else if !r.arm(clock, deadline) { // as late as possible before the fork
 		return nil, errors.New("the lease had ended before the command could start")
 	}
 	p, err := process.Start(process.Config{
 		Path: c.Path, Args: c.Args, Env: c.Env, Dir: c.Dir,
-		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Foreground: c.Foreground,
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: extra, Foreground: c.Foreground,
 	})
 	if err != nil {
 		return nil, err
@@ -71,6 +80,22 @@ func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*ru
 		go undoSuspend(p)
 	}
 	return r, nil
+}
+
+// arm sets the kill timer, and then reports whether the deadline is still ahead. If this process is stopped
+// after that, the kernel kills it, and the command with it.
+func (r *runningCommand) arm(clock lease.Clock, deadline time.Duration) bool {
+	r.moveKillTimer(deadline)
+	return clock.Now() < deadline
+}
+
+// begin tells a standby that it may work. It returns false instead if the deadline has passed.
+func (r *runningCommand) begin(clock lease.Clock, deadline time.Duration) bool {
+	if !r.arm(clock, deadline) {
+		return false
+	}
+	_, _ = r.beginW.WriteString("\n") // fails only if the command has ended, and then Done is closed
+	return true
 }
 
 // killWithParent makes the kernel send SIGKILL to the command's whole process group when the supervisor
@@ -125,10 +150,7 @@ func (r *runningCommand) extend(clock lease.Clock, deadline time.Duration) {
 	if clock.Now() >= deadline {
 		return
 	}
-	// Move the kill timer first, and then check the clock again: if this process is stopped after the
-	// check, the kernel kills it, and the command with it.
-	r.moveKillTimer(deadline)
-	if clock.Now() < deadline {
+	if r.arm(clock, deadline) {
 		r.resume()
 		r.resume = nil
 	}
