@@ -72,6 +72,8 @@ func Default() *Cluster {
 			ServiceCIDR:   "10.96.0.0/16",
 			ClusterCIDR:   "10.244.0.0/16",
 			ClusterDomain: DefaultClusterDomain,
+
+			SchedulerStandby: StandbyAuto,
 		},
 		APIServer: APIServer{Port: 6444, AuthorizationModes: slices.Clone(defaultModes), Egress: Egress{Mode: EgressAuto, Port: 8132}},
 		Singletons: []Singleton{

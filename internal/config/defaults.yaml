@@ -95,6 +95,7 @@ kubernetes:
   serviceCIDR: 10.96.0.0/16
   clusterCIDR: 10.244.0.0/16      # pods; with dual stack, both have two ranges: 10.244.0.0/16,fd00:10:244::/56
   #- clusterDomain: cluster.local
+  #- schedulerStandby: auto       # warm: every master keeps a scheduler's caches full; cold saves that memory
 
 apiServer:
   port: 6444                      # behind the balancers

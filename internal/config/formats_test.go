@@ -179,6 +179,7 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 			}
 			before.APIServer.PodAccess = before.PodAccess() // written out
 			before.APIVersion, before.APIServer.Egress.Mode = V1, after.APIServer.Egress.Mode
+			before.Kubernetes.SchedulerStandby = after.Kubernetes.SchedulerStandby // see TestWarmScheduler
 			if !reflect.DeepEqual(after, before) {
 				t.Fatalf("the meaning has changed:\n%s", m.Text)
 			}

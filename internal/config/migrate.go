@@ -38,6 +38,10 @@ func differences(c *Cluster) []KeptDefault {
 	if c.Tunnels() {
 		egress = EgressTunnel
 	}
+	standby := StandbyCold
+	if c.WarmScheduler() {
+		standby = StandbyWarm
+	}
 	return []KeptDefault{
 		{"mastersAsNodes", c.MastersAsNodes.String(), "tainted or schedulable makes every master a node, with a kubelet and containerd from the package hactl-node"},
 		enabled(AddonNetwork, "true runs flannel and kube-network-policies on every node; remove your own network plugin first, and restart all pods afterwards"),
@@ -45,6 +49,7 @@ func differences(c *Cluster) []KeptDefault {
 		enabled(AddonDNS, "true runs CoreDNS at the tenth address of the service range; remove your own DNS first"),
 		enabled(AddonMetrics, "true runs metrics-server, for kubectl top and autoscaling; remove your own first"),
 		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs only through nodes on which this release has run hactl join --worker"},
+		{"kubernetes.schedulerStandby", standby, "auto runs kube-scheduler on every master, which takes its memory there, so that it fails over faster"},
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},
 		{"kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "leave it, a running cluster cannot change its range"},
 		{"apiServer.podAccess", c.PodAccess(), "balancer leads pods through their node's balancer, with an nftables table on every node"},
@@ -112,6 +117,7 @@ func (m *Migration) convert(before *Cluster, dropIns []source) error {
 	}
 	after.APIServer.PodAccess = before.APIServer.PodAccess
 	after.APIVersion, after.APIServer.Egress.Mode = before.APIVersion, before.APIServer.Egress.Mode
+	after.Kubernetes.SchedulerStandby = before.Kubernetes.SchedulerStandby
 	if len(d.faults) > 0 || !reflect.DeepEqual(after, before) {
 		return errors.New("its layout does not allow adding fields")
 	}

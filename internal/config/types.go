@@ -97,6 +97,8 @@ type Kubernetes struct {
 	ServiceCIDR   string `yaml:"serviceCIDR"`               // default 10.96.0.0/16
 	ClusterCIDR   string `yaml:"clusterCIDR"`               // for pods; default 10.244.0.0/16
 	ClusterDomain string `yaml:"clusterDomain,omitdefault"` // default cluster.local
+	// SchedulerStandby is what the masters do that wait for the scheduler's lease; default StandbyAuto.
+	SchedulerStandby string `yaml:"schedulerStandby,omitdefault"`
 }
 
 // OldKubelets is how many minor releases a kubelet may be older than the API servers.

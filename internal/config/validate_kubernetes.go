@@ -33,6 +33,7 @@ func (k *checker) kubernetes(c *Cluster) {
 		k.bad("kubernetes.binDir", "", "missing: the directory with kube-apiserver and the other binaries")
 	}
 	k.file("kubernetes.binDir", kube.BinDir, false)
+	k.schedulerStandby(kube.SchedulerStandby)
 	if len(validation.IsDNS1123Subdomain(kube.ClusterDomain)) > 0 || !isHost(kube.ClusterDomain) || strings.Trim(kube.ClusterDomain, "0123456789.") == "" {
 		k.bad("kubernetes.clusterDomain", kube.ClusterDomain, "must be a DNS name in lower case, without a dot at its beginning or end, as in %s", DefaultClusterDomain)
 	}

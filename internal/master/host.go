@@ -127,10 +127,14 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 			args = append(args, "--health-insecure")
 		}
 	}
+	env := append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName))
+	if s.Name == config.KubeScheduler && h.config.WarmScheduler() {
+		env = append(env, "PODMASTER_WARM_SCHEDULER=true") // an older podmaster ignores it, and runs the same command cold
+	}
 	return units.Unit{
 		Name: Podmaster + s.Name, Description: s.Name + ", on one master at a time",
 		Exec:   append(append(args, "--"), command...),
-		Env:    append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName)),
+		Env:    env,
 		Notify: true,
 		// This is the dead man's switch. Only a renewal of the lock pings it, and it must fire
 		// before another candidate may take over.

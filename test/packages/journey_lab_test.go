@@ -143,7 +143,7 @@ func (j *journey) powerCut(s site) {
 	var lost, other *hosts.Host
 	testwait.For(s.t, "a master with the scheduler", patience, func() error {
 		for i, h := range j.masters {
-			if _, err := s.sh(h.Name(), "pgrep -x kube-scheduler"); err == nil {
+			if _, err := s.sh(h.Name(), "systemctl show -p StatusText podmaster@kube-scheduler | grep -q =holding"); err == nil {
 				lost, other = h, j.masters[(i+1)%len(j.masters)]
 				return nil
 			}

@@ -47,7 +47,7 @@ var panels = []panel{
 		{`max(etcd_server_quota_backend_bytes{` + of + `})`, "quota"},
 	}},
 	{"Leader changes seen by etcd's members", graph, "none", 12, []query{{`max by (master) (changes(etcd_server_leader_changes_seen_total{` + of + `}[$__rate_interval]))`, "{{master}}"}}},
-	{"Pods waiting for a node", graph, "none", 12, []query{{`sum by (queue) (scheduler_pending_pods{` + of + `})`, "{{queue}}"}}},
+	{"Pods waiting for a node", graph, "none", 12, []query{{`sum by (queue) (scheduler_pending_pods{` + of + `} and on (master) hactl_lease_holding{` + of + `,program="podmaster@kube-scheduler"} == 1)`, "{{queue}}"}}},
 	{"Memory", graph, "bytes", 12, []query{{`process_resident_memory_bytes{` + of + `}`, "{{master}} {{program}}"}}},
 	{"CPU cores in use", graph, "none", 12, []query{{`rate(process_cpu_seconds_total{` + of + `}[$__rate_interval])`, "{{master}} {{program}}"}}},
 }

@@ -1,0 +1,150 @@
+//go:build e2e && upgrade
+
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
+)
+
+// TestWarmScheduler has two real schedulers stand by: that of the master m1, and one with a configuration file
+// under another podmaster, b.
+func TestWarmScheduler(t *testing.T) {
+	c := newCluster(t, "127.0.58.0")
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "file.yaml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	c.Masters, c.DropIn = 1, file("kubernetes: {schedulerStandby: warm}")
+	c.up(t)
+	api, err := c.Client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	api.TLS.InsecureSkipVerify = true // schedulers serve with their client certificate
+	l := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
+	key := func(name string) string { return filepath.Join(l.PKI(), name) }
+	singleton := func(args ...string) {
+		c.must(t, slices.Concat([]string{"singleton"}, args, []string{"kube-scheduler", "--yes", "--root", l.Root})...)
+	}
+	signal := func(pid int, sig syscall.Signal) {
+		if err := syscall.Kill(pid, sig); err != nil {
+			t.Fatal(err)
+		}
+	}
+	addresses := map[string]string{"m1": c.first(), "b": c.Address(2)}
+	startB := func(env ...string) *exec.Cmd {
+		b := exec.Command(filepath.Join(c.Bin, "podmaster"), "--etcd-servers", "https://"+c.first()+":2379", "--key", "kube-scheduler", "--whoami", "b",
+			"--etcd-cafile", key("etcd/ca.crt"), "--etcd-certfile", key("etcd/healthcheck-client.crt"), "--etcd-keyfile", key("etcd/healthcheck-client.key"),
+			"--", filepath.Join(c.Bin, "kube/kube-scheduler"), "--leader-elect=false", "--bind-address="+addresses["b"],
+			"--tls-cert-file="+key("scheduler.crt"), "--tls-private-key-file="+key("scheduler.key"), "--authorization-always-allow-paths=/readyz,/metrics",
+			"--config="+file("---\n{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, clientConnection: {kubeconfig: "+l.Kubeconfig("scheduler")+"}}"))
+		b.Env, b.Stderr, b.WaitDelay = env, t.Output(), time.Second
+		if err := b.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = b.Process.Kill(); _ = b.Wait() })
+		return b
+	}
+	pids := func(who string) []int {
+		all := processes(c.Dir, "kube-scheduler")
+		others := processes(c.Dir, "kube-scheduler", "--bind-address="+addresses[who])
+		return slices.DeleteFunc(all, func(pid int) bool { return slices.Contains(others, pid) })
+	}
+	// shows waits until a scheduler's page has want, and returns its PID.
+	shows := func(who, page, want string) int {
+		t.Helper()
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: api.TLS, DisableKeepAlives: true}, Timeout: 5 * time.Second}
+		testwait.For(t, fmt.Sprintf("%s to show %q", who, want), time.Minute, func() error {
+			resp, err := client.Get("https://" + addresses[who] + ":10259" + page)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
+				return fmt.Errorf("%s: %.200s", resp.Status, text)
+			}
+			return nil
+		})
+		return pids(who)[0]
+	}
+	// binds lets a pod be bound by a process that was running before.
+	binds := func(who string, pid int) {
+		t.Helper()
+		if _, err := api.BindPod(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := shows(who, "/metrics", `result="scheduled"`); got != pid {
+			t.Fatalf("%s schedules with pid %d, not with its standby %d", who, got, pid)
+		}
+	}
+	gone := func(who string) {
+		testwait.For(t, who+"'s scheduler to end", time.Minute, func() error {
+			if left := pids(who); len(left) > 0 {
+				return fmt.Errorf("%v", left)
+			}
+			return nil
+		})
+	}
+	const warm, queued = "PODMASTER_WARM_SCHEDULER=true", `scheduler_pending_pods{queue="active"} 1`
+	binds("m1", shows("m1", "/readyz", "ok"))
+
+	t.Log("standbys see a pod and leave it alone, also under a frozen podmaster, and die with a killed one")
+	singleton("pause")
+	b := startB(warm)
+	shows("b", "/readyz", "ok")
+	signal(b.Process.Pid, syscall.SIGSTOP)
+	const pods = "/api/v1/namespaces/default/pods"
+	const pod = `{"metadata":{"name":"waits"},"spec":{"tolerations":[{"operator":"Exists"}],"containers":[{"name":"c","image":"none"}]}}`
+	if err := api.Do(t.Context(), "POST", pods, pod, nil); err != nil {
+		t.Fatal(err)
+	}
+	shows("b", "/metrics", queued)
+	signal(b.Process.Pid, syscall.SIGKILL)
+	gone("b")
+	m1 := shows("m1", "/metrics", queued)
+	var waits struct{ Spec struct{ NodeName string } }
+	if err := api.Do(t.Context(), "GET", pods+"/waits", "", &waits); err != nil || waits.Spec.NodeName != "" {
+		t.Fatalf("bound to %q without a lease: %v", waits.Spec.NodeName, err)
+	}
+	singleton("resume")
+	binds("m1", m1)
+
+	t.Log("the scheduler is killed, and then the podmaster of its successor is frozen")
+	b = startB(warm)
+	standby := shows("b", "/readyz", "ok")
+	signal(m1, syscall.SIGKILL)
+	binds("b", standby)
+	m1 = shows("m1", "/readyz", "ok")
+	signal(b.Process.Pid, syscall.SIGSTOP)
+	gone("b")
+	binds("m1", m1)
+	signal(b.Process.Pid, syscall.SIGKILL)
+	_ = b.Wait()
+
+	t.Log("a podmaster that does not know the variable, as after a rollback, takes over and hands back")
+	b = startB("PODMASTER_LOG_LEVEL=info")
+	testwait.For(t, "b to take over", time.Minute, func() error {
+		_, err := c.Hactl(t.Context(), "singleton", "move", "kube-scheduler", "--to", "b", "--yes", "--root", l.Root)
+		return err
+	})
+	binds("b", shows("b", "/readyz", "ok"))
+	m1 = shows("m1", "/readyz", "ok")
+	signal(b.Process.Pid, syscall.SIGTERM)
+	binds("m1", m1)
+}
