@@ -51,9 +51,9 @@ func (r *Rotations) restartOutdated(ctx context.Context, files []string, all ...
 	return nil
 }
 
-// restartSingletons makes the programs of singletons read the files again. Only their holder runs one:
-// where it stands by, the program will read them when it starts. So another master takes over immediately,
-// and no lock is needed; and since a singleton serves no clients, an overloaded machine need not wait.
+// restartSingletons makes the programs of singletons read the files again. It leaves a podmaster alone
+// that runs none, or one that is new enough. So a singleton moves only if it must, another master takes over
+// immediately, and no lock is needed. It serves no clients, so an overloaded machine need not wait.
 func (r *Rotations) restartSingletons(ctx context.Context, files []string, names ...string) error {
 	changed, err := r.lastChange(files)
 	if err != nil {

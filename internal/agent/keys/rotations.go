@@ -130,7 +130,7 @@ func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Order) error {
 	if err := r.restartOutdated(ctx, []string{"sa.key", "sa.pub"}, master.APIServer); err != nil {
 		return err
 	}
-	return r.restartOutdated(ctx, []string{"sa.key"}, master.Podmaster+config.KubeControllerManager)
+	return r.restartSingletons(ctx, []string{"sa.key"}, config.KubeControllerManager)
 }
 
 // forgotten is how long both keys may be valid before the user is reminded: rotating the service
