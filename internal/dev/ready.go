@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -16,17 +17,22 @@ import (
 // waitReady waits until the cluster is healthy, and prints a line for each unit that becomes
 // active, except on the masters in setUp, which have done that.
 func (f *Directory) waitReady(ctx context.Context, setUp map[string]setUp, cfg Config) (*status.Report, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, cfg.Timeout, errNotReady)
-	defer cancel()
-	began := time.Now()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := time.AfterFunc(cmp.Or(cfg.Timeout, stallLimit), func() { cancel(errNotReady) })
+	defer limit.Stop()
+	began, grown := time.Now(), growth{}
 	active := map[string]bool{}
 	var last *status.Report
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		all, err := f.progress(ctx, active, func(host, unit string) {
-			if setUp[host] == nil {
-				fmt.Fprintf(cfg.Progress, "%6.1fs  %s %s is active\n", time.Since(began).Seconds(), host, unit)
+		all, err := f.progress(ctx, active, func(host string, u units.State, became bool) {
+			if became && setUp[host] == nil {
+				fmt.Fprintf(cfg.Progress, "%6.1fs  %s %s is active\n", time.Since(began).Seconds(), host, u.Name)
+			}
+			if cfg.Timeout == 0 && grown.note(host+" "+u.Name, memory(u.MainPID)) {
+				limit.Reset(stallLimit)
 			}
 		})
 		// A full report costs more than asking the supervisors, so it comes last.
@@ -81,12 +87,12 @@ func (f *Directory) notReady(ctx context.Context, cfg Config, active map[string]
 		missing = append(missing, err.Error())
 	}
 	return exitcode.Errorf(exitcode.TimedOut, "not everything was ready in time, so what was started was stopped again:\n  %s", strings.Join(missing, "\n  ")).
-		WithHint("%s; or, if the machine is only slow: %s", next, Command(f.Dir, "up --timeout 10m"))
+		WithHint("%s; or, if the machine is only slow: %s", next, Command(f.Dir, "up --timeout 30m"))
 }
 
 // progress asks every supervisor for its units, and records the active ones as "HOST UNIT". It
-// reports those that have become active, and whether all are.
-func (f *Directory) progress(ctx context.Context, active map[string]bool, became func(host, unit string)) (all bool, err error) {
+// calls each for every unit, says whether that has just become active, and returns whether all are.
+func (f *Directory) progress(ctx context.Context, active map[string]bool, each func(host string, u units.State, became bool)) (all bool, err error) {
 	all = true
 	for _, h := range f.Hosts() {
 		list, err := f.client(h).Units(ctx)
@@ -96,9 +102,7 @@ func (f *Directory) progress(ctx context.Context, active map[string]bool, became
 		for _, u := range list {
 			key := h + " " + u.Name
 			up := u.Active == units.Active
-			if up && !active[key] {
-				became(h, u.Name)
-			}
+			each(h, u, up && !active[key])
 			active[key] = up
 			all = all && up
 		}

@@ -139,7 +139,7 @@ func (f *Directory) restoreFirst(ctx context.Context, cfg Config, hasData func()
 			hasData()
 		}
 	}
-	err := cfg.Restore.run(ctx, machine, cfg.Timeout)
+	err := cfg.Restore.run(ctx, machine, cfg.setUpTimeout())
 	if _, begun := checkpoint.Pending(machine.Layout); err != nil && begun { // the ways out for a machine do not apply
 		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again; to discard the cluster: %s", Command(f.Dir, "down --purge"))
 	}

@@ -38,7 +38,7 @@ func (f *Directory) start(ctx context.Context, stopped []string, setUp map[strin
 			return cmp.Or(g.Wait(), context.Cause(ctx))
 		}
 	}
-	limited, cancel := context.WithTimeoutCause(all, cfg.Timeout, errNotReady)
+	limited, cancel := context.WithTimeoutCause(all, cfg.setUpTimeout(), errNotReady)
 	defer cancel()
 	for _, host := range hosts {
 		switch run := setUp[host]; {

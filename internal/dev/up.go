@@ -34,7 +34,7 @@ type Config struct {
 	DropIn   string
 	Restore  *Restore // the backup for a new directory's cluster; nil: none
 	Programs master.Binaries
-	Timeout  time.Duration // until everything serves; default 3m
+	Timeout  time.Duration // until everything serves; 0: see stallLimit and setUpLimit
 	Progress io.Writer     // gets one line for each step; nil: none
 	// Report asks the whole cluster for its status.
 	Report func(ctx context.Context, f *Directory) (*status.Report, error)
@@ -48,9 +48,7 @@ func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err er
 		cfg.Progress = io.Discard
 	}
 	cfg.Progress = &lockedWriter{w: cfg.Progress}
-	if cfg.Timeout <= 0 {
-		cfg.Timeout = 3 * time.Minute
-	}
+	cfg.Timeout = max(cfg.Timeout, 0)
 	if err := cfg.Programs.Find(ctx); err != nil {
 		return nil, nil, err
 	}

@@ -38,11 +38,21 @@ func HTTP(client *http.Client, url string) health.Check {
 		if err != nil {
 			return fmt.Errorf("probe %s: %w", url, err)
 		}
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("probe %s: %s: %s", url, resp.Status, failedLines(string(body)))
+		switch {
+		case resp.StatusCode == http.StatusOK:
+			return nil
+		case starting(string(body)):
+			return &Working{At: "starting: " + failedLines(string(body))}
 		}
-		return nil
+		return fmt.Errorf("probe %s: %s: %s", url, resp.Status, failedLines(string(body)))
 	}
+}
+
+// starting reports whether only post-start hooks fail in an API server's health answer. One of them waits for
+// the caches, which takes the longer the larger the cluster is, and a restart would make it start over.
+func starting(body string) bool {
+	hooks := strings.Count(body, "[-]poststarthook/")
+	return hooks > 0 && hooks == strings.Count(body, "[-]")
 }
 
 // failedLines returns the failed checks in a verbose health answer, or else its first line.
