@@ -71,7 +71,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
-	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^Test(Upgrade|RecordIsTrue)$$' ./test/e2e
+	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^Test(Upgrade|RecordIsTrue|WarmScheduler)$$' ./test/e2e
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
 
 .PHONY: rotate
@@ -219,6 +219,10 @@ bench-restore: build kube ## a backup of 1 GB restored, beside etcdutl with a pl
 .PHONY: bench-masters
 bench-masters: build kube ## how long bootstrap, join, restore and recover take on systemd hosts (root, Debian packages); BENCH='-repeats 1 -only recover'
 	$(GO) run ./bench/masters $(BENCH)
+
+.PHONY: bench-large
+bench-large: build kube ## failover, maintenance and memory with up to 2,000 nodes and 75,000 pods, extrapolated against the default time limits (hours; much memory); BENCH='-pods 3000,30000 -repeats 5'
+	$(GO) run ./bench/large $(BENCH)
 
 .PHONY: bench-idle
 bench-idle: ## 50,000 idle connections through each load balancer, in a virtual machine (10 min; Debian packages); BENCH='-idle 20000'
