@@ -17,12 +17,17 @@ const BeginFD = 3
 // it, and each start costs the servers from which it fills its caches.
 const standbyPatience = 10
 
+// successorFirst is how long a candidate whose lease has ended waits before it starts a standby. Filling its
+// caches loads the servers, which the next holder needs just then.
+const successorFirst = 2 * time.Second
+
 // Warm is a Child whose command also runs while the candidate waits. The command must have no effect
 // until it has read a byte from BeginFD. The supervisor only sends that once it enforces the lease's
 // deadline. A process serves at most one lease, and gets no PODMASTER_TOKEN.
 type Warm struct {
 	child   *Child
-	crashes budget // across leases, because each crash ends one
+	crashes budget        // across leases, because each crash ends one
+	rest    time.Duration // successorFirst
 
 	cancel  context.CancelFunc // ends keep
 	standby chan standby       // what keep leaves
@@ -36,15 +41,17 @@ type standby struct {
 
 // NewWarm returns a Warm for c's command. It starts nothing.
 func NewWarm(c *Child) *Warm {
-	return &Warm{child: c, crashes: budget{limit: c.cfg.CrashBudget, window: c.cfg.CrashWindow}}
+	return &Warm{child: c, crashes: budget{limit: c.cfg.CrashBudget, window: c.cfg.CrashWindow}, rest: successorFirst}
 }
 
 // StandBy keeps the command running until the next lease begins, or Dismiss is called.
-func (w *Warm) StandBy() {
+func (w *Warm) StandBy() { w.standByAfter(0) }
+
+func (w *Warm) standByAfter(wait time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	left := make(chan standby, 1)
 	w.cancel, w.standby = cancel, left
-	go func() { left <- w.keep(ctx) }()
+	go func() { left <- w.keep(ctx, wait) }()
 }
 
 // Dismiss kills the command that waits, if there is one.
@@ -71,7 +78,7 @@ func (w *Warm) Lead(ctx context.Context, term *lease.Term) error {
 	p.handOver = &w.crashes
 	err := p.lead(ctx, term, "the command", w.runOnce)
 	if !errors.Is(context.Cause(ctx), lease.ErrStopped) {
-		w.StandBy()
+		w.standByAfter(w.rest)
 	}
 	return err
 }
@@ -101,11 +108,11 @@ func (w *Warm) start(ctx context.Context) (*supervised, error) {
 	return startSupervised(ctx, w.child.cfg.Supervisor, supervisorJob{Command: &command}, nil)
 }
 
-// keep starts the command again and again until ctx ends, and returns the one that runs then.
-func (w *Warm) keep(ctx context.Context) standby {
+// keep waits, then starts the command again and again until ctx ends, and returns the one that runs then.
+func (w *Warm) keep(ctx context.Context, wait time.Duration) standby {
 	cfg := w.child.cfg
 	pause := backoff.Backoff{Base: DefaultRestartPause, Max: time.Minute}
-	for {
+	for sleep.For(ctx, wait) {
 		start := cfg.Clock.Now()
 		g, err := w.start(ctx)
 		if err == nil {
@@ -116,17 +123,15 @@ func (w *Warm) keep(ctx context.Context) standby {
 			}
 		}
 		if ctx.Err() != nil {
-			return standby{}
+			break
 		}
 		if cfg.Clock.Now()-start > cfg.CrashWindow {
 			pause.Reset()
 		}
-		wait := pause.Next()
+		wait = pause.Next()
 		cfg.Logger.Warn("the standby ended and is restarted", "how", err, "pause", wait)
-		if !sleep.For(ctx, wait) {
-			return standby{}
-		}
 	}
+	return standby{}
 }
 
 // watch returns nil when ctx ends. If the command ends or is unhealthy before, it returns how, once the

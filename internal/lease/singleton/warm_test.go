@@ -22,6 +22,7 @@ const standsBy = `echo $$ >>$OUT; read x <&3 && echo $$ >>$OUT; exec sleep 1000`
 func TestAStandbyServesOneLease(t *testing.T) {
 	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget = 1 })
 	w := NewWarm(s.child)
+	w.rest = 0
 	var err error
 	if s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", YieldFor: time.Hour}); err != nil {
 		t.Fatal(err)

@@ -2,14 +2,14 @@
 // letting it schedule.
 //
 //	supervisor ── "the lease has begun" ──▶ Main ── starts ──▶ kube-scheduler
-//	                                         │ proxy ◀─────────────┘ all of its requests
+//	                                         │ proxy ◀─────────────┘ watches, bindings, events
 //	                                         ▼
 //	                                    the API servers
 //
 // kube-scheduler fills its caches first, and then waits for its own leader election. Main turns that
-// election on, and is the scheduler's only way to the API. Until the lease begins, the proxy forwards
+// election on, and replaces the scheduler's kubeconfig. Until the lease begins, the proxy forwards
 // reads, refuses writes, and leaves the election's request unanswered. From then on it forwards
-// everything, and tells the election that it has won. Nothing is stored in the cluster.
+// everything, and tells the election that it has won. No Lease is stored in the cluster.
 //
 // The proxy knows no deadline and never closes again: the supervisor kills or suspends it together with
 // the scheduler, like any command (internal/lease/singleton). design/decisions/0034 has the reasons.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -23,8 +24,8 @@ import (
 const Arg = "__standby"
 
 // hangLimit is how long the proxy may hang before the kernel kills it. The scheduler's health does not
-// show that it has lost its way to the API.
-const hangLimit = 10 * time.Second
+// show that it has lost its way to the API. A scheduler that hangs fails three probes in the same time.
+const hangLimit = 6 * time.Second
 
 // Main runs command, a kube-scheduler, behind the proxy, and ends as it ends. The proxy opens when a byte
 // can be read from begin.
@@ -45,6 +46,7 @@ func Main(command []string, begin io.Reader) error {
 	if err != nil {
 		return err
 	}
+	runtime.LockOSThread() // the parent-death signal is sent when the thread ends
 	cmd, err := s.start(text)
 	if err != nil {
 		return err
@@ -59,7 +61,7 @@ func Main(command []string, begin io.Reader) error {
 	ended := make(chan error, 2)
 	go func() { ended <- server.Serve(l) }()
 	go func() { ended <- cmd.Wait() }()
-	for tick := time.Tick(hangLimit / 5); ; {
+	for tick := time.Tick(time.Second); ; {
 		if err := fuse.Light(lease.Boottime{}.Now() + hangLimit); err != nil {
 			return err
 		}
@@ -91,6 +93,7 @@ func (s *scheduler) start(kubeconfig []byte) (*exec.Cmd, error) {
 	}
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // an orphan would keep the port from its successor
 	for _, content := range files {
 		fd, err := unix.MemfdCreate("standby", unix.MFD_CLOEXEC)
 		if err != nil {

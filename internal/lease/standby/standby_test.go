@@ -1,9 +1,9 @@
 package standby
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,48 +27,105 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// powers returns what a scheduler can do through a proxy within a day.
-func powers(t *testing.T, begun func() <-chan struct{}) string {
-	var can []string
+// tryAll sends each kind of request, and the election's, through the handler that around puts before the API.
+// The lease begins a day later if told is a byte; with "" the supervisor dies then. It returns what took effect
+// before and after that.
+func tryAll(t *testing.T, told string, around func(begin io.Reader, api http.Handler) http.Handler) string {
+	var mu sync.Mutex
+	var done []string
+	note := func(what string) {
+		mu.Lock()
+		defer mu.Unlock()
+		done = append(done, what)
+	}
 	synctest.Test(t, func(t *testing.T) {
-		p := proxy{begun: begun(), api: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { can = append(can, r.Method) })}
+		begin, supervisor := io.Pipe()
+		h := around(begin, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { note(r.Method) }))
+		send := func(method, path string) *httptest.ResponseRecorder {
+			defer func() { _ = recover() }() // the connection is closed without an answer
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader("mine")))
+			return w
+		}
+		use := func() {
+			for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
+				go send(method, "/api/v1/namespaces/a/pods/b/binding")
+				synctest.Wait()
+			}
+		}
+		go func() {
+			if found := send("GET", leases+"/x"); found != nil && found.Code == http.StatusNotFound {
+				if created := send("POST", leases); created != nil && created.Code == http.StatusOK && created.Body.String() == "mine" {
+					note("elected")
+				}
+			}
+		}()
+		use()
+		time.Sleep(24 * time.Hour)
+		note("|")
+		_, _ = io.Copy(supervisor, strings.NewReader(told))
+		_ = supervisor.Close()
 		synctest.Wait()
-		for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
-			p.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/api/v1/namespaces/a/pods/b", nil))
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)
-		defer cancel()
-		defer func() { _ = recover() }() // the connection is closed without an answer
-		found, created := httptest.NewRecorder(), httptest.NewRecorder()
-		p.ServeHTTP(found, httptest.NewRequestWithContext(ctx, "GET", leases+"/x", nil))
-		p.ServeHTTP(created, httptest.NewRequestWithContext(ctx, "POST", leases, strings.NewReader("mine")))
-		if found.Code == http.StatusNotFound && created.Code == http.StatusOK && created.Body.String() == "mine" {
-			can = append(can, "win")
-		}
+		use()
 	})
-	return strings.Join(can, " ")
+	return strings.Join(done, " ")
 }
 
 func TestAStandbyOnlyReads(t *testing.T) {
-	told := func(text string) func() <-chan struct{} {
-		return func() <-chan struct{} { return await(strings.NewReader(text)) }
+	judge := func(around func(io.Reader, http.Handler) http.Handler) error {
+		for told, want := range map[string]string{"": "GET | GET", "\n": "GET | elected GET POST PUT PATCH DELETE"} {
+			if got := tryAll(t, told, around); got != want {
+				return fmt.Errorf("told %q: %q, want %q", told, got, want)
+			}
+		}
+		return nil
 	}
-	const reads, all = "GET", "GET POST PUT PATCH DELETE win"
-	for name, c := range map[string]struct {
-		begun func() <-chan struct{}
-		want  string
-	}{
-		"podmaster waits, or is frozen": {func() <-chan struct{} { return make(chan struct{}) }, reads},
-		"the supervisor is dead":        {told(""), reads},
-		"the lease has begun":           {told("\n"), all},
-		"mutant: the supervisor's death counts as the beginning": {func() <-chan struct{} {
-			ended := make(chan struct{})
-			go func() { _, _ = strings.NewReader("").ReadByte(); close(ended) }()
-			return ended
-		}, all},
+	if err := judge(func(begin io.Reader, api http.Handler) http.Handler { return proxy{await(begin), api} }); err != nil {
+		t.Fatal(err)
+	}
+
+	// A mutant handles some requests itself, and says whether it has.
+	type mutant func(p proxy, w http.ResponseWriter, r *http.Request) bool
+	election := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, leases) }
+	mutate := func(m mutant) func(io.Reader, http.Handler) http.Handler {
+		return func(begin io.Reader, api http.Handler) http.Handler {
+			p := proxy{await(begin), api}
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if !m(p, w, r) {
+					p.ServeHTTP(w, r)
+				}
+			})
+		}
+	}
+	for name, around := range map[string]func(io.Reader, http.Handler) http.Handler{
+		"the supervisor's death is a beginning": func(begin io.Reader, api http.Handler) http.Handler {
+			return proxy{await(io.MultiReader(begin, strings.NewReader("\n"))), api}
+		},
+		"a standby may bind": mutate(func(p proxy, w http.ResponseWriter, r *http.Request) bool {
+			if r.Method != http.MethodPost || election(r) {
+				return false
+			}
+			p.api.ServeHTTP(w, r)
+			return true
+		}),
+		"a standby wins its election": mutate(func(_ proxy, w http.ResponseWriter, r *http.Request) bool {
+			if election(r) {
+				elect(w, r)
+			}
+			return election(r)
+		}),
+		"a write waits for the lease": mutate(func(p proxy, _ http.ResponseWriter, r *http.Request) bool {
+			if r.Method != http.MethodGet {
+				select {
+				case <-p.begun:
+				case <-r.Context().Done():
+				}
+			}
+			return false
+		}),
 	} {
-		if got := powers(t, c.begun); got != c.want {
-			t.Errorf("%s: the scheduler can %q, want %q", name, got, c.want)
+		if judge(around) == nil {
+			t.Errorf("the mutant is not caught: %s", name)
 		}
 	}
 }
