@@ -221,8 +221,8 @@ bench-masters: build kube ## how long bootstrap, join, restore and recover take 
 	$(GO) run ./bench/masters $(BENCH)
 
 .PHONY: bench-large
-bench-large: build kube ## failover, maintenance and memory with up to 2,000 nodes and 75,000 pods, extrapolated against the default time limits (hours; much memory); BENCH='-pods 3000,30000 -repeats 5'
-	$(GO) run ./bench/large $(BENCH)
+bench-large: build kube ## failover, maintenance and memory with up to 2,000 nodes and 75,000 pods, extrapolated against the default time limits (20 GB; resumable); rewrites docs/production.md's table
+	$(GO) run ./bench/large $(or $(BENCH),-write)
 
 .PHONY: bench-idle
 bench-idle: ## 50,000 idle connections through each load balancer, in a virtual machine (10 min; Debian packages); BENCH='-idle 20000'

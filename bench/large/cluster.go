@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,27 +15,82 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/child"
 	"github.com/hactl/hactl/test/devcluster"
 )
 
-const (
-	pods = "/api/v1/namespaces/default/pods"
-	// patience replaces the limits under test, so that what exceeds one is still measured.
-	patience = time.Hour
-)
+// patience replaces the limits under test, so that what exceeds one is still measured.
+const patience = time.Hour
 
-// bench is the cluster, and what has been measured at its present size.
+var masters = []string{"m1", "m2", "m3"}
+
+// bench is the cluster at its present size.
 type bench struct {
 	*devcluster.Cluster
-	*result
-	options options
-	api     *devcluster.Client
+	size    size
+	results *results
+
+	tls   *tls.Config                  // the administrator's
+	api   map[string]*apiclient.Client // of each master's API server
+	locks *etcdlock.Client
+}
+
+func (b *bench) layout(master string) layout.Layout {
+	return layout.Layout{Root: filepath.Join(b.Dir, master)}
+}
+
+func (b *bench) supervisor(master string) *child.Client {
+	return child.NewClient(b.layout(master).SupervisorSocket())
+}
+
+func (b *bench) url(master string, port int) string {
+	return fmt.Sprintf("https://%s:%d", b.Address(slices.Index(masters, master)+1), port)
+}
+
+// etcd returns the members' URLs, and the credentials for them.
+func (b *bench) etcd() (urls []string, conf *tls.Config, err error) {
+	for _, m := range masters {
+		urls = append(urls, b.url(m, 2379))
+	}
+	file := func(name string) string { return filepath.Join(b.layout(masters[0]).PKI(), "etcd", name) }
+	conf, err = pki.ClientTLS(pki.Files{Cert: file("healthcheck-client.crt"), Key: file("healthcheck-client.key"), CA: file("ca.crt")})
+	return urls, conf, err
+}
+
+// connect replaces the clients with new ones, which have the current certificates.
+func (b *bench) connect() error {
+	b.disconnect()
+	admin, err := b.Client()
+	if err != nil {
+		return err
+	}
+	b.tls, b.api = admin.TLS, map[string]*apiclient.Client{}
+	for _, m := range masters {
+		transport := &http.Transport{TLSClientConfig: b.tls.Clone(), ForceAttemptHTTP2: true}
+		b.api[m] = apiclient.Over(&http.Client{Transport: transport}, b.url(m, config.Default().APIServer.Port))
+	}
+	urls, conf, err := b.etcd()
+	if err == nil {
+		b.locks, err = etcdlock.Dial(etcdlock.Config{Endpoints: urls, TLS: conf})
+	}
+	return err
+}
+
+func (b *bench) disconnect() {
+	for _, api := range b.api {
+		api.Close()
+	}
+	if b.locks != nil {
+		_ = b.locks.Close()
+	}
 }
 
 // until calls f until it returns nil.
 func until(ctx context.Context, what string, f func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience/4)
+	ctx, cancel := context.WithTimeout(ctx, patience/6)
 	defer cancel()
 	for began := time.Now(); ; {
 		err := f()
@@ -47,134 +103,119 @@ func until(ctx context.Context, what string, f func() error) error {
 	}
 }
 
+func (b *bench) record(name string, value float64) error {
+	fmt.Fprintf(os.Stderr, "%s %d pods: %s: %.2f\n", time.Now().Format(time.TimeOnly), b.size.pods, name, value)
+	return b.results.add(b.size, name, value)
+}
+
 // timed records how long f takes.
 func (b *bench) timed(name string, f func() error) error {
 	began := time.Now()
 	if err := f(); err != nil {
 		return err
 	}
-	b.record(name, time.Since(began).Seconds())
-	return nil
-}
-
-func (b *bench) record(name string, value float64) {
-	b.values[name] = value
-	fmt.Fprintf(os.Stderr, "%d pods: %s: %.2f\n", b.pods, name, value)
+	return b.record(name, time.Since(began).Round(time.Millisecond).Seconds())
 }
 
 // command records how long a command on the first master takes.
 func (b *bench) command(ctx context.Context, name string, args ...string) error {
 	return b.timed(name, func() error {
-		_, err := b.Hactl(ctx, append(args, "--root", filepath.Join(b.Dir, "m1"))...)
+		_, err := b.Hactl(ctx, append(args, "--root", b.layout(masters[0]).Root)...)
 		return err
 	})
 }
 
-func (b *bench) masters() (names []string) {
-	for i := range b.Masters {
-		names = append(names, fmt.Sprint("m", i+1))
-	}
-	return names
-}
-
-func (b *bench) supervisor(master string) *child.Client {
-	return child.NewClient(layout.Layout{Root: filepath.Join(b.Dir, master)}.SupervisorSocket())
-}
-
-// ready waits until a port of the ith master answers /readyz.
-func (b *bench) ready(ctx context.Context, i, port int) error {
-	conf := b.api.TLS.Clone()
+// ready waits until a port of a master answers /readyz.
+func (b *bench) ready(ctx context.Context, master string, port int) error {
+	conf := b.tls.Clone()
 	conf.InsecureSkipVerify = true // a scheduler serves with its client certificate
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: 10 * time.Second}
-	defer client.CloseIdleConnections()
-	url := fmt.Sprintf("https://%s:%d/readyz", b.Address(i+1), port)
-	return until(ctx, url, func() error {
-		resp, err := client.Get(url)
+	client := apiclient.Over(&http.Client{Transport: &http.Transport{TLSClientConfig: conf}}, b.url(master, port))
+	defer client.Close()
+	return until(ctx, b.url(master, port), func() error { return client.Do(ctx, http.MethodGet, "/readyz", nil, nil) })
+}
+
+// settle waits until every cache is full, and the cluster is healthy.
+func (b *bench) settle(ctx context.Context) error {
+	for _, m := range masters {
+		err := b.ready(ctx, m, config.Default().APIServer.Port)
+		if err == nil && b.results.standby == config.StandbyWarm {
+			err = b.ready(ctx, m, config.SchedulerPort)
+		}
 		if err != nil {
 			return err
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
-			return errors.New(resp.Status)
-		}
-		return nil
-	})
-}
-
-// settle starts what has stopped, and waits until every cache is full.
-func (b *bench) settle(ctx context.Context) error {
-	if _, err := b.Up(ctx, "--timeout", patience.String()); err != nil {
+	}
+	if err := errors.Join(b.schedules(ctx, masters[0]), b.controls(ctx, masters[0])); err != nil {
 		return err
 	}
-	for i := range b.Masters {
-		if b.options.standby == config.StandbyWarm {
-			if err := b.ready(ctx, i, config.SchedulerPort); err != nil {
-				return err
-			}
-		}
-	}
-	return errors.Join(b.schedules(ctx), b.controls(ctx), b.Healthy(ctx))
+	return b.Healthy(ctx)
 }
 
-// schedules waits until a new pod is bound.
-func (b *bench) schedules(ctx context.Context) error {
-	return until(ctx, "the scheduler", func() error {
-		_, err := b.api.BindPod(ctx)
-		return err
-	})
-}
-
-// controls waits until the controller manager has acted on a new ReplicaSet, for which it needs all pods.
-func (b *bench) controls(ctx context.Context) error {
-	const sets = "/apis/apps/v1/namespaces/default/replicasets"
-	var set struct {
-		Metadata struct{ Name string }
-		Status   struct{ ObservedGeneration int }
-	}
-	err := until(ctx, "a new ReplicaSet", func() error {
-		return b.api.Do(ctx, http.MethodPost, sets, `{"metadata":{"generateName":"probe-"},"spec":{"replicas":0,"selector":{"matchLabels":{"app":"probe"}},
-			"template":{"metadata":{"labels":{"app":"probe"}},"spec":{"containers":[{"name":"c","image":"none"}]}}}}`, &set)
+// create creates an object through a master, and waits until done reports true for it.
+func create[T any](ctx context.Context, api *apiclient.Client, path string, spec object, done func(T) bool) error {
+	name := fmt.Sprint("probe-", time.Now().UnixNano())
+	err := until(ctx, "the creation of "+name, func() error {
+		return post(ctx, api, path, object{"metadata": object{"name": name}, "spec": spec})
 	})
 	if err != nil {
 		return err
 	}
-	return until(ctx, "the controller manager", func() error {
-		if err := b.api.Do(ctx, http.MethodGet, sets+"/"+set.Metadata.Name, "", &set); err != nil || set.Status.ObservedGeneration > 0 {
+	return until(ctx, path+"/"+name, func() error {
+		var now T
+		if err := api.Do(ctx, http.MethodGet, path+"/"+name, nil, &now); err != nil || done(now) {
 			return err
 		}
-		return errors.New("not yet")
+		return errors.New("nobody acts on it")
 	})
 }
 
-// cutPower stops all processes of the masters, so that they are silent as after a power cut, although the
-// kernel still acknowledges packets. The function that it returns kills them.
-func (b *bench) cutPower(ctx context.Context, masters ...string) (kill func() error, err error) {
-	var pids []int
-	for _, m := range masters {
-		all, err := b.supervisor(m).Processes(ctx)
-		if err != nil {
-			return nil, err
+// post creates an object, unless an earlier attempt has.
+func post(ctx context.Context, api *apiclient.Client, path string, o object) error {
+	if err := api.Do(ctx, http.MethodPost, path, o, nil); !apiclient.Is(err, http.StatusConflict) {
+		return err
+	}
+	return nil
+}
+
+func smallPod() object {
+	return object{"tolerations": []object{{"operator": "Exists"}}, "containers": []object{{"name": "c", "image": "none"}}}
+}
+
+// schedules waits until a new pod is bound.
+func (b *bench) schedules(ctx context.Context, via string) error {
+	type pod struct{ Spec struct{ NodeName string } }
+	return create(ctx, b.api[via], pods, smallPod(), func(p pod) bool { return p.Spec.NodeName != "" })
+}
+
+// controls waits until the controller manager has acted on a new ReplicaSet, for which it needs all pods.
+func (b *bench) controls(ctx context.Context, via string) error {
+	type set struct {
+		Status struct{ ObservedGeneration int }
+	}
+	labels := object{"app": "probe"}
+	spec := object{"replicas": 0, "selector": object{"matchLabels": labels}, "template": object{"metadata": object{"labels": labels}, "spec": smallPod()}}
+	return create(ctx, b.api[via], "/apis/apps/v1/namespaces/default/replicasets", spec, func(s set) bool { return s.Status.ObservedGeneration > 0 })
+}
+
+func signalAll(pids []int, sig syscall.Signal) {
+	for _, pid := range pids {
+		_ = syscall.Kill(pid, sig) // some end with others
+	}
+}
+
+// killAll kills every process of the cluster. None notices the end of another.
+func (b *bench) killAll(ctx context.Context) error {
+	return until(ctx, "the end of the cluster's processes", func() error {
+		left, err := b.Processes()
+		if err != nil || len(left) == 0 {
+			return err
 		}
-		for _, p := range all {
-			if p.Main && !slices.Contains(pids, p.PPID) {
-				pids = slices.Insert(pids, 0, p.PPID) // the supervisor comes first, or it would act
-			}
+		var pids []int
+		for _, p := range left {
 			pids = append(pids, p.PID)
 		}
-	}
-	send := func(sig syscall.Signal) {
-		for _, pid := range pids {
-			_ = syscall.Kill(pid, sig) // some end with others
-		}
-	}
-	send(syscall.SIGSTOP)
-	return func() error {
-		send(syscall.SIGKILL)
-		return until(ctx, "the killed processes to end", func() error {
-			left, err := b.Processes()
-			if err == nil && slices.ContainsFunc(left, func(p devcluster.Process) bool { return slices.Contains(pids, p.PID) }) {
-				err = errors.New("some are left")
-			}
-			return err
-		})
-	}, nil
+		signalAll(pids, syscall.SIGSTOP)
+		signalAll(pids, syscall.SIGKILL)
+		return fmt.Errorf("%d are left", len(left))
+	})
 }

@@ -1,10 +1,9 @@
-// Command large fills a cluster of hactl dev with nodes and pods, and measures at each size how long the
-// scheduler and the controller manager take to fail over, how long a power cut of all masters, a backup, a
-// restore, a defragmentation, the restarts of an upgrade and a rotation take, and how much memory each process
-// needs. From the two largest sizes it extrapolates to Kubernetes' own limit, and compares that with hactl's
-// default time limits. It prints the tables of docs/production.md.
+// Command large fills a cluster of hactl dev with nodes and pods, and measures failover, maintenance and memory at
+// each size. From the two largest sizes it extrapolates to Kubernetes' own limit, and compares that with hactl's
+// default time limits. README.md has the method.
 //
-//	make bench-large BENCH='-pods 300,600 -repeats 3 -only scheduler,backup'
+//	make bench-large
+//	make bench-large BENCH='-results /tmp/try.jsonl -pods 300,600 -repeats 3 -only kill,backup'
 package main
 
 import (
@@ -20,25 +19,28 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/devcluster"
 )
 
 type options struct {
-	bin, network, standby string
-	masters, repeats      int
-	pods                  []int
-	only                  []string // empty: all
+	bin, network, standby, results string
+	repeats                        int
+	sizes                          []size
+	only                           []string // empty: all
+	write                          bool
 }
 
 func main() {
-	o := options{pods: []int{3000, 30_000, 75_000}}
+	o := options{sizes: []size{sizeOf(3000), sizeOf(30_000), sizeOf(75_000)}}
 	flag.StringVar(&o.bin, "bin", "bin", "directory that contains hactl, podmaster and kube/")
 	flag.StringVar(&o.network, "network", "127.0.45.0", "loopback /24 for the masters")
-	flag.StringVar(&o.standby, "standby", "warm", "kubernetes.schedulerStandby: warm or cold")
-	flag.IntVar(&o.masters, "masters", 3, "number of masters")
+	flag.StringVar(&o.standby, "standby", config.StandbyWarm, "kubernetes.schedulerStandby: warm or cold")
+	flag.StringVar(&o.results, "results", "bench/large/results.jsonl", "`file` to append to; what it has is not measured again")
+	flag.BoolVar(&o.write, "write", false, "replace the tables in "+sizingPage+" and "+limitsPage)
 	flag.IntVar(&o.repeats, "repeats", 20, "repetitions of each failure of the scheduler")
 	flag.Func("pods", "the `sizes`, in ascending order; 75 pods share two nodes (default 3000,30000,75000)", func(text string) (err error) {
-		o.pods, err = sizes(text)
+		o.sizes, err = parseSizes(text)
 		return err
 	})
 	flag.Func("only", "measure only these `steps`: "+strings.Join(stepNames(), ","), func(text string) error {
@@ -50,25 +52,53 @@ func main() {
 	})
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	results, err := run(ctx, o)
+	r, err := openResults(o.results, o.standby)
+	if err == nil {
+		err = measure(ctx, o, r)
+		err = errors.Join(err, report(o, r)) // also what was measured before an error
+	}
 	stop()
-	report(os.Stdout, results) // also what was measured before an error
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench/large:", err)
 		os.Exit(1)
 	}
 }
 
-func sizes(text string) (all []int, err error) {
+func parseSizes(text string) (all []size, err error) {
 	last := 0
 	for word := range strings.SplitSeq(text, ",") {
 		n, err := strconv.Atoi(word)
 		if err != nil || n < last+podsPerTwoNodes || n > largest.pods {
 			return nil, fmt.Errorf("want numbers up to %d, each at least %d more than the one before", largest.pods, podsPerTwoNodes)
 		}
-		all, last = append(all, n), n
+		all, last = append(all, sizeOf(n)), n
 	}
 	return all, nil
+}
+
+// task is a step at one size.
+type task struct {
+	size
+	step
+}
+
+// missing returns what is still to be measured, in order.
+func missing(o options, r *results) (tasks []task) {
+	for i, size := range o.sizes {
+		for _, s := range steps {
+			want := 1
+			if s.repeated {
+				want = o.repeats
+			}
+			if (len(o.only) > 0 && !slices.Contains(o.only, s.name)) || !s.at(i, len(o.sizes)) {
+				continue
+			}
+			for range want - len(r.values(size, s.last)) {
+				tasks = append(tasks, task{size, s})
+			}
+		}
+	}
+	return tasks
 }
 
 // dropIn has room for the nodes' pod ranges, and keeps the nodes ready although they have no kubelets.
@@ -78,48 +108,64 @@ singletons:
   - {name: kube-controller-manager, extraArgs: {node-monitor-grace-period: 1000h}}
 `
 
-func run(ctx context.Context, o options) (results []*result, err error) {
+// measure does the missing tasks on a new cluster, whose directory it keeps after an error.
+func measure(ctx context.Context, o options, r *results) (err error) {
+	tasks := missing(o, r)
+	if len(tasks) == 0 {
+		fmt.Fprintln(os.Stderr, "nothing is missing; to measure again, delete", o.results)
+		return nil
+	}
 	bin, err := filepath.Abs(o.bin)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	dir, err := os.MkdirTemp("", "hactl-large-")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	b := &bench{Cluster: devcluster.New(bin, filepath.Join(dir, "c"), o.network), options: o}
-	b.Masters, b.DropIn = o.masters, filepath.Join(dir, "drop-in.yaml")
-	defer func() { err = errors.Join(err, b.Purge(ctx), os.RemoveAll(dir)) }()
+	b := &bench{Cluster: devcluster.New(bin, filepath.Join(dir, "c"), o.network), results: r}
+	b.DropIn = filepath.Join(dir, "drop-in.yaml")
+	defer func() {
+		b.disconnect()
+		killed := b.killAll(context.WithoutCancel(ctx))
+		switch {
+		case ctx.Err() != nil:
+			err = errors.Join(errors.New("interrupted; the same command continues"), killed, os.RemoveAll(dir))
+		case err != nil:
+			err = errors.Join(fmt.Errorf("%w\nthe logs are in %s; the same command continues", err, dir), killed)
+		default:
+			err = errors.Join(killed, os.RemoveAll(dir))
+		}
+	}()
 	if err := os.WriteFile(b.DropIn, fmt.Appendf(nil, dropIn, o.standby), 0o600); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := b.Up(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	if b.api, err = b.Client(); err != nil {
-		return nil, err
+	if err := b.connect(); err != nil {
+		return err
 	}
-	var have size
-	var failed []error
-	for i, pods := range o.pods {
-		b.result = &result{size: size{nodes: 2 * pods / podsPerTwoNodes, pods: pods}, values: map[string]float64{}}
-		if err := b.fill(ctx, have); err != nil {
-			return results, errors.Join(append(failed, err)...)
-		}
-		have, results = b.size, append(results, b.result)
-		for _, s := range steps {
-			if len(o.only) > 0 && !slices.Contains(o.only, s.name) || s.slow && i < len(o.pods)-2 {
-				continue
-			}
-			if err := b.settle(ctx); err != nil {
-				return results, errors.Join(append(failed, err)...)
-			}
-			if err := s.run(b, ctx); err != nil { // hours of other measurements are still worth having
-				err = fmt.Errorf("%s with %d pods: %w", s.name, pods, err)
-				fmt.Fprintln(os.Stderr, err)
-				failed = append(failed, err)
-			}
+	for _, t := range tasks {
+		if err := b.do(ctx, t); err != nil {
+			return fmt.Errorf("%s with %d pods: %w", t.name, t.pods, err)
 		}
 	}
-	return results, errors.Join(failed...)
+	return nil
+}
+
+func (b *bench) do(ctx context.Context, t task) error {
+	if b.size != t.size {
+		if err := b.fill(ctx, t.size); err != nil {
+			return err
+		}
+		// Every size begins with new processes, which have not seen the flood of the fill.
+		if err := b.power(ctx); err != nil || t.last == allPowerCut {
+			return err
+		}
+	}
+	if err := b.settle(ctx); err != nil {
+		return err
+	}
+	return t.run(b, ctx)
 }

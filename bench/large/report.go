@@ -1,102 +1,103 @@
 package main
 
 import (
+	"errors"
 	"fmt"
-	"io"
-	"time"
+	"os"
+	"runtime"
+	"strings"
 )
 
-type size struct{ nodes, pods int }
+// The pages that -write changes, and the lines around their tables.
+const (
+	sizingPage = "docs/production.md"
+	limitsPage = "bench/large/README.md"
 
-// largest is the largest cluster that Kubernetes supports.
-var largest = size{nodes: 5000, pods: 150_000}
+	tableBegins = "<!-- make bench-large -->\n"
+	tableEnds   = "<!-- end -->\n"
+)
 
-// result is what was measured at one size.
-type result struct {
-	size
-	values map[string]float64
-}
-
-// limit is a default time limit for something that takes longer in a larger cluster.
-type limit struct {
-	what     string
-	time     time.Duration
-	measured string
-	file     string // where it is defined, and
-	name     string // a word of that line; a test compares them
-}
-
-// limits leaves out those that do not depend on the size, and those that count the time without progress.
-var limits = []limit{
-	{"hactl bootstrap", 10 * time.Minute, allPowerCut, "cmd/hactl/bootstrap.go", "bootstrapTimeout"},
-	{"hactl restore", 10 * time.Minute, restore, "cmd/hactl/bootstrap.go", "bootstrapTimeout"},
-	{"hactl dev up --restore", 10 * time.Minute, restore, "internal/dev/growth.go", "setUpLimit"},
-	{"hactl recover", 10 * time.Minute, restore, "cmd/hactl/recover.go", `"timeout"`},
-	{"hactl recover: the backup before it", time.Minute, backupSave, "cmd/hactl/recover.go", `"backup-wait"`},
-	{"a learner catches up", 10 * time.Minute, restore, "internal/agent/member/learners.go", "learnerDeadline"},
-	{"hactl backup", time.Hour, testRestore, "cmd/hactl/backup.go", `"timeout"`},
-	{"etcd's snapshot", 30 * time.Minute, backupSave, "internal/etcdcluster/etcdadmin/snapshot.go", "SnapshotTimeout"},
-	{"a test restore's API server", 5 * time.Minute, testRestore, "internal/master/testrestore/examine.go", "patience"},
-	{"a member's defragmentation", 10 * time.Minute, defrag, "internal/etcdcluster/etcdadmin/upkeep.go", "defragTimeout"},
-	{"a member's hash", 2 * time.Minute, defrag, "internal/etcdcluster/internal/tally/tally.go", "HashTimeout"},
-	{"watchdog: a member starts", 10 * time.Minute, allPowerCut, "internal/agent/repair/targets.go", "etcdGrace"},
-	{"watchdog: an API server fills its caches", 10 * time.Minute, allPowerCut, "internal/watchdog/policy.go", "p.Work"},
-	{"upgrade: a master's API server", 5 * time.Minute, apiRestart, "internal/ops/upgrade/rollout/runner.go", "changeTimeout"},
-	{"upgrade: a master's singletons", 5 * time.Minute, singletonsRestart, "internal/ops/upgrade/rollout/runner.go", "changeTimeout"},
-	{"upgrade: the previous master recovers", 2 * time.Minute, apiStart, "internal/ops/upgrade/rollout/run.go", "healthyWithin"},
-	{"rotation: one restart", 5 * time.Minute, apiRestart, "internal/agent/keys/restart.go", "restartTime"},
-	{"hactl cert rotate-ca", time.Hour, rotation, "cmd/hactl/rotate.go", "rotateFlags"},
-}
-
-// extrapolate continues the line through the last two results until it has reached both the nodes and the pods
-// of the largest cluster. A value that fell is noise, and counts as constant.
-func extrapolate(results []*result, name string) (value float64, ok bool) {
-	if len(results) < 2 {
-		return 0, false
+// report prints the tables, and with -write puts them into their pages.
+func report(o options, r *results) error {
+	if len(r.samples) == 0 {
+		return nil
 	}
-	small, big := results[len(results)-2], results[len(results)-1]
-	from, hasFrom := small.values[name]
-	to, hasTo := big.values[name]
-	further := max(float64(largest.pods-big.pods)/float64(big.pods-small.pods), float64(largest.nodes-big.nodes)/float64(big.nodes-small.nodes))
-	return max(from, to+(to-from)*further), hasFrom && hasTo
+	sizing := fmt.Sprintf("Measured on %s, with %s standbys and three masters on %d cores.\n\n%s",
+		r.samples[len(r.samples)-1].Time.Format("2 January 2006"), r.standby, runtime.NumCPU(), sizingTable(r, o.sizes))
+	verdicts := goalsTable(r, o.sizes) + "\n" + limitsTable(r, o.sizes)
+	fmt.Printf("%s\n%s", sizing, verdicts)
+	if !o.write {
+		return nil
+	}
+	return errors.Join(replaceTable(sizingPage, sizing), replaceTable(limitsPage, verdicts))
 }
 
-func report(w io.Writer, results []*result) {
-	if len(results) == 0 {
-		return
-	}
-	rows := []string{
-		schedulerCalm, schedulerKilled, schedulerPowerCut, controllersKilled, allPowerCut, backupSave, testRestore, restore, defrag,
-		apiStart, apiRestart, singletonsRestart, rotation, database,
-	}
+func sizingTable(r *results, sizes []size) string {
+	rows := []string{database}
 	for _, kind := range sized {
 		rows = append(rows, memoryOf(kind))
 	}
-	head, rule := "| nodes / pods |", "|---|"
-	for _, r := range results {
-		head, rule = head+fmt.Sprintf(" %d / %d |", r.nodes, r.pods), rule+"--:|"
+	rows = append(rows, schedulerKilled, schedulerPowerCut, controllersKilled, allPowerCut, backupSave, testRestore, restore, defrag, apiStart, masterUpgrade, rotation)
+	var w strings.Builder
+	w.WriteString("| nodes/pods |")
+	for _, s := range sizes {
+		fmt.Fprintf(&w, " %d/%d |", s.nodes, s.pods)
 	}
-	fmt.Fprintf(w, "%s %d / %d, extrapolated |\n%s--:|\n", head, largest.nodes, largest.pods, rule)
+	fmt.Fprintf(&w, " %d/%d, extrapolated |\n|---|%s\n", largest.nodes, largest.pods, strings.Repeat("--:|", len(sizes)+1))
 	for _, name := range rows {
-		fmt.Fprintf(w, "| %s |", name)
-		for _, r := range results {
-			value, ok := r.values[name]
-			fmt.Fprintf(w, " %s |", cell(value, ok))
+		fmt.Fprintf(&w, "| %s |", name)
+		for _, s := range sizes {
+			fmt.Fprintf(&w, " %s |", cell(r.median(s, name)))
 		}
-		fmt.Fprintf(w, " %s |\n", cell(extrapolate(results, name)))
+		value, ok := r.extrapolate(sizes, name)
+		fmt.Fprintf(&w, " %s |\n", cell(value, ok && name != schedulerKilled && name != schedulerPowerCut)) // theirs is mostly noise
 	}
+	return w.String()
+}
 
-	fmt.Fprint(w, "\n| default time limit | seconds | at most as long as | extrapolated | holds |\n|---|--:|---|--:|---|\n")
-	for _, l := range limits {
-		value, ok := extrapolate(results, l.measured)
-		verdict := "yes"
-		if !ok {
-			verdict = "not measured"
-		} else if value > l.time.Seconds() {
-			verdict = "**no**"
+// goalsTable compares the scheduler's failover at the two smallest sizes with its goals.
+func goalsTable(r *results, sizes []size) string {
+	sizes = sizes[:min(len(sizes), 2)]
+	var w strings.Builder
+	w.WriteString("| | pods | repeats | median | worst | goal | met |\n|---|--:|--:|--:|--:|--:|---|\n")
+	for _, g := range []struct {
+		name string
+		goal float64 // 0: none
+	}{{schedulerCalm, 0}, {schedulerKilled, 1}, {schedulerPowerCut, 2}} {
+		for i, s := range sizes {
+			all := r.values(s, g.name)
+			if len(all) == 0 {
+				continue
+			}
+			median, _ := r.median(s, g.name)
+			goal := g.goal
+			if smaller, ok := r.median(sizes[0], g.name); i > 0 && ok {
+				goal = min(goal, 2*smaller)
+			}
+			fmt.Fprintf(&w, "| %s | %d | %d | %.2f | %.2f | %s | %s |\n", g.name, s.pods, len(all), median, all[len(all)-1], cell(goal, goal > 0), verdict(median <= goal, goal > 0))
 		}
-		fmt.Fprintf(w, "| %s | %.0f | %s | %s | %s |\n", l.what, l.time.Seconds(), l.measured, cell(value, ok), verdict)
 	}
+	return w.String()
+}
+
+func limitsTable(r *results, sizes []size) string {
+	var w strings.Builder
+	w.WriteString("| default time limit | seconds | compared with | extrapolated | holds |\n|---|--:|---|--:|---|\n")
+	for _, l := range limits {
+		value, ok := r.extrapolate(sizes, l.measured)
+		fmt.Fprintf(&w, "| %s | %.0f | %s | %s | %s |\n", l.what, l.time.Seconds(), l.measured, cell(value, ok), verdict(value <= l.time.Seconds(), ok))
+	}
+	return w.String()
+}
+
+func verdict(yes, known bool) string {
+	switch {
+	case !known:
+		return "–"
+	case yes:
+		return "yes"
+	}
+	return "**no**"
 }
 
 func cell(value float64, ok bool) string {
@@ -107,4 +108,17 @@ func cell(value float64, ok bool) string {
 		return fmt.Sprintf("%.2f", value)
 	}
 	return fmt.Sprintf("%.0f", value)
+}
+
+func replaceTable(page, table string) error {
+	text, err := os.ReadFile(page)
+	if err != nil {
+		return err
+	}
+	before, rest, begins := strings.Cut(string(text), tableBegins)
+	_, after, ends := strings.Cut(rest, tableEnds)
+	if !begins || !ends {
+		return fmt.Errorf("%s: want the lines %q and %q around its table", page, strings.TrimSpace(tableBegins), strings.TrimSpace(tableEnds))
+	}
+	return os.WriteFile(page, []byte(before+tableBegins+table+tableEnds+after), 0o644)
 }

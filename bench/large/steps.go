@@ -5,9 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
-	"syscall"
-	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
@@ -15,35 +14,44 @@ import (
 
 // What is measured.
 const (
-	schedulerCalm     = "new pod bound, no failure (s)"
-	schedulerKilled   = "new pod bound, scheduler killed (s)"
-	schedulerPowerCut = "new pod bound, its master without power (s)"
-	controllersKilled = "controllers act, controller manager killed (s)"
-	allPowerCut       = "start after a power cut of all (s)"
+	schedulerCalm     = "new pod, no failure (s)"
+	schedulerKilled   = "new pod, scheduler killed (s)"
+	schedulerPowerCut = "new pod, its master silent (s)"
+	controllersKilled = "controller manager killed (s)"
+	allPowerCut       = "power cut of all (s)"
 	backupSave        = "backup (s)"
 	testRestore       = "test restore (s)"
 	restore           = "restore (s)"
-	defrag            = "defragmentation of all members (s)"
-	apiStart          = "API server: start until ready (s)"
-	apiRestart        = "upgrade: an API server's restart (s)"
-	singletonsRestart = "upgrade: a master's singletons' restart (s)"
-	rotation          = "rotation of etcd's CA (s)"
-	database          = "etcd's database (MiB)"
+	defrag            = "defragmentation (s)"
+	apiStart          = "API server start (s)"
+	masterUpgrade     = "one master's upgrade restarts (s)"
+	rotation          = "rotate-sa (s)"
+	database          = "database (MiB)"
 )
 
-var steps = []struct {
-	name string
-	slow bool // only at the two largest sizes
-	run  func(*bench, context.Context) error
-}{
-	{"memory", false, (*bench).memory},
-	{"scheduler", false, (*bench).scheduler},
-	{"controllers", false, (*bench).controllers},
-	{"power", true, (*bench).power},
-	{"backup", true, (*bench).backup},
-	{"defrag", true, (*bench).defrag},
-	{"upgrade", true, (*bench).upgrade},
-	{"rotation", true, (*bench).rotation},
+// step is one run of a measurement on a settled cluster.
+type step struct {
+	name     string
+	last     string              // the last value that it records
+	at       func(i, n int) bool // whether it runs at the ith of n sizes
+	repeated bool
+	run      func(*bench, context.Context) error
+}
+
+func everySize(int, int) bool   { return true }
+func twoSmallest(i, _ int) bool { return i < 2 }
+func twoLargest(i, n int) bool  { return i >= n-2 }
+
+var steps = []step{
+	{"power", allPowerCut, everySize, false, (*bench).power},
+	{"memory", database, everySize, false, (*bench).memory},
+	{"kill", schedulerKilled, twoSmallest, true, (*bench).killScheduler},
+	{"silence", schedulerPowerCut, twoSmallest, true, (*bench).silenceScheduler},
+	{"controllers", controllersKilled, everySize, false, (*bench).killControllers},
+	{"defrag", defrag, twoLargest, false, (*bench).defrag},
+	{"upgrade", masterUpgrade, twoLargest, false, (*bench).upgrade},
+	{"backup", restore, twoLargest, false, (*bench).backup},
+	{"rotation", rotation, twoLargest, false, (*bench).rotation},
 }
 
 func stepNames() (names []string) {
@@ -54,174 +62,109 @@ func stepNames() (names []string) {
 }
 
 // sized are the kinds of processes whose memory grows with the cluster.
-var sized = []string{master.APIServer, config.KubeControllerManager, config.KubeScheduler, "hactl etcd run", "hactl agent"}
+var sized = []string{master.APIServer, config.KubeControllerManager, config.KubeScheduler, "hactl etcd run"}
 
-func memoryOf(kind string) string { return "memory of " + kind + " (MiB)" }
+func memoryOf(kind string) string { return "`" + kind + "` (MiB)" }
 
+// memory records the peak of each kind's largest process.
 func (b *bench) memory(ctx context.Context) error {
 	all, err := b.Processes()
 	if err != nil {
 		return err
 	}
-	most := map[string]float64{}
+	peak := map[string]uint64{}
 	for _, p := range all {
-		most[p.Kind] = max(most[p.Kind], p.RSS)
+		if proc, err := procfs.NewProc(p.PID); err == nil {
+			status, _ := proc.NewStatus() // zero if it has just ended
+			peak[p.Kind] = max(peak[p.Kind], status.VmHWM)
+		}
 	}
 	for _, kind := range sized {
-		b.record(memoryOf(kind), most[kind])
+		if err := b.record(memoryOf(kind), float64(peak[kind]>>20)); err != nil {
+			return err
+		}
 	}
 	r, err := b.Report(ctx)
-	if err == nil {
-		b.record(database, float64(r.Etcd.Members[0].DBSize)/(1<<20))
-	}
-	return err
-}
-
-// failure harms a singleton on its master. heal, unless it is nil, is called after the measurement.
-type failure func(holder string) (heal func() error, err error)
-
-// failover records the median time from a failure of a singleton's holder until works returns.
-func (b *bench) failover(ctx context.Context, name, singleton string, repeats int, fail failure, works func(context.Context) error) error {
-	var took []time.Duration
-	for range max(repeats, 1) {
-		holder, err := b.Holder(ctx, singleton)
-		if err != nil {
-			return err
-		}
-		heal, err := fail(holder)
-		if err != nil {
-			return err
-		}
-		began := time.Now()
-		err = works(ctx)
-		took = append(took, time.Since(began))
-		if heal != nil {
-			err = errors.Join(err, heal())
-		}
-		if err := errors.Join(err, b.settle(ctx)); err != nil {
-			return err
-		}
-	}
-	slices.Sort(took)
-	b.record(name, took[len(took)/2].Seconds())
-	return nil
-}
-
-// betweenFailures lets a new lease become a short one, and keeps the kills within podmaster's crash budget.
-const betweenFailures = 13 * time.Second
-
-func (b *bench) kill(ctx context.Context, program string) failure {
-	return func(holder string) (func() error, error) {
-		time.Sleep(betweenFailures)
-		_, err := b.supervisor(holder).SignalProcess(ctx, program, syscall.SIGKILL)
-		return nil, err
-	}
-}
-
-func (b *bench) scheduler(ctx context.Context) error {
-	measure := func(name string, fail failure) error {
-		return b.failover(ctx, name, config.KubeScheduler, b.options.repeats, fail, b.schedules)
-	}
-	err := errors.Join(
-		measure(schedulerCalm, func(string) (func() error, error) { return nil, nil }),
-		measure(schedulerKilled, b.kill(ctx, config.KubeScheduler)))
-	if err != nil || b.Masters == 1 {
-		return err
-	}
-	return measure(schedulerPowerCut, func(holder string) (func() error, error) {
-		time.Sleep(betweenFailures)
-		return b.cutPower(ctx, holder)
-	})
-}
-
-func (b *bench) controllers(ctx context.Context) error {
-	const name = config.KubeControllerManager
-	return b.failover(ctx, controllersKilled, name, min(b.options.repeats, 5), b.kill(ctx, name), b.controls)
-}
-
-func (b *bench) power(ctx context.Context) error {
-	kill, err := b.cutPower(ctx, b.masters()...)
-	if err == nil {
-		err = kill()
-	}
 	if err != nil {
 		return err
 	}
-	return b.timed(allPowerCut, func() error {
-		_, err := b.Up(ctx, "--timeout", patience.String())
-		return err
-	})
+	return b.record(database, float64(r.Etcd.Members[0].DBSize>>20))
 }
 
-// backup makes a backup, tests it, and restores it into another cluster while this one is down.
-func (b *bench) backup(ctx context.Context) (err error) {
-	dir := filepath.Dir(b.Dir)
-	file, keyFile := filepath.Join(dir, "backup"), filepath.Join(dir, "key")
+// start records how long hactl dev up takes.
+func (b *bench) start(ctx context.Context, name string, flags ...string) error {
+	err := b.timed(name, func() error {
+		_, err := b.Up(ctx, append(flags, "--timeout", patience.String())...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return b.connect()
+}
+
+func (b *bench) power(ctx context.Context) error {
+	if err := b.killAll(ctx); err != nil {
+		return err
+	}
+	return b.start(ctx, allPowerCut)
+}
+
+// backup makes a backup, tests it, destroys the cluster, and restores it.
+func (b *bench) backup(ctx context.Context) error {
+	file, keyFile := filepath.Join(filepath.Dir(b.Dir), "backup"), filepath.Join(filepath.Dir(b.Dir), "key")
 	defer os.Remove(file)
-	if err := b.command(ctx, backupSave, "backup", "save", file, "--name", "m1"); err != nil {
+	if err := b.command(ctx, backupSave, "backup", "save", file, "--name", masters[0]); err != nil {
 		return err
 	}
 	if err := b.command(ctx, testRestore, "backup", "verify", "--restore", file); err != nil {
 		return err
 	}
-	key, err := b.Hactl(ctx, "backup", "key", "--root", filepath.Join(b.Dir, "m1"))
-	if err == nil {
-		err = os.WriteFile(keyFile, []byte(key), 0o600)
-	}
-	if err == nil {
-		_, err = b.Hactl(ctx, "dev", "down")
-	}
+	key, err := b.Hactl(ctx, "backup", "key", "--root", b.layout(masters[0]).Root)
 	if err != nil {
 		return err
 	}
-	other := *b.Cluster
-	other.Dir = filepath.Join(dir, "r")
-	defer func() { err = errors.Join(err, other.Purge(ctx)) }()
-	return b.timed(restore, func() error {
-		_, err := other.Up(ctx, "--restore", file, "--identity", keyFile, "--timeout", patience.String())
+	if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), b.killAll(ctx), os.RemoveAll(b.Dir)); err != nil {
 		return err
-	})
+	}
+	return b.start(ctx, restore, "--restore", file, "--identity", keyFile)
 }
 
 func (b *bench) defrag(ctx context.Context) error {
 	return b.command(ctx, defrag, "etcd", "defrag", "--yes")
 }
 
-// upgrade does what takes an upgrade's time, with the same binaries: hactl upgrade apply needs systemd. It
-// records the slowest master.
+// upgrade restarts what an upgrade does on the master with the controller manager, and waits until it all works.
+// hactl upgrade apply itself needs systemd.
 func (b *bench) upgrade(ctx context.Context) error {
-	slowest := func(name string, since time.Time) { b.record(name, max(b.values[name], time.Since(since).Seconds())) }
-	for i, m := range b.masters() {
-		began := time.Now()
-		if err := b.supervisor(m).Stop(ctx, master.APIServer); err != nil {
-			return err
-		}
-		stopped := time.Now()
-		if err := b.supervisor(m).Start(ctx, master.APIServer); err != nil {
-			return err
-		}
-		if err := b.ready(ctx, i, config.Default().APIServer.Port); err != nil {
-			return err
-		}
-		slowest(apiStart, stopped)
-		slowest(apiRestart, began)
+	m, other, err := b.holder(ctx, config.KubeControllerManager, now)
+	if err != nil {
+		return err
 	}
-	for _, m := range b.masters() {
-		began := time.Now()
+	units := b.supervisor(m)
+	return b.timed(masterUpgrade, func() error {
+		if err := units.Stop(ctx, master.APIServer); err != nil {
+			return err
+		}
+		err := b.timed(apiStart, func() error {
+			if err := units.Start(ctx, master.APIServer); err != nil {
+				return err
+			}
+			return b.ready(ctx, m, config.Default().APIServer.Port)
+		})
+		if err != nil {
+			return err
+		}
 		for _, name := range []string{config.KubeControllerManager, config.KubeScheduler} {
-			if err := b.supervisor(m).Restart(ctx, master.Podmaster+name, false); err != nil {
+			if err := units.Restart(ctx, master.Podmaster+name, false); err != nil {
 				return err
 			}
 		}
-		if err := b.schedules(ctx); err != nil {
-			return err
-		}
-		slowest(singletonsRestart, began)
-	}
-	return nil
+		return errors.Join(b.schedules(ctx, other), b.controls(ctx, other))
+	})
 }
 
-// rotation replaces etcd's CA, which restarts more than any other rotation.
+// rotation replaces the key of service accounts, which restarts every API server and the controller manager.
 func (b *bench) rotation(ctx context.Context) error {
-	return b.command(ctx, rotation, "cert", "rotate-ca", "etcd", "--at-once", "--yes", "--timeout", (4 * patience).String())
+	return b.command(ctx, rotation, "cert", "rotate-sa", "--at-once", "--yes", "--timeout", patience.String())
 }
