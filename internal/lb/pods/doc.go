@@ -15,6 +15,5 @@
 //   - nft flush ruleset leaves the rules alone, and the kernel removes them when the process ends. The
 //     service proxy then decides again.
 //   - While the balancer is down, connections go directly to an API server.
-//
-// Connections that are being relayed end with the process, by a reset.
+//   - Connections outlive a restart by systemd (parcel.go). If the process stops or dies, they are reset.
 package pods

@@ -16,6 +16,7 @@ import (
 )
 
 const (
+	peerName     = "eth0"
 	routeTable   = 26721
 	rulePriority = 8 // before those of network plugins and VPNs
 	// The numbers of two settings of an interface, from linux/ip.h.
@@ -32,7 +33,8 @@ type link struct {
 	servers map[netip.AddrPort]bool
 }
 
-func newLink(service netip.Addr) (_ *link, err error) {
+// newLink creates the namespace and the pair, unless it inherits them.
+func newLink(service netip.Addr, inherited parcel) (_ *link, err error) {
 	l := &link{inside: netns.None(), rule: netlink.NewRule(), servers: map[netip.AddrPort]bool{}}
 	everywhere := netip.IPv4Unspecified()
 	l.rule.Family, l.rule.Priority, l.rule.Table = unix.AF_INET, rulePriority, routeTable
@@ -46,6 +48,9 @@ func newLink(service netip.Addr) (_ *link, err error) {
 			err = errors.Join(err, l.close())
 		}
 	}()
+	if files := inherited[kindNamespace]; len(files) > 0 {
+		return l, l.adopt(files[0])
+	}
 	if err := onThread(func() (err error) { l.inside, err = netns.New(); return err }); err != nil {
 		return nil, fmt.Errorf("create a network namespace: %w", err)
 	}
@@ -54,7 +59,7 @@ func newLink(service netip.Addr) (_ *link, err error) {
 	}
 	// Without neighbour discovery an interface sends to its own hardware address, so both ends have the same.
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
-	pair.Name, pair.PeerName, pair.PeerNamespace = name, "eth0", netlink.NsFd(l.inside)
+	pair.Name, pair.PeerName, pair.PeerNamespace = name, peerName, netlink.NsFd(l.inside)
 	pair.HardwareAddr = net.HardwareAddr{2, 'h', 'a', 'c', 't', 'l'}
 	pair.PeerHardwareAddr = pair.HardwareAddr
 	if err := netlink.LinkAdd(pair); err != nil {
@@ -67,7 +72,7 @@ func newLink(service netip.Addr) (_ *link, err error) {
 		return nil, err
 	}
 	return l, l.within(func() (err error) {
-		if l.peer, err = netlink.LinkByName(pair.PeerName); err != nil {
+		if l.peer, err = netlink.LinkByName(peerName); err != nil {
 			return err
 		}
 		return errors.Join(
@@ -76,6 +81,19 @@ func newLink(service netip.Addr) (_ *link, err error) {
 			netlink.RouteAdd(&netlink.Route{LinkIndex: l.peer.Attrs().Index, Dst: ipNet(everywhere, 0)}),
 		)
 	})
+}
+
+// adopt takes over a predecessor's namespace and pair.
+func (l *link) adopt(namespace *os.File) error {
+	fd, err := unix.FcntlInt(namespace.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	l.inside = netns.NsHandle(fd)
+	if l.node, err = netlink.LinkByName(name); err != nil {
+		return err
+	}
+	return l.within(func() (err error) { l.peer, err = netlink.LinkByName(peerName); return err })
 }
 
 // serve passes a listener for each new server to accept. It also restores the node's routes, if another

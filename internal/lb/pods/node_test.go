@@ -31,7 +31,7 @@ import (
 
 const (
 	nodeEnv   = "HACTL_PODS_TEST_NODE"   // the process is a test in a network namespace of its own
-	daemonEnv = "HACTL_PODS_TEST_DAEMON" // it is the unit: "SERVICE PODS ADMIN-SOCKET"
+	daemonEnv = "HACTL_PODS_TEST_DAEMON" // it is the unit: "SERVICE PODS RESTART-WITHIN ADMIN-SOCKET"
 	waitLimit = time.Minute
 )
 
@@ -41,8 +41,9 @@ func TestMain(m *testing.M) {
 	if args := strings.Fields(os.Getenv(daemonEnv)); len(args) > 0 {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer stop()
+		within, _ := time.ParseDuration(args[2])
 		Run(ctx, Config{
-			Service: netip.MustParseAddrPort(args[0]), To: balancerAt, Admin: lb.NewClient(args[2]), Logger: slog.Default(),
+			Service: netip.MustParseAddrPort(args[0]), To: balancerAt, Admin: lb.NewClient(args[3]), Logger: slog.Default(), RestartWithin: within,
 			From: []netip.Prefix{netip.MustParsePrefix(args[1]), netip.MustParsePrefix("10.250.0.0/16"), netip.MustParsePrefix("fd00:250::/64")},
 		})
 		return
@@ -80,16 +81,19 @@ type node struct {
 	status         atomic.Pointer[lb.Status] // nil: the balancer's admin API fails
 	admin          string
 	daemon         *exec.Cmd
+	settings       string        // the daemon's PODS and RESTART-WITHIN
+	systemd        *net.UnixConn // its NOTIFY_SOCKET
+	stored         *os.File      // what it has last deposited there
 }
 
 var families = map[string][]string{
 	"IPv4": {
 		"$IP", "ip", "$SERVICE", "10.96.0.1", "$PODS", "10.244.0.0/16", "$POD", "10.244.0.2", "$BRIDGE", "10.244.0.1",
-		"$NODE", "192.0.2.21", "$M1", "192.0.2.11", "$M2", "192.0.2.12", "$BITS", "24", "[", "", "]", "",
+		"$NODE", "192.0.2.21", "$M1", "192.0.2.11", "$M2", "192.0.2.12", "$OTHER", "192.0.2.22", "$BITS", "24", "[", "", "]", "",
 	},
 	"IPv6": {
 		"$IP", "ip6", "$SERVICE", "fd00:96::1", "$PODS", "fd00:244::/56", "$POD", "fd00:244::2", "$BRIDGE", "fd00:244::1",
-		"$NODE", "2001:db8::21", "$M1", "2001:db8::11", "$M2", "2001:db8::12", "$BITS", "64 nodad",
+		"$NODE", "2001:db8::21", "$M1", "2001:db8::11", "$M2", "2001:db8::12", "$OTHER", "2001:db8::22", "$BITS", "64 nodad",
 	},
 }
 
@@ -136,11 +140,14 @@ func newNode(t *testing.T, names []string) *node {
 	n.balancer = n.greet(n.self, balancerAt.String(), "balancer")
 	admin, err := net.Listen("unix", n.admin)
 	n.ok(err)
-	go http.Serve(admin, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { //nolint:errcheck // it ends with the process
+	go http.Serve(admin, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if s := n.status.Load(); s != nil {
 			_ = json.NewEncoder(w).Encode(s)
 		}
 	}))
+	n.settings = "$PODS 1h"
+	n.systemd, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@systemd"}) // abstract, so in this namespace
+	n.ok(err)
 	n.usable("$NODE", "$M1", "$M2") // as on a master
 	return n
 }
@@ -195,13 +202,44 @@ func (n *node) greet(where *link, address, name string) (ln net.Listener) {
 // start starts the unit, and waits until it diverts.
 func (n *node) start() {
 	n.Helper()
-	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), n.names.Replace(daemonEnv+"=[$SERVICE]:443 $PODS ")+n.admin)
+	cmd := exec.Command("sh", "-c", fmt.Sprintf("LISTEN_PID=$$ exec /proc/%d/exe", os.Getpid()))
+	cmd.Env = append(os.Environ(), n.names.Replace(daemonEnv+"=[$SERVICE]:443 "+n.settings+" ")+n.admin, "NOTIFY_SOCKET=@systemd")
+	if n.stored != nil {
+		cmd.Env, cmd.ExtraFiles = append(cmd.Env, "LISTEN_FDS=1"), []*os.File{n.stored}
+	}
 	cmd.Stderr = os.Stderr
 	n.ok(cmd.Start())
 	n.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	n.daemon = cmd
+	n.notified("STATUS=through the balancer")
 	n.addresses("$M1")
+}
+
+// notified waits for a message to systemd, and returns its control message.
+func (n *node) notified(words string) []byte {
+	n.Helper()
+	n.ok(n.systemd.SetDeadline(time.Now().Add(waitLimit)))
+	for text, control := make([]byte, 4096), make([]byte, 64); ; {
+		size, controlSize, _, _, err := n.systemd.ReadMsgUnix(text, control)
+		if err != nil {
+			n.Fatalf("no %s: %v", words, err)
+		}
+		if strings.Contains(string(text[:size]), words) {
+			return control[:controlSize]
+		}
+	}
+}
+
+// suspend is the first half of systemctl restart.
+func (n *node) suspend() {
+	n.Helper()
+	n.ok(n.daemon.Process.Signal(syscall.SIGUSR2))
+	messages, err := syscall.ParseSocketControlMessage(n.notified("FDSTORE=1"))
+	n.ok(err)
+	fds, err := syscall.ParseUnixRights(&messages[0])
+	n.ok(err)
+	n.stored = os.NewFile(uintptr(fds[0]), "parcel")
+	n.ok(n.daemon.Wait())
 }
 
 // addresses waits until new connections are addressed to a server.
@@ -215,18 +253,24 @@ func (n *node) addresses(server string) {
 	})
 }
 
-// dial connects to the Service, and returns who has greeted.
-func (n *node) dial(ctx context.Context, from *link) (c *net.TCPConn, who string, err error) {
+// connect connects to the Service.
+func (n *node) connect(ctx context.Context, from *link) (c *net.TCPConn, err error) {
 	if err = from.within(func() error {
 		conn, err := (&net.Dialer{Timeout: waitLimit, KeepAlive: -1}).DialContext(ctx, "tcp", n.names.Replace("[$SERVICE]:443"))
 		c, _ = conn.(*net.TCPConn)
 		return err
 	}); err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	n.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(waitLimit))
-	_, err = fmt.Fscanln(c, &who)
+	return c, c.SetDeadline(time.Now().Add(waitLimit))
+}
+
+// dial is like connect, and also returns who has greeted.
+func (n *node) dial(ctx context.Context, from *link) (c *net.TCPConn, who string, err error) {
+	if c, err = n.connect(ctx, from); err == nil {
+		_, err = fmt.Fscanln(c, &who)
+	}
 	return c, who, err
 }
 

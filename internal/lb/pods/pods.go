@@ -1,13 +1,17 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os/signal"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -39,16 +43,29 @@ type Config struct {
 	To      netip.AddrPort // where the balancer listens
 	Admin   Balancer
 	Logger  *slog.Logger
+	// RestartWithin is how long connections wait for a successor before the service proxy takes over;
+	// default 10 s. A tenth of it is how long they wait for a client that does not read.
+	RestartWithin time.Duration
 }
 
-// Run diverts connections until ctx ends. It needs CAP_NET_ADMIN, CAP_SYS_ADMIN and Linux 5.13. A node
-// works without it, so Run only reports what the kernel refuses, and tries again.
+// failed begins the unit's status text if the kernel has refused something.
+const failed = "failed: "
+
+// Failure returns why the unit does not work, if its status text says so.
+func Failure(status string) (why string, ok bool) { return strings.CutPrefix(status, failed) }
+
+// Run diverts connections until ctx ends, or until SIGUSR2 makes it leave them to a successor. It needs
+// CAP_NET_ADMIN, CAP_SYS_ADMIN and Linux 5.13. A node works without it, so Run only reports what the kernel
+// refuses, and tries again.
 func Run(ctx context.Context, cfg Config) {
+	cfg.RestartWithin = cmp.Or(cfg.RestartWithin, 10*time.Second)
+	running, stop := signal.NotifyContext(ctx, syscall.SIGUSR2)
+	defer stop()
 	var all sync.WaitGroup
 	defer all.Wait()
 	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 {
 		all.Go(func() { // not in the loop, which a service proxy's large transaction can hold up
-			for sleep.For(ctx, limit/5) {
+			for sleep.For(running, limit/5) {
 				notify(daemon.SdNotifyWatchdog)
 			}
 		})
@@ -58,14 +75,22 @@ func Run(ctx context.Context, cfg Config) {
 		if state != last {
 			last = state
 			cfg.Logger.Log(ctx, level, "the way to the kubernetes Service", "state", state)
-			notify("READY=1\nSTATUS=" + state)
+			notify("READY=1\nSTATUS=" + strings.ReplaceAll(state, "\n", "; "))
 		}
 	}
-	for {
-		if err := divert(ctx, cfg, report); err != nil {
-			report(slog.LevelWarn, "left to the service proxy: "+err.Error())
+	for inherited := collect(); ; {
+		d, err := open(cfg, inherited)
+		if err == nil {
+			if err = d.follow(running, report); err == nil && ctx.Err() == nil {
+				err = d.handOver()
+			} else {
+				err = errors.Join(err, d.close())
+			}
 		}
-		if !sleep.For(ctx, retryAfter) {
+		if err != nil {
+			report(slog.LevelWarn, failed+err.Error())
+		}
+		if !sleep.For(running, retryAfter) {
 			return
 		}
 	}
@@ -73,51 +98,93 @@ func Run(ctx context.Context, cfg Config) {
 
 func notify(state string) { _, _ = daemon.SdNotify(false, state) }
 
-// divert sets the kernel up, and follows the balancer until ctx ends.
-func divert(ctx context.Context, cfg Config, report func(slog.Level, string)) (err error) {
-	rules, err := newRules(cfg.Service, cfg.From) // first: only one process can own them
-	if err != nil {
-		return fmt.Errorf("create the nftables table %s, which needs Linux 5.13: %w", name, err)
-	}
-	link, err := newLink(cfg.Service.Addr())
-	if err != nil {
-		return errors.Join(fmt.Errorf("create the interface %s: %w", name, err), rules.close())
-	}
-	relay := newRelay(cfg.To)
-	defer func() { // in this order no new connection is refused, and the resets of old ones arrive
-		err = errors.Join(err, rules.close())
-		relay.close()
-		err = errors.Join(err, link.close())
-	}()
+// diversion is all that leads connections to the balancer.
+type diversion struct {
+	Config
+	rules *rules
+	link  *link
+	relay *relay
+}
 
+// open sets the kernel up, and continues the predecessor's connections. It empties inherited.
+func open(cfg Config, inherited parcel) (d *diversion, err error) {
+	defer inherited.close()
+	d = &diversion{Config: cfg}
+	if d.rules, err = newRules(name, cfg, time.Time{}); err != nil { // first: only one process can own them
+		return nil, fmt.Errorf("create the nftables table %s, which needs Linux 5.13: %w", name, err)
+	}
+	if d.link, err = newLink(cfg.Service.Addr(), inherited); err != nil {
+		return nil, errors.Join(fmt.Errorf("create the interface %s: %w", name, err), d.rules.close())
+	}
+	d.relay = newRelay(cfg.To)
+	for _, at := range d.relay.resume(inherited) {
+		d.link.servers[at] = true
+	}
+	return d, nil
+}
+
+// follow follows the balancer until ctx ends.
+func (d *diversion) follow(ctx context.Context, report func(slog.Level, string)) error {
 	for answered := time.Now(); ctx.Err() == nil; {
 		asking, cancel := context.WithTimeout(ctx, checkEvery)
-		s, silent := cfg.Admin.Status(asking)
+		s, silent := d.Admin.Status(asking)
 		cancel()
 		if silent == nil {
 			answered = time.Now()
 		}
 		down := time.Since(answered) > patience
-		relay.bypass.Store(down)
-		usable := remoteServers(s.Backends, cfg.Service.Addr())
-		err := link.serve(usable, relay.serve)
+		d.relay.bypass.Store(down)
+		usable := remoteServers(s.Backends, d.Service.Addr())
+		err := d.link.serve(usable, d.relay.serve)
 		if err == nil && (silent == nil || down) {
-			err = rules.point(choose(rules.target, usable))
+			err = d.rules.point(choose(d.rules.target, usable))
 		}
 		switch {
 		case err != nil:
 			return err
-		case down:
+		case d.rules.target.IsValid():
+			report(slog.LevelInfo, "through the balancer")
+		case silent != nil:
 			report(slog.LevelWarn, "left to the service proxy: the balancer does not respond")
 		default:
-			report(slog.LevelInfo, "through the balancer")
+			report(slog.LevelInfo, "left to the service proxy: no other machine has a ready API server")
 		}
 		waiting, cancel := context.WithTimeout(ctx, checkEvery)
-		_, _ = cfg.Admin.StatusAfter(waiting, s.Changed) // it only ends the pause early
+		_, _ = d.Admin.StatusAfter(waiting, s.Changed) // it only ends the pause early
 		cancel()
 		sleep.For(ctx, checkEvery/10)
 	}
 	return nil
+}
+
+// close undoes open. In this order no new connection is refused, and the resets of old ones arrive.
+func (d *diversion) close() error {
+	err := d.rules.close()
+	d.relay.close()
+	return errors.Join(err, d.link.close())
+}
+
+// handOver leaves the connections to the successor. Until that has its own table, a second one diverts them.
+func (d *diversion) handOver() (err error) {
+	p := parcel{}
+	defer func() {
+		if p.close(); err != nil {
+			err = errors.Join(fmt.Errorf("hand the connections over: %w", err), d.close())
+		}
+	}()
+	meantime, err := newRules(name+"-restart", d.Config, time.Now().Add(d.RestartWithin))
+	if err != nil {
+		return err
+	}
+	err = errors.Join(meantime.point(d.rules.target), meantime.addTo(p), meantime.close(), p.addFD(kindNamespace, uintptr(d.link.inside)))
+	if err != nil {
+		return err
+	}
+	d.relay.suspend(p, d.RestartWithin/10)
+	if err := p.deposit(); err != nil {
+		return err
+	}
+	return d.rules.close()
 }
 
 // remoteServers returns the usable API servers of the Service's family, without that of this machine: a

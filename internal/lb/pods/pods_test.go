@@ -3,14 +3,18 @@
 package pods
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/testwait"
 )
 
@@ -34,10 +38,17 @@ func TestOnlyTheNodeAndItsPodsAreDiverted(t *testing.T) {
 		n.isReset(early)
 
 		n.sh(n.self, "nft add rule $IP kube-proxy post iifname lan masquerade")
+		n.sh(n.lan, "ip addr add $OTHER/$BITS dev eth0; ip route add $SERVICE via $NODE src $OTHER")
 		n.reaches(n.lan, "m2") // another machine that routes the Service through this one
 		if ports := n.sh(n.self, "ss -Hltn"); strings.Count(ports, "\n") != 1 {
 			n.Errorf("more than the balancer listens on the node:\n%s", ports)
 		}
+
+		// The mutant takes every machine for a pod.
+		n.suspend()
+		n.settings = "$OTHER/16 1h"
+		n.start()
+		n.reaches(n.lan, "balancer")
 	})
 }
 
@@ -123,6 +134,100 @@ func TestFlushesAndKills(t *testing.T) {
 		if left := n.sh(n.self, "nft list tables; ip link; ip -4 rule; ip -6 rule"); strings.Contains(left, name) || strings.Contains(left, "fwmark") {
 			n.Errorf("something is left:\n%s", left)
 		}
+
+		// The mutant's table has no owner: it outlives the process, and is flushed.
+		n.start()
+		n.sh(n.self, "nft list table $IP hactl-pods | sed '1s/hactl-pods/mutant/; /flags owner/d' | nft -f -")
+		n.ok(n.daemon.Process.Signal(syscall.SIGTERM))
+		n.ok(n.daemon.Wait())
+		n.reaches(n.pod, "m1")
+		if left := n.sh(n.self, "nft flush ruleset; nft list tables"); left != "" {
+			n.Errorf("the mutant is not caught:\n%s", left)
+		}
+	})
+}
+
+func TestARestartGoesUnnoticed(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		var idle []net.Conn
+		for range perMessage/2 + 1 {
+			idle = append(idle, n.reaches(n.pod, "balancer"))
+		}
+		busy, sent := n.reaches(n.self, "balancer"), make(chan int, 1)
+		writing, stop := context.WithCancel(n.Context())
+		defer stop()
+		go func() {
+			i := 0
+			for ; sleep.For(writing, time.Millisecond); i++ {
+				fmt.Fprintln(busy, i)
+			}
+			_ = busy.CloseWrite()
+			sent <- i
+		}()
+		for range 2 {
+			n.suspend()
+			n.sh(n.self, "nft flush ruleset\n"+kubeProxy)
+			meanwhile, err := n.connect(n.Context(), n.pod)
+			n.ok(err)
+			n.start()
+			var who string
+			if _, err := fmt.Fscanln(meanwhile, &who); who != "balancer" {
+				n.Fatalf("a connection from the meantime reached %q: %v", who, err)
+			}
+		}
+		stop()
+		var want strings.Builder
+		for i := range <-sent {
+			fmt.Fprintln(&want, i)
+		}
+		if got, err := io.ReadAll(busy); err != nil || string(got) != want.String() {
+			n.Errorf("%d of %d bytes came back: %v", len(got), want.Len(), err)
+		}
+		for _, c := range idle {
+			n.echoes(c)
+		}
+
+		n.ok(n.daemon.Process.Kill()) // systemd still has the parcel
+		n.isReset(idle[0])
+	})
+}
+
+func TestARestartThatNeverEnds(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.settings = "$PODS 500ms"
+		n.start()
+		deaf := n.reaches(n.pod, "balancer")
+		testwait.For(n, "full buffers", waitLimit, func() error {
+			_ = deaf.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+			if _, err := deaf.Write(bytes.Repeat([]byte(strings.Repeat("x", 1023)+"\n"), 16<<10)); err == nil {
+				return errors.New("there is room")
+			}
+			return nil
+		})
+		n.suspend()
+		testwait.For(n, "the service proxy to take over", waitLimit, func() error {
+			c, err := n.connect(n.Context(), n.pod)
+			if err == nil {
+				_ = c.SetDeadline(time.Now().Add(200 * time.Millisecond)) // an early one waits for the successor
+				_, err = c.Read(make([]byte, 1))
+			}
+			return err
+		})
+		n.reaches(n.pod, "m2")
+		n.start()
+		n.reaches(n.pod, "balancer")
+	})
+}
+
+func TestARefusalIsReportedAndRepaired(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		n.sh(n.self, "ip link del hactl-pods")
+		n.notified("STATUS=" + failed)
+		n.reaches(n.pod, "m2")
+		n.notified("STATUS=through the balancer")
+		n.reaches(n.pod, "balancer")
 	})
 }
 

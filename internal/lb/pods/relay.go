@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -30,14 +32,18 @@ type relay struct {
 	bypass   atomic.Bool // the balancer is down
 	open     atomic.Int32
 
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	ctx, active   context.Context // at the end of ctx connections are reset; at that of active, suspended
+	cancel, pause context.CancelFunc
+	running       sync.WaitGroup
+
+	mu        sync.Mutex
+	suspended parcel // nil before suspend
 }
 
 func newRelay(balancer netip.AddrPort) *relay {
 	r := &relay{balancer: balancer}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.active, r.pause = context.WithCancel(r.ctx)
 	return r
 }
 
@@ -45,6 +51,59 @@ func newRelay(balancer netip.AddrPort) *relay {
 func (r *relay) close() {
 	r.cancel()
 	r.running.Wait()
+}
+
+// suspend stops reading, and moves the sockets to p. A connection on which something that was read cannot be
+// written within the limit is reset.
+func (r *relay) suspend(p parcel, limit time.Duration) {
+	r.mu.Lock()
+	r.suspended = p
+	r.mu.Unlock()
+	r.pause()
+	defer time.AfterFunc(limit, r.cancel).Stop()
+	r.running.Wait()
+}
+
+// keep adds all the sockets to the parcel of suspend, or none.
+func (r *relay) keep(kind string, sockets ...interface{ File() (*os.File, error) }) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.suspended == nil {
+		return
+	}
+	some := parcel{}
+	for _, s := range sockets {
+		f, err := s.File()
+		if err != nil {
+			some.close()
+			return
+		}
+		some[kind] = append(some[kind], f)
+	}
+	r.suspended[kind] = append(r.suspended[kind], some[kind]...)
+}
+
+// resume serves the sockets that a predecessor has suspended, and returns where it listens.
+func (r *relay) resume(p parcel) (servers []netip.AddrPort) {
+	for _, f := range p[kindListeners] {
+		if ln, err := net.FileListener(f); err == nil {
+			servers = append(servers, netip.MustParseAddrPort(ln.Addr().String()))
+			r.serve(ln.(*net.TCPListener))
+		}
+	}
+	for pair := range slices.Chunk(p[kindConnections], 2) {
+		client, err := net.FileConn(pair[0])
+		if err != nil {
+			continue
+		}
+		server, err := net.FileConn(pair[len(pair)-1])
+		if err != nil {
+			_ = client.Close()
+			continue
+		}
+		r.running.Go(func() { r.pass(client.(*net.TCPConn), server) })
+	}
+	return servers
 }
 
 // listen returns a listener whose connections end with a reset, also when the process is killed.
@@ -67,18 +126,19 @@ func listen(at netip.AddrPort) (*net.TCPListener, error) {
 	return ln.(*net.TCPListener), nil
 }
 
-// serve accepts connections in the background until close.
+// serve accepts connections in the background until close or suspend.
 func (r *relay) serve(ln *net.TCPListener) {
 	r.running.Go(func() {
-		<-r.ctx.Done()
+		<-r.active.Done()
+		r.keep(kindListeners, ln)
 		_ = ln.Close()
 	})
 	r.running.Go(func() {
-		for r.ctx.Err() == nil {
+		for r.active.Err() == nil {
 			if c, err := ln.AcceptTCP(); err == nil {
-				r.running.Go(func() { r.pass(c) })
+				r.running.Go(func() { r.pass(c, nil) })
 			} else {
-				sleep.For(r.ctx, 50*time.Millisecond) // out of file descriptors
+				sleep.For(r.active, 50*time.Millisecond) // out of file descriptors
 			}
 		}
 	})
@@ -95,31 +155,43 @@ func (r *relay) dial(addressed net.Addr, balanced bool) (net.Conn, error) {
 	return d.DialContext(r.ctx, "tcp", addressed.String())
 }
 
-// pass copies in both directions. A client sees the end that the server's side had: an orderly one, or a reset.
-func (r *relay) pass(client *net.TCPConn) {
+// pass copies in both directions; to is nil for a new client. A client sees the end that the server's side had: an
+// orderly one, or a reset.
+func (r *relay) pass(client *net.TCPConn, to net.Conn) {
 	defer client.Close()
 	defer r.open.Add(-1)
-	c, err := r.dial(client.LocalAddr(), r.open.Add(1) <= balancedMax && !r.bypass.Load())
-	if err != nil {
-		return
+	if balanced := r.open.Add(1) <= balancedMax && !r.bypass.Load(); to == nil {
+		var err error
+		if to, err = r.dial(client.LocalAddr(), balanced); err != nil {
+			return
+		}
 	}
-	server := c.(*net.TCPConn)
+	server := to.(*net.TCPConn)
 	abort := func() { _, _ = client.Close(), server.Close() }
 	defer abort()
 	defer context.AfterFunc(r.ctx, abort)()
+	defer context.AfterFunc(r.active, func() { _, _ = client.SetReadDeadline(time.Now()), server.SetReadDeadline(time.Now()) })()
+	broken := func(err error) bool {
+		return err != nil && (r.active.Err() == nil || !errors.Is(err, os.ErrDeadlineExceeded))
+	}
 	sent := make(chan error)
 	go func() {
 		err := forward(server, client)
-		if err != nil {
+		if broken(err) {
 			_ = server.SetReadDeadline(time.Now().Add(lastWords))
 		}
 		sent <- err
 	}()
-	if forward(client, server) != nil {
+	down := forward(client, server)
+	if broken(down) {
 		abort()
 	}
-	<-sent //nolint:errcheck // all that the server sent has been passed on, or the client is reset
-	_ = client.SetLinger(-1)
+	switch up := <-sent; {
+	case down == nil && (up == nil || broken(up)): // all that the server sent has been passed on
+		_ = client.SetLinger(-1)
+	case !broken(up) && !broken(down):
+		r.keep(kindConnections, client, server)
+	}
 }
 
 // forward copies until from ends, and passes the end on. It does not splice: that takes a pipe for each

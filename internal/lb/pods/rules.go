@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -22,6 +23,8 @@ const (
 	// tableOwner is NFT_TABLE_F_OWNER: only the socket that created the table can change it, and the
 	// table ends with that socket.
 	tableOwner = 2
+	// metaTime is NFT_META_TIME_NS.
+	metaTime = 30
 )
 
 // rules is the nftables table. Both hooks, prerouting for pods and output for the node, have two chains:
@@ -32,38 +35,40 @@ const (
 // Service proxies have the priority -100. Their choice counts while there is no target.
 type rules struct {
 	conn    *nftables.Conn
+	socket  *netlink.Conn // conn's
 	table   *nftables.Table
 	nat     []*nftables.Chain
 	service netip.AddrPort
 	target  netip.AddrPort // zero: none
 }
 
-func newRules(service netip.AddrPort, from []netip.Prefix) (*rules, error) {
-	r := &rules{service: service, table: &nftables.Table{Name: name, Family: nftables.TableFamilyIPv4}}
+// newRules creates a table without a target. It has no effect after the time until; zero: no limit.
+func newRules(table string, cfg Config, until time.Time) (*rules, error) {
+	service := cfg.Service
+	r := &rules{service: service, table: &nftables.Table{Name: table, Family: nftables.TableFamilyIPv4}}
 	if service.Addr().Is6() {
 		r.table.Family = nftables.TableFamilyIPv6
 	}
-	var socket *netlink.Conn
 	var err error
-	r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
+	r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { r.socket = c; return nil }))
 	if err != nil {
 		return nil, err
 	}
-	if err := createOwned(socket, r.table); err != nil {
+	if err := createOwned(r.socket, r.table); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
 	chain := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
 		return r.conn.AddChain(&nftables.Chain{Table: r.table, Name: name, Type: kind, Hooknum: hook, Priority: &priority})
 	}
 	pods := chain("mark-prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -120)
-	for _, p := range from {
+	for _, p := range cfg.From {
 		if p.Addr().BitLen() == service.Addr().BitLen() {
-			r.add(pods, r.toService(), address(p, false), setMark())
+			r.add(pods, r.toService(), address(p, false), before(until), setMark())
 		}
 	}
 	// Replies are marked for filters that check the reverse path, such as firewalld's.
 	r.add(pods, []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(name + "\x00"))}, setMark())
-	r.add(chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), setMark())
+	r.add(chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), before(until), setMark())
 	r.nat = []*nftables.Chain{
 		chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110),
 		chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
@@ -114,10 +119,21 @@ func (r *rules) point(target netip.AddrPort) error {
 		}
 	}
 	if err := r.conn.Flush(); err != nil {
-		return fmt.Errorf("change the nftables table %s: %w", name, err)
+		return fmt.Errorf("change the nftables table %s: %w", r.table.Name, err)
 	}
 	r.target = target
 	return nil
+}
+
+// addTo makes the table last as long as the parcel.
+func (r *rules) addTo(p parcel) error {
+	raw, err := r.socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var added error
+	err = raw.Control(func(fd uintptr) { added = p.addFD(kindRules, fd) })
+	return errors.Join(err, added)
 }
 
 // close removes the table.
@@ -149,6 +165,18 @@ func address(p netip.Prefix, destination bool) []expr.Any {
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: size, Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen()), Xor: make([]byte, size)},
 		equals(p.Masked().Addr().AsSlice()),
+	}
+}
+
+// before matches until a time; zero: always.
+func before(t time.Time) []expr.Any {
+	if t.IsZero() {
+		return nil
+	}
+	return []expr.Any{
+		&expr.Meta{Key: metaTime, Register: 1},
+		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 8, Size: 8},
+		&expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binary.BigEndian.AppendUint64(nil, uint64(t.UnixNano()))},
 	}
 }
 

@@ -179,6 +179,10 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		r.set("WatchdogSignal", "SIGKILL")
 	}
 	r.set("Restart", "always")
+	if box.Deposits {
+		r.set("RestartKillSignal", "SIGUSR2")
+		r.set("FileDescriptorStoreMax", "1")
+	}
 	if box.Recent {
 		r.set("RestartPreventExitStatus", "2")
 		r.set("Environment", "GOTRACEBACK=crash") // or a panic would have that status, too

@@ -40,6 +40,8 @@ type Sandbox struct {
 	Namespaces bool
 	// Recent: older releases lack its command. After a rollback it stops, instead of restarting forever.
 	Recent bool
+	// Deposits: when it is restarted, SIGUSR2 tells it to leave a file descriptor with systemd for its next process.
+	Deposits bool
 	// Frames: it changes the host's addresses and sends Ethernet frames, for which its Capabilities must be
 	// those of the host's root.
 	Frames bool
@@ -131,7 +133,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 	case unit == unitPods:
 		return Sandbox{
 			Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
-			Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
+			Deposits: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
 		}
 	case unit == unitVIP:
 		// Its hooks may be written in any language.
