@@ -3,6 +3,7 @@
 package endpoints
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -61,7 +62,9 @@ func TestARealAPIServerAgrees(t *testing.T) {
 	ok(cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 
+	leads := true
 	k := &keeper{
+		leads:  func(context.Context) bool { return leads },
 		member: etcd.Client(), prefix: prefix, log: slog.New(slog.DiscardHandler),
 		connect: func() (*apiclient.Client, error) { return kube.API(l.Kubeconfig("super-admin")) },
 	}
@@ -107,6 +110,9 @@ func TestARealAPIServerAgrees(t *testing.T) {
 	ok(err)
 	two := shows(lost)
 	follows(health{live: false, lost: false}, two)
+	leads = false
+	follows(health{live: true, lost: false}, two)
+	leads = true
 
 	// The first attempt fails after the lease is gone.
 	connect := k.connect

@@ -62,6 +62,7 @@ func (f Follower) Run(ctx context.Context) error {
 	defer member.Close()
 	k := &keeper{
 		member: member, prefix: etcdconf.KubernetesKeysOf(f.Cluster).Dir() + "/masterleases/", log: f.Logger,
+		leads:   func(ctx context.Context) bool { return etcdconn.Leads(ctx, member) },
 		connect: func() (*apiclient.Client, error) { return kube.API(f.Layout.Kubeconfig("super-admin")) },
 	}
 	var known time.Time
@@ -118,7 +119,8 @@ func plan(h health, leased, deleted []string) (remove, restore []string) {
 // keeper changes the leases and the endpoints.
 type keeper struct {
 	member  *clientv3.Client
-	prefix  string // of the leases' keys, which end with the server's address
+	prefix  string                     // of the leases' keys, which end with the server's address
+	leads   func(context.Context) bool // member is etcd's leader
 	connect func() (*apiclient.Client, error)
 	log     *slog.Logger
 
@@ -136,7 +138,7 @@ func (k *keeper) follow(ctx context.Context, h health) (settled bool, err error)
 		return true, nil
 	}
 	// One master decides, or two that cannot reach each other would remove each other.
-	if !etcdconn.Leads(ctx, k.member) {
+	if !k.leads(ctx) {
 		k.deleted, k.published, k.writing = nil, nil, false // a server renews its lease within 10 s
 		return !failing, nil
 	}
