@@ -17,7 +17,7 @@ func TestNodesArePrepared(t *testing.T) {
 	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable"})
 	const (
 		inSlice = "systemctl show -p ControlGroup --value hactl-etcd kube-apiserver hactl-lb hactl-agent podmaster@kube-scheduler | grep -c ^/hactl.slice/ || true"
-		machine = "cat /proc/sys/net/ipv4/ip_forward /etc/containerd/config.toml; ls /etc/sysctl.d /sys/class/net"
+		machine = "cat /proc/sys/net/ipv4/ip_forward /etc/containerd/config.toml; ls /etc/sysctl.d /sys/class/net; ip rule"
 		marks   = "jsonpath={.metadata.labels}{.spec.taints}"
 	)
 	equal := func(what, got, want string) {

@@ -3,12 +3,16 @@
 package whole
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 )
 
@@ -17,66 +21,119 @@ kind: Pod
 metadata: {name: client}
 spec:
   nodeName: w1
+  terminationGracePeriodSeconds: 0
   containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "3535"]}]
 `
 
-// The client is the host's curl, in the network namespace of a pod.
+// With kube-proxy, flannel and NetworkPolicies. The clients connect from the network namespace of a pod on w1.
 func TestAPodOutlivesAMaster(t *testing.T) {
 	s, ctx := shared(t), t.Context()
-	ns := s.namespace()
-	s.apply(apiClientPod, "-n", ns)
-	s.says("Running", "get", "-n", ns, "pod", "client")
-	s.kubectl("create", "-n", ns, "role", "watcher", "--verb=watch", "--resource=configmaps")
-	s.kubectl("create", "-n", ns, "rolebinding", "watcher", "--role=watcher", "--serviceaccount="+ns+":default")
-	curl := fmt.Sprintf("nsenter -n -t %s curl -sSk --no-keepalive -H 'Authorization: Bearer %s' ",
-		s.sh("w1", "pgrep -nxf 'sleep 3535'"), s.kubectl("create", "-n", ns, "token", "default"))
-	version := curl + "-o /dev/null https://10.96.0.1/version"
-	watch := curl + "-NfG https://10.96.0.1/api/v1/namespaces/" + ns + "/configmaps -d watch=1"
-	prints := func(want, script string) {
-		t.Helper()
-		s.until(want, func() error {
-			out, err := s.Exec(ctx, "w1", "bash", "-c", script)
-			if err == nil && !strings.Contains(out, want) {
-				err = errors.New(out)
-			}
-			return err
-		})
-	}
-	prints("through the balancer", "systemctl show -p StatusText hactl-pods")
+	p := pod{site: s, ns: s.namespace()}
+	s.apply(apiClientPod, "-n", p.ns)
+	s.kubectl("create", "-n", p.ns, "configmap", "clock")
+	s.says("Running", "get", "-n", p.ns, "pod", "client")
+	var err error
+	p.pid, err = strconv.Atoi(s.sh("w1", "pgrep -nxf 'sleep 3535'"))
+	s.ok(err)
+	p.isDiverted()
 
-	s.apply("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: api}, spec: {podSelector: {}, policyTypes: [Egress]}}", "-n", ns)
-	prints("exit 28", version+` --connect-timeout 3; echo "exit $?"`)
+	t.Log("NetworkPolicies decide, also during all that follows")
+	s.apply("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: api}, spec: {podSelector: {}, policyTypes: [Egress]}}", "-n", p.ns)
+	p.curlExits(28)
 	var masters []string
-	for _, h := range s.Hosts()[:len(s.Masters)] {
-		masters = append(masters, fmt.Sprintf(`{"ipBlock": {"cidr": "%s/32"}}`, h.Address()))
+	for _, m := range s.Masters {
+		masters = append(masters, fmt.Sprintf(`{"ipBlock": {"cidr": "%s/32"}}`, p.host(m).Address()))
 	}
-	s.kubectl("patch", "-n", ns, "networkpolicy", "api", "-p", `{"spec": {"egress": [{"ports": [{"port": 6444}], "to": [`+strings.Join(masters, ",")+`]}]}}`)
-	prints("exit 0", watch+` -d timeoutSeconds=1 --connect-timeout 3; echo "exit $?"`)
+	s.kubectl("patch", "-n", p.ns, "networkpolicy", "api", "-p", `{"spec": {"egress": [{"ports": [{"port": 6444}], "to": [`+strings.Join(masters, ",")+`]}]}}`)
+	p.curlExits(0)
 
-	// A watch sends nothing, so without the balancer one to a lost master would never end.
-	s.sh("w1", fmt.Sprintf(`rm -rf /tmp/watches; mkdir /tmp/watches; cd /tmp/watches
-		cat >run <<'END'
-for i in $(seq 15); do (%s >$i.out || touch $i.ended) & done; wait
-END
-		systemd-run --collect --same-dir --unit pod-watches bash run`, watch))
-	t.Cleanup(func() { _, _ = s.Exec(context.WithoutCancel(ctx), "w1", "systemctl", "stop", "pod-watches") })
-	prints("15 watch", `echo $(grep -l ADDED /tmp/watches/*.out | wc -l) watch`)
-	s.sh("w1", "rm -f /tmp/watches/*.ended")
+	t.Log("without the unit, kube-proxy decides and the status says so")
+	s.sh("w1", "systemctl stop hactl-pods")
+	p.curlExits(0)
+	p.prints("w1", "pods do not use the balancer", hostcluster.Hactl+" status || true")
+	if left := s.sh("w1", "nft list tables; ip rule"); strings.Contains(left, "hactl-pods") || strings.Contains(left, "26721") {
+		t.Errorf("something is left:\n%s", left)
+	}
+	s.sh("w1", "systemctl start hactl-config")
+	p.prints("m1", "pod-access", hostcluster.Hactl+" status -o json || true")
+	s.sh("w1", "systemctl start hactl-pods")
+	p.isDiverted()
+	s.sh("w1", "systemctl start hactl-config")
 
-	s.ok(s.PowerOff(ctx, "m1")) // the one to which w1 addresses connections, unless it has failed before
-	s.sh("w1", "for i in $(seq 30); do "+version+" --max-time 60; done")
-	prints(".ended", "ls /tmp/watches")
-	lost := fmt.Sprintf(`"%s"`, s.Hosts()[0].Address())
-	slice := []string{"get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses}"}
-	s.until("an agent to change the endpoints", func() error {
-		out, err := s.Kubectl(ctx, slice...)
-		const journal = "journalctl -u hactl-agent --since -5min -o cat"
-		if err == nil && (strings.Contains(out, lost) || !strings.Contains(s.sh("m2", journal)+s.sh("m3", journal), "endpoints follow the health checks")) {
+	t.Log("the balancer stays closed to other machines")
+	if ports := s.sh("w1", "ss -Hltnp"); strings.Contains(ports, ":6444 ") || strings.Count(ports, ":6443 ") != strings.Count(ports, "127.0.0.1:6443 ") {
+		t.Errorf("a port is open:\n%s", ports)
+	}
+	for _, port := range []string{"6443", "6444"} {
+		p.prints("w2", "exit 7", fmt.Sprintf(`curl -sk https://%s:%s; echo "exit $?"`, p.host("w1").Address(), port))
+	}
+
+	p.notices("a restart of hactl-pods", "m1", nothing, func() { s.sh("w1", "systemctl restart hactl-pods; systemctl restart hactl-pods") })
+
+	for _, role := range []string{"a follower", "etcd's leader"} {
+		s.ok(s.Await(ctx))
+		r, err := s.Report(ctx, "m1")
+		s.ok(err)
+		lost := s.Masters[slices.IndexFunc(s.Masters, func(m string) bool { return (m == r.Etcd.Leader) == (role != "a follower") })]
+		others := slices.DeleteFunc(slices.Clone(s.Masters), func(m string) bool { return m == lost })
+		address, since := p.host(lost).Address().String(), time.Now()
+		endpoints := p.endpointsAt(others[0])
+		p.notices("a power cut of "+role+", "+lost, others[0], newConnection, func() {
+			since = time.Now()
+			s.ok(s.PowerOff(ctx, lost))
+		})
+		t.Logf("the EndpointSlice followed after %v", p.dropped(endpoints, address).Sub(since).Round(time.Millisecond))
+		s.until("an agent to have done that", func() error {
+			journal := fmt.Sprintf("journalctl -u hactl-agent --since @%d -o cat", since.Unix())
+			if out := s.sh(others[0], journal) + s.sh(others[1], journal); !strings.Contains(out, "endpoints follow the health checks") {
+				return errors.New(out)
+			}
+			return nil
+		})
+		s.ok(s.PowerOn(ctx, lost))
+		s.says(`"`+address+`"`, "get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses}")
+	}
+
+	s.ok(s.Await(ctx))
+	p.notices("nft flush ruleset", "m1", nothing, func() { s.sh("w1", "nft flush ruleset") })
+	s.kubectl("delete", "pods", "-n", "kube-system", "--field-selector=spec.nodeName=w1") // their rules are gone
+	s.ok(s.Await(ctx))
+}
+
+// pod is the pod client on w1.
+type pod struct {
+	site
+	ns  string
+	pid int // on w1
+}
+
+func (p pod) host(name string) *hosts.Host {
+	h, err := p.Named(name)
+	p.ok(err)
+	return h
+}
+
+// prints waits until a script prints the words.
+func (p pod) prints(host, words, script string) {
+	p.t.Helper()
+	p.until(fmt.Sprintf("%q from %s", words, script), func() error {
+		out, err := p.Exec(p.t.Context(), host, "bash", "-c", script)
+		if err == nil && !strings.Contains(out, words) {
 			err = errors.New(out)
 		}
 		return err
 	})
-	s.ok(s.PowerOn(ctx, "m1"))
-	s.says(lost, slice...)
-	s.ok(s.Await(ctx))
+}
+
+// isDiverted also shows that the host's nft can read the table.
+func (p pod) isDiverted() {
+	p.t.Helper()
+	p.prints("w1", "through the balancer", "systemctl show -p StatusText hactl-pods")
+	p.prints("w1", "dnat to", "nft list table ip hactl-pods")
+}
+
+func (p pod) curlExits(code int) {
+	p.t.Helper()
+	p.prints("w1", fmt.Sprintf("exit %d.", code),
+		fmt.Sprintf(`nsenter -n -t %d curl -sk --connect-timeout 3 -o /dev/null https://%s/version; echo "exit $?."`, p.pid, apiService))
 }
