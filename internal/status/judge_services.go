@@ -7,16 +7,23 @@ const (
 	WayDirect       = "direct" // the master's own routes do not lead to them
 	WayTunnel       = "tunnel" // its nodes' tunnels do not
 	TaskAPIServices = "apiservices"
+	TaskPodAccess   = "hactl-pods"
+	CodePodAccess   = "pod-access"
 )
 
-// services reports that webhooks or aggregated APIs do not work. These are warnings, so that they
+// services reports that webhooks, aggregated APIs or the pods' way to the API do not work. These are warnings, so that they
 // do not block the restart or upgrade that would fix them.
 func (j *judge) services(master string, n WatchNotice) {
-	if n.Code == CodeAPIServiceDown {
-		if !slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code }) { // all agents see the same objects
-			j.add(Warning, n.Code, n.Name, "kubectl describe apiservice NAME",
-				"namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
-		}
+	switch {
+	case n.Code == CodeServicesUnreachable:
+	case slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code }): // all agents see the same objects
+		return
+	case n.Code == CodePodAccess:
+		j.add(Warning, n.Code, n.Name, "on such a node: systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
+			"pods do not use the balancer, because hactl-pods does not work on nodes such as %s", n.Text)
+		return
+	default:
+		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice NAME", "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
 		return
 	}
 	hint := "check kube-proxy and the pod network; if the masters are not nodes, set apiServer.egress.mode: tunnel, " +

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/egress"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -130,6 +131,20 @@ func (s *ServiceCheck) check(ctx context.Context, api *apiclient.Client, dial di
 	}
 	s.Troubles.set(way, status.CodeServicesUnreachable, s.unreachable.confirm(unreachable))
 	s.Troubles.set(status.TaskAPIServices, status.CodeAPIServiceDown, s.down.confirm(down))
+	if s.Cluster.PodAccess() == config.PodsBalancer {
+		err = errors.Join(err, s.checkPodAccess(ctx, api))
+	}
+	return err
+}
+
+// checkPodAccess reports the nodes that say that hactl-pods does not work.
+func (s *ServiceCheck) checkPodAccess(ctx context.Context, api *apiclient.Client) error {
+	nodes, err := joining.WithoutPodAccess(ctx, api)
+	var found error
+	if len(nodes) > 0 {
+		found = errors.New(strings.Join(nodes, ", "))
+	}
+	s.Troubles.set(status.TaskPodAccess, status.CodePodAccess, found)
 	return err
 }
 

@@ -29,6 +29,7 @@ func TestServiceCheck(t *testing.T) {
 		"apiservices": list(`{"metadata":{"name":"v1.apps"},"spec":{},"status":{"conditions":[{"type":"Available","status":"True"}]}},
 			{"metadata":{"name":"v1.metrics"},"spec":{"service":{"namespace":"b","name":"metrics"}},
 			 "status":{"conditions":[{"type":"Available","status":"False","reason":"FailedDiscoveryCheck"}]}}`),
+		"nodes":  list(`{"metadata":{"name":"w1"}},{"metadata":{"name":"w2"}}`),
 		"policy": `{"spec":{"clusterIP":"192.0.2.1"}}`, "idle": `{"spec":{"clusterIP":"192.0.2.2"}}`,
 		"metrics": `{"spec":{"clusterIP":"2001:db8::3"}}`, "external": `{"spec":{"externalName":"example.com"}}`,
 	}
@@ -72,4 +73,6 @@ func TestServiceCheck(t *testing.T) {
 	s.Cluster.APIServer.ExtraArgs = map[string]string{"enable-aggregator-routing": "true"}
 	round(fails, down)
 	round(fails, down)
+	s.Cluster.APIServer.PodAccess = config.PodsBalancer
+	round(fails, down, "pod-access hactl-pods: w1, w2")
 }

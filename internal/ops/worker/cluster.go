@@ -101,7 +101,8 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 }
 
 // Fetch updates this worker's list of masters, which its balancer uses, and returns the files
-// that changed. It applies changes of the nodes' settings. While the cluster's CA is being replaced, it also updates the kubelet's
+// that changed. It applies changes of the nodes' settings, and tells the masters if hactl-pods does not
+// work. While the cluster's CA is being replaced, it also updates the kubelet's
 // certificates; it does that on masters, too, but leaves their other files alone. A dry run
 // returns the files that would change, and leaves the kubelet alone.
 func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (changed []string, err error) {
@@ -136,7 +137,13 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 		return changed, exitcode.Errorf(exitcode.Failed, "the kubelet cannot switch to the cluster's new CA: %w", err).
 			WithHint("hactl join --worker, without a token, if this machine joined with an earlier hactl")
 	}
-	return changed, followSettings(ctx, r, data, host)
+	if err := followSettings(ctx, r, data, host); err != nil || r.Settings == nil {
+		return changed, err
+	}
+	if r, err = Read(l); err != nil { // with the settings that were just applied
+		return changed, err
+	}
+	return changed, joining.TellPodAccess(ctx, api, r.Node, podsFault(ctx, r, host) != "")
 }
 
 // followCA makes the kubelet use certificates of the current CA, and trust all CAs that the

@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// Codes of a worker's reasons, besides status.CodeProcessNotActive and status.CodeFrontDoor.
+// Codes of a worker's reasons, besides status.CodeProcessNotActive, CodeFrontDoor and CodePodAccess.
 const (
 	codeLeft     = "node-left"      // hactl leave has run
 	codeNotReady = "node-not-ready" // the node is not registered, or not ready
@@ -56,6 +56,9 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 	s.checkUnit(ctx, units, kubeletUnit, status.LevelDown)
 	s.checkNode(ctx, l, r.Settings)
 	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded) // without it, new masters and CAs are missed
+	if fault := podsFault(ctx, r, units); fault != "" {
+		s.add(status.LevelDegraded, status.CodePodAccess, "journalctl -u "+podsName+"; hactl join --worker", "pods do not use the balancer: %s", fault)
+	}
 	return s
 }
 

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -81,6 +83,21 @@ func TestThePodsUnitFollowsTheSettings(t *testing.T) {
 	unit := string(w.units[podsUnit])
 	if !strings.Contains(unit, "--from 10.244.0.0/16") || !strings.Contains(unit, "RestrictNamespaces=net") || strings.Contains(unit, "PrivateUsers") {
 		t.Errorf("it could not work:\n%s", unit)
+	}
+	for _, broken := range []bool{true, false} {
+		if w.ok(w.Start(t.Context(), podsUnit)); broken {
+			w.ok(w.Stop(t.Context(), podsUnit))
+		}
+		w.rejoins()
+		r, err := Read(w.cfg.Layout)
+		w.ok(err)
+		s := Check(t.Context(), w.cfg.Layout, r, w)
+		w.mu.Lock()
+		node := fmt.Sprint(w.nodes[r.Node])
+		w.mu.Unlock()
+		if strings.Contains(fmt.Sprint(s.Reasons), status.CodePodAccess) != broken || strings.Contains(node, joining.PodAccessLabel) != broken {
+			t.Errorf("broken: %v; status %v, node %s", broken, s.Reasons, node)
+		}
 	}
 	_, err := Leave(t.Context(), w.cfg)
 	w.ok(err)

@@ -2,9 +2,11 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/lb/pods"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -28,6 +30,25 @@ func (r *run) servePods(ctx context.Context) error {
 		Exec:   append(exec, r.cfg.Layout.RootArgs()...),
 		Notify: true, WatchdogSec: 10 * time.Second, StopTimeout: 10 * time.Second,
 	})
+}
+
+// podsFault returns why that unit does not work on the node with the record r; empty if it does, or is not wanted.
+func podsFault(ctx context.Context, r Record, all Units) string {
+	if r.Settings == nil || !r.Settings.Service.IsValid() {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	state, err := all.State(ctx, podsUnit)
+	switch why, failed := pods.Failure(state.Status); {
+	case err != nil:
+		return fmt.Sprintf("%s: %v", podsUnit, err)
+	case state.Active != units.Active:
+		return podsUnit + " is " + state.Active
+	case failed:
+		return podsUnit + ": " + why
+	}
+	return ""
 }
 
 // keepUnit installs and starts a unit, or restarts it if it is out of date.
