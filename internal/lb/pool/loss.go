@@ -2,16 +2,16 @@ package pool
 
 import "math/bits"
 
-// Loss judges the path to a backend by which of its last 32 answers needed a retransmission. The
+// Loss judges the path to a backend by which of its last 64 answers needed a retransmission. The
 // zero value has seen no loss.
 type Loss struct {
-	lost  uint32 // a bit for each answer, the latest one lowest
+	lost  uint64 // a bit for each answer, the latest one lowest
 	lossy bool
 }
 
 const (
-	// lossyFrom answers of the 32 make a path lossy. If a fifth of the packets are lost, about ten
-	// need a retransmission; if a hundredth are, five do in one of 2,500 windows.
+	// lossyFrom of the last 16 answers make a path lossy. If a fifth of the packets are lost in each
+	// direction, about six need a retransmission.
 	lossyFrom = 5
 	// cleanAfter answers in a row without a loss end that.
 	cleanAfter = 20
@@ -23,9 +23,9 @@ func (l *Loss) Observe(lost bool) {
 		l.lost |= 1
 	}
 	switch {
-	case bits.OnesCount32(l.lost) >= lossyFrom && lost:
+	case lost && bits.OnesCount16(uint16(l.lost)) >= lossyFrom:
 		l.lossy = true
-	case l.lossy && bits.TrailingZeros32(l.lost) >= cleanAfter:
+	case l.lossy && bits.TrailingZeros64(l.lost) >= cleanAfter:
 		*l = Loss{}
 	}
 }
@@ -33,5 +33,5 @@ func (l *Loss) Observe(lost bool) {
 // Lossy reports whether so many packets are lost that clients notice.
 func (l Loss) Lossy() bool { return l.lossy }
 
-// Clean reports whether hardly any are. A path may be neither lossy nor clean.
-func (l Loss) Clean() bool { return !l.lossy && bits.OnesCount32(l.lost) <= 1 }
+// Clean reports whether hardly any have been, for long. A path may be neither lossy nor clean.
+func (l Loss) Clean() bool { return !l.lossy && bits.OnesCount64(l.lost) <= 1 }
