@@ -42,6 +42,7 @@ type Balancer struct {
 	hurried  time.Time        // when the probers were last hurried; see network.go
 	called   time.Time        // when it last made a distress call
 	serving  bool             // at least one backend is usable
+	turned   time.Time        // when that last changed
 	override Source           // from the admin API
 
 	generations generations // guarded by mu

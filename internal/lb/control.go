@@ -187,8 +187,8 @@ func (b *Balancer) refresh(now time.Time) {
 		b.engine.Cut(m.target)
 	}
 	b.cutForeign()
-	b.cutHanging(now)
 	b.tellServing(now)
+	b.cutHanging(now)
 	b.doubtNames(now)
 	b.noteNews(now)
 }
@@ -200,6 +200,7 @@ func (b *Balancer) tellServing(now time.Time) {
 		return
 	}
 	b.serving = serving
+	b.noteOutage(now)
 	if serving {
 		b.log.Info("a backend is ready")
 	} else {

@@ -10,7 +10,7 @@ import (
 // An overloaded backend can look like one that hangs. A reset fails its clients' requests and sends
 // them to the next backend, with new handshakes and lists, which then seems to hang, too. So while
 // the backends are overloaded, they keep their connections. A reset itself counts as overload, and so
-// does the return of a backend that was reset but not restarted.
+// does the return of a backend that was reset but not restarted, and the end of an outage of all.
 
 // These say how long a backend may hang before overload no longer protects its connections. A starved
 // server may wait long for its etcd, but it hardly sends nothing at all, to anybody.
@@ -18,6 +18,18 @@ const (
 	sparedStuck  = 10 * time.Second
 	sparedSilent = 3 * time.Second
 )
+
+// longOutage is longer than the pause that all backends have when etcd's leader is lost.
+const longOutage = 3 * time.Second
+
+// noteOutage is called when the last usable backend is lost, and when there is one again. Severe overload
+// leaves no good answer that could be a sign of it, and the backends recover from it one after the other.
+func (b *Balancer) noteOutage(now time.Time) {
+	if b.serving && !b.turned.IsZero() && now.Sub(b.turned) >= longOutage {
+		b.strain.Assume(now)
+	}
+	b.turned = now
+}
 
 // noteStrain looks for signs of overload in a result that has not been counted yet: a good answer
 // that was slow, or that follows bad ones of the same process.
@@ -41,7 +53,8 @@ func (b *Balancer) spares(m *member, now time.Time) bool {
 	if m.silentSince.IsZero() {
 		most = sparedStuck
 	}
-	return b.strain.Overloaded(now) && b.reaches(m, now) && now.Sub(m.hangsSince()) < most
+	hung := min(now.Sub(m.hangsSince()), now.Sub(b.turned)) // while there was an alternative
+	return b.strain.Overloaded(now) && b.reaches(m, now) && hung < most
 }
 
 // noteCut records that m's connections were reset because it seemed to hang.

@@ -168,6 +168,16 @@ func TestOverloadedBackendsAreNotCutInTurn(t *testing.T) {
 			".s.s.s.s............",
 			"s.s.s.s.............",
 		}, "a........", "bc"},
+		"all are too slow for long, and recover in turn": {story{
+			"eeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee..",
+			"eeeeeeeeeeeeeeeeeeeeeeee..........",
+			"etetetetetetetetetetetetetetet....",
+		}, "", "abc"},
+		"one does not recover with the others": {story{
+			"eeeeeeeeeeeeeeeeeeeeee",
+			"eeeeeeeeee............",
+			"eeeeeeeeee............",
+		}, "a..........", "bc"},
 		"one loses its power during the overload": {story{
 			"s.s.s.s.uu",
 			".s.s.s.s.s",
