@@ -50,13 +50,13 @@ func (b *bench) url(master string, port int) string {
 	return fmt.Sprintf("https://%s:%d", b.Address(slices.Index(masters, master)+1), port)
 }
 
-// etcd returns the members' URLs, and the credentials for them.
+// etcd returns the members' URLs, and an API server's credentials for them: no others may write pods.
 func (b *bench) etcd() (urls []string, conf *tls.Config, err error) {
 	for _, m := range masters {
 		urls = append(urls, b.url(m, 2379))
 	}
-	file := func(name string) string { return filepath.Join(b.layout(masters[0]).PKI(), "etcd", name) }
-	conf, err = pki.ClientTLS(pki.Files{Cert: file("healthcheck-client.crt"), Key: file("healthcheck-client.key"), CA: file("ca.crt")})
+	file := func(name string) string { return filepath.Join(b.layout(masters[0]).PKI(), name) }
+	conf, err = pki.ClientTLS(pki.Files{Cert: file("apiserver-etcd-client.crt"), Key: file("apiserver-etcd-client.key"), CA: file("etcd/ca.crt")})
 	return urls, conf, err
 }
 
@@ -90,12 +90,17 @@ func (b *bench) disconnect() {
 
 // until calls f until it returns nil.
 func until(ctx context.Context, what string, f func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience/6)
+	ctx, cancel := context.WithTimeout(ctx, patience/12)
 	defer cancel()
-	for began := time.Now(); ; {
+	began := time.Now()
+	for told := began; ; {
 		err := f()
 		if err == nil {
 			return nil
+		}
+		if time.Since(told) > 20*time.Second {
+			fmt.Fprintf(os.Stderr, "waiting for %s: %v\n", what, err)
+			told = time.Now()
 		}
 		if !sleep.For(ctx, max(20*time.Millisecond, time.Since(began)/50)) {
 			return fmt.Errorf("waiting for %s: %w", what, err)
@@ -148,7 +153,10 @@ func (b *bench) settle(ctx context.Context) error {
 	if err := errors.Join(b.schedules(ctx, masters[0]), b.controls(ctx, masters[0])); err != nil {
 		return err
 	}
-	return b.Healthy(ctx)
+	return until(ctx, "a healthy cluster", func() error {
+		_, err := b.Hactl(ctx, "dev", "status")
+		return err
+	})
 }
 
 // create creates an object through a master, and waits until done reports true for it.

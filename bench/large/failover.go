@@ -55,9 +55,6 @@ func (b *bench) killScheduler(ctx context.Context) error {
 	if err == nil {
 		err = b.kill(ctx, schedulerKilled, config.KubeScheduler, b.schedules)
 	}
-	if err == nil {
-		err = b.settle(ctx)
-	}
 	sleep.For(ctx, time.Until(next))
 	return err
 }

@@ -146,26 +146,38 @@ func measure(ctx context.Context, o options, r *results) (err error) {
 	if err := b.connect(); err != nil {
 		return err
 	}
-	for _, t := range tasks {
-		if err := b.do(ctx, t); err != nil {
-			return fmt.Errorf("%s with %d pods: %w", t.name, t.pods, err)
-		}
-	}
-	return nil
+	return b.do(ctx, tasks)
 }
 
-func (b *bench) do(ctx context.Context, t task) error {
-	if b.size != t.size {
-		if err := b.fill(ctx, t.size); err != nil {
-			return err
+// do goes on after a step that fails, if the cluster recovers.
+func (b *bench) do(ctx context.Context, tasks []task) (failed error) {
+	for _, t := range tasks {
+		err := b.grow(ctx, t.size)
+		if err == nil {
+			err = b.settle(ctx)
 		}
-		// Every size begins with new processes, which have not seen the flood of the fill.
-		if err := b.power(ctx); err != nil || t.last == allPowerCut {
-			return err
+		if err != nil {
+			return errors.Join(failed, fmt.Errorf("before %s with %d pods: %w", t.name, t.pods, err))
+		}
+		if t.last == allPowerCut { // grow has measured it
+			continue
+		}
+		if err := t.run(b, ctx); err != nil {
+			err = fmt.Errorf("%s with %d pods: %w", t.name, t.pods, err)
+			fmt.Fprintln(os.Stderr, err)
+			failed = errors.Join(failed, err)
 		}
 	}
-	if err := b.settle(ctx); err != nil {
+	return failed
+}
+
+// grow fills the cluster unless it has the size. Then it starts new processes, which have not seen that flood.
+func (b *bench) grow(ctx context.Context, to size) error {
+	if b.size == to {
+		return nil
+	}
+	if err := b.fill(ctx, to); err != nil {
 		return err
 	}
-	return t.run(b, ctx)
+	return b.power(ctx)
 }

@@ -43,7 +43,7 @@ func twoSmallest(i, _ int) bool { return i < 2 }
 func twoLargest(i, n int) bool  { return i >= n-2 }
 
 var steps = []step{
-	{"power", allPowerCut, everySize, false, (*bench).power},
+	{"power", allPowerCut, everySize, false, nil},
 	{"memory", database, everySize, false, (*bench).memory},
 	{"kill", schedulerKilled, twoSmallest, true, (*bench).killScheduler},
 	{"silence", schedulerPowerCut, twoSmallest, true, (*bench).silenceScheduler},
