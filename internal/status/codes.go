@@ -78,6 +78,7 @@ const (
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates
 	CodeServicesUnreachable = "services-unreachable" // an API server cannot reach a webhook or an aggregated API
 	CodeAPIServiceDown      = "apiservice-down"      // an aggregated API is not available
+	CodePodAccess           = "pod-access"           // hactl-pods does not work on a node
 	CodeTelemetry           = "telemetry"            // an agent cannot ship its master's logs, or renew an add-on's certificate
 
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned

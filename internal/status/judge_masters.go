@@ -225,7 +225,7 @@ func (j *judge) watchdog(m *Master) {
 		case CodeAdmissionBlocked, CodeServingCertificates:
 			j.task(m.Name, n)
 			continue
-		case CodeServicesUnreachable, CodeAPIServiceDown:
+		case CodeServicesUnreachable, CodeAPIServiceDown, CodePodAccess:
 			j.services(m.Name, n)
 			continue
 		case CodeKeyChange:

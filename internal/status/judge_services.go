@@ -8,7 +8,6 @@ const (
 	WayTunnel       = "tunnel" // its nodes' tunnels do not
 	TaskAPIServices = "apiservices"
 	TaskPodAccess   = "hactl-pods"
-	CodePodAccess   = "pod-access"
 )
 
 // services reports that webhooks, aggregated APIs or the pods' way to the API do not work. These are warnings, so that they

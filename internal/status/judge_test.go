@@ -260,6 +260,11 @@ var rules = []struct {
 			}}
 		}
 	}, Healthy, []string{"apiservice-down apiservices", "services-unreachable m1", "services-unreachable m2"}},
+	{"nodes without hactl-pods, which every agent reports", 3, func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: TaskPodAccess, Code: CodePodAccess, Text: "w1, w2"}}}
+		}
+	}, Healthy, []string{"pod-access hactl-pods"}},
 	{"a dead webhook, which every agent reports", 3, func(r *Report) {
 		for i := range r.Masters {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "role-bindings", Code: CodeAdmissionBlocked, Text: "webhook dead is in the way"}}}

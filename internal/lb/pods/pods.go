@@ -27,7 +27,7 @@ const (
 	// socket unit holds new connections.
 	patience = 3 * time.Second
 	// retryAfter is the pause after the kernel has refused something.
-	retryAfter = 5 * time.Second
+	retryAfter = 2 * time.Second
 )
 
 // Balancer is the admin API of the node's balancer, as in lb.Client.
