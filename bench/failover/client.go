@@ -3,44 +3,115 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/images"
 )
 
 const (
 	namespace = "/api/v1/namespaces/default"
 	maps      = namespace + "/configmaps"
 	pods      = namespace + "/pods"
-	node      = "/api/v1/nodes/bench"
 )
 
-// client uses the API from outside of the masters.
+// The kinds of client.
+const (
+	onNode = "node"
+	inPod  = "pod"
+	person = "person"
+)
+
+func kinds() []string { return []string{onNode, inPod, person} }
+
+// client is one way to the API. Its code runs in this process, and its sockets are where such a client's are.
 type client struct {
+	kind   string
 	server string
 	tls    *tls.Config
 	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-func newClient(ctx context.Context, m *masters, address string) (*client, error) {
-	conf, err := m.TLS(ctx, "super-admin.conf")
+// connect makes the three clients, and the objects that they write.
+func (p *plane) connect(ctx context.Context) error {
+	conf, err := p.TLS(ctx, "super-admin.conf")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return &client{server: fmt.Sprintf("https://%s:%d", address, m.config.FrontDoor.Port), tls: conf, dial: m.DialContext}, nil
+	w, err := p.Named(worker)
+	if err != nil {
+		return err
+	}
+	fromNode, err := w.Dialer(ctx, 1)
+	if err != nil {
+		return err
+	}
+	port := strconv.Itoa(p.config.FrontDoor.Port)
+	p.admin = &client{onNode, "https://127.0.0.1:" + port, conf, fromNode}
+	pid, err := p.startPod(ctx)
+	if err != nil {
+		return err
+	}
+	fromPod, err := w.Dialer(ctx, pid)
+	if err != nil {
+		return err
+	}
+	var service struct{ Spec struct{ ClusterIP string } }
+	if err := p.admin.do(ctx, http.MethodGet, namespace+"/services/kubernetes", nil, &service); err != nil {
+		return err
+	}
+	p.clients = []*client{
+		p.admin,
+		{inPod, "https://" + net.JoinHostPort(service.Spec.ClusterIP, "443"), conf, fromPod},
+		{person, "https://" + net.JoinHostPort(virtual, port), conf, p.DialContext},
+	}
+	return p.admin.createObjects(ctx)
 }
 
-// api returns a client that keeps its connection like client-go, or opens one for each request.
-func (c *client) api(keep bool) *apiclient.Client {
-	return apiclient.Over(&http.Client{Transport: c.transport(keep)}, c.server)
+// startPod starts the pod whose network a client uses, and returns its process on the worker.
+func (p *plane) startPod(ctx context.Context) (pid int, err error) {
+	err = waitFor(ctx, "the client's pod", func() error {
+		if err := p.admin.create(ctx, pods, object{
+			"metadata": object{"name": "client"},
+			"spec": object{
+				"nodeName": worker, "containers": []object{{"name": "c", "image": images.PodworkName, "args": []string{"serve", ":8099"}}},
+			},
+		}); err != nil {
+			return err
+		}
+		out, err := p.Exec(ctx, worker, "pgrep", "-f", "^/podwork serve :8099")
+		if err == nil {
+			pid, err = strconv.Atoi(strings.TrimSpace(out))
+		}
+		return err
+	})
+	return pid, err
 }
 
+// ring is how many objects each client writes in turn. They are so many that writes which wait seldom
+// conflict, and so few that informers start quickly.
+const ring = 10
+
+func objectName(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i%ring) }
+
+func (c *client) createObjects(ctx context.Context) error {
+	for _, kind := range kinds() {
+		for i := range ring {
+			if err := c.create(ctx, maps, object{"metadata": object{"name": objectName(kind, i)}}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// transport keeps its connection like client-go's, or opens one for each request.
 func (c *client) transport(keep bool) *http.Transport {
 	return &http.Transport{
 		DialContext: c.dial, TLSClientConfig: c.tls.Clone(), DisableKeepAlives: !keep, ForceAttemptHTTP2: keep, HTTP2: load.Pings(),
@@ -51,112 +122,60 @@ func (c *client) transport(keep bool) *http.Transport {
 func (c *client) do(ctx context.Context, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, answer)
 	defer cancel()
-	return c.api(false).Do(ctx, method, path, in, out)
-}
-
-// asKubelet makes the requests of a kubelet. kube-apiserver counts and queues them apart from those of
-// other users.
-type asKubelet struct{ *http.Transport }
-
-func (k asKubelet) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Impersonate-User", "system:node:bench")
-	r.Header.Set("Impersonate-Group", "system:nodes")
-	return k.Transport.RoundTrip(r)
+	return apiclient.Over(&http.Client{Transport: c.transport(false)}, c.server).Do(ctx, method, path, in, out)
 }
 
 type object = map[string]any
 
-// prepare creates a node without a kubelet, and waits until it gets a pod.
-func (c *client) prepare(ctx context.Context) error {
-	room := object{"cpu": "64", "memory": "64Gi", "pods": "10000"}
-	name := object{"name": "bench"}
-	if err := c.do(ctx, http.MethodPost, "/api/v1/nodes", object{"metadata": name}, nil); err != nil {
+// create creates an object, unless an earlier attempt has.
+func (c *client) create(ctx context.Context, path string, o object) error {
+	if err := c.do(ctx, http.MethodPost, path, o, nil); !apiclient.Is(err, http.StatusConflict) {
 		return err
-	}
-	if err := c.do(ctx, http.MethodPut, node+"/status", object{"metadata": name, "status": object{"allocatable": room, "capacity": room}}, nil); err != nil {
-		return err
-	}
-	_, err := c.bindPod(ctx)
-	return errors.Join(err, c.tidy(ctx))
-}
-
-// bindPod creates a pod that can run on any node, and returns how long it takes until it has one.
-func (c *client) bindPod(ctx context.Context) (time.Duration, error) {
-	began := time.Now()
-	name := fmt.Sprintf("p%d", began.UnixNano())
-	pod := object{
-		"metadata": object{"name": name, "labels": object{"run": "pod"}},
-		"spec": object{
-			"automountServiceAccountToken": false, "terminationGracePeriodSeconds": 0,
-			"tolerations": []object{{"operator": "Exists"}}, "containers": []object{{"name": "c", "image": "none"}},
-		},
-	}
-	if err := insist(ctx, "create a pod", func(ctx context.Context) error {
-		err := c.do(ctx, http.MethodPost, pods, pod, nil)
-		if apiclient.Is(err, http.StatusConflict) { // an earlier attempt has created it
-			return nil
-		}
-		return err
-	}); err != nil {
-		return 0, err
-	}
-	err := insist(ctx, "a node for a pod", func(ctx context.Context) error {
-		var p struct{ Spec struct{ NodeName string } }
-		if err := c.do(ctx, http.MethodGet, pods+"/"+name, nil, &p); err != nil {
-			return err
-		}
-		if p.Spec.NodeName == "" {
-			return errors.New("it has none yet")
-		}
-		return nil
-	})
-	return time.Since(began), err
-}
-
-// tidy deletes what the clients have created.
-func (c *client) tidy(ctx context.Context) error {
-	for _, path := range []string{maps, pods} {
-		if err := waitFor(ctx, "the old objects to go", func() error {
-			return c.do(ctx, http.MethodDelete, path+"?labelSelector=run", nil, nil)
-		}); err != nil {
-			return err
-		}
 	}
 	return nil
 }
 
-const (
-	longest = 3 * time.Minute       // that anything may take
-	again   = 50 * time.Millisecond // from one attempt to the next
-)
-
-// insist calls try every 50 ms, without waiting for earlier calls, until one returns nil. So a call
-// that hangs does not keep it from noticing that things work again.
-func insist(ctx context.Context, what string, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, longest)
+// bindPod creates a pod, and returns the seconds until it has a node. The pod is for Windows, which the
+// scheduler ignores: the kubelet then refuses it, and starts nothing.
+func (c *client) bindPod(ctx context.Context) figure {
+	ctx, cancel := context.WithTimeout(ctx, schedulerPatience)
 	defer cancel()
-	done := make(chan struct{}, 1)
-	var last atomic.Value
-	tick := time.NewTicker(again)
-	defer tick.Stop()
-	for {
+	began := time.Now()
+	name := fmt.Sprintf("p%d", began.UnixNano())
+	pod := object{
+		"metadata": object{"name": name, "labels": object{"run": "new"}},
+		"spec": object{
+			"automountServiceAccountToken": false, "terminationGracePeriodSeconds": 0, "os": object{"name": "windows"},
+			"tolerations": []object{{"operator": "Exists"}}, "containers": []object{{"name": "c", "image": "none"}},
+		},
+	}
+	bound := insist(ctx, func(ctx context.Context) bool { return c.create(ctx, pods, pod) == nil }) &&
+		insist(ctx, func(ctx context.Context) bool {
+			var p struct{ Spec struct{ NodeName string } }
+			return c.do(ctx, http.MethodGet, pods+"/"+name, nil, &p) == nil && p.Spec.NodeName != ""
+		})
+	return figure{time.Since(began).Seconds(), !bound}
+}
+
+// deleteNewPods deletes the pods of bindPod.
+func (c *client) deleteNewPods(ctx context.Context) error {
+	return waitFor(ctx, "the new pods to go", func() error { return c.do(ctx, http.MethodDelete, pods+"?labelSelector=run", nil, nil) })
+}
+
+// again is the time from one attempt to the next.
+const again = 50 * time.Millisecond
+
+// insist calls try every 50 ms, without waiting for earlier calls, until one succeeds or ctx ends. So a
+// call that hangs does not keep it from noticing that things work again.
+func insist(ctx context.Context, try func(context.Context) bool) bool {
+	trying, done := context.WithCancel(ctx)
+	defer done()
+	for ; trying.Err() == nil; pause(trying, again) {
 		go func() {
-			if err := try(ctx); err != nil {
-				last.Store(err.Error())
-				return
-			}
-			select {
-			case done <- struct{}{}:
-			default:
+			if try(trying) {
+				done()
 			}
 		}()
-		select {
-		case <-done:
-			return nil
-		case <-ctx.Done():
-			return fmt.Errorf("%s: %w: %v", what, ctx.Err(), last.Load())
-		case <-tick.C:
-		}
 	}
+	return ctx.Err() == nil
 }

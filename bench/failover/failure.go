@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ const (
 	etcdPart      = "etcd"
 	apiServerPart = "kube-apiserver"
 	balancerPart  = "balancer"
+	addressPart   = "address"
 	schedulerPart = config.KubeScheduler
 	podmasterPart = "podmaster"
 )
@@ -26,66 +26,94 @@ const (
 	silent    event = "silent"    // no power: connections stay open, but nothing answers
 	stopped   event = "stopped"   // shut down properly
 	restarted event = "restarted" // restarted properly
+	moved     event = "moved"     // to another master, on purpose
 	cutOff    event = "cut off"   // from the other masters; clients still reach it
 	lossy     event = "lossy"     // a fifth of its packets are lost
 	stalled   event = "stalled"   // its disk hangs: no sync returns
+	starved   event = "starved"   // of CPU time, on all masters
 )
 
 // failure is an event in one master.
 type failure struct {
 	name string
-	what event
+	what event  // empty: nothing
 	part string // part of the master; empty: all of it
 	// at chooses the master: the one that is the leader or holder of this part. Empty: the second
-	// master.
-	at string
+	// master. If all of the address's holder fails, it is first made etcd's leader.
+	at    string
+	lasts time.Duration // how long the clients run after its beginning, at least; default 2 s
+}
+
+// The failures of the usual run.
+const (
+	control        = "nothing (the control)"
+	powerCut       = "master without power"
+	plannedMove    = "virtual IP moved on purpose"
+	partition      = "master cut off from the others"
+	balancersDie   = "balancers killed"
+	packetLoss     = "master loses a fifth of its packets"
+	schedulerDies  = "scheduler killed"
+	mastersStarved = "masters overloaded"
+)
+
+// lateLoss names a second sample of each packetLoss, without its first seconds.
+const (
+	lateLoss = "the same, after its first 5 s"
+	late     = 5 * time.Second
+)
+
+// usualFailures are those that fit into 90 minutes; the README has the arithmetic. In this order, the
+// rest after one failure is mostly filled by others that need none.
+func usualFailures() []failure {
+	return []failure{
+		{name: control},
+		{name: schedulerDies, what: killed, part: schedulerPart, at: schedulerPart},
+		{name: powerCut, what: silent, at: addressPart},
+		{name: plannedMove, what: moved, part: addressPart, at: addressPart},
+		{name: partition, what: cutOff, at: addressPart},
+		{name: packetLoss, what: lossy, at: addressPart, lasts: 2 * late},
+		// Longer than the 10 s for which hactl's balancer spares an overloaded server's connections.
+		{name: mastersStarved, what: starved, part: apiServerPart, lasts: 12 * time.Second},
+		{name: balancersDie, what: killed, part: balancerPart, at: addressPart},
+	}
 }
 
 func failures() []failure {
-	return []failure{
-		{name: "nothing (the control)"},
+	// When hactl's API server is told to stop, it serves for four more seconds, and its etcd member
+	// stops after it.
+	const graceful = 8 * time.Second
+	return append(usualFailures(), []failure{
 		{name: "etcd's leader killed", what: killed, part: etcdPart, at: etcdPart},
 		{name: "etcd's leader frozen", what: frozen, part: etcdPart, at: etcdPart},
+		{name: "disk of etcd's leader hangs", what: stalled, part: etcdPart, at: etcdPart},
 		// Before the next one, because it should not have just started.
 		{name: "API server frozen", what: frozen, part: apiServerPart},
 		{name: "API server killed", what: killed, part: apiServerPart},
-		{name: "balancer killed", what: killed, part: balancerPart, at: balancerPart},
-		{name: "scheduler killed", what: killed, part: schedulerPart, at: schedulerPart},
+		{name: "API server restarted gracefully", what: restarted, part: apiServerPart, lasts: graceful},
 		{name: "scheduler's podmaster killed", what: killed, part: podmasterPart, at: schedulerPart},
 		{name: "scheduler's host without power", what: silent, at: schedulerPart},
-		{name: "host of etcd's leader without power", what: silent, at: etcdPart},
-		{name: "host of etcd's leader cut off from the others", what: cutOff, at: etcdPart},
-		{name: "host of etcd's leader loses a fifth of its packets", what: lossy, at: etcdPart},
-		{name: "disk of etcd's leader hangs", what: stalled, part: etcdPart, at: etcdPart},
-		{name: "host of etcd's leader shut down gracefully", what: stopped, at: etcdPart},
-		{name: "API server restarted gracefully", what: restarted, part: apiServerPart},
-	}
+		{name: "master shut down gracefully", what: stopped, at: addressPart, lasts: graceful},
+	}...)
 }
 
-// planned reports whether it is an orderly stop, in which no request should fail.
-func (f failure) planned() bool { return f.what == stopped || f.what == restarted }
+// possible reports whether the stack has the part that fails.
+func (f failure) possible(stack string) bool { return f.part != podmasterPart || stack == ours }
 
-// lasts returns how long the clients run after the failure has begun, at least. When hactl's API
-// server is told to stop, it serves for four more seconds, and its etcd member stops after it.
-func (f failure) lasts() time.Duration {
-	if f.planned() {
-		return 8 * time.Second
-	}
-	return 2 * time.Second
+// passes reports whether the failure ends after f.lasts, while the clients still run. No stack can
+// get rid of these, so requests would be under way whenever the measurement ended.
+func (f failure) passes() bool { return f.what == lossy || f.what == starved }
+
+// movesAddress reports whether another master should take the virtual IP.
+func (f failure) movesAddress() bool {
+	return f.at == addressPart && slices.Contains([]event{silent, cutOff, moved}, f.what)
 }
 
-// sparesData reports whether etcd and the API servers run on.
-func (f failure) sparesData() bool {
-	return slices.Contains([]event{"", cutOff, lossy, stalled}, f.what) || f.part != "" && f.part != etcdPart && f.part != apiServerPart
+// hitsData reports whether etcd or an API server is affected.
+func (f failure) hitsData() bool {
+	return f.what != "" && slices.Contains([]string{"", etcdPart, apiServerPart}, f.part)
 }
 
-// host returns the host where the failure is to happen now.
-func (f failure) host(ctx context.Context, p *plane) (string, error) {
-	switch f.at {
-	case "":
-		return "m2", nil
-	case etcdPart:
-		return p.leader(ctx)
-	}
-	return p.where(ctx, f.at)
+// restartsData reports whether one of these stops running for a while.
+func (f failure) restartsData() bool {
+	return f.hitsData() && !slices.Contains([]event{cutOff, lossy, stalled, starved}, f.what)
 }

@@ -12,75 +12,79 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/internal/status"
 )
 
-// worker is a machine beside the masters with a balancer of its own, as every worker has it. The
-// clients connect to it.
-const worker = "w1"
-
 // hactl is a control plane as hactl makes it.
-type hactl struct{ *masters }
+type hactl struct{ p *plane }
 
-// asHactl gives the worker its balancer.
-func (p *plane) asHactl(ctx context.Context) error {
-	p.stack = hactl{p.masters}
-	p.parts = map[string]string{
+func (hactl) pattern(part string) string {
+	return map[string]string{
 		etcdPart: "^[^ ]*/hactl etcd run", apiServerPart: "^[^ ]*/kube-apiserver ", balancerPart: "^[^ ]*/hactl lb run",
 		schedulerPart: "^[^ ]*/kube-scheduler ", podmasterPart: "^[^ ]*/podmaster .*" + config.KubeScheduler,
-	}
-	w, err := p.Named(worker)
-	if err != nil {
-		return err
-	}
-	ca, err := p.Host(1).ReadFile(ctx, "/etc/kubernetes/pki/ca.crt")
-	if err != nil {
-		return err
-	}
-	if err := w.WriteFile(ctx, "/etc/kubernetes/pki/ca.crt", ca, 0o644); err != nil {
-		return err
-	}
-	// As in docs/load-balancer.md.
-	const script = `install -d -m 0700 /var/lib/hactl
-` + hostcluster.Hactl + ` config render-units --worker --dir /etc/systemd/system
-systemctl daemon-reload && systemctl enable --now hactl-lb.socket hactl-lb.service`
-	if err := p.do(ctx, worker, "sh", "-ec", script); err != nil {
-		return err
-	}
-	p.client, err = newClient(ctx, p.masters, w.Address().String())
-	return err
+	}[part]
 }
 
-func (h hactl) where(ctx context.Context, part string) (string, error) {
-	if part == balancerPart {
-		return worker, nil
-	}
-	r, err := h.Report(ctx, names[0])
+func (h hactl) scheduler(ctx context.Context) (string, error) {
+	r, err := h.p.Report(ctx, h.p.Masters[0])
 	for _, s := range r.Singletons {
-		if s.Name == part && s.Holder != "" {
+		if s.Name == schedulerPart && s.Holder != "" {
 			return s.Holder, nil
 		}
 	}
-	return "", errors.Join(err, fmt.Errorf("nobody holds %s", part))
+	return "", errors.Join(err, errors.New("nobody holds the scheduler"))
 }
 
-// settle waits until the scheduler's lease is a short one (docs/podmaster.md), as it is ten seconds
-// after it began, but not forever: on a busy machine etcd may be too slow for that.
-func (h hactl) settle(ctx context.Context) error {
+func (h hactl) settle(ctx context.Context, f failure) error {
+	if f.at == schedulerPart && f.what == silent {
+		return h.shortLease(ctx)
+	}
+	return nil
+}
+
+// standbys returns nil if both other masters would notice the loss of the address's holder.
+func standbys(r *status.Report) error {
+	holder := r.VIP.HeldBy()
+	if holder == "" || len(r.VIP.Waiting) < len(r.Masters)-1 {
+		return fmt.Errorf("the virtual IP is %+v", r.VIP)
+	}
+	for _, m := range r.Masters {
+		for _, p := range m.Processes {
+			if p.Name == config.VIPUnit && m.Name != holder && !strings.HasSuffix(p.Status, "hears "+holder) {
+				return fmt.Errorf("%s says %q", m.Name, p.Status)
+			}
+		}
+	}
+	return nil
+}
+
+// shortLease waits until the scheduler's lease is a short one (docs/podmaster.md), as it is ten seconds
+// after it began, but not forever: on a busy machine etcd may be too slow for that. It restarts the
+// other podmasters, as a boot would: one that has lost a short lease avoids them for a day.
+func (h hactl) shortLease(ctx context.Context) error {
+	holder, err := h.scheduler(ctx)
+	if err != nil {
+		return err
+	}
+	for _, host := range without(h.p.Masters, holder) {
+		if err := h.p.do(ctx, host, "systemctl", "restart", "podmaster@"+schedulerPart); err != nil {
+			return err
+		}
+	}
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); pause(ctx, time.Second/2) {
-		text, err := h.etcdctl(ctx, "get", "--print-value-only", etcdlock.Root+schedulerPart+"/beat")
+		text, err := h.p.etcdctl(ctx, "get", "--print-value-only", etcdlock.Root+schedulerPart+"/beat")
 		if err != nil || strings.Contains(text, `"standsMillis"`) {
 			return err
 		}
 	}
+	fmt.Fprintln(os.Stderr, "the scheduler's lease is not a short one after 20 s")
 	return ctx.Err()
 }
 
-func (h hactl) ready(ctx context.Context) error {
-	if _, err := h.Report(ctx, names[0]); err != nil {
-		return err
-	}
-	text, err := h.Exec(ctx, worker, hostcluster.Hactl, "lb", "status", "-o", "json")
+// works returns nil if the cluster is healthy, each balancer uses all API servers, and the address has its
+// standbys. It asks the cheapest question first.
+func (h hactl) works(ctx context.Context) error {
+	text, err := h.p.Hactl(ctx, worker, "lb", "status", "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -93,18 +97,24 @@ func (h hactl) ready(ctx context.Context) error {
 			return fmt.Errorf("the worker's balancer does not use %s", b.Name)
 		}
 	}
-	return nil
-}
-
-// resumed restarts the podmasters: one that has lost a short lease avoids them for a day.
-func (h hactl) resumed(ctx context.Context, host string) error {
-	return h.do(ctx, host, "systemctl", "restart", "podmaster@*")
-}
-
-// tellWhy prints what hactl's programs have logged since a failure began, on each host that is on.
-func (m *masters) tellWhy(ctx context.Context, since time.Time) {
-	for _, h := range m.Hosts() {
-		text, err := h.Exec(ctx, "journalctl", "--no-pager", "-o", "short-precise", "-u", "hactl*", fmt.Sprintf("--since=@%d", since.Unix()))
-		fmt.Fprintf(os.Stderr, "=== %s, %v (%v)\n%s", h.Name(), since.Format(time.StampMilli), err, text)
+	r, err := h.p.Report(ctx, h.p.Masters[0])
+	if err != nil {
+		return err
 	}
+	for _, balancer := range r.Balancers {
+		for _, b := range balancer.Backends {
+			if b.State != status.BackendReady {
+				return fmt.Errorf("%s's balancer finds %s %s", balancer.Name, b.Name, b.State)
+			}
+		}
+	}
+	return standbys(&r)
 }
+
+func (h hactl) moveAddress(ctx context.Context, host string) error {
+	_, err := h.p.Hactl(ctx, host, "singleton", "move", "--yes", "vip")
+	return err
+}
+
+// standBy has nothing to do: the former holder is a candidate again.
+func (hactl) standBy(context.Context, string) error { return nil }

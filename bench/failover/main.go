@@ -1,13 +1,11 @@
-// Command failover causes one failure after the other in a control plane of three systemd hosts, and
-// records what clients outside of them notice: a reader, a writer, a watcher, and a pod that waits
-// for its node. It does the same to a control plane that is built like in kubeadm's guide, with
-// stock etcd, HAProxy, keepalived and the components' own leader elections.
+// Command failover causes one failure after the other in a cluster of systemd hosts, and records what
+// three kinds of client notice: one on a node, one in a pod, and a person at the virtual address. It
+// does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one.
 //
-// It keeps all results in a file, and adds to those of earlier runs. From them it makes the table and
-// the picture in docs/benchmarks.md, and the full table in the README.md beside it. It does not check
-// the results.
+// A run that is stopped goes on where it was. A complete one replaces the tables in docs/benchmarks.md
+// and in the README.md beside this file, which has the method.
 //
-//	make bench-failover BENCH='-only killed -time 50m'
+//	make bench-failover BENCH='-smoke -stack tuned'
 package main
 
 import (
@@ -15,203 +13,148 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"regexp"
-	"sync"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
 
+// recorded has the samples behind the documentation.
+const recorded = "bench/failover/results.jsonl"
+
 type options struct {
-	bin, peers, results string
+	setting
+	stacks   []string
+	failures []failure
+	repeats  int
+	tries    int // how often one failure, or the start, may go wrong in a stack
 
-	repeats, total, writes, watches int
-	time, patience                  time.Duration
-	only, plane                     *regexp.Regexp
-	write                           bool
-}
-
-func (o options) setting() setting {
-	if o.writes == usualWrites {
-		return setting{Watches: o.watches}
-	}
-	return setting{Watches: o.watches, Writes: o.writes}
+	peers, results, journals, commit string
+	time                             time.Duration
+	write, smoke, again              bool
 }
 
 func main() {
-	var o options
-	flag.IntVar(&o.repeats, "repeats", 50, "how often each failure is repeated")
-	flag.IntVar(&o.total, "total", 0, "do not repeat a failure of which the file of results already has so many; 0: no limit")
-	flag.DurationVar(&o.time, "time", 0, "begin no other failure after so much time; 0: no limit")
-	flag.DurationVar(&o.patience, "patience", time.Minute, "how long to wait for a client that is not served")
-	flag.StringVar(&o.bin, "bin", "bin", "folder of hactl, podmaster and kube/")
-	flag.StringVar(&o.peers, "peers", "", "folder of stock etcd and etcdctl")
-	flag.IntVar(&o.writes, "writes", usualWrites, "writes a second")
-	flag.IntVar(&o.watches, "watches", 0, "watches that are open besides, as those of kubelets, and beside hactl a real informer")
-	only := flag.String("only", "", "only failures whose name this regular expression matches")
-	plane := flag.String("plane", "", "only control planes whose name ("+ours+" or "+theirs+") this regular expression matches")
-	flag.StringVar(&o.results, "results", "bench/failover/results.jsonl", "where each repeat is kept; what is there counts, too")
-	flag.BoolVar(&o.write, "write", false, "update docs/benchmarks.md, its picture and bench/failover/README.md; with -repeats 0 nothing else happens")
+	o := options{stacks: stacks(), failures: usualFailures(), tries: 3}
+	flag.IntVar(&o.repeats, "repeats", usualRepeats, "how many results each failure is to have in each stack")
+	flag.DurationVar(&o.time, "time", 90*time.Minute, "stop before so much time has passed")
+	flag.DurationVar(&o.Patience, "patience", usual().Patience, "how long to wait for a client that is not served")
+	flag.IntVar(&o.Rate, "rate", usual().Rate, "reads a second of each client, and as many writes")
+	flag.IntVar(&o.Watches, "watches", 0, "idle watches that are open besides, as those of kubelets")
+	flag.StringVar(&o.peers, "peers", "", "directory of stock etcd and etcdctl")
+	flag.StringVar(&o.results, "results", "bin/failover.jsonl", "where each result is kept; what is there counts, too")
+	flag.StringVar(&o.journals, "journals", "bin/failover-journals", "directory for the hosts' journals")
+	flag.BoolVar(&o.again, "again", false, "delete the results of these stacks first")
+	flag.BoolVar(&o.smoke, "smoke", false, "cause each failure once, and keep nothing")
+	flag.BoolVar(&o.write, "write", false, "if the run is complete, update the documentation and move the results to "+recorded)
+	flag.Func("stack", "only these, with commas: "+strings.Join(stacks(), ","), o.chooseStacks)
+	flag.Func("only", "the failures whose name this regular expression matches, also those that are not in the usual run", o.chooseFailures)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	var errs [2]error
-	o.only, errs[0] = regexp.Compile(*only)
-	o.plane, errs[1] = regexp.Compile(*plane)
-	err := errors.Join(errs[:]...)
-	if err == nil && o.repeats > 0 {
-		err = run(ctx, o)
-	}
-	if err := errors.Join(err, report(o)); err != nil {
+	err := run(ctx, o)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench/failover:", err)
-		stop()
 		os.Exit(1)
 	}
 }
 
-// report prints the tables of all results, and writes the documentation if asked to.
-func report(o options) error {
-	all, err := readSamples(o.results)
-	if err != nil || len(all) == 0 {
-		return err
-	}
-	fmt.Printf("\n%s\n%s", wholeTable(all), summaryTable(all))
-	if !o.write {
-		return nil
-	}
-	return errors.Join(
-		replaceTable("bench/failover/README.md", wholeTable(all)),
-		replaceTable("docs/benchmarks.md", summaryTable(all)),
-		os.WriteFile("docs/failover.svg", picture(all), 0o644),
-	)
-}
-
-// run causes each failure in all control planes, and saves what the clients noticed. While one is
-// measured, the others rest.
-func run(ctx context.Context, o options) (err error) {
-	var planes []*plane
-	var ends []func() error
-	defer func() {
-		for _, end := range ends {
-			err = errors.Join(err, end())
+func (o *options) chooseStacks(list string) error {
+	o.stacks = strings.Split(list, ",")
+	for _, name := range o.stacks {
+		if !slices.Contains(stacks(), name) {
+			return fmt.Errorf("there is no stack %q", name)
 		}
-		for _, p := range planes {
-			err = errors.Join(err, p.Down(context.WithoutCancel(ctx)))
-		}
-	}()
-	for _, name := range []string{ours, theirs} {
-		if !o.plane.MatchString(name) {
-			continue
-		}
-		p, err := up(ctx, name, o)
-		if p != nil {
-			planes = append(planes, p)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		defer crowd(ctx, p.client, o.watches)()
-		if name == ours && o.watches > 0 {
-			end, err := p.informer(ctx)
-			if err != nil {
-				return fmt.Errorf("informer: %w", err)
-			}
-			ends = append(ends, end)
-		}
-	}
-	var wg sync.WaitGroup
-	var turn sync.Mutex
-	errs := make([]error, len(planes))
-	for i, p := range planes {
-		wg.Go(func() { errs[i] = p.rounds(ctx, o, &turn) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
-// rounds causes each failure repeatedly. turn is locked by the control plane whose clients run, or which
-// is repaired: programs that start need much processor time.
-func (p *plane) rounds(ctx context.Context, o options, turn *sync.Mutex) error {
-	began := time.Now()
-	had, err := readSamples(o.results)
-	if err != nil {
-		return err
-	}
-	times := map[string]int{} // by failure
-	for _, s := range had {
-		if s.Plane == p.name && s.setting == o.setting() {
-			times[s.Failure]++
-		}
-	}
-	for i := range o.repeats {
-		for _, f := range failures() {
-			if o.total > 0 && times[f.name] >= o.total || !o.only.MatchString(f.name) || f.part != "" && p.parts[f.part] == "" {
-				continue
-			}
-			if o.time > 0 && time.Since(began) > o.time {
-				return nil
-			}
-			if err := p.measure(ctx, f, o, turn); err != nil {
-				return fmt.Errorf("%s, %s: %w", p.name, f.name, err)
-			}
-			times[f.name]++
-		}
-		fmt.Fprintf(os.Stderr, "%s: round %d of %d ends after %v\n", p.name, i+1, o.repeats, time.Since(began).Round(time.Second))
 	}
 	return nil
 }
 
-// rest is the time between a repair and the next failure. API servers use their own etcd member
-// again by then, and it has told quiet watches the current revision, as it does every 5 s. Without
-// that, these would read longer histories after each failure, which happens to nobody whose masters
-// fail less than once in ten seconds. If etcd and the API servers have run on, shortRest is enough.
-const (
-	rest      = 8 * time.Second
-	shortRest = 2 * time.Second
-)
+func (o *options) chooseFailures(pattern string) error {
+	only, err := regexp.Compile(pattern)
+	if err != nil {
+		return err
+	}
+	if o.failures = slices.DeleteFunc(failures(), func(f failure) bool { return !only.MatchString(f.name) }); len(o.failures) == 0 {
+		return errors.New("no failure has such a name; bench/failover/failure.go lists them")
+	}
+	return nil
+}
 
-// measure causes the failure once, saves what the clients noticed, and repairs everything.
-func (p *plane) measure(ctx context.Context, f failure, o options, turn *sync.Mutex) error {
-	if f.part == "" {
-		if err := p.settle(ctx); err != nil {
+func run(ctx context.Context, o options) error {
+	if o.Rate < 1 || o.Rate > 1000 {
+		return errors.New("-rate must be from 1 to 1000")
+	}
+	if o.smoke {
+		dir, err := os.MkdirTemp("", "failover")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		o.repeats, o.tries, o.write, o.results = 1, 1, false, filepath.Join(dir, "results")
+	}
+	if o.again {
+		if err := forget(o.results, o.stacks); err != nil {
 			return err
 		}
 	}
-	pause(ctx, time.Until(p.rested))
-	turn.Lock()
-	var host string // is looked up last: leaders and holders change
-	seen, err := func() (seen func() (sample, error), err error) {
-		defer turn.Unlock()
-		if err := calm(ctx); err != nil {
-			return nil, err
-		}
-		if host, err = f.host(ctx, p); err != nil {
-			return nil, err
-		}
-		return watch(ctx, p.client, o, f.lasts(), func() error { return p.hit(ctx, f.what, host, f.part) })
-	}()
+	commit, _ := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty", "--exclude=*").Output() // empty outside of a clone
+	o.commit = strings.TrimSpace(string(commit))
+	return errors.Join(measure(ctx, o), report(os.Stdout, o))
+}
+
+// ending is the time that is kept for the last incident, and for shutting its lab down.
+const ending = time.Minute
+
+// measure brings up one stack after the other, and causes the failures that have too few results.
+func measure(ctx context.Context, o options) error {
+	end := time.Now().Add(o.time - ending)
+	had, err := readSamples(o.results, o.setting)
 	if err != nil {
 		return err
 	}
-	s, err := seen()
-	if err != nil {
+	if len(had) > 0 {
+		fmt.Fprintf(os.Stderr, "going on from %d results of %s in %s; -again deletes them\n", len(had), commitsOf(had), o.results)
+	}
+	var errs []error
+	for _, name := range o.stacks {
+		r := rounds{options: o, stack: name, end: end, log: os.Stderr}
+		r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, o) }
+		if err := r.run(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	if len(errs) > 0 && !o.smoke {
+		errs = append(errs, errors.New("the same command, without -again, goes on from here"))
+	}
+	return errors.Join(errs...)
+}
+
+// report prints the tables, and writes the documentation if the results are fit for it.
+func report(w io.Writer, o options) error {
+	all, err := readSamples(o.results, o.setting)
+	if err != nil || len(all.measured()) == 0 {
 		return err
 	}
-	if ctx.Err() != nil { // then the clients were stopped, and not by the failure
-		return context.Cause(ctx)
+	fmt.Fprintf(w, "\n%s\n%s", wholeTable(all), summary(all))
+	if err := all.controlHolds(); err != nil || !o.write {
+		return err
 	}
-	s.Plane, s.Failure, s.setting = p.name, f.name, o.setting()
-	fmt.Fprintf(os.Stderr, "%s, %s on %s: %s\n", p.name, f.name, host, s)
-	if p.name == ours && f.planned() && s.Failed > 0 {
-		p.tellWhy(ctx, s.Time)
+	if o.Watches > 0 || !all.complete() {
+		fmt.Fprintln(os.Stderr, "the documentation stays as it is: it takes a complete run without -watches")
+		return nil
 	}
-	turn.Lock()
-	err = errors.Join(s.keep(o.results), p.repair(ctx, f, host))
-	turn.Unlock()
-	p.rested = time.Now().Add(rest)
-	if f.sparesData() {
-		p.rested = time.Now().Add(shortRest)
+	if err := errors.Join(
+		replaceTable("bench/failover/README.md", wholeTable(all)),
+		replaceTable("docs/benchmarks.md", summary(all)+caption),
+		os.WriteFile("docs/failover.svg", picture(all), 0o644),
+	); err != nil {
+		return err
 	}
-	return err
+	return os.Rename(o.results, recorded)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"text/template"
-	"time"
 )
 
 // The picture's measures, in pixels.
@@ -15,12 +14,20 @@ const (
 	top         = 30
 	line        = 18 // the height of a control plane's line
 	space       = 12 // between two failures
-	shortest    = 10 * time.Millisecond
-	widest      = time.Minute
 )
 
+// The ends of the time axis, in seconds.
+const shortest, widest = 0.01, 60
+
 // colours are readable on light and on dark pages.
-var colours = map[string]string{ours: "#2f9e6e", theirs: "#d9730d"}
+var colours = map[string]string{ours: "#2f9e6e", guide: "#d9730d", tuned: "#5b7fe0"}
+
+// caption shows the picture in docs/benchmarks.md.
+const caption = `
+![A dot for each repeat, on a logarithmic time axis](failover.svg)
+
+A dot is one repeat's longest pause of any client, or for the scheduler the new pod's wait. Lines are medians.
+`
 
 //go:embed picture.svg
 var pictureText string
@@ -48,22 +55,22 @@ type mark struct {
 	Text string
 }
 
-// picture returns an SVG with a line for each failure and control plane, and a dot for each repeat.
-func picture(all []sample) []byte {
+// picture returns an SVG with a line for each failure and stack, and a dot for each repeat.
+func picture(all samples) []byte {
 	var strips []strip
 	y := top
 	for _, f := range failures() {
 		name := f.name
-		for _, plane := range []string{ours, theirs} {
-			some := of(all, plane, f.name, setting{})
+		for _, plane := range stacks() {
+			some := all.of(plane, f.name)
 			if len(some) == 0 {
 				continue
 			}
-			gaps := sorted(some, f.noticed)
-			s := strip{Failure: name, Plane: plane, Colour: colours[plane], Y: y + line/2, Median: place(gaps[len(gaps)/2].Duration)}
-			s.Text = fmt.Sprintf("%s, %s: median %s s, longest %s s, %d times", f.name, plane, gaps[len(gaps)/2].seconds(), gaps[len(gaps)-1].seconds(), len(gaps))
+			gaps := metric{of: f.longestWait}.sorted(some)
+			s := strip{Failure: name, Plane: plane, Colour: colours[plane], Y: y + line/2, Median: place(median(gaps).Value)}
+			s.Text = fmt.Sprintf("%s, %s: median %s s, longest %s s, %d times", f.name, plane, seconds(median(gaps)), seconds(gaps[len(gaps)-1]), len(gaps))
 			for i, g := range gaps {
-				s.Dots = append(s.Dots, dot{X: place(g.Duration), Y: s.Y - 4 + i*5%9, Open: g.open}) // side by side if they are alike
+				s.Dots = append(s.Dots, dot{X: place(g.Value), Y: s.Y - 4 + i*5%9, Open: g.Open}) // side by side if they are alike
 			}
 			strips = append(strips, s)
 			name, y = "", y+line
@@ -72,20 +79,32 @@ func picture(all []sample) []byte {
 			y += space
 		}
 	}
-	marks := []mark{
-		{place(10 * time.Millisecond), "10 ms"}, {place(100 * time.Millisecond), "100 ms"}, {place(time.Second), "1 s"}, {place(10 * time.Second), "10 s"}, {place(time.Minute), "1 min"},
-	}
+	ticks := []mark{{place(0.01), "10 ms"}, {place(0.1), "100 ms"}, {place(1), "1 s"}, {place(10), "10 s"}, {place(60), "1 min"}}
 	var out bytes.Buffer
 	if err := pictureTemplate.Execute(&out, map[string]any{
-		"Strips": strips, "Marks": marks, "Left": left, "Right": right, "Top": top, "Bottom": y, "Width": right + 20, "Height": y + 10,
+		"Strips": strips, "Marks": ticks, "Left": left, "Right": right, "Top": top, "Bottom": y, "Width": right + 20, "Height": y + 10,
 	}); err != nil {
 		panic(err) // only if the template does not fit the data
 	}
 	return out.Bytes()
 }
 
-// place returns where on the logarithmic time axis d is.
-func place(d time.Duration) int {
-	part := math.Log(float64(max(d, shortest))/float64(shortest)) / math.Log(float64(widest)/float64(shortest))
+// place returns where on the logarithmic time axis so many seconds are.
+func place(seconds float64) int {
+	part := math.Log(max(seconds, shortest)/shortest) / math.Log(widest/shortest)
 	return left + int(math.Round(min(part, 1)*(right-left)))
+}
+
+// longestWait returns the wait of a new pod if the failure hits the scheduler, and otherwise the longest
+// pause of any client.
+func (f failure) longestWait(s sample) (longest figure) {
+	if f.at == schedulerPart {
+		return s.NewPod
+	}
+	for _, c := range s.Clients {
+		if c.Pause.Value > longest.Value {
+			longest = c.Pause
+		}
+	}
+	return longest
 }

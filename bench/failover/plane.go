@@ -5,108 +5,176 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // stack is what only one kind of control plane knows.
 type stack interface {
-	// where returns the master that runs a part for the whole cluster.
-	where(ctx context.Context, part string) (string, error)
-	// settle waits until what a lost master held would be missed as quickly as usual.
-	settle(ctx context.Context) error
-	// ready returns nil if everything works.
-	ready(ctx context.Context) error
-	// resumed is called after a host was frozen or could not reach the others, to make it like one that
-	// has booted.
-	resumed(ctx context.Context, host string) error
+	// pattern returns what the command lines of a part's processes match.
+	pattern(part string) string
+	// scheduler returns the master whose scheduler is the active one.
+	scheduler(ctx context.Context) (string, error)
+	// settle waits until what f takes away would be missed as quickly as usual.
+	settle(ctx context.Context, f failure) error
+	// works returns nil if all its own parts work.
+	works(ctx context.Context) error
+	// moveAddress makes the host give the virtual IP up, as an administrator would before maintenance.
+	moveAddress(ctx context.Context, host string) error
+	// standBy lets it have the virtual IP again.
+	standBy(ctx context.Context, host string) error
 }
 
-// plane is a control plane of three masters on systemd hosts.
+// plane is a cluster of three masters and a worker on systemd hosts, with its clients.
 type plane struct {
 	stack
-	*masters
-	name   string
-	client *client
-	parts  map[string]string // what the command lines of each part's processes match
-	rested time.Time         // when the next failure may happen
+	*whole.Cluster
+	options
+	name    string
+	config  *config.Cluster
+	macs    map[string]string // by master
+	clients []*client
+	admin   *client      // the one on the worker, which also does what is not measured
+	leave   func() error // ends the idle watches, and the share of the CPUs
+
+	harmed string    // the master whose failure is not yet undone
+	rested time.Time // when etcd or an API server may fail again
+	lossy  time.Time // when a master last stopped losing packets
 }
 
-// masters are the hosts of a control plane.
-type masters struct {
-	*hostcluster.Cluster
-	config *config.Cluster
-}
+const (
+	// peersDir is where the hosts see stock etcd.
+	peersDir = "/opt/peers"
+	worker   = "w1"
+	// virtual is the address that moves between the masters.
+	virtual = "10.245.1.250"
+)
 
-// peersDir is where the hosts see stock etcd.
-const peersDir = "/opt/peers"
-
-// names are the masters' names.
-var names = []string{"m1", "m2", "m3"}
-
-// up starts a control plane. It returns the plane with an error if it has to be
-// shut down.
-func up(ctx context.Context, name string, o options) (*plane, error) {
-	cfg := hosts.Config{Names: names, Packages: []string{"strace"}}
-	if name == ours {
-		cfg.Names = append(cfg.Names, worker)
-	} else {
-		cfg.Packages = append(cfg.Packages, "curl", "haproxy", "keepalived", "socat")
-	}
+// up returns a stack in which everything works.
+func up(ctx context.Context, name string, o options) (cluster, error) {
 	peers, err := filepath.Abs(o.peers)
 	if err != nil {
 		return nil, err
 	}
-	cfg.Binds = []hosts.Bind{{Source: peers, Target: peersDir}}
-	c, err := hostcluster.Up(ctx, o.bin, cfg)
+	c, err := whole.Prepare(ctx, whole.Options{Workers: 1, Config: clusterSettings(name), Lab: hosts.Config{
+		Packages: []string{"haproxy", "keepalived", "socat", "strace"},
+		Binds:    []hosts.Bind{{Source: peers, Target: peersDir}},
+	}})
 	if err != nil {
 		return nil, err
 	}
-	p := &plane{name: name, masters: &masters{Cluster: c}}
-	if err := p.bootstrap(ctx); err != nil {
-		return p, err
+	p := &plane{Cluster: c, options: o, name: name, macs: map[string]string{}, leave: func() error { return nil }}
+	var unshare func() error
+	if err = p.start(ctx); err == nil {
+		unshare, err = p.ShareCPU()
 	}
-	if name == ours {
-		err = p.asHactl(ctx)
-	} else {
-		err = p.asReference(ctx)
+	if err != nil {
+		return nil, errors.Join(err, p.close(context.WithoutCancel(ctx)))
 	}
-	if err == nil {
-		err = waitFor(ctx, name+" to work", func() error { return p.ready(ctx) })
-	}
-	if err == nil {
-		err = p.client.prepare(ctx)
-	}
-	return p, err
+	disperse := crowd(ctx, p.admin, o.Watches)
+	p.leave = func() error { disperse(); return unshare() }
+	return p, nil
 }
 
-// bootstrap makes masters of the hosts, with hactl.
-func (m *masters) bootstrap(ctx context.Context) error {
-	text, err := m.Config(names...)
+// close saves the hosts' journals, and shuts the lab down.
+func (p *plane) close(ctx context.Context) error {
+	dir := filepath.Join(p.journals, time.Now().Format("20060102-150405-")+p.name)
+	if err := errors.Join(p.leave(), os.MkdirAll(dir, 0o755)); err != nil {
+		return errors.Join(err, p.Down(ctx))
+	}
+	return errors.Join(p.Each(p.Names(), func(h *hosts.Host) error {
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+		defer cancel()
+		_ = h.Thaw(ctx) // an interrupted run may have left it frozen
+		out, err := h.Exec(ctx, "journalctl", "--no-pager", "-o", "short-precise")
+		if err != nil {
+			out += err.Error()
+		}
+		return os.WriteFile(filepath.Join(dir, h.Name()), []byte(out), 0o644)
+	}), p.Down(ctx))
+}
+
+// clusterSettings returns the sections of cluster.yaml with which hactl sets a stack up.
+func clusterSettings(name string) string {
+	const all = "addons: {metrics: {enabled: false}, dns: {replicas: 1}}\n" // a second one would wait for a second node
+	if name == ours {
+		return all + "frontDoor: {vip: " + virtual + "}\n"
+	}
+	return all + "apiServer: {podAccess: stock}\n"
+}
+
+// start lets hactl make the cluster, replaces hactl unless it is the stack, and connects the clients.
+func (p *plane) start(ctx context.Context) error {
+	if err := p.Start(ctx); err != nil {
+		return err
+	}
+	text, err := p.Host(1).ReadFile(ctx, whole.ConfigFile)
 	if err != nil {
 		return err
 	}
-	if m.config, err = config.Parse("cluster.yaml", []byte(text)); err != nil {
+	if p.config, err = config.Parse(whole.ConfigFile, text); err != nil {
 		return err
 	}
-	if err := errors.Join(m.Configure(ctx, names...), m.GiveToken(ctx, time.Hour, names...)); err != nil {
+	for _, name := range p.Masters {
+		mac, err := p.Exec(ctx, name, "cat", "/sys/class/net/host0/address")
+		if err != nil {
+			return err
+		}
+		p.macs[name] = strings.TrimSpace(mac)
+	}
+	if err := p.connect(ctx); err != nil {
 		return err
 	}
-	return m.Each(names, func(h *hosts.Host) error { return m.do(ctx, h.Name(), hostcluster.Hactl, "bootstrap") })
+	p.stack = hactl{p}
+	if p.name != ours {
+		s := stock{p}
+		if err := s.install(ctx); err != nil {
+			return err
+		}
+		p.stack = s
+	}
+	return waitFor(ctx, "everything to work", func() error { return p.ready(ctx) })
 }
 
-func (m *masters) do(ctx context.Context, host string, command ...string) error {
-	_, err := m.Exec(ctx, host, command...)
+// ready returns nil if everything works, and each client's path leads to all API servers.
+func (p *plane) ready(ctx context.Context) error {
+	if _, err := p.addressHolder(ctx); err != nil {
+		return err
+	}
+	var slice struct {
+		Endpoints []struct{ Conditions struct{ Ready bool } }
+	}
+	if err := p.admin.do(ctx, http.MethodGet, "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes", nil, &slice); err != nil {
+		return err
+	}
+	ready := 0
+	for _, e := range slice.Endpoints {
+		if e.Conditions.Ready {
+			ready++
+		}
+	}
+	if ready != len(p.Masters) {
+		return fmt.Errorf("the Service kubernetes has %d ready endpoints", ready)
+	}
+	return p.works(ctx)
+}
+
+func (p *plane) do(ctx context.Context, host string, command ...string) error {
+	_, err := p.Exec(ctx, host, command...)
 	return err
 }
 
-// leader returns the master whose etcd member is the leader. All members must answer.
-func (m *masters) leader(ctx context.Context) (string, error) {
+// leader returns the master whose etcd member is the leader, and each master's member ID. All members
+// must answer.
+func (p *plane) leader(ctx context.Context) (leader string, ids map[string]uint64, err error) {
 	var members []struct {
 		Endpoint string
 		Status   struct {
@@ -116,30 +184,43 @@ func (m *masters) leader(ctx context.Context) (string, error) {
 			Leader uint64
 		}
 	}
-	text, err := m.etcdctl(ctx, "endpoint", "status", "--cluster", "-w", "json")
+	text, err := p.etcdctl(ctx, "endpoint", "status", "-w", "json")
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	if err := json.Unmarshal([]byte(text), &members); err != nil {
-		return "", err
+		return "", nil, err
 	}
-	if len(members) != len(names) {
-		return "", fmt.Errorf("%d members of etcd answer", len(members))
-	}
+	ids = map[string]uint64{}
 	for _, e := range members {
-		for _, master := range m.config.Masters {
-			if e.Status.Header.ID == e.Status.Leader && e.Endpoint == master.EtcdClientURL() {
-				return master.Name, nil
+		for _, m := range p.config.Masters {
+			if e.Endpoint != m.EtcdClientURL() {
+				continue
+			}
+			if ids[m.Name] = e.Status.Header.ID; e.Status.Header.ID == e.Status.Leader {
+				leader = m.Name
 			}
 		}
 	}
-	return "", errors.New("etcd has no leader")
+	if len(ids) != len(p.Masters) || leader == "" {
+		return "", nil, fmt.Errorf("%d members of etcd answer, and the leader is %q", len(ids), leader)
+	}
+	return leader, ids, nil
 }
 
-func (m *masters) etcdctl(ctx context.Context, args ...string) (string, error) {
+// makeLeader moves etcd's leadership to the host.
+func (p *plane) makeLeader(ctx context.Context, host string) error {
+	leader, ids, err := p.leader(ctx)
+	if err == nil && leader != host {
+		_, err = p.etcdctl(ctx, "move-leader", strconv.FormatUint(ids[host], 16))
+	}
+	return err
+}
+
+func (p *plane) etcdctl(ctx context.Context, args ...string) (string, error) {
 	const keys = "/etc/kubernetes/pki/etcd/"
-	return m.Exec(ctx, names[0], append([]string{
-		peersDir + "/etcdctl", "--endpoints=" + strings.Join(m.config.EtcdClientURLs(), ","), "--command-timeout=3s",
+	return p.Exec(ctx, p.Masters[0], append([]string{
+		peersDir + "/etcdctl", "--endpoints=" + strings.Join(p.config.EtcdClientURLs(), ","), "--command-timeout=3s",
 		"--cacert=" + keys + "ca.crt", "--cert=" + keys + "healthcheck-client.crt", "--key=" + keys + "healthcheck-client.key",
 	}, args...)...)
 }

@@ -4,34 +4,153 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
-// some returns what a reader noticed in n repeats, each a second longer than the one before. The last one
-// had not ended when nobody waited any longer.
-func some(n int) (all []sample) {
-	f := failures()[1]
+// some returns n samples in which the person's pause rises from first by step.
+func some(stack, failure string, n int, first figure, step float64) (all samples) {
 	for i := range n {
-		all = append(all, sample{Plane: ours, Failure: f.name, Read: time.Duration(i+1) * time.Second, Sent: 100, Failed: i})
+		pause := figure{first.Value + step*float64(i), first.Open}
+		all = append(all, sample{Stack: stack, Failure: failure, Commit: "abc", setting: usual(), Clients: map[string]noticed{person: {Pause: pause}}})
 	}
-	all[n-1].Unserved = []string{"reader"}
 	return all
 }
 
-func TestTables(t *testing.T) {
-	all := some(3)
-	if table := wholeTable(all); !strings.Contains(table, "| hactl | 3 | 2.00 / > 3.00 / > 3.00 | 0.00 / 0.00 / 0.00 |") || !strings.Contains(table, "| 3 of 300 |") {
-		t.Errorf("the table is\n%s", table)
+func TestVerdicts(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		n            int
+		ours, theirs figure
+		step         float64
+		want         verdict
+	}{
+		{"faster", 20, figure{0.5, false}, figure{3, false}, 0.01, win},
+		{"slower", 20, figure{0.5, false}, figure{0.35, false}, 0.001, loss},
+		{"always faster, by less than can be seen", 20, figure{0.5, false}, figure{0.55, false}, 0.001, tie},
+		{"a better median within a wide spread", 20, figure{0.5, false}, figure{0.8, false}, 0.2, tie},
+		{"too few repeats", 2, figure{0.5, false}, figure{3, false}, 0.01, tie},
+		{"theirs had not ended", 20, figure{0.5, false}, figure{8, true}, 0.01, win},
+		{"ours had not ended", 20, figure{2, true}, figure{3, false}, 0.01, tie},
+		{"neither had, in the same time", 20, figure{2, true}, figure{3, true}, 0.01, win},
+	} {
+		if got := metricsOf(person)[0].compare(some(ours, powerCut, c.n, c.ours, c.step), some(tuned, powerCut, c.n, c.theirs, c.step)); got != c.want {
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
 	}
-	if table := summaryTable(all); !strings.Contains(table, "| 2.00 (> 3.00) | – | 0.00 (0.00) | – | 1 (2) | – |") {
-		t.Errorf("the summary is\n%s", table)
+}
+
+func TestMedianIsOpenIfABetterFigureIs(t *testing.T) {
+	if got := median([]figure{{1, true}, {2, false}, {3, false}}); got != (figure{2, true}) {
+		t.Errorf("got %v", got)
+	}
+	if got := median([]figure{{1, false}, {2, false}, {3, true}}); got != (figure{2, false}) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
+	all := slices.Concat(
+		some(ours, control, 20, figure{0.06, false}, 0), some(guide, control, 20, figure{0.3, false}, 0),
+		some(ours, powerCut, 20, figure{0.6, false}, 0.01), some(guide, powerCut, 20, figure{8, true}, 0), some(tuned, powerCut, 20, figure{0.3, false}, 0),
+		samples{{Stack: guide, Failure: schedulerDies, NewPod: figure{Value: 17}}, {Stack: tuned, Failure: powerCut, Mishap: "no recovery: m1 is off"}},
+	)
+	for table, wants := range map[string][]string{
+		summary(all): {
+			"Recorded at `abc`", "| person | 0.06 / 0.30 / n/a |", "| person | 0.70 / ≥8.00 + / 0.30 **−** | 0.00 / 0.00 = / 0.00 = | 0.00 / 0.00 = / 0.00 = | 0 / 0 = / 0 = |",
+			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
+		},
+		wholeTable(all): {"| person | hactl | 20 | 0.70 / 0.78 / 0.79 | 0.00 / 0.00 / 0.00 |", "| new pod | stock | 1 | 17 / 17 / 17 |  |  |  |"},
+	} {
+		for _, want := range wants {
+			if !strings.Contains(table, want) {
+				t.Errorf("%q is not in\n%s", want, table)
+			}
+		}
+	}
+}
+
+func TestARunGoesOnWhereItWas(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "results")
+	other := sample{Stack: tuned, Failure: powerCut, setting: setting{Rate: 100}}
+	if err := slices.Concat(some(tuned, control, 2, figure{}, 0), some(tuned, powerCut, 1, figure{}, 0), some(ours, powerCut, 3, figure{}, 0), samples{other}).keep(file); err != nil {
+		t.Fatal(err)
+	}
+	had, err := readSamples(file, usual())
+	if err != nil {
+		t.Fatal(err)
+	}
+	two := []failure{{name: control}, {name: powerCut}}
+	if got, want := had.lacking(tuned, two, 3), []failure{two[1], two[0], two[1]}; !slices.Equal(got, want) {
+		t.Errorf("still to do: %v, want %v", got, want)
+	}
+	if err := forget(file, []string{tuned}); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := readAll(file); err != nil || len(left) != 3 || len(left.of(ours, powerCut)) != 3 {
+		t.Errorf("without tuned's, these are left: %v, %v", left, err)
+	}
+}
+
+func TestGoals(t *testing.T) {
+	failing := func(stack string, counts ...float64) (all samples) {
+		for _, n := range counts {
+			all = append(all, sample{Stack: stack, Failure: mastersStarved, Clients: map[string]noticed{onNode: {Failed: figure{Value: n}}, inPod: {Failed: figure{Value: 1}}}})
+		}
+		return all
+	}
+	table := goalTable(slices.Concat(
+		some(ours, powerCut, 4, figure{0.45, false}, 0.1), some(ours, powerCut, 1, figure{0.6, true}, 0),
+		failing(ours, 0, 5, 9), failing(guide, 2, 3, 50), failing(tuned, 90),
+	))
+	for _, want := range []string{
+		"| a person's pause, s | ≤ 0.7 | ≥0.60 / n/a / n/a | 3 of 5 |",
+		"| all failed requests | ≤ both | 6 / 4 = / 91 = | **missed**: 1 of 3 |",
+	} {
+		if !strings.Contains(table, want) {
+			t.Errorf("%q is not in\n%s", want, table)
+		}
+	}
+}
+
+func TestOnlyACleanRunIsWritten(t *testing.T) {
+	var whole samples
+	for _, stack := range stacks() {
+		for _, f := range usualFailures() {
+			whole = append(whole, some(stack, f.name, usualRepeats, figure{1, false}, 0)...)
+		}
+	}
+	failing := sample{Stack: tuned, Failure: control, setting: usual(), Clients: map[string]noticed{inPod: {Failed: figure{Value: 1}}}}
+	for name, c := range map[string]struct {
+		all            samples
+		fails, written bool
+	}{"clean": {whole, false, true}, "one is lacking": {whole[1:], false, false}, "the control fails": {append(samples{failing}, whole...), true, false}} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			var errs []error
+			for _, page := range []string{"docs/benchmarks.md", "bench/failover/README.md"} {
+				errs = append(errs, os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(page, []byte(tableBegins+"old\n"+tableEnds), 0o644))
+			}
+			if err := errors.Join(append(errs, c.all.keep("results"))...); err != nil {
+				t.Fatal(err)
+			}
+			if err := report(io.Discard, options{setting: usual(), results: "results", write: true}); (err != nil) != c.fails {
+				t.Errorf("the error is %v", err)
+			}
+			page, err := os.ReadFile("docs/benchmarks.md")
+			_, gone := os.Stat("results")
+			if err != nil || strings.Contains(string(page), powerCut) != c.written || (gone != nil) != c.written {
+				t.Errorf("results: %v; page: %v\n%s", gone, err, page)
+			}
+		})
 	}
 }
 
 func TestPictureIsXML(t *testing.T) {
-	svg := string(picture(some(3)))
+	svg := string(picture(some(tuned, powerCut, 3, figure{1, true}, 1)))
 	if n := strings.Count(svg, "<circle"); n != 3 {
 		t.Errorf("%d dots, want 3", n)
 	}
@@ -41,17 +160,5 @@ func TestPictureIsXML(t *testing.T) {
 		} else if err != nil {
 			t.Fatalf("%v in\n%s", err, svg)
 		}
-	}
-}
-
-func TestOtherClientsHaveRowsOfTheirOwn(t *testing.T) {
-	f := failures()[1]
-	usual := sample{Plane: ours, Failure: f.name, setting: options{writes: usualWrites}.setting(), Sent: 100}
-	more := sample{Plane: ours, Failure: f.name, setting: options{writes: 500}.setting(), Sent: 500, Failed: 7}
-	if got, want := summaryTable([]sample{usual, more}), summaryTable([]sample{usual}); got != want || !strings.Contains(got, "| 0 (0) |") {
-		t.Errorf("the summary is\n%s\nwant\n%s", got, want)
-	}
-	if got := wholeTable([]sample{usual, more}); !strings.Contains(got, f.name+", 500 writes a second") || !strings.Contains(got, "0 of 100") {
-		t.Errorf("got\n%s", got)
 	}
 }

@@ -3,24 +3,36 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
 )
 
-// waitFor calls try every second until it returns nil. More often, it would disturb the other control
-// plane, which is measured meanwhile.
+// longest is how long anything may take.
+const longest = time.Minute
+
+// waitFor calls try until it returns nil. The pauses leave the processors to what it waits for.
 func waitFor(ctx context.Context, what string, try func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
+	began := time.Now()
+	var last error
 	for {
 		err := try()
 		if err == nil {
+			if took := time.Since(began); last != nil && took > 3*time.Second {
+				fmt.Fprintf(os.Stderr, "  waited %.0f s for %s: %.150s\n", took.Seconds(), what, strings.ReplaceAll(last.Error(), "\n", " "))
+			}
 			return nil
 		}
-		pause(ctx, time.Second)
+		if ctx.Err() == nil || last == nil { // otherwise it only says that the time is over
+			last = err
+		}
+		pause(ctx, time.Second/2)
 		if ctx.Err() != nil {
-			return fmt.Errorf("waiting for %s: %w", what, err)
+			return fmt.Errorf("waiting for %s: %w", what, last)
 		}
 	}
 }
@@ -32,14 +44,14 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// calm waits until the processors have nothing urgent to do for half of the time, but at most ten
-// seconds, so that no control plane is measured while programs of the other one start.
+// calm waits until the processors have nothing urgent to do for half of the time, but at most three
+// seconds, so that nothing is measured while a repaired program starts.
 func calm(ctx context.Context) error {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end) && ctx.Err() == nil; {
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end) && ctx.Err() == nil; {
 		old, err := fs.Stat()
 		if err != nil {
 			return err

@@ -27,4 +27,9 @@ func TestDialerConnectsFromAHost(t *testing.T) {
 	if got, want := conn.LocalAddr().(*net.TCPAddr).IP.String(), lab.Host(2).Address().String(); got != want {
 		t.Errorf("it connects from %s, want %s", got, want)
 	}
+	for _, h := range lab.Hosts() {
+		if has, err := h.Has(t.Context(), lab.Host(2).Address()); err != nil || has != (h.Name() == "m2") {
+			t.Errorf("does %s have m2's address? %v, %v", h.Name(), has, err)
+		}
+	}
 }

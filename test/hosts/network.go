@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -102,14 +103,9 @@ func (l *Lab) DialContext(ctx context.Context, network, address string) (net.Con
 // Dialer returns a DialContext that connects from the network namespace of a process in the host: 1
 // for the host's own, or one in a pod. It takes IP addresses only, and works until that process ends.
 func (h *Host) Dialer(ctx context.Context, pid int) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
-	status, err := h.Status(ctx)
+	path, err := h.network(ctx, pid)
 	if err != nil {
 		return nil, err
-	}
-	// Each of the three /proc belongs to the PID namespace in which the next number counts.
-	path := fmt.Sprintf("/proc/%d/root/proc/%d/root/proc/%d/ns/net", h.lab.state.KeeperPID, status.Leader, pid)
-	if _, err := netns(path); err != nil {
-		return nil, fmt.Errorf("%s: %w", h.name, err)
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if _, err := netip.ParseAddrPort(address); err != nil { // a name would be looked up outside
@@ -117,6 +113,35 @@ func (h *Host) Dialer(ctx context.Context, pid int) (func(ctx context.Context, n
 		}
 		return h.lab.dial(ctx, path, network, address)
 	}, nil
+}
+
+// Has reports whether one of the host's interfaces has the address. It starts no process, so it is quick,
+// and works in a frozen host.
+func (h *Host) Has(ctx context.Context, address netip.Addr) (has bool, err error) {
+	path, err := h.network(ctx, 1)
+	if err != nil {
+		return false, err
+	}
+	err = h.lab.within(path, func() error {
+		all, err := net.InterfaceAddrs()
+		has = slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), address.String()+"/") })
+		return err
+	})
+	return has, err
+}
+
+// network returns the path of the network namespace of a process in the host.
+func (h *Host) network(ctx context.Context, pid int) (string, error) {
+	status, err := h.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	// Each of the three /proc belongs to the PID namespace in which the next number counts.
+	path := fmt.Sprintf("/proc/%d/root/proc/%d/root/proc/%d/ns/net", h.lab.state.KeeperPID, status.Leader, pid)
+	if _, err := netns(path); err != nil {
+		return "", fmt.Errorf("%s: %w", h.name, err)
+	}
+	return path, nil
 }
 
 func (l *Lab) dial(ctx context.Context, namespace, network, address string) (conn net.Conn, err error) {
