@@ -47,7 +47,7 @@ func TestNodesAreShown(t *testing.T) {
 		nodes = workers(5000)
 		nodes[4998].State, nodes[4999].State, nodes[4999].Roles = "Ready,SchedulingDisabled", "NotReady", evil
 		after(fresh, none) // not asked again yet
-		after(nodesFresh, "4999 of 5000 ready", "Not all nodes are ready", `<table><tr><td><b>w5000</b></td><td class="bad">NotReady`, `<td class="odd">Ready,SchedulingDisabled`, "and 4988 more")
+		after(nodesFresh, "4999 of 5000 ready", "Only 4999 of 5000 nodes are ready", `<table><tr><td><b>w5000</b></td><td class="bad">NotReady`, `<td class="odd">Ready,SchedulingDisabled`, "and 4988 more")
 		nodes, fails = nil, errors.New("no API server is ready")
 		after(nodesFresh, "no API server is ready", "when last checked", `<td class="unknown">NotReady`)
 		nodes, fails = workers(2), nil
