@@ -144,7 +144,7 @@ nightly: packages-lab upgrade rotate year alerts fuzz faults-mutants ## more fau
 	@$(KUBEBIN) node >/dev/null
 	HACTL_MODEL_RUNS=20000 $(GO) test -count=1 -timeout 4h -run TestModel ./internal/lease
 	@deploy/vagrant/lxc/packages nftables haproxy
-	HACTL_FAULT_LONG=1 $(GO) test -tags faults -count=1 -timeout 2h ./test/faults/lb
+	HACTL_FAULT_LONG=1 $(GO) test -tags faults -count=1 -timeout 2h -p 1 ./test/faults/lb ./test/faults/vip
 	HACTL_FAULT_REPEATS=50 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
 	HACTL_FAULT_QUICK=1 HACTL_FAULT_REPEATS=25 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
 	HACTL_FAULT_REPEATS=25 $(GO) test -tags lab -count=1 -timeout 16h ./test/faults/lease

@@ -47,6 +47,8 @@ type Balancer struct {
 
 	generations generations // guarded by mu
 
+	home atomic.Pointer[dataplane.Target] // the backend called Config.Name, while it is usable; see vacate.go
+
 	standings map[string]standing // by member.key; guarded by mu; see news.go
 	changed   latest.Value[time.Time]
 
@@ -91,7 +93,7 @@ func New(cfg Config) (*Balancer, error) {
 	b.recallGenerations()
 	b.followGeneration()
 	data := cfg.Data
-	data.Router, data.Logger = (*router)(b), cfg.Logger
+	data.Router, data.Home, data.Logger = (*router)(b), b.home.Load, cfg.Logger
 	if b.engine, err = dataplane.New(data); err != nil {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}

@@ -183,6 +183,7 @@ func (b *Balancer) refresh(now time.Time) {
 		})
 	}
 	b.pool.Set(entries)
+	b.noteHome(now)
 	for _, m := range shunned {
 		b.engine.Cut(m.target)
 	}

@@ -5,50 +5,112 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
-	"net/url"
 	"time"
 
 	"github.com/hactl/hactl/internal/lb/dataplane"
+	"github.com/hactl/hactl/internal/lb/pool"
 )
+
+// Only an API server can end a connection without a race, by HTTP/2's GOAWAY, and it does so only when it
+// stops. So connections to the virtual IP go to this machine's own, which stops when the machine does.
 
 // WhyStopping is Status.Why of a balancer that was told to stop.
 const WhyStopping = "stopping"
 
 const (
+	// stopLag is how much later than hactl-vip the API server may be told to stop.
+	stopLag = 200 * time.Millisecond
+	// goodbyeMost limits the wait for it. New clients wait meanwhile, and client-go gives up after 30 s.
+	goodbyeMost = 10 * time.Second
+	// lastStreams is how long connections are awaited after its GOAWAY. Logs and shells never end.
+	lastStreams = 2 * time.Second
+
 	// vacateAnswer is how long a balancer may take to begin. One that hangs must not keep the addresses.
-	vacateAnswer = 500 * time.Millisecond
+	vacateAnswer = time.Second
+	vacateMost   = goodbyeMost + dataplane.VacateMost + time.Second
 	// vacateHold limits how long new clients are held back, in case the caller hangs.
-	vacateHold = dataplane.VacateMost + 5*time.Second
+	vacateHold = vacateMost + 5*time.Second
 )
 
-// serveVacate answers with a header at once, and with a line when the addresses have no connections.
+// goodbye is what is known of the own API server. Its times count from the start of vacating.
+type goodbye struct {
+	answer pool.Answer   // of its last probe
+	probed time.Duration // when that was sent
+	gone   time.Duration // when it was first found not to listen
+}
+
+// awaited reports whether the API server may be about to end its connections.
+func (g goodbye) awaited(now time.Duration) bool {
+	switch {
+	case now >= goodbyeMost:
+		return false
+	case g.answer == pool.Gone: // it closes its listener, and sends GOAWAY
+		return now < g.gone+lastStreams
+	}
+	return g.answer == pool.Red || g.probed < stopLag
+}
+
+// ownMember returns the backend on this machine, or nil. The caller holds mu.
+func (b *Balancer) ownMember() *member {
+	for _, m := range b.members {
+		if m.backend.Name == b.cfg.Name && m.removed.IsZero() {
+			return m
+		}
+	}
+	return nil
+}
+
+// noteHome updates b.home. The caller holds mu.
+func (b *Balancer) noteHome(now time.Time) {
+	var home *dataplane.Target
+	if m := b.ownMember(); m != nil && m.usable(now) {
+		home = m.target
+	}
+	b.home.Store(home)
+}
+
+// awaitedHome returns the function that tells dataplane.Engine.Vacate whom to wait for, from now on.
+func (b *Balancer) awaitedHome() func() *dataplane.Target {
+	began, kicked, g := time.Now(), false, goodbye{}
+	return func() *dataplane.Target {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		m, now := b.ownMember(), time.Since(began)
+		if m == nil {
+			return nil
+		}
+		if !kicked && now >= stopLag {
+			kicked = true
+			m.prober.Kick()
+		}
+		if g.answer != pool.Gone {
+			g.gone = now
+		}
+		if g.answer, g.probed = m.last.Answer, m.lastAt.Sub(began)-m.last.Took; g.awaited(now) {
+			return m.target
+		}
+		return nil
+	}
+}
+
+// serveVacate answers with a header at once, and with a line when the virtual IPs have no connections.
 // New clients wait until the request ends.
 func (b *Balancer) serveVacate(w http.ResponseWriter, r *http.Request) {
-	var addresses []netip.AddrPort
-	for _, text := range r.URL.Query()["address"] {
-		a, err := netip.ParseAddrPort(text)
-		if err != nil {
-			reply(w, nil, fmt.Errorf("address: %w", err))
-			return
-		}
-		addresses = append(addresses, a)
-	}
 	ctx, cancel := context.WithTimeout(r.Context(), vacateHold)
 	defer cancel()
 	flush := http.NewResponseController(w).Flush
 	_ = flush() // if the caller is gone, ctx ends
-	if err := b.engine.Vacate(ctx, addresses, func() { _, _ = io.WriteString(w, "\n"); _ = flush() }); err != nil {
-		b.log.Warn("addresses cannot be vacated", "err", err)
+	if err := b.engine.Vacate(ctx, b.awaitedHome(), func() { _, _ = io.WriteString(w, "\n"); _ = flush() }); err != nil {
+		b.log.Warn("the virtual IP cannot be vacated", "err", err)
 	}
 }
 
-// Vacate returns when the balancer has closed its connections at the addresses (IP:port), each between
-// two requests if it can. It ignores new clients there until ctx ends.
-func (c *Client) Vacate(ctx context.Context, addresses []string) error {
+// Vacate returns when the balancer has no connections at the virtual IPs. It ignores new clients there
+// until ctx ends. No request fails if the master's API server is told to stop at the same time.
+func (c *Client) Vacate(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := time.AfterFunc(vacateAnswer, cancel)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://lb/v1/vacate?"+url.Values{"address": addresses}.Encode(), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://lb/v1/vacate", nil)
 	if err != nil {
 		return fmt.Errorf("balancer at %s: %w", c.path, err)
 	}
@@ -60,9 +122,10 @@ func (c *Client) Vacate(ctx context.Context, addresses []string) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("balancer at %s: %s", c.path, resp.Status)
 	}
-	limit.Reset(dataplane.VacateMost + time.Second)
+	limit.Reset(vacateMost)
 	if _, err := io.ReadFull(resp.Body, make([]byte, 1)); err != nil {
 		return fmt.Errorf("balancer at %s: wait for its connections: %w", c.path, err)
 	}
+	limit.Stop()
 	return nil
 }

@@ -6,7 +6,7 @@
 //	hooks.go    in clouds and routed networks, commands replace announcements and questions
 //
 // A holder removes the address 1.5 s after it sent its last answered renewal. If it is killed or frozen,
-// the kernel does: see package link.
+// the kernel does: see package link. Before a planned move it lets the balancer end the clients' connections.
 //
 // Unlike a singleton, the address may be on two masters for a moment, since a holder that is cut off
 // cannot be told from one without power. That does no harm: every balancer leads to the same API

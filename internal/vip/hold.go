@@ -21,7 +21,7 @@ const (
 )
 
 // remaining is how long a holder may still have the addresses.
-func remaining(s lease.Status) time.Duration { return s.Renewed + holdFor - lease.Boottime{}.Now() }
+func remaining(s lease.Status, now time.Duration) time.Duration { return s.Renewed + holdFor - now }
 
 // hold has the addresses for one lease.
 func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
@@ -44,13 +44,15 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		kept <- err
 	}()
 
+	worsens := k.worsens.Next()
 	failed := k.hooks.take(ctx, term.Token())
 	if failed == nil {
 		select {
 		case <-ctx.Done():
-			if err := k.cfg.Balancer.Vacate(leased); err != nil && leased.Err() == nil {
-				k.cfg.Logger.Warn("connections to the virtual IP will break", "err", err)
-			}
+			k.vacate(leased)
+		case <-worsens:
+			failed = &lease.Yield{Reason: ErrLossy.Error()}
+			k.vacate(leased)
 		case <-keeping.Done():
 		}
 	}
@@ -68,13 +70,20 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	return failed
 }
 
+// vacate ends the connections to the addresses. New clients are held back until the lease ends.
+func (k *Keeper) vacate(leased context.Context) {
+	if err := k.cfg.Balancer.Vacate(leased); err != nil && leased.Err() == nil {
+		k.cfg.Logger.Warn("connections to the virtual IP will break", "err", err)
+	}
+}
+
 // keep has the addresses on their interfaces whenever renewals are answered, until ctx ends.
 func (k *Keeper) keep(ctx context.Context) error {
 	all := make([]placement, len(k.cfg.Places))
 	for ctx.Err() == nil {
 		changed := k.changes.Next()
 		s, renewed := k.elector.Status()
-		left, wait := remaining(s), putEvery
+		left, wait := remaining(s, lease.Boottime{}.Now()), putEvery
 		if left > 0 {
 			renewed, wait = nil, min(wait, left)
 		}

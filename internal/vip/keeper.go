@@ -28,16 +28,23 @@ const (
 	overloadGrace = 10 * time.Second
 	// retryAfter is the pause after a failed campaign, and hookRetryAfter after a failed hook.
 	retryAfter, hookRetryAfter = time.Second, 5 * time.Second
+	// lossyDelay is how long a master that loses packets leaves a free lease to the others.
+	lossyDelay = 500 * time.Millisecond
 )
 
-// ErrNoBackend is wrapped by Balancer.Check's error if the balancer works, but no API server is ready.
-var ErrNoBackend = errors.New("the balancer has no ready API server")
+var (
+	// ErrNoBackend is returned by Balancer.Check if the balancer works, but no API server is ready.
+	ErrNoBackend = errors.New("the balancer has no ready API server")
+	// ErrLossy is returned by Balancer.Check if it serves, but its machine loses packets. Such a master
+	// hands the addresses over once, and stays a candidate, because all may have that trouble.
+	ErrLossy = errors.New("this master loses packets")
+)
 
 // Balancer is the master's load balancer.
 type Balancer interface {
 	// Check returns nil if it serves at the addresses.
 	Check(ctx context.Context) error
-	// Vacate ends the connections to the addresses between requests. New ones wait until ctx ends.
+	// Vacate returns when the connections to the addresses have ended. New ones wait until ctx ends.
 	Vacate(ctx context.Context) error
 }
 
@@ -64,6 +71,8 @@ type Keeper struct {
 	failure   latest.Value[error] // why the last campaign ended, until the next one is under way
 	silent    latest.Value[int64] // the token of a lease whose holder no longer answers; 0: none
 	hears     atomic.Bool         // the holder answers, so its silence would be noticed
+	lossy     atomic.Bool         // the last check returned ErrLossy
+	worsens   latest.Change       // lossy has become true
 	changes   latest.Change       // of the interfaces
 }
 
@@ -82,9 +91,16 @@ func New(cfg Config) (*Keeper, error) {
 	var err error
 	k.elector, err = lease.New(lease.Config{
 		Lock: &earlyLock{Lock: cfg.Lock, me: cfg.Candidate.Name, silent: &k.silent, log: cfg.Logger}, Holder: cfg.Candidate.Name, Address: k.addresses,
-		RenewEvery: renewEvery, Logger: cfg.Logger,
+		RenewEvery: renewEvery, Delay: k.delay, Logger: cfg.Logger,
 	})
 	return k, err
+}
+
+func (k *Keeper) delay(context.Context, lease.Record) time.Duration {
+	if k.lossy.Load() {
+		return lossyDelay
+	}
+	return 0
 }
 
 // Run takes part until ctx ends, and then hands the addresses over.
@@ -218,6 +234,13 @@ func (k *Keeper) check(ctx context.Context) {
 		call, cancel := context.WithTimeout(ctx, grace)
 		err := k.cfg.Balancer.Check(call)
 		cancel()
+		lossy := errors.Is(err, ErrLossy)
+		if was := k.lossy.Swap(lossy); lossy && !was {
+			k.worsens.Notify()
+		}
+		if lossy {
+			err = nil
+		}
 		patience := grace
 		if errors.Is(err, ErrNoBackend) {
 			patience = overloadGrace
@@ -257,7 +280,7 @@ func (k *Keeper) state() string {
 		return unfit.Error()
 	case failure != nil:
 		return failure.Error()
-	case s.Role == lease.Holding && remaining(s) > 0:
+	case s.Role == lease.Holding && remaining(s, lease.Boottime{}.Now()) > 0:
 		return fmt.Sprintf("holding, token %d", s.Token)
 	case s.Role == lease.Stopping:
 		return "hands over"

@@ -42,6 +42,10 @@ func (t Trouble) String() string {
 type Config struct {
 	Router Router
 	Logger *slog.Logger // nil: nothing is logged
+	// Virtual lists the listeners' addresses that move between machines; see Vacate. Their connections
+	// go to Home first, unless that returns nil, and CloseQuiet does not take them from their target.
+	Virtual []netip.AddrPort
+	Home    func() *Target // required with Virtual; like the Router, it must not block
 
 	// Hello waits for a complete TLS ClientHello before it chooses a backend, and sends it to
 	// another backend if the first does not answer. Without it a backend is connected at once,

@@ -48,6 +48,8 @@ type conn struct {
 	due   bool // is in loop.due
 	aged  bool // the backend's socket has its keep-alive options
 
+	virtual bool // the client has connected to one of Config.Virtual
+
 	client, back end
 	up, down     flow // client to backend, backend to client
 	target       *Target

@@ -84,7 +84,7 @@ func replayable(v helloVerdict, whole, got int, plain bool) (n int, replay bool)
 // dial connects c to the next backend, or closes c if there is none.
 func (l *loop) dial(c *conn) {
 	for {
-		t := l.eng.cfg.Router.Pick(c.address, c.tried)
+		t := l.pick(c)
 		if t == nil && c.slow != nil {
 			// All others failed, so the one that was only slow gets more time.
 			t, c.slow, c.final = c.slow, nil, true

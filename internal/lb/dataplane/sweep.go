@@ -85,7 +85,7 @@ func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 	limit := l.tick() - int32(quiet.Milliseconds()/tickMS)
 	open := l.tick() - openRequestMS/tickMS
 	for _, c := range l.conns {
-		if c.state != stStreaming || t != nil && c.target != t || c.lastBytes() > limit {
+		if c.state != stStreaming || t != nil && (c.target != t || c.virtual) || c.lastBytes() > limit {
 			continue
 		}
 		if (c.answered() || c.lastBytes() <= open) && spare(c) > 0 {

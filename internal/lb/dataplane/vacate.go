@@ -17,17 +17,32 @@ import (
 
 const (
 	vacateEvery = 3 * time.Millisecond
-	vacateLeast = 50 * time.Millisecond // handshakes that are under way end meanwhile
-	// VacateMost is how long Vacate waits for the answers to requests.
+	vacateLeast = 200 * time.Millisecond // handshakes that are under way end meanwhile
+	// VacateMost is how long Vacate looks for a pause in which to close a connection.
 	VacateMost = 5 * time.Second
 )
 
-// Vacate prepares addresses for moving to another machine. Their listeners ignore new clients until ctx
-// ends, so that these repeat their SYN after a second and reach the other machine. Each of their
-// connections is closed between an answer and the next request. Vacate calls done when none is left,
-// and returns when ctx ends.
-func (e *Engine) Vacate(ctx context.Context, addresses []netip.AddrPort, done func()) error {
-	listeners, err := e.listenersAt(addresses)
+func (e *Engine) isVirtual(fd int32) bool {
+	return len(e.cfg.Virtual) > 0 && slices.Contains(e.cfg.Virtual, localAddress(fd))
+}
+
+// pick returns the next target for c, or nil.
+func (l *loop) pick(c *conn) *Target {
+	if c.virtual && len(c.tried) == 0 {
+		if t := l.eng.cfg.Home(); t != nil {
+			return t
+		}
+	}
+	return l.eng.cfg.Router.Pick(c.address, c.tried)
+}
+
+// Vacate prepares Config.Virtual for moving to another machine. The listeners ignore new clients until ctx
+// ends, so that these repeat their SYN and reach the other machine. While awaited returns a target that
+// has some of the connections, Vacate waits for that target to end them. Then it closes each one that is
+// left between an answer and the next request, as far as that can be guessed. It calls done when there
+// is none, and returns when ctx ends.
+func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func()) error {
+	listeners, err := e.virtualListeners()
 	for _, fd := range listeners {
 		defer func() { _ = ignoreClients(fd, false); _ = unix.Close(fd) }()
 		err = errors.Join(err, ignoreClients(fd, true))
@@ -35,22 +50,15 @@ func (e *Engine) Vacate(ctx context.Context, addresses []netip.AddrPort, done fu
 	if err != nil {
 		return fmt.Errorf("hold back new clients: %w", err)
 	}
-	known := make([]map[[2]uint32]bool, len(e.loops)) // by slot and generation: is it at one of addresses?
-	for i := range known {
-		known[i] = map[[2]uint32]bool{}
-	}
-	for began := time.Now(); sleep.For(ctx, vacateEvery); {
-		var left atomic.Int64
-		var wg sync.WaitGroup
-		passed := time.Since(began)
-		for i, l := range e.loops {
-			wg.Add(1)
-			if !l.post(func(l *loop) { defer wg.Done(); left.Add(l.vacate(addresses, known[i], passed)) }) {
-				wg.Done()
-			}
+	began := time.Now()
+	for closing := began; sleep.For(ctx, vacateEvery); {
+		if t := awaited(); t != nil && e.countVirtual(func(_ *loop, c *conn) bool { return c.target == t }) > 0 {
+			closing = time.Now()
+			continue
 		}
-		wg.Wait()
-		if left.Load() == 0 && passed >= vacateLeast {
+		passed := time.Since(closing)
+		left := e.countVirtual(func(l *loop, c *conn) bool { return !l.closeInPause(c, passed) })
+		if left == 0 && time.Since(began) >= vacateLeast {
 			done()
 			break
 		}
@@ -59,12 +67,12 @@ func (e *Engine) Vacate(ctx context.Context, addresses []netip.AddrPort, done fu
 	return nil
 }
 
-// listenersAt returns duplicates, which stay valid if the engine stops accepting.
-func (e *Engine) listenersAt(addresses []netip.AddrPort) (fds []int, err error) {
+// virtualListeners returns duplicates, which stay valid if the engine stops accepting.
+func (e *Engine) virtualListeners() (fds []int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, fd := range e.listenerFDs() {
-		if slices.Contains(addresses, localAddress(fd)) {
+		if e.isVirtual(fd) {
 			dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 			if err != nil {
 				return fds, err
@@ -75,34 +83,41 @@ func (e *Engine) listenersAt(addresses []netip.AddrPort) (fds []int, err error) 
 	return fds, nil
 }
 
-// vacate closes the connections at addresses that can be closed now, and returns how many are left.
-func (l *loop) vacate(addresses []netip.AddrPort, known map[[2]uint32]bool, passed time.Duration) (left int64) {
-	for _, c := range l.conns {
-		if c.state == stFree {
-			continue
-		}
-		fd, id := c.client.fd, [2]uint32{c.slot, c.gen}
-		there, seen := known[id]
-		if !seen {
-			there = slices.Contains(addresses, localAddress(fd))
-			if known[id] = there; there {
-				_ = ignoreClients(int(fd), false) // it may have inherited that from its listener
+// countVirtual calls f for each connection at Config.Virtual, in its loop, and counts how often it is true.
+func (e *Engine) countVirtual(f func(*loop, *conn) bool) int64 {
+	var (
+		n  atomic.Int64
+		wg sync.WaitGroup
+	)
+	count := func(l *loop) {
+		defer wg.Done()
+		for _, c := range l.conns {
+			if c.state != stFree && c.virtual && f(l, c) {
+				n.Add(1)
 			}
 		}
-		if !there {
-			continue
-		}
-		var quiet time.Duration
-		if rawTCPInfo(fd, l.tcpInfo) {
-			quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
-		}
-		if passed >= VacateMost || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(fd, l.buf) {
-			l.close(c, false)
-		} else {
-			left++
+	}
+	for _, l := range e.loops {
+		wg.Add(1)
+		if !l.post(count) {
+			wg.Done()
 		}
 	}
-	return left
+	wg.Wait()
+	return n.Load()
+}
+
+// closeInPause closes c if this is a good moment, or the last one.
+func (l *loop) closeInPause(c *conn, passed time.Duration) (closed bool) {
+	var quiet time.Duration
+	if rawTCPInfo(c.client.fd, l.tcpInfo) {
+		quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
+	}
+	closed = passed >= VacateMost || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
+	if closed {
+		l.close(c, false)
+	}
+	return closed
 }
 
 // between reports whether a connection that has been quiet for so long is probably between an answer and

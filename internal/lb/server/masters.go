@@ -2,6 +2,7 @@ package server
 
 import (
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -45,6 +46,9 @@ func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string
 	o.Balancer.Master = true
 	if len(o.Listen) == 0 {
 		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddresses()
+		for _, a := range cluster.FrontDoor.VIPs() {
+			o.Balancer.Data.Virtual = append(o.Balancer.Data.Virtual, netip.AddrPortFrom(a, uint16(cluster.FrontDoor.Port)))
+		}
 		// Every node has the API at the same address. It is not in the socket unit, so that a master
 		// becomes a node by a reload, which interrupts no client. Masters that share a machine are no nodes.
 		_, err := os.Stat(filepath.Join(l.State(), layout.WorkerJournalName))

@@ -80,12 +80,12 @@ func notifier() func(string) {
 
 // balancer is the master's own, through its admin socket.
 type balancer struct {
-	client    *lb.Client
+	*lb.Client
 	addresses []string
 }
 
 func (b balancer) Check(ctx context.Context) error {
-	s, err := b.client.Status(ctx)
+	s, err := b.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,6 +95,8 @@ func (b balancer) Check(ctx context.Context) error {
 		}
 	}
 	switch {
+	case s.Ready && s.LosesPackets():
+		return vip.ErrLossy
 	case s.Ready:
 		return nil
 	case s.Why == lb.WhyStopping:
@@ -102,5 +104,3 @@ func (b balancer) Check(ctx context.Context) error {
 	}
 	return vip.ErrNoBackend
 }
-
-func (b balancer) Vacate(ctx context.Context) error { return b.client.Vacate(ctx, b.addresses) }

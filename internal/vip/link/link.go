@@ -93,15 +93,19 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	return l, nil
 }
 
-// Put adds the address, or renews it. The kernel removes it after lifetime, rounded up to seconds.
+// Lifetime rounds d up to whole seconds, in which the kernel counts.
+func Lifetime(d time.Duration) time.Duration {
+	return max(time.Second, (d + time.Second - 1).Truncate(time.Second))
+}
+
+// Put adds the address, or renews it. The kernel removes it after Lifetime(lifetime).
 func (l Link) Put(lifetime time.Duration) error {
 	if !l.Has { // it may be on another interface, or ahead of the machine's own
 		if err := Remove(l.Address); err != nil {
 			return err
 		}
 	}
-	seconds := uint32(max(1, (lifetime+time.Second-1)/time.Second))
-	if err := add(l.Index, l.Address, seconds); err != nil {
+	if err := add(l.Index, l.Address, uint32(Lifetime(lifetime)/time.Second)); err != nil {
 		return fmt.Errorf("add %s to %s: %w", l.Address, l.Name, err)
 	}
 	return nil

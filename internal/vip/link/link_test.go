@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-func TestChoose(t *testing.T) {
+// misplaced returns a case that choose gets wrong if change alters what it is told.
+func misplaced(change func([]net.Interface, []address)) string {
 	interfaces := []net.Interface{{Index: 1, Name: "eth0", Flags: net.FlagRunning}, {Index: 2, Name: "eth1", Flags: net.FlagRunning}, {Index: 3, Name: "eth2"}}
 	on := func(index int, prefix string, flags uint8) address {
 		return address{netip.MustParsePrefix(prefix), index, flags}
@@ -37,9 +39,36 @@ func TestChoose(t *testing.T) {
 		{Place{Address: v6}, []address{on(1, "fd00::11/64", unix.IFA_F_TENTATIVE)}, "no address of its own"},
 		{Place{Address: v6, Name: "eth0"}, []address{own, on(1, "fe80::1/64", 0)}, "no address of its own"},
 	} {
+		change(interfaces, c.all)
 		l, err := c.place.choose(interfaces, c.all)
 		if got := fmt.Sprintln(l.Name, l.Has, err); !strings.Contains(got, c.want) {
-			t.Errorf("%+v among %v: got %q, want %q", c.place, c.all, got, c.want)
+			return fmt.Sprintf("%+v among %v: got %q, want %q", c.place, c.all, got, c.want)
+		}
+	}
+	return ""
+}
+
+func TestChooseMutants(t *testing.T) {
+	if wrong := misplaced(func([]net.Interface, []address) {}); wrong != "" {
+		t.Error(wrong)
+	}
+	without := func(flag uint8) func([]net.Interface, []address) {
+		return func(_ []net.Interface, all []address) {
+			for i := range all {
+				all[i].flags &^= flag
+			}
+		}
+	}
+	for name, change := range map[string]func([]net.Interface, []address){
+		"keepalived's address is ours":        without(unix.IFA_F_PERMANENT),
+		"a tentative address can be a source": without(unix.IFA_F_TENTATIVE),
+		"an interface that is down will do":   func(is []net.Interface, _ []address) { is[2].Flags = net.FlagRunning },
+		"it may be the first address": func(_ []net.Interface, all []address) {
+			slices.SortStableFunc(all, func(a, b address) int { return a.Bits() - b.Bits() })
+		},
+	} {
+		if misplaced(change) == "" {
+			t.Errorf("not caught: %s", name)
 		}
 	}
 }

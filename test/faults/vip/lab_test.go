@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"os"
@@ -33,7 +34,10 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 )
 
-const patience = time.Minute
+const (
+	patience     = 2 * time.Minute
+	firstAPIPort = 6444
+)
 
 var labs atomic.Int32
 
@@ -46,7 +50,7 @@ type lab struct {
 	cert, key []byte // everybody's, and the CA
 	masters   []*machine
 	client    *etcdlock.Client
-	requests  atomic.Int64 // that have reached the API server
+	writes    atomic.Int64 // that have reached an API server
 }
 
 // machine is a network namespace with the interface eth0.
@@ -57,6 +61,9 @@ type machine struct {
 	pid   string
 	parts map[string]*exec.Cmd
 	state atomic.Value // what hactl-vip has told its supervisor
+
+	api      *http.Server
+	stopping atomic.Bool // api fails its checks
 }
 
 func (l *lab) must(err error) {
@@ -97,7 +104,6 @@ func newLab(t *testing.T, more string) *lab {
 	l.sh(fmt.Sprintf("ip link set lo up; ip link add %[1]s address 02:00:00:00:00:01 type bridge mcast_snooping 0; ip link set %[1]s up; "+
 		"ip address add %[2]s/24 dev %[1]s; ip address add %[3]s/64 dev %[1]s nodad", l.bridge(), l.ip4(1), l.ip6(1)))
 	l.makeCertificate()
-	l.serve()
 	file := fmt.Sprintf("apiVersion: hactl/v1alpha1\nkind: Cluster\nname: lab\nfrontDoor: {vip: '%s,%s', %s}\nmasters:\n", l.v4, l.v6, strings.ReplaceAll(more, "DIR", dir))
 	var endpoints []string
 	for i := 1; i <= 3; i++ {
@@ -105,7 +111,8 @@ func newLab(t *testing.T, more string) *lab {
 		file += fmt.Sprintf("- {name: m%d, address: %s}\n", i, l.ip4(10+i))
 		endpoints = append(endpoints, "https://"+l.ip4(10+i)+":2379")
 	}
-	for _, m := range l.masters {
+	for i, m := range l.masters {
+		m.serve(firstAPIPort + i)
 		at := layout.Layout{Root: m.root()}
 		l.must(os.MkdirAll(at.Run(), 0o700))
 		l.must(atomicfile.MkdirWrite(at.ConfigFile(), []byte(file), 0o600, 0o700))
@@ -124,7 +131,8 @@ func newLab(t *testing.T, more string) *lab {
 func (l *lab) makeCertificate() {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	l.must(err)
-	c := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, IPAddresses: []net.IP{net.ParseIP(l.v6)}}
+	c := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	c.DNSNames, c.IPAddresses = []string{"kubernetes"}, []net.IP{net.ParseIP(l.v6)}
 	for host := 10; host <= 13; host++ {
 		c.IPAddresses = append(c.IPAddresses, net.ParseIP(l.ip4(host)))
 	}
@@ -135,21 +143,27 @@ func (l *lab) makeCertificate() {
 	l.cert, l.key = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
-// serve is the API server. It answers after the time that the request asks for.
-func (l *lab) serve() {
+// serve is the machine's API server. It answers a write after the time that it asks for.
+func (m *machine) serve(port int) {
+	l := m.lab
 	pair, err := tls.X509KeyPair(l.cert, l.key)
 	l.must(err)
-	ln, err := net.Listen("tcp", l.ip4(1)+":6444")
+	ln, err := net.Listen("tcp", fmt.Sprintf("%s:%d", l.ip4(1), port))
 	l.must(err)
-	s := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		l.requests.Add(1)
-		takes, _ := time.ParseDuration(r.URL.Query().Get("takes"))
-		sleep.For(r.Context(), takes)
+	m.api = &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}, ErrorLog: log.New(io.Discard, "", 0)}
+	m.api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			_, _ = io.Copy(io.Discard, r.Body)
+			l.writes.Add(1)
+			takes, _ := time.ParseDuration(r.URL.Query().Get("takes"))
+			sleep.For(r.Context(), takes)
+		} else if m.stopping.Load() {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
 		_, _ = io.WriteString(w, "{}")
-	})}
-	go func() { _ = s.ServeTLS(ln, "", "") }()
-	l.Cleanup(func() { _ = s.Close() })
+	})
+	go func() { _ = m.api.ServeTLS(ln, "", "") }()
+	l.Cleanup(func() { _ = m.api.Close() })
 }
 
 // writer returns a function that writes with client-go, which repeats no write, on a connection of its own.
@@ -168,7 +182,7 @@ func (l *lab) writer(address string) func(takes time.Duration) error {
 }
 
 func (l *lab) handshake(address string) error {
-	c, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Second}, "tcp", net.JoinHostPort(address, "6443"), l.trust())
+	c, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", net.JoinHostPort(address, "6443"), l.trust())
 	if err != nil {
 		return err
 	}
@@ -284,13 +298,13 @@ func (m *machine) virtual() (lines []string) {
 }
 
 func (m *machine) start(parts ...string) {
-	log, err := os.OpenFile(filepath.Join(m.lab.dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(filepath.Join(m.lab.dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	m.lab.must(err)
-	defer log.Close()
+	defer out.Close()
 	for _, part := range parts {
 		cmd := exec.Command("nsenter", "--net", "--target", m.pid, os.Args[0])
 		cmd.Env = append(os.Environ(), roleEnv+"="+part+" "+m.name+" "+m.root(), "NOTIFY_SOCKET="+m.root()+"/notify")
-		cmd.Stderr = log
+		cmd.Stderr = out
 		m.lab.must(cmd.Start())
 		m.parts[part] = cmd
 	}

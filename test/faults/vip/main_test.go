@@ -4,11 +4,13 @@ package vip
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"os/exec"
@@ -35,7 +37,10 @@ func TestMain(m *testing.M) {
 	var err error
 	switch role := strings.SplitN(os.Getenv(roleEnv), " ", 3); role[0] {
 	case "test":
-		_ = flag.Set("test.parallel", "4") // they mostly wait, but each starts nine processes
+		_ = flag.Set("test.parallel", "2") // they mostly wait, but each starts nine processes
+		if os.Getenv("HACTL_FAULT_LONG") == "" {
+			_ = flag.Set("test.run", "^(TestTheKernelRemovesIt|TestAForeignOwnerIsNamed)$") // unless -run names others
+		}
 		os.Exit(m.Run())
 	case "":
 		err = again()
@@ -106,9 +111,18 @@ func runBalancer(ctx context.Context, c *config.Cluster, self config.Master, l l
 		return errors.Join(failed, err)
 	}}
 	free.SetMultipathTCP(false)
-	server := self.Address[:strings.LastIndexByte(self.Address, '.')] + ".1:6444"
+	roots := x509.NewCertPool()
+	ca, err := os.ReadFile(filepath.Join(l.PKI(), "etcd/ca.crt"))
+	if err != nil {
+		return err
+	}
+	roots.AppendCertsFromPEM(ca)
+	var backends []lb.Backend
+	for i, m := range c.Masters {
+		backends = append(backends, lb.Backend{Name: m.Name, Address: fmt.Sprintf("%s.1:%d", m.Address[:strings.LastIndexByte(m.Address, '.')], firstAPIPort+i)})
+	}
 	cfg := lb.Config{
-		Source: lb.Static([]lb.Backend{{Name: "api", Address: server, Weight: 1}}), Check: lb.Check{Kind: lb.CheckNone},
+		Name: self.Name, Source: lb.Static(backends), Check: lb.Check{Roots: func() *x509.CertPool { return roots }},
 		AdminSocket: l.LBAdminSocket(), Logger: log,
 	}
 	for _, address := range c.VirtualAddresses() {
@@ -120,7 +134,7 @@ func runBalancer(ctx context.Context, c *config.Cluster, self config.Master, l l
 		if err = errors.Join(err, ln.Close()); err != nil {
 			return err
 		}
-		cfg.Listeners = append(cfg.Listeners, f)
+		cfg.Listeners, cfg.Data.Virtual = append(cfg.Listeners, f), append(cfg.Data.Virtual, netip.MustParseAddrPort(address))
 	}
 	b, err := lb.New(cfg)
 	if err != nil {

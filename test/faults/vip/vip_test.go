@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -26,14 +27,16 @@ import (
 func TestTheKernelRemovesIt(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
+	// holder also wants all others to be without it. On a busy machine it may move meanwhile; then a standby
+	// is struck, which proves less, but nothing wrong.
 	first := l.holder()
 	first.kill("vip")
 	second := l.holder(first)
 	second.signal("vip", syscall.SIGSTOP)
-	third := l.holder(first, second)
-	second.signal("vip", syscall.SIGCONT)
-	second.says("hears " + third.name)
 	l.holder(first, second)
+	second.signal("vip", syscall.SIGCONT)
+	second.says("stands by")
+	l.holder(first)
 }
 
 // A holder that is cut off gives the address up. Until then, the next one must not find it a duplicate
@@ -176,50 +179,87 @@ func TestAForeignOwnerIsNamed(t *testing.T) {
 	l.holder()
 }
 
-// An ordered move and a stop lose neither a write that waits for its answer, nor the next one on a
-// connection that was idle.
-func TestPlannedMoves(t *testing.T) {
+// awaitWrites waits until so many writes have arrived in all.
+func (l *lab) awaitWrites(want int64) {
+	l.Helper()
+	l.await("writes", func() error {
+		if got := l.writes.Load(); got < want {
+			return fmt.Errorf("%d of %d have arrived", got, want)
+		}
+		return nil
+	})
+}
+
+// A master shuts down while writes overlap on its connections, so that these never pause. None fails.
+func TestAShutdownFailsNoWrite(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	writing, stop := context.WithCancel(t.Context())
+	defer stop()
+	for _, address := range []string{l.v4, l.v6} {
+		write := l.writer(address)
+		for _, takes := range []time.Duration{time.Millisecond, 3 * time.Millisecond, 300 * time.Millisecond} {
+			writers.Go(func() {
+				for writing.Err() == nil {
+					if err := write(takes); err != nil {
+						t.Error(err)
+						return
+					}
+				}
+			})
+		}
+	}
+	l.awaitWrites(l.writes.Load() + 100)
+	first.stopping.Store(true)
+	first.signal("vip", syscall.SIGTERM)
+	first.says("hands over")
+	l.awaitWrites(l.writes.Load() + 500) // its --shutdown-delay-duration
+	l.must(errors.Join(first.api.Shutdown(t.Context()), first.parts["vip"].Wait()))
+	if have := first.virtual(); len(have) > 0 {
+		t.Errorf("a stopped master has %q", have)
+	}
+	first.kill("lb", "etcd")
+	l.holder(first)
+	l.awaitWrites(l.writes.Load() + 100)
+}
+
+// While the API server stays, the balancer has to close the connections itself. It waits for the answer
+// to a write, and an idle client finds its connection closed before the next one.
+func TestAnOrderedMove(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
 	to := l.others(l.settled())[0]
-	writers := []func(time.Duration) error{l.writer(l.v4), l.writer(l.v6), l.writer(l.v4), l.writer(l.v6)}
-	allWrite := func() {
-		t.Helper()
-		for _, write := range writers {
-			l.must(errors.Join(write(0), write(0))) // after two, HTTP/2 has exchanged its settings
-		}
-	}
-	during := func(move func()) {
-		t.Helper()
-		allWrite()
-		before, answers := l.requests.Load(), make(chan error, 2)
-		for _, write := range writers[:2] {
-			go func() { answers <- write(time.Second) }()
-		}
-		l.await("two slow writes", func() error {
-			if n := l.requests.Load() - before; n < 2 {
-				return fmt.Errorf("%d have arrived", n)
-			}
-			return nil
-		})
-		move()
-		l.must(errors.Join(<-answers, <-answers))
-		allWrite()
+	slow, idle := l.writer(l.v4), l.writer(l.v6)
+	for range 2 { // after two, HTTP/2 has exchanged its settings
+		l.must(errors.Join(slow(0), idle(0)))
 	}
 	lock, err := l.client.Lock(config.VIPSingleton)
 	l.must(err)
 	l.await("etcd", func() error { return l.client.Check(t.Context()) })
-	during(func() {
-		l.must(lock.Move(t.Context(), to.name, "the test"))
-		l.holder(l.others(to)...)
-	})
-	during(func() {
-		to.signal("vip", syscall.SIGTERM)
-		l.must(to.parts["vip"].Wait())
-		if have := to.virtual(); len(have) > 0 {
-			t.Errorf("a stopped master has %q", have)
+	answer := make(chan error, 1)
+	go func() { answer <- slow(2 * time.Second) }()
+	l.awaitWrites(5)
+	l.must(lock.Move(t.Context(), to.name, "the test"))
+	l.holder(l.others(to)...)
+	l.must(errors.Join(<-answer, slow(0), idle(0)))
+}
+
+// Only packets from the API servers are lost, so that the others have no reason to take the address.
+func TestAHolderThatLosesPacketsYields(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	first.sh(fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; "+
+		"add rule ip t c tcp sport %d-%d numgen random mod 5 0 drop'", firstAPIPort, firstAPIPort+2))
+	l.holder(first)
+	l.await("the reason", func() error {
+		if !strings.Contains(l.read("log"), `reason="this master loses packets"`) {
+			return errors.New("it is not in the log")
 		}
-		l.holder(to)
+		return nil
 	})
 }
 

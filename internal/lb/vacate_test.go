@@ -1,0 +1,157 @@
+package lb
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/lb/pool"
+)
+
+// h2Server is an API server that speaks HTTP/2. It answers /slow when finish is closed.
+type h2Server struct {
+	*httptest.Server
+	stopping             atomic.Bool
+	probes, writes, slow atomic.Int64
+	finish               chan struct{}
+}
+
+func newH2Server(t *testing.T, ca *testCA) *h2Server {
+	s := &h2Server{finish: make(chan struct{})}
+	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/readyz":
+			if s.probes.Add(1); s.stopping.Load() {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		case "/slow":
+			s.slow.Add(1)
+			select {
+			case <-s.finish:
+			case <-r.Context().Done():
+			}
+		case "/write":
+			s.writes.Add(1)
+		}
+	}))
+	s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.leaf(t, "kubernetes")}, NextProtos: []string{"h2", "http/1.1"}}
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s
+}
+
+// No pause in the traffic would be a safe moment to close these connections: one has none, and on the
+// other a write waits behind answered ones.
+func TestVacateLeavesConnectionsToAStoppingAPIServer(t *testing.T) {
+	ca, socket := newCA(t), listener(t, "127.0.0.1:0")
+	own, other := newH2Server(t, ca), newH2Server(t, ca)
+	cfg := Config{
+		Name: "m1", Listeners: []*os.File{socket}, AdminSocket: filepath.Join(t.TempDir(), "s"), Check: quick(ca),
+		Source: Static([]Backend{{Name: "m1", Address: own.Listener.Addr().String()}, {Name: "m2", Address: other.Listener.Addr().String()}}),
+	}
+	cfg.Check.Timeout, cfg.Data.ReplayAfter = 2*time.Second, 10*time.Second
+	cfg.Data.Virtual = []netip.AddrPort{netip.MustParseAddrPort(addressOf(t, socket))}
+	r := newRig(t, ca, cfg)
+	r.until("m1", "ready")
+	r.until("m2", "ready")
+	connect := func() func(path string) {
+		c := r.client()
+		c.tr.ForceAttemptHTTP2, c.tr.MaxConnsPerHost = true, 0
+		write := func(path string) {
+			resp, err := c.Post("https://"+r.addr+path, "", strings.NewReader("{}"))
+			if err == nil {
+				_, err = io.Copy(io.Discard, resp.Body)
+				_ = resp.Body.Close()
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		write("/write")
+		return write
+	}
+
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	writing, stop := context.WithCancel(t.Context())
+	defer stop()
+	busy, quiet := connect(), connect()
+	for range 2 {
+		writers.Go(func() {
+			for writing.Err() == nil && !t.Failed() {
+				busy("/write")
+			}
+		})
+	}
+	writers.Go(func() { quiet("/slow") })
+	eventually(t, "the slow write", func() bool { return own.slow.Load() == 1 })
+	quiet("/write")
+	quiet("/write")
+
+	own.stopping.Store(true)
+	holding, release := context.WithCancel(t.Context())
+	defer release()
+	vacated := make(chan error, 1)
+	go func() { vacated <- NewClient(cfg.AdminSocket).Vacate(holding) }()
+	before := own.probes.Load()
+	eventually(t, "the server's delay", func() bool { return own.probes.Load() > before+7 })
+	own.Config.RegisterOnShutdown(func() { close(own.finish) })
+	if err := own.Config.Shutdown(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if err := <-vacated; err != nil {
+		t.Error(err)
+	}
+	if n := other.writes.Load(); n > 0 {
+		t.Errorf("%d writes went to another master through this balancer", n)
+	}
+	release()
+	eventually(t, "the clients to reconnect", func() bool { return other.writes.Load() > 0 })
+}
+
+func TestGoodbyeMutants(t *testing.T) {
+	const s = time.Second
+	broken := func(awaited func(goodbye, time.Duration) bool) string {
+		for rule, c := range map[string]struct {
+			goodbye
+			now  time.Duration
+			want bool
+		}{
+			"a probe from before the move says nothing": {goodbye{answer: pool.OK, probed: -s}, s, true},
+			"a server that stays is not awaited":        {goodbye{answer: pool.OK, probed: s}, s, false},
+			"nor one that hangs":                        {goodbye{answer: pool.Silent, probed: s}, 2 * s, false},
+			"one that stops is awaited":                 {goodbye{answer: pool.Red, probed: s}, 4 * s, true},
+			"but not forever":                           {goodbye{answer: pool.Red, probed: 20 * s}, 20 * s, false},
+			"its last requests are awaited":             {goodbye{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 5 * s, true},
+			"a shell is not":                            {goodbye{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 7 * s, false},
+		} {
+			if awaited(c.goodbye, c.now) != c.want {
+				return rule
+			}
+		}
+		return ""
+	}
+	if rule := broken(goodbye.awaited); rule != "" {
+		t.Errorf("broken: %s", rule)
+	}
+	for name, change := range map[string]func(*goodbye, *time.Duration){
+		"an old probe counts":       func(g *goodbye, _ *time.Duration) { g.probed = s },
+		"a stopping server stays":   func(g *goodbye, _ *time.Duration) { g.answer = pool.OK },
+		"GOAWAY ends every request": func(g *goodbye, _ *time.Duration) { g.gone = -lastStreams },
+		"time stands still":         func(_ *goodbye, now *time.Duration) { *now = 0 },
+	} {
+		if broken(func(g goodbye, now time.Duration) bool { change(&g, &now); return g.awaited(now) }) == "" {
+			t.Errorf("not caught: %s", name)
+		}
+	}
+}

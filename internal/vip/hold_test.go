@@ -1,0 +1,42 @@
+package vip
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/vip/link"
+)
+
+// overstays returns the rule that is broken by a holder which is cut off after one more renewal, if left
+// says how long it keeps the address.
+func overstays(left func(lease.Status, time.Duration) time.Duration) string {
+	const sent = time.Hour
+	s := lease.Status{Role: lease.Holding, Renewed: sent, Took: time.Second, Until: sent + lease.DefaultTTL, LoopedAt: sent + 2*time.Second}
+	for now := sent; now < sent+time.Minute; now += 10 * time.Millisecond {
+		switch stays := left(s, now); {
+		case stays <= 0 && now < sent+4*renewEvery:
+			return "a slow renewal does not cost the address"
+		case stays > 0 && now >= sent+2*time.Second:
+			return "no second holder after 2 s"
+		case stays > 0 && now+link.Lifetime(stays) >= s.Until:
+			return "if it freezes, the kernel removes the address before the lease ends"
+		}
+	}
+	return ""
+}
+
+func TestHoldMutants(t *testing.T) {
+	if broken := overstays(remaining); broken != "" {
+		t.Errorf("broken: %s", broken)
+	}
+	for name, from := range map[string]func(lease.Status) time.Duration{
+		"the time counts from the answer":       func(s lease.Status) time.Duration { return s.Renewed + s.Took },
+		"a renewal counts without an answer":    func(s lease.Status) time.Duration { return s.LoopedAt },
+		"the address stays for the whole lease": func(s lease.Status) time.Duration { return s.Until - holdFor },
+	} {
+		if overstays(func(s lease.Status, now time.Duration) time.Duration { s.Renewed = from(s); return remaining(s, now) }) == "" {
+			t.Errorf("not caught: %s", name)
+		}
+	}
+}
