@@ -97,7 +97,7 @@ func (r *leaving) undo(ctx context.Context, step string) error {
 		return nil //nolint:nilerr // it may be removed already: the next hactl leave continues
 	}
 	r.Say("this machine stays a master: starting again what was stopped")
-	units := append([]string{systemd.FileName(master.APIServer)}, r.podmasters()...)
+	units := append(r.serving(), r.podmasters()...)
 	for _, name := range append(units, systemd.FileName(master.Agent)) {
 		if err := r.cfg.Host.Start(ctx, name); err != nil {
 			return fmt.Errorf("start %s again: %w", name, err)
@@ -130,12 +130,17 @@ func (r *leaving) identify() error {
 	return nil
 }
 
+// serving lists the API server's unit, and that of a virtual IP. They stop together; see handOverVIP.
+func (r *leaving) serving() []string {
+	if r.cluster.FrontDoor.VIP != "" {
+		return []string{apiServerUnit, vipUnit}
+	}
+	return []string{apiServerUnit}
+}
+
 // podmasters lists the units that hand a lease over when they stop.
 func (r *leaving) podmasters() []string {
 	var names []string
-	if r.cluster.FrontDoor.VIP != "" {
-		names = append(names, vipUnit)
-	}
 	for _, s := range r.cluster.Singletons {
 		names = append(names, systemd.FileName(master.Podmaster+s.Name))
 	}
@@ -224,7 +229,7 @@ func (r *leaving) handOverSingletons(ctx context.Context) (string, error) {
 }
 
 func (r *leaving) drain(ctx context.Context) (string, error) {
-	return "the API server has finished its requests and ended", r.stop(ctx, systemd.FileName(master.APIServer))
+	return "the API server has finished its requests and ended", r.stopTogether(ctx, r.serving()...)
 }
 
 func (r *leaving) stopBalancer(ctx context.Context) (string, error) {

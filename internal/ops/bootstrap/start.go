@@ -26,6 +26,11 @@ func (r *run) start(ctx context.Context) (string, error) {
 	// First restart the running units that changed, one after the other; then start the rest
 	// together.
 	for _, name := range r.order {
+		if name == apiServerUnit { // after etcd, which a new API server may need, and before the balancer
+			if err := r.handOverVIP(ctx); err != nil {
+				return "", err
+			}
+		}
 		s, err := r.cfg.Host.State(ctx, name)
 		if err != nil {
 			return "", err
@@ -121,9 +126,9 @@ func (r *run) restart(ctx context.Context, name string) error {
 		}
 		return r.journal.restarted(name)
 	}
-	if r.cluster.FrontDoor.VIP != "" && otherEndpoints { // its clients have no other address; it starts with the target
-		if err := r.stop(ctx, vipUnit); err != nil {
-			return err
+	if r.canPassVIP(ctx) { // it has come here during the wait for this turn, and its clients have no other address
+		if err := r.cfg.Host.Restart(ctx, vipUnit, false); err != nil {
+			return r.unitError(ctx, vipUnit, err)
 		}
 	}
 	// So the socket is stopped as well, as it must be if its own address changed. Refused clients

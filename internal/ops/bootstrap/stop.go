@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -14,6 +16,19 @@ import (
 // stop stops units, one after the other.
 func (c *command) stop(ctx context.Context, names ...string) error {
 	return units.StopInstalled(ctx, c.cfg.Host, names...)
+}
+
+// stopTogether stops units at the same time.
+func (c *command) stopTogether(ctx context.Context, names ...string) error {
+	return together(names, func(name string) error { return c.stop(ctx, name) })
+}
+
+func together(names []string, do func(name string) error) error {
+	var all errgroup.Group
+	for _, name := range names {
+		all.Go(func() error { return do(name) })
+	}
+	return all.Wait()
 }
 
 // stopAll stops every unit of hactl. The socket goes first, since it would start its service

@@ -1,8 +1,11 @@
 package bootstrap
 
 import (
+	"context"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -32,5 +35,63 @@ func TestVIPUnits(t *testing.T) {
 	}
 	if stopRank(vipUnit) > stopRank(Socket) {
 		t.Error("the balancer stops before the address has moved")
+	}
+}
+
+// vipHost is a systemd on which hactl-vip says status until it is restarted. The restart of a holder ends
+// only once that of the API server has begun.
+type vipHost struct {
+	runner
+	mu       sync.Mutex
+	status   string
+	stopping chan struct{}
+}
+
+func (*vipHost) Rendered() ([]string, error) { return nil, nil }
+
+func (h *vipHost) State(ctx context.Context, name string) (units.State, error) {
+	s, err := h.runner.State(ctx, name)
+	s.Status = h.status
+	return s, err
+}
+
+func (h *vipHost) Restart(ctx context.Context, name string, force bool) error {
+	if name == vipUnit && h.status != "stands by" {
+		<-h.stopping
+		h.status = "stands by"
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if name == apiServerUnit {
+		close(h.stopping)
+	}
+	return h.runner.Restart(ctx, name, force)
+}
+
+func TestAHolderRestartsWithItsAPIServer(t *testing.T) {
+	const balancer = "hactl-lb.service"
+	for status, want := range map[string]string{
+		"holding, token 7": "turn of kube-apiserver, restart kube-apiserver, restart hactl-vip, reload hactl-lb",
+		"stands by":        "reload hactl-lb, turn of hactl-vip, restart hactl-vip",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, sd := layout.Layout{Root: t.TempDir()}, &vipHost{status: status, stopping: make(chan struct{})}
+			r := newRun(Config{Layout: l, Host: sd})
+			r.cluster = &config.Cluster{Masters: make([]config.Master, 3), FrontDoor: config.FrontDoor{VIP: "10.0.0.10"}}
+			r.takeTurn = func(_ context.Context, unit string) (func(), error) {
+				sd.calls = append(sd.calls, "turn of "+unit)
+				return func() {}, nil
+			}
+			r.journal, _ = open(t, l, CommandBootstrap)
+			defer r.journal.close()
+			r.order = []string{apiServerUnit, balancer, vipUnit}
+			r.journal.Restart, r.journal.InPlace = []string{balancer, vipUnit}, []string{balancer} // as in an upgrade
+			if _, err := r.start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := strings.ReplaceAll(strings.Join(sd.calls, ", "), ".service", ""); got != want+", start "+Target {
+				t.Errorf("%s: %s, want\n%s", status, got, want)
+			}
+		})
 	}
 }
