@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/repair"
+	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
@@ -52,6 +53,7 @@ func (a *Agent) wireShared() error {
 	a.parts.bindings = kubetasks.Bindings{Bind: host.Bind, Troubles: &a.parts.troubles, Logger: a.cfg.Logger}
 	a.parts.certificates = keys.NewCertificates(host, a.events.Record, a.cfg.Logger, a.registry)
 	a.parts.certificates.Ensure()
+	report.RegisterVIP(a.registry, c.FrontDoor, a.self)
 	if a.etcd, err = etcdconn.Dial(c, a.index, l); err != nil {
 		return err
 	}

@@ -51,6 +51,14 @@ groups:
           summary: "{{ $labels.cluster }}: no master runs the singleton of {{ $labels.program }}"
           description: "It was paused, or no candidate can start it. hactl singleton ls"
 
+      - alert: HactlVirtualIPMissing
+        expr: max by (cluster, address) (hactl_vip_present{job="hactl"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: no master has the virtual IP {{ $labels.address }}"
+          description: "Clients outside the cluster cannot reach the API. hactl status says what each master waits for"
+
       - alert: HactlWatchdogHolds
         expr: max by (cluster, master, unit) (hactl_watchdog_failures{job="hactl"}) > 0
         for: 2m

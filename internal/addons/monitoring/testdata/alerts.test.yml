@@ -68,6 +68,18 @@ tests:
               summary: "c: no master runs the singleton of podmaster@kube-scheduler"
               description: "It was paused, or no candidate can start it. hactl singleton ls"
 
+  - name: nobody has the virtual IP; a move in another cluster is nothing
+    interval: 15s
+    input_series:
+      - {series: 'hactl_vip_present{job="hactl",cluster="c",master="m1",address="10.0.0.10"}', values: '1x19 0x79'}
+      - {series: 'hactl_vip_present{job="hactl",cluster="c",master="m2",address="10.0.0.10"}', values: '0x59 1x39'}
+      - {series: 'hactl_vip_present{job="hactl",cluster="other",master="m1",address="10.0.0.10"}', values: '1x40 0x58'}
+      - {series: 'hactl_vip_present{job="hactl",cluster="other",master="m2",address="10.0.0.10"}', values: '0x41 1x57'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, cluster) (ALERTS)', eval_time: 4m}
+      - {expr: 'count by (alertname, cluster) (ALERTS)', eval_time: 14m, exp_samples: [{labels: '{alertname="HactlVirtualIPMissing",cluster="c"}', value: 1}]}
+      - {expr: 'count by (alertname, cluster) (ALERTS)', eval_time: 24m}
+
   - name: a program fails its probes and is left alone
     interval: 15s
     input_series:
