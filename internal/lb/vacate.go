@@ -100,7 +100,14 @@ func (b *Balancer) serveVacate(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	flush := http.NewResponseController(w).Flush
 	_ = flush() // if the caller is gone, ctx ends
-	if err := b.engine.Vacate(ctx, b.awaitedHome(), func() { _, _ = io.WriteString(w, "\n"); _ = flush() }); err != nil {
+	done := func(closed int64) {
+		if closed > 0 {
+			b.log.Warn("connections to the virtual IP were closed without the API server's GOAWAY", "connections", closed)
+		}
+		_, _ = io.WriteString(w, "\n")
+		_ = flush()
+	}
+	if err := b.engine.Vacate(ctx, b.awaitedHome(), done); err != nil {
 		b.log.Warn("the virtual IP cannot be vacated", "err", err)
 	}
 }

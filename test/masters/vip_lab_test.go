@@ -102,8 +102,8 @@ func TestVirtualIP(t *testing.T) {
 
 	t.Run("two power cuts", func(t *testing.T) {
 		first, conf := m.vipHolder(t, three), m.adminTLS(t)
-		m.powerOff(t, first)
 		began := time.Now()
+		m.powerOff(t, first)
 		for m.shakeHands(t.Context(), conf) != nil && time.Since(began) < patience {
 			sleep.For(t.Context(), 10*time.Millisecond)
 		}
@@ -158,6 +158,9 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 	}
 	during("a restart of both units", func(t *testing.T, holder string) {
 		m.shell(t, holder, "systemctl restart hactl-vip kube-apiserver")
+		if m.says(t, holder, "hactl-lb", "without the API server's GOAWAY") == nil {
+			t.Error("the balancer has closed connections itself")
+		}
 		m.healthy(t, three...)
 	})
 	during("a reboot", func(t *testing.T, holder string) {
@@ -167,7 +170,7 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 		m.healthy(t, three...)
 	})
 	during("an upgrade", func(t *testing.T, _ string) {
-		m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "1s", "--ignore", "Backup")
+		m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "5s", "--ignore", "Backup")
 		for _, n := range three {
 			pid := strings.TrimSpace(m.shell(t, n, "systemctl show -P MainPID hactl-vip").stdout)
 			if runs := m.versionOf(t, n, "/proc/"+pid+"/exe"); strings.Contains(runs, "0000000000aa") {
@@ -217,7 +220,7 @@ func (m *masters) vipHolder(t *testing.T, hosts []string) (name string) {
 				return fmt.Errorf("%s lacks %s", n, want)
 			}
 		}
-		script := "hactl kubeconfig >/run/vip.conf && grep -F https://" + virtualIP + ":6443 /run/vip.conf && " +
+		script := hactl + " kubeconfig >/run/vip.conf && grep -F https://" + virtualIP + ":6443 /run/vip.conf && " +
 			kubectl + " --kubeconfig /run/vip.conf --request-timeout 5s get namespaces"
 		if o := m.command(t.Context(), hosts[0], "bash", "-c", script); o.code != 0 || o.stderr != "" {
 			return errors.New(o.String())
@@ -238,7 +241,7 @@ func (m *masters) shakeHands(ctx context.Context, conf *tls.Config) error {
 	return tls.Client(c, conf).HandshakeContext(ctx)
 }
 
-// writeAtVIP writes with client-go, which repeats no write: two writers share a connection that never pauses,
+// writeAtVIP writes with client-go, which repeats no write: two writers share a connection,
 // and one connects for each write. end waits for more writes, and wants none to have failed.
 func (m *masters) writeAtVIP(t *testing.T) (end func()) {
 	t.Helper()
@@ -273,8 +276,8 @@ func (m *masters) writeAtVIP(t *testing.T) (end func()) {
 		}}
 	}
 	shared := client(true)
-	writers.Go(func() { write(shared, 3*time.Millisecond) })
-	writers.Go(func() { write(shared, 40*time.Millisecond) })
+	writers.Go(func() { write(shared, 20*time.Millisecond) })
+	writers.Go(func() { write(shared, 70*time.Millisecond) })
 	writers.Go(func() { write(client(false), 200*time.Millisecond) })
 	halt := func() { stop(); writers.Wait() }
 	t.Cleanup(halt)

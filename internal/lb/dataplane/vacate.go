@@ -39,9 +39,9 @@ func (l *loop) pick(c *conn) *Target {
 // Vacate prepares Config.Virtual for moving to another machine. The listeners ignore new clients until ctx
 // ends, so that these repeat their SYN and reach the other machine. While awaited returns a target that
 // has some of the connections, Vacate waits for that target to end them. Then it closes each one that is
-// left between an answer and the next request, as far as that can be guessed. It calls done when there
-// is none, and returns when ctx ends.
-func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func()) error {
+// left between an answer and the next request, as far as that can be guessed. When there is none, it
+// tells done how many it has closed. It returns when ctx ends.
+func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func(closed int64)) error {
 	listeners, err := e.virtualListeners()
 	for _, fd := range listeners {
 		defer func() { _ = ignoreClients(fd, false); _ = unix.Close(fd) }()
@@ -51,15 +51,23 @@ func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func()
 		return fmt.Errorf("hold back new clients: %w", err)
 	}
 	began := time.Now()
+	var closed atomic.Int64
 	for closing := began; sleep.For(ctx, vacateEvery); {
 		if t := awaited(); t != nil && e.countVirtual(func(_ *loop, c *conn) bool { return c.target == t }) > 0 {
 			closing = time.Now()
 			continue
 		}
 		passed := time.Since(closing)
-		left := e.countVirtual(func(l *loop, c *conn) bool { return !l.closeInPause(c, passed) })
+		left := e.countVirtual(func(l *loop, c *conn) bool {
+			if !l.mayClose(c, passed) {
+				return true
+			}
+			l.close(c, false)
+			closed.Add(1)
+			return false
+		})
 		if left == 0 && time.Since(began) >= vacateLeast {
-			done()
+			done(closed.Load())
 			break
 		}
 	}
@@ -107,17 +115,13 @@ func (e *Engine) countVirtual(f func(*loop, *conn) bool) int64 {
 	return n.Load()
 }
 
-// closeInPause closes c if this is a good moment, or the last one.
-func (l *loop) closeInPause(c *conn, passed time.Duration) (closed bool) {
+// mayClose reports whether this is a good moment to close c, or the last one.
+func (l *loop) mayClose(c *conn, passed time.Duration) bool {
 	var quiet time.Duration
 	if rawTCPInfo(c.client.fd, l.tcpInfo) {
 		quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
 	}
-	closed = passed >= VacateMost || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
-	if closed {
-		l.close(c, false)
-	}
-	return closed
+	return passed >= VacateMost || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
 }
 
 // between reports whether a connection that has been quiet for so long is probably between an answer and
