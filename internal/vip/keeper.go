@@ -24,8 +24,8 @@ const (
 	// grace is how long a master stays a candidate while its checks fail: enough for a balancer or a
 	// link to restart.
 	grace = time.Second
-	// overloadGrace replaces it while the balancer has no ready API server. The others then rarely have one.
-	overloadGrace = 10 * time.Second
+	// restartGrace replaces it while the balancer has no API server, as when the only one restarts.
+	restartGrace = 10 * time.Second
 	// retryAfter is the pause after a failed campaign, and hookRetryAfter after a failed hook.
 	retryAfter, hookRetryAfter = time.Second, 5 * time.Second
 	// lossyDelay is how long a master that loses packets leaves a free lease to the others.
@@ -33,8 +33,8 @@ const (
 )
 
 var (
-	// ErrNoBackend is returned by Balancer.Check if the balancer works, but no API server is ready.
-	ErrNoBackend = errors.New("the balancer has no ready API server")
+	// ErrNoBackend is returned by Balancer.Check if the balancer works, but has no API server to try.
+	ErrNoBackend = errors.New("the balancer has no API server to try")
 	// ErrLossy is returned by Balancer.Check if it serves, but its machine loses packets. Such a master
 	// hands the addresses over once, and stays a candidate, because all may have that trouble.
 	ErrLossy = errors.New("this master loses packets")
@@ -243,7 +243,7 @@ func (k *Keeper) check(ctx context.Context) {
 		}
 		patience := grace
 		if errors.Is(err, ErrNoBackend) {
-			patience = overloadGrace
+			patience = restartGrace
 		}
 		for _, p := range k.cfg.Places {
 			if _, missing := p.Find(); missing != nil {

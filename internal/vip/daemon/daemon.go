@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/process"
@@ -89,18 +90,27 @@ func (b balancer) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, address := range b.addresses {
+	return serves(s, b.addresses)
+}
+
+// serves is Check's verdict. A balancer without a ready API server tries all that listen, so it counts as
+// serving: in an overloaded cluster, slow answers are better than no address.
+func serves(s lb.Status, addresses []string) error {
+	for _, address := range addresses {
 		if !slices.Contains(s.Listen, address) {
 			return fmt.Errorf("the balancer does not listen on %s", address)
 		}
 	}
+	tried := func(b lb.BackendStatus) bool {
+		return !b.Drained && !b.Removed && !b.Foreign && b.Probe.Answer != pool.Gone.String()
+	}
 	switch {
-	case s.Ready && s.LosesPackets():
-		return vip.ErrLossy
-	case s.Ready:
-		return nil
 	case s.Why == lb.WhyStopping:
 		return errors.New("the balancer is stopping")
+	case !slices.ContainsFunc(s.Backends, tried):
+		return vip.ErrNoBackend
+	case s.LosesPackets():
+		return vip.ErrLossy
 	}
-	return vip.ErrNoBackend
+	return nil
 }
