@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -211,11 +213,12 @@ func signalAll(pids []int, sig syscall.Signal) {
 	}
 }
 
-// killAll kills every process of the cluster. None notices the end of another.
+// killAll kills every process of the cluster, and waits until their ports are free. None notices the end of another.
 func (b *bench) killAll(ctx context.Context) error {
+	var killed []int
 	return until(ctx, "the end of the cluster's processes", func() error {
 		left, err := b.Processes()
-		if err != nil || len(left) == 0 {
+		if err != nil {
 			return err
 		}
 		var pids []int
@@ -224,6 +227,19 @@ func (b *bench) killAll(ctx context.Context) error {
 		}
 		signalAll(pids, syscall.SIGSTOP)
 		signalAll(pids, syscall.SIGKILL)
-		return fmt.Errorf("%d are left", len(left))
+		if killed = slices.DeleteFunc(append(killed, pids...), ended); len(killed)+len(pids) > 0 {
+			return fmt.Errorf("left: %v", killed)
+		}
+		return nil
 	})
+}
+
+// ended reports whether all threads of a process have ended. It loses its command line long before its files.
+func ended(pid int) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return true
+	}
+	stat, err := p.Stat()
+	return err != nil || (stat.State == "Z" && stat.NumThreads <= 1)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // holder returns the master that holds a singleton's lease, and another one. First it waits until due reports true
@@ -83,6 +84,8 @@ func (b *bench) silenceScheduler(ctx context.Context) error {
 		pids = append(pids, p.PID)
 	}
 	signalAll(pids, syscall.SIGSTOP)
-	defer signalAll(pids, syscall.SIGCONT)
-	return b.timed(schedulerPowerCut, func() error { return b.schedules(ctx, other) })
+	err = b.timed(schedulerPowerCut, func() error { return b.schedules(ctx, other) })
+	signalAll(pids, syscall.SIGCONT)
+	// A podmaster that has lost a short lease uses none for a day, unless it starts again, as after a power cut.
+	return errors.Join(err, b.supervisor(holder).Restart(ctx, master.Podmaster+config.KubeScheduler, true))
 }

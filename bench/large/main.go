@@ -1,5 +1,5 @@
 // Command large fills a cluster of hactl dev with nodes and pods, and measures failover, maintenance and memory at
-// each size. From the two largest sizes it extrapolates to Kubernetes' own limit, and compares that with hactl's
+// each size. From two sizes it extrapolates to Kubernetes' own limit, and compares that with hactl's
 // default time limits. README.md has the method.
 //
 //	make bench-large
@@ -101,8 +101,10 @@ func missing(o options, r *results) (tasks []task) {
 	return tasks
 }
 
-// dropIn has room for the nodes' pod ranges, and keeps the nodes ready although they have no kubelets.
+// dropIn has room for the nodes' pod ranges, keeps the nodes ready although they have no kubelets, and keeps the
+// watchdog from taking the repeats for a crash loop.
 const dropIn = `kubernetes: {clusterCIDR: 10.128.0.0/11, schedulerStandby: %s}
+watchdog: {budget: 50}
 singletons:
   - {name: kube-scheduler}
   - {name: kube-controller-manager, extraArgs: {node-monitor-grace-period: 1000h}}
@@ -124,7 +126,7 @@ func measure(ctx context.Context, o options, r *results) (err error) {
 		return err
 	}
 	b := &bench{Cluster: devcluster.New(bin, filepath.Join(dir, "c"), o.network), results: r}
-	b.DropIn = filepath.Join(dir, "drop-in.yaml")
+	b.Masters, b.DropIn = len(masters), filepath.Join(dir, "drop-in.yaml")
 	defer func() {
 		b.disconnect()
 		killed := b.killAll(context.WithoutCancel(ctx))

@@ -71,8 +71,8 @@ func TestTables(t *testing.T) {
 
 func TestARunContinuesTheLast(t *testing.T) {
 	r := saved(t, map[size]map[string][]float64{
-		sizes[0]: {schedulerKilled: {1, 1, 1, 1}},
-		sizes[1]: {schedulerKilled: {1}, restore: {1}},
+		sizes[0]: {schedulerKilled: {1, 1, 1, 1}, restore: {1}},
+		sizes[1]: {schedulerKilled: {1}},
 		sizes[2]: {backupSave: {1}},
 	})
 	var got []string

@@ -40,7 +40,7 @@ type step struct {
 
 func everySize(int, int) bool   { return true }
 func twoSmallest(i, _ int) bool { return i < 2 }
-func twoLargest(i, n int) bool  { return i >= n-2 }
+func bothEnds(i, n int) bool    { return i == 0 || i == n-1 }
 
 var steps = []step{
 	{"power", allPowerCut, everySize, false, nil},
@@ -48,10 +48,10 @@ var steps = []step{
 	{"kill", schedulerKilled, twoSmallest, true, (*bench).killScheduler},
 	{"silence", schedulerPowerCut, twoSmallest, true, (*bench).silenceScheduler},
 	{"controllers", controllersKilled, everySize, false, (*bench).killControllers},
-	{"defrag", defrag, twoLargest, false, (*bench).defrag},
-	{"upgrade", masterUpgrade, twoLargest, false, (*bench).upgrade},
-	{"backup", restore, twoLargest, false, (*bench).backup},
-	{"rotation", rotation, twoLargest, false, (*bench).rotation},
+	{"defrag", defrag, bothEnds, false, (*bench).defrag},
+	{"upgrade", masterUpgrade, bothEnds, false, (*bench).upgrade},
+	{"backup", restore, bothEnds, false, (*bench).backup},
+	{"rotation", rotation, bothEnds, false, (*bench).rotation},
 }
 
 func stepNames() (names []string) {
