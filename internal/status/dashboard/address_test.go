@@ -53,3 +53,15 @@ func TestTheAddressMovesInTheTimeline(t *testing.T) {
 		t.Errorf("m1 still leads etcd, but its bar is %v", b)
 	}
 }
+
+// A holder that was frozen learns late that another has the address. Nothing was without one then.
+func TestALateYieldIsNoGap(t *testing.T) {
+	now := report(t, "healthy").Time
+	at := func(ago time.Duration, master, action string) event.Event {
+		return event.Event{Time: now.Add(-ago * time.Minute), Master: master, Unit: config.VIPUnit, Action: action}
+	}
+	d := timeline([]event.Event{at(50, "m1", "holds"), at(30, "m2", "holds"), at(29, "m1", "yields")}, []string{"m1", "m2"}, now.Add(-time.Hour), now)
+	if got := d.Told[0].Text; got != "holds the virtual IP" {
+		t.Errorf("the newest line is %q", got)
+	}
+}

@@ -338,6 +338,16 @@ func followed(events []event.Event) []time.Duration {
 			}
 		}
 	}
+	// A master that was frozen or cut off yields only after another has taken over.
+	holder := map[string]string{}
+	for i, e := range events {
+		switch now := holder[e.Unit]; {
+		case e.Action == "leads", e.Action == "holds":
+			holder[e.Unit] = e.Master
+		case e.Action == "yields" && now != "" && now != e.Master:
+			out[i] = 1
+		}
+	}
 	return out
 }
 
