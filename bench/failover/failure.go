@@ -42,6 +42,7 @@ type failure struct {
 	// master. If all of the address's holder fails, it is first made etcd's leader.
 	at    string
 	lasts time.Duration // how long the clients run after its beginning, at least; default 2 s
+	skips int           // how many rounds it leaves out after each of its own
 }
 
 // The failures of the usual run.
@@ -67,7 +68,7 @@ const (
 func usualFailures() []failure {
 	return []failure{
 		{name: control},
-		{name: schedulerDies, what: killed, part: schedulerPart, at: schedulerPart},
+		{name: schedulerDies, what: killed, part: schedulerPart, at: schedulerPart, skips: 2}, // stock takes long, and the stacks differ widely
 		{name: powerCut, what: silent, at: addressPart},
 		{name: plannedMove, what: moved, part: addressPart, at: addressPart},
 		{name: partition, what: cutOff, at: addressPart},

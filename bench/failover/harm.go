@@ -58,9 +58,9 @@ func (p *plane) undo(ctx context.Context, f failure, host string) error {
 		return p.standBy(ctx, host)
 	case silent:
 		const plugIn = "ip link set host0 up && ip route replace default via 10.245.1.1"
-		return errors.Join(h.Thaw(ctx), p.do(ctx, host, "sh", "-c", plugIn))
+		return errors.Join(h.Thaw(ctx), p.do(ctx, host, "sh", "-c", plugIn), p.reconnect(ctx, host))
 	case cutOff:
-		return errors.Join(p.onMasters(ctx, "nft", "add "+cutTable+"; delete "+cutTable), p.Heal(ctx))
+		return errors.Join(p.onMasters(ctx, "nft", "add "+cutTable+"; delete "+cutTable), p.Heal(ctx), p.reconnect(ctx, host))
 	case lossy:
 		return p.Heal(ctx)
 	case stalled:
@@ -79,6 +79,17 @@ func (p *plane) undo(ctx context.Context, f failure, host string) error {
 		return p.do(ctx, host, "sh", "-c", `[ "$(systemctl is-active "$1")" != deactivating ] || systemctl kill -s KILL "$1"`, "sh", f.part)
 	}
 	return nil
+}
+
+// reconnect resets the connections between the host's etcd member and the others. These would otherwise
+// take 5 s to time out, which adds up to ten minutes in a run.
+func (p *plane) reconnect(ctx context.Context, host string) error {
+	h, err := p.Named(host)
+	if err != nil {
+		return err
+	}
+	filter := fmt.Sprintf("( src %s or dst %[1]s ) and ( sport = :2380 or dport = :2380 )", h.Address())
+	return p.onMasters(ctx, "sh", "-c", `ss -K -t "$1" || true`, "sh", filter) // not every kernel can
 }
 
 func (p *plane) onMasters(ctx context.Context, command ...string) error {

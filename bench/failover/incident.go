@@ -72,7 +72,11 @@ func (p *plane) outlast(ctx context.Context, f failure, began time.Time, logs []
 		}
 		p.harmed, began = "", time.Now()
 	}
-	_ = untilServed(ctx, logs, began.Add(p.Patience)) // the figures say who is not
+	patience := p.Patience
+	if f.what == moved { // whoever is not served by then waits for client-go's ping
+		patience /= 2
+	}
+	_ = untilServed(ctx, logs, began.Add(patience)) // the figures say who is not
 	return time.Now(), nil
 }
 

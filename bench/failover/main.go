@@ -42,7 +42,7 @@ type options struct {
 
 func main() {
 	o := options{stacks: stacks(), failures: usualFailures(), tries: 3}
-	flag.IntVar(&o.repeats, "repeats", usualRepeats, "how many results each failure is to have in each stack")
+	flag.IntVar(&o.repeats, "repeats", usualRepeats, "how many rounds of the failures each stack is to have")
 	flag.DurationVar(&o.time, "time", 90*time.Minute, "stop before so much time has passed")
 	flag.DurationVar(&o.Patience, "patience", usual().Patience, "how long to wait for a client that is not served")
 	flag.IntVar(&o.Rate, "rate", usual().Rate, "reads a second of each client, and as many writes")

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -148,21 +147,6 @@ func (p *plane) start(ctx context.Context) error {
 func (p *plane) ready(ctx context.Context) error {
 	if _, err := p.addressHolder(ctx); err != nil {
 		return err
-	}
-	var slice struct {
-		Endpoints []struct{ Conditions struct{ Ready bool } }
-	}
-	if err := p.admin.do(ctx, http.MethodGet, "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes", nil, &slice); err != nil {
-		return err
-	}
-	ready := 0
-	for _, e := range slice.Endpoints {
-		if e.Conditions.Ready {
-			ready++
-		}
-	}
-	if ready != len(p.Masters) {
-		return fmt.Errorf("the Service kubernetes has %d ready endpoints", ready)
 	}
 	return p.works(ctx)
 }

@@ -145,12 +145,12 @@ func (all samples) of(stack, failure string) samples {
 	return slices.DeleteFunc(slices.Clone(all), func(s sample) bool { return s.Stack != stack || s.Failure != failure || s.Mishap != "" })
 }
 
-// lacking returns the incidents with which each failure would have so many samples in the stack, round
-// by round, so that what changes during a run affects all failures alike.
+// lacking returns the incidents with which the stack would have so many rounds, round by
+// round, so that what changes during a run affects all failures alike.
 func (all samples) lacking(stack string, failures []failure, repeats int) (todo []failure) {
 	for round := range repeats {
 		for _, f := range failures {
-			if f.possible(stack) && len(all.of(stack, f.name)) <= round {
+			if every := f.skips + 1; f.possible(stack) && round%every == 0 && len(all.of(stack, f.name)) <= round/every {
 				todo = append(todo, f)
 			}
 		}

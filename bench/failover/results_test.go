@@ -87,6 +87,9 @@ func TestARunGoesOnWhereItWas(t *testing.T) {
 	if got, want := had.lacking(tuned, two, 3), []failure{two[1], two[0], two[1]}; !slices.Equal(got, want) {
 		t.Errorf("still to do: %v, want %v", got, want)
 	}
+	if got := had.lacking(ours, []failure{{name: powerCut, skips: 2}}, 20); len(got) != 7-3 {
+		t.Errorf("a failure of every third round is still to do %d times", len(got))
+	}
 	if err := forget(file, []string{tuned}); err != nil {
 		t.Fatal(err)
 	}

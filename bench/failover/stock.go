@@ -193,8 +193,30 @@ func (s stock) works(ctx context.Context) error {
 			return errors.Join(err, fmt.Errorf("the virtual address is not back on %s", s.p.Masters[0]))
 		}
 	}
-	_, _, err := s.p.leader(ctx)
-	return err
+	if _, _, err := s.p.leader(ctx); err != nil {
+		return err
+	}
+	return s.endpoints(ctx)
+}
+
+// endpoints returns nil if kube-proxy is told to send pods to all API servers.
+func (s stock) endpoints(ctx context.Context) error {
+	var slice struct {
+		Endpoints []struct{ Conditions struct{ Ready bool } }
+	}
+	if err := s.p.admin.do(ctx, http.MethodGet, "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes", nil, &slice); err != nil {
+		return err
+	}
+	ready := 0
+	for _, e := range slice.Endpoints {
+		if e.Conditions.Ready {
+			ready++
+		}
+	}
+	if ready != len(s.p.Masters) {
+		return fmt.Errorf("the Service kubernetes has %d ready endpoints", ready)
+	}
+	return nil
 }
 
 // balanced returns nil if the HAProxy on the host uses all API servers, and is not about to drop one.

@@ -82,7 +82,7 @@ var marks = map[verdict]string{win: " +", tie: " =", loss: " **−**"}
 // many of each there are.
 func summary(all samples) string {
 	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\nCells are medians: hactl / stock / tuned. Against the figure before the mark, hactl wins (+), ties (=) or "+
-		"loses (**−**).\n≥: not over after %v.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate, all[0].Patience)
+		"loses (**−**).\n≥: not over when the measurement ended.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
 	head := append([]string{"failure", "client"}, figures...)
 	t += goalTable(all) + "\n" + tableHead(head...)
 	tally := map[string]map[verdict]int{guide: {}, tuned: {}}

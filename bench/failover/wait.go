@@ -44,14 +44,14 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// calm waits until the processors have nothing urgent to do for half of the time, but at most three
-// seconds, so that nothing is measured while a repaired program starts.
+// calm waits until the processors have nothing urgent to do for half of the time, but at most half
+// a second, so that nothing is measured while a repaired program starts.
 func calm(ctx context.Context) error {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end) && ctx.Err() == nil; {
+	for end := time.Now().Add(time.Second / 2); time.Now().Before(end) && ctx.Err() == nil; {
 		old, err := fs.Stat()
 		if err != nil {
 			return err
