@@ -51,6 +51,8 @@ func upstream() map[string]Image {
 	program := func(path, name string) map[string]Source { return map[string]Source{path: From(programs.Addons, name)} }
 	netfilter := Debian{Packages: tools(), Files: []string{
 		"/usr/sbin/nft", "/usr/sbin/xtables-nft-multi", "/usr/lib/*-linux-gnu/xtables",
+		// As in upstream's base image. Without it nft lists tcp as 6, and a restarted kube-proxy deletes every Service.
+		"/etc/protocols",
 	}}
 	iptables := map[string]string{}
 	for _, name := range []string{"iptables", "ip6tables"} {
