@@ -71,7 +71,7 @@ func run(ctx context.Context, o options) error {
 	due := map[string][]spec{}
 	for _, r := range rounds {
 		for _, s := range specs {
-			if r.has(s) && only.MatchString(s.Name) && obstacle(s) == "" && (o.again || !rec.passed(r, s)) {
+			if r.has(s) && only.MatchString(s.Name) && r.obstacle(s) == "" && (o.again || !rec.passed(r, s)) {
 				due[r.name] = append(due[r.name], s)
 			}
 		}

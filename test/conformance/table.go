@@ -29,9 +29,9 @@ func table(kubernetes string, specs []spec, rec *record) (text string, complete 
 				why = fmt.Sprintf("%.200s (%s)", cell(last.Failure), last.Log)
 			}
 			switch {
-			case obstacle(s) != "":
+			case r.obstacle(s) != "":
 				impossible++
-				detail("could not run", obstacle(s))
+				detail("could not run", r.obstacle(s))
 				continue
 			case len(all) == 0:
 				open++
