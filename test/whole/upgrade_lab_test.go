@@ -45,6 +45,10 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 		s.says(want, "get", "-n", "kube-system", "pods", "-l", "k8s-app=kube-proxy,team=platform",
 			"-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready} {end}")
 		s.says("10.96.0.1", "exec", "client", "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
+		s.until("a healthy cluster", func() error {
+			_, err := s.Hactl(t.Context(), "m1", "status")
+			return err
+		})
 	}
 	runs(old)
 
