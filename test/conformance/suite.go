@@ -172,10 +172,7 @@ func (s *suite) cutPower(ctx, running context.Context) error {
 			return err
 		}
 		sleep.For(running, 30*time.Second)
-		if err := c.PowerOn(context.WithoutCancel(ctx), master); err != nil {
-			return err
-		}
-		if err := s.awaitAPIServer(ctx, master); err != nil {
+		if err := s.bringBack(ctx, master); err != nil {
 			return err
 		}
 		sleep.For(running, time.Until(next))
@@ -183,12 +180,16 @@ func (s *suite) cutPower(ctx, running context.Context) error {
 	return nil
 }
 
-// awaitAPIServer waits until a master's own API server is ready, which needs its etcd member.
-func (s *suite) awaitAPIServer(ctx context.Context, master string) error {
+// bringBack turns a master on, and waits until its own API server is ready, which needs its etcd member.
+// That takes over a minute while a spec starts a hundred pods on the same kernel.
+func (s *suite) bringBack(ctx context.Context, master string) error {
 	ctx, cancel := context.WithTimeout(ctx, whole.Patience)
 	defer cancel()
 	h, err := s.cluster.Named(master)
 	if err != nil {
+		return err
+	}
+	if err := h.PowerOn(ctx); err != nil {
 		return err
 	}
 	for {
