@@ -33,7 +33,8 @@ type Config struct {
 	Agent func(context.Context, config.Master) error
 }
 
-// Gather collects the facts, all at the same time.
+// Gather collects the facts: first the report, whose probes would time out on a small machine under the
+// load of the rest, then all others at the same time.
 func Gather(ctx context.Context, cfg Config) (Facts, error) {
 	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Servers: make([]Server, len(cfg.Cluster.Masters))}
 	admin, err := pki.ReadKubeconfig(cfg.Layout.Kubeconfig("admin"))
@@ -41,8 +42,8 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 		return f, err
 	}
 	var reportErr error
+	f.Report, reportErr = cfg.Report(ctx)
 	var all sync.WaitGroup
-	all.Go(func() { f.Report, reportErr = cfg.Report(ctx) })
 	all.Go(func() {
 		f.Programs = binaries.Look(ctx, cfg.From)
 		if version := f.Programs.Version(); version != "" {
