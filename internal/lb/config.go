@@ -128,6 +128,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Rebalance == 0 && c.Check.Kind == CheckHTTPS {
 		c.Rebalance = 0.01
 	}
+	if c.Rebalance > 0 {
+		// Young connections are mostly those of commands, which end by themselves and may not resume
+		// a watch. This is 75 s by default, so that loads are still even after two minutes.
+		c.Data.MoveAfter = min(time.Duration(0.75/c.Rebalance*float64(time.Second)), 75*time.Second)
+	}
 	if c.Logger == nil {
 		c.Logger = logging.Discard()
 	}

@@ -79,6 +79,9 @@ type Config struct {
 	// never. A client's machine has six times as long.
 	DeadAfter time.Duration
 
+	// MoveAfter is the age below which CloseQuiet does not take a connection from its target.
+	MoveAfter time.Duration
+
 	// MaxConns is the greatest number of connections. Default: as many as RLIMIT_NOFILE allows
 	// while ReservedFDs are left. At the limit, a client that has sent nothing for 100ms is
 	// dropped, or else the new connection.

@@ -263,6 +263,34 @@ func TestCloseQuietComesToEveryLoop(t *testing.T) {
 	eventually(t, "all to be closed", func() bool { p.CloseQuiet(nil, 1, 100*time.Millisecond); return a.Active() == 0 })
 }
 
+// A young connection is not moved, but it is closed when all are to end.
+func TestCloseQuietMovesOnlyOldConnections(t *testing.T) {
+	a := server(t, "a", echo)
+	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1, MoveAfter: time.Hour})
+	for range 2 {
+		c := p.dial(t)
+		for range openingTurns {
+			_, _ = c.Write([]byte("x"))
+			read(t, c, 1)
+		}
+	}
+	aged := make(chan struct{})
+	p.loops[0].post(func(l *loop) {
+		for _, c := range l.conns {
+			c.rhythm, c.up.last, c.down.last = 30, l.tick()-11, l.tick()-11
+		}
+		l.conns[0].born -= int32(time.Hour.Milliseconds() / tickMS)
+		close(aged)
+	})
+	<-aged
+	if n := p.CloseQuiet(a, 2, time.Second); n != 1 {
+		t.Errorf("%d were moved, want the old one", n)
+	}
+	if n := p.CloseQuiet(nil, 2, time.Second); n != 1 {
+		t.Errorf("%d were closed, want the young one", n)
+	}
+}
+
 // The connections of clients with a rhythm are closed in the middle of a pause, not when the
 // next request is due, although they have been quiet longest then.
 func TestCloseQuietKeepsOutOfTheRhythm(t *testing.T) {

@@ -84,8 +84,9 @@ func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 	spare := func(c *conn) int32 { return c.spare(l.tick(), t != nil) }
 	limit := l.tick() - int32(quiet.Milliseconds()/tickMS)
 	open := l.tick() - openRequestMS/tickMS
+	young := l.tick() - int32(l.eng.cfg.MoveAfter.Milliseconds()/tickMS)
 	for _, c := range l.conns {
-		if c.state != stStreaming || t != nil && (c.target != t || c.virtual) || c.lastBytes() > limit {
+		if c.state != stStreaming || t != nil && (c.target != t || c.virtual || c.born > young) || c.lastBytes() > limit {
 			continue
 		}
 		if (c.answered() || c.lastBytes() <= open) && spare(c) > 0 {

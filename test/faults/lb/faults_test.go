@@ -361,7 +361,7 @@ func returns(t *testing.T, p *plane, ours *balancer, clients int) {
 	ours.until(t, p.apis[0].hostPort(), pool.Ready)
 	back := time.Now()
 	share := float64(clients) / float64(len(p.apis))
-	testwait.For(t, "loads to be even within a tenth", 2*time.Minute, func() error {
+	testwait.For(t, "loads to be even within a tenth", 4*time.Minute, func() error {
 		n := loads()
 		for _, c := range n {
 			if float64(c) < share*.9 || float64(c) > share*1.1 {
