@@ -21,9 +21,11 @@ import (
 
 const (
 	checkEvery = 250 * time.Millisecond
-	// grace is how long a master stays a candidate while its checks fail: enough for a balancer or a
-	// link to restart.
+	// grace is how long a master stays a candidate while its checks fail: enough for a link to restart.
 	grace = time.Second
+	// balancerGrace replaces it while the balancer is away rather than silent. systemd keeps its socket, so
+	// clients are waiting there for the next one.
+	balancerGrace = 3 * time.Second
 	// restartGrace replaces it while the balancer has no API server, as when the only one restarts.
 	restartGrace = 10 * time.Second
 	// retryAfter is the pause after a failed campaign, and hookRetryAfter after a failed hook.
@@ -233,6 +235,10 @@ func (k *Keeper) check(ctx context.Context) {
 	for ok := true; ok; ok = sleep.For(ctx, checkEvery) {
 		call, cancel := context.WithTimeout(ctx, grace)
 		err := k.cfg.Balancer.Check(call)
+		patience := balancerGrace
+		if call.Err() != nil {
+			patience = grace
+		}
 		cancel()
 		lossy := errors.Is(err, ErrLossy)
 		if was := k.lossy.Swap(lossy); lossy && !was {
@@ -241,7 +247,6 @@ func (k *Keeper) check(ctx context.Context) {
 		if lossy {
 			err = nil
 		}
-		patience := grace
 		if errors.Is(err, ErrNoBackend) {
 			patience = restartGrace
 		}
