@@ -25,6 +25,9 @@ const (
 	// lastStreams is how long connections are awaited after its GOAWAY. Logs and shells never end.
 	lastStreams = 2 * time.Second
 
+	// unreachableLeast is how long a machine must not have acknowledged a probe: TCP has repeated it by then.
+	unreachableLeast = 250 * time.Millisecond
+
 	// vacateAnswer is how long a balancer may take to begin. One that hangs must not keep the addresses.
 	vacateAnswer = time.Second
 	vacateMost   = goodbyeMost + dataplane.VacateMost + time.Second
@@ -110,6 +113,34 @@ func (b *Balancer) serveVacate(w http.ResponseWriter, r *http.Request) {
 	if err := b.engine.Vacate(ctx, b.awaitedHome(), done); err != nil {
 		b.log.Warn("the virtual IP cannot be vacated", "err", err)
 	}
+}
+
+// cutOff reports whether this balancer has backends on other machines, and reaches none of those machines.
+func (b *Balancer) cutOff(now time.Time) (cut bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, m := range b.members {
+		if m.backend.Name != b.cfg.Name && m.removed.IsZero() {
+			if m.path.Unreachable(now) < unreachableLeast {
+				return false
+			}
+			cut = true
+		}
+	}
+	return cut
+}
+
+func (b *Balancer) serveAbandon(w http.ResponseWriter, _ *http.Request) {
+	if b.cutOff(time.Now()) {
+		b.log.Warn("the virtual IP's connections are reset: this master is cut off", "connections", b.engine.ResetVirtual())
+	}
+	reply(w, struct{}{}, nil)
+}
+
+// Abandon resets the connections at the virtual IPs if the master is cut off from the others. If it is not,
+// etcd has probably stalled, the addresses will return, and the connections can go on.
+func (c *Client) Abandon(ctx context.Context) error {
+	return c.call(ctx, http.MethodPost, "/v1/abandon", &struct{}{})
 }
 
 // Vacate returns when the balancer has no connections at the virtual IPs. It ignores new clients there

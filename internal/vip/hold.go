@@ -13,6 +13,8 @@ const (
 	// holdFor is how long the addresses stay after an answered renewal was sent. The lease lasts longer,
 	// so after a short stall of etcd they return to the same master, whose connections continue.
 	holdFor = 1500 * time.Millisecond
+	// abandonMost is how much longer they stay, so that the balancer can reset their connections.
+	abandonMost = 200 * time.Millisecond
 	// putEvery is how often their lifetime is renewed. The shortest lifetime is a second.
 	putEvery = 400 * time.Millisecond
 	// The pause between announcements doubles from the first to the last. They never end, because a
@@ -77,6 +79,15 @@ func (k *Keeper) vacate(leased context.Context) {
 	}
 }
 
+// abandon must come before the addresses go. Afterwards no reset can be sent, and watches would hang.
+func (k *Keeper) abandon(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, abandonMost)
+	defer cancel()
+	if err := k.cfg.Balancer.Abandon(ctx); err != nil {
+		k.cfg.Logger.Warn("connections to the virtual IP may hang", "err", err)
+	}
+}
+
 // keep has the addresses on their interfaces whenever renewals are answered, until ctx ends.
 func (k *Keeper) keep(ctx context.Context) error {
 	all := make([]placement, len(k.cfg.Places))
@@ -86,6 +97,8 @@ func (k *Keeper) keep(ctx context.Context) error {
 		left, wait := remaining(s, lease.Boottime{}.Now()), putEvery
 		if left > 0 {
 			renewed, wait = nil, min(wait, left)
+		} else if all[0].pause != 0 {
+			k.abandon(ctx)
 		}
 		for i, p := range k.cfg.Places {
 			next, err := k.place(p, &all[i], left)

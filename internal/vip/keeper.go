@@ -48,6 +48,8 @@ type Balancer interface {
 	Check(ctx context.Context) error
 	// Vacate returns when the connections to the addresses have ended. New ones wait until ctx ends.
 	Vacate(ctx context.Context) error
+	// Abandon resets those connections if this master reaches no other one.
+	Abandon(ctx context.Context) error
 }
 
 // Config sets up a Keeper. Only Hooks is optional.

@@ -75,6 +75,11 @@ func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func(c
 	return nil
 }
 
+// ResetVirtual resets the connections at Config.Virtual, and returns how many there were.
+func (e *Engine) ResetVirtual() int64 {
+	return e.countVirtual(func(l *loop, c *conn) bool { l.close(c, true); return true })
+}
+
 // virtualListeners returns duplicates, which stay valid if the engine stops accepting.
 func (e *Engine) virtualListeners() (fds []int, err error) {
 	e.mu.Lock()

@@ -4,12 +4,14 @@ package vip
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,6 +57,24 @@ func TestPartitionThenPowerCut(t *testing.T) {
 	l.nobodyHolds() // one member is no quorum
 	first.connect()
 	l.holder(second)
+}
+
+// A client that only listens, like a watch, would not notice by itself that the address has gone.
+func TestAHolderThatIsCutOffResetsItsClients(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	c, err := tls.Dial("tcp", l.v4+":6443", l.trust())
+	l.must(err)
+	defer c.Close()
+	// The other masters' API servers are on the test's own address.
+	first.sh(fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; add rule ip t c iif eth0 ip saddr != %s drop; "+
+		"add rule ip t c tcp sport %d-%d tcp sport != %d drop'", l.ip4(1), firstAPIPort, firstAPIPort+2, firstAPIPort+slices.Index(l.masters, first)))
+	l.must(c.SetReadDeadline(time.Now().Add(10 * time.Second))) // before its first keep-alive, which the next holder would reset
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the client reads: %v", err)
+	}
+	l.holder(first)
 }
 
 func TestANewHolderDetectsNoDuplicate(t *testing.T) {
