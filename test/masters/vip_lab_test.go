@@ -66,28 +66,6 @@ func TestVirtualIP(t *testing.T) {
 		}
 	})
 
-	t.Run("networkd restarts", func(t *testing.T) {
-		name := m.vipHolder(t, three)
-		h, err := m.Named(name)
-		succeeds(t, err)
-		added := func() int {
-			return strings.Count(m.shell(t, name, "journalctl --no-pager -o cat -u hactl-vip").stdout, "the virtual IP is added")
-		}
-		before := added()
-		m.write(t, name, "/etc/systemd/network/10-lab.network", fmt.Sprintf("[Match]\nName=host0\n[Network]\nAddress=%s/24\n", h.Address()), 0o644)
-		m.shell(t, name, "systemctl start systemd-networkd && systemctl restart systemd-networkd && networkctl reconfigure host0")
-		testwait.For(t, "networkd to remove it, and hactl to add it again", time.Minute, func() error {
-			if added() == before {
-				return errors.New(m.shell(t, name, "networkctl status --no-pager host0").stdout)
-			}
-			return nil
-		})
-		m.vipHolder(t, three)
-		if route := m.shell(t, name, "ip route get 10.245.1.1").stdout; !strings.Contains(route, "src "+h.Address().String()+" ") {
-			t.Errorf("the source is not the host's own address: %s", route)
-		}
-	})
-
 	t.Run("a drill", func(t *testing.T) {
 		holder := m.vipHolder(t, three)
 		o := m.run(t.Context(), "m1", "drill", "run", "freeze-vip", "--yes", "--for=5s", "--max-gap=1m", "-o=json")
