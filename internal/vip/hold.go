@@ -164,7 +164,7 @@ func (k *Keeper) announce(l link.Link) error {
 	if err != nil {
 		return err
 	}
-	defer func() { go n.Close() }() //nolint:errcheck // closing a packet socket takes tens of milliseconds
+	defer func() { go n.Close() }() // closing a packet socket takes tens of milliseconds
 	return n.Announce()
 }
 
