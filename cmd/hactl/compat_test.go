@@ -38,6 +38,7 @@ func asTyped(ctx context.Context, args ...string) (stdout string, err error) {
 // the number of masters was never 0.
 var corrected = []string{
 	"hactl dev up --masters: default , was 0",
+	"hactl dev up --timeout: default , was 3m0s", // now counted from the last progress
 	"hactl etcd defrag --timeout: default 1h0m0s, was 5m0s",
 	"hactl etcd alarm repair --timeout: default 1h0m0s, was 5m0s",
 }
