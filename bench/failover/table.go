@@ -2,10 +2,11 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/bench/internal/page"
 )
 
 // row is a line of the tables, for each failure.
@@ -144,19 +145,7 @@ func (m metric) cell(all samples, failure string) (string, map[string]verdict) {
 // The table in a page is between these lines.
 const (
 	tableBegins = "<!-- go run ./bench/failover -write -->\n"
-	tableEnds   = "<!-- end -->\n"
+	tableEnds   = page.TableEnds
 )
 
-// replaceTable replaces the table in the page.
-func replaceTable(page, table string) error {
-	text, err := os.ReadFile(page)
-	if err != nil {
-		return err
-	}
-	before, rest, begins := strings.Cut(string(text), tableBegins)
-	_, after, ends := strings.Cut(rest, tableEnds)
-	if !begins || !ends {
-		return fmt.Errorf("%s: want the lines %q and %q around its table", page, strings.TrimSpace(tableBegins), strings.TrimSpace(tableEnds))
-	}
-	return os.WriteFile(page, []byte(before+tableBegins+table+tableEnds+after), 0o644)
-}
+func replaceTable(file, table string) error { return page.ReplaceTable(file, tableBegins, table) }

@@ -3,9 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
 	"strings"
+
+	"github.com/hactl/hactl/bench/internal/page"
 )
 
 // The pages that -write changes, and the lines around their tables.
@@ -14,7 +15,7 @@ const (
 	limitsPage = "bench/large/README.md"
 
 	tableBegins = "<!-- make bench-large -->\n"
-	tableEnds   = "<!-- end -->\n"
+	tableEnds   = page.TableEnds
 )
 
 // report prints the tables, and with -write puts them into their pages.
@@ -110,15 +111,4 @@ func cell(value float64, ok bool) string {
 	return fmt.Sprintf("%.0f", value)
 }
 
-func replaceTable(page, table string) error {
-	text, err := os.ReadFile(page)
-	if err != nil {
-		return err
-	}
-	before, rest, begins := strings.Cut(string(text), tableBegins)
-	_, after, ends := strings.Cut(rest, tableEnds)
-	if !begins || !ends {
-		return fmt.Errorf("%s: want the lines %q and %q around its table", page, strings.TrimSpace(tableBegins), strings.TrimSpace(tableEnds))
-	}
-	return os.WriteFile(page, []byte(before+tableBegins+table+tableEnds+after), 0o644)
-}
+func replaceTable(file, table string) error { return page.ReplaceTable(file, tableBegins, table) }
