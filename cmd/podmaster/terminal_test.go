@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -134,31 +133,32 @@ func TestTerminal(t *testing.T) {
 		}
 		released(t, "trap")
 	})
-	t.Run("Ctrl-Z stops nobody", func(t *testing.T) {
-		out := filepath.Join(t.TempDir(), "out")
-		term := start(t, "stop", `echo ready; while :; do echo x >>`+out+`; sleep 0.02; done`)
+	t.Run("Ctrl-Z stops no descendant", func(t *testing.T) {
+		// The command itself would handle the signal, and never stop.
+		term := start(t, "stop", `trap : TSTP; sh -c 'echo ready; read line; echo "<$line>"; read line'; exit`)
 		term.expect(t, "ready")
 		term.types(t, "\x1a")
-		term.expect(t, "Ctrl-C ends it")
-		size := func() int64 {
-			fi, err := os.Stat(out)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return fi.Size()
-		}
-		before := size()
-		testwait.For(t, "the work to go on", 20*time.Second, func() error {
-			if now := size(); now <= before {
-				return fmt.Errorf("%d lines", now)
-			}
-			return nil
-		})
+		term.expect(t, "^Z")
+		term.types(t, "on\n")
+		term.expect(t, "<on>")
 		term.types(t, "\x03")
 		if code := term.exit(t); code != 130 {
 			t.Errorf("code %d", code)
 		}
 		released(t, "stop")
+	})
+	t.Run("a command that obeys Ctrl-Z is continued", func(t *testing.T) {
+		term := start(t, "obey", `exec env --default-signal=TSTP sh -c 'echo ready; read line; echo "<$line>"; read line'`)
+		term.expect(t, "ready")
+		term.types(t, "\x1a")
+		term.expect(t, "Ctrl-C ends it")
+		term.types(t, "on\n")
+		term.expect(t, "<on>")
+		term.types(t, "\x03")
+		if code := term.exit(t); code != 130 {
+			t.Errorf("code %d", code)
+		}
+		released(t, "obey")
 	})
 	t.Run("a command that is restarted has the terminal again", func(t *testing.T) {
 		term := start(t, "again", `echo "ready $$"; read line; echo "<$line>"; exit 1`)

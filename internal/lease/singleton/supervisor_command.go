@@ -54,6 +54,9 @@ func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*ru
 		}
 		r.killTimer = killTimer
 	}
+	if c.Foreground {
+		refuseSuspend()
+	}
 	var extra []*os.File
 	if c.Standby {
 		beginR, beginW, err := os.Pipe()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"runtime"
 	"syscall"
 	"unsafe"
@@ -60,9 +61,13 @@ func takeTerminal(tty *os.File) error {
 	return errors.Join(err, unix.PthreadSigmask(unix.SIG_SETMASK, &old, nil))
 }
 
-// undoSuspend continues the child whenever its terminal has suspended it (Ctrl-Z). A shell could
-// not continue it, because the child is not one of its jobs, and the lock would be held for
-// nothing. It does not undo a SIGSTOP. It returns when the child has ended.
+// refuseSuspend makes the processes that are started from now on, and their descendants, ignore Ctrl-Z.
+// A shell could not continue them, because they are not its jobs, and the lock would be held for nothing.
+// undoSuspend alone would miss a descendant that is suspended while the child is not: in vfork, say.
+func refuseSuspend() { signal.Ignore(syscall.SIGTSTP) }
+
+// undoSuspend continues the child whenever its terminal has suspended it all the same, as editors and
+// pagers let it. It does not undo a SIGSTOP. It returns when the child has ended.
 func undoSuspend(child *process.Process) {
 	for explained := false; ; {
 		var info unix.Siginfo
