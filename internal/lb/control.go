@@ -216,7 +216,7 @@ func (b *Balancer) review(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, m := range b.members {
-		if !m.fails(now, b.cfg.Check.Timeout/2) || !m.usable(now) {
+		if !m.fails(now, b.mayBeQuiet(now)) || !m.usable(now) {
 			continue
 		}
 		m.distrust = min(max(2*m.distrust, distrustFirst), distrustMost)

@@ -57,6 +57,14 @@ func (b *Balancer) spares(m *member, now time.Time) bool {
 	return b.strain.Overloaded(now) && b.reaches(m, now) && hung < most
 }
 
+// mayBeQuiet returns how long a backend that answers no new connection may send nothing on the old ones.
+func (b *Balancer) mayBeQuiet(now time.Time) time.Duration {
+	if b.strain.Overloaded(now) {
+		return sparedSilent
+	}
+	return b.cfg.Check.Timeout / 2
+}
+
 // noteCut records that m's connections were reset because it seemed to hang.
 func (b *Balancer) noteCut(m *member, now time.Time) {
 	if m.wasCut = b.reaches(m, now); m.wasCut {

@@ -20,14 +20,18 @@ func (r *router) Competitor(_ netip.Addr, tried []*dataplane.Target) *dataplane.
 	return t
 }
 
-// Trouble starts a probe of the backend at once. After three failures in a row without a
+// Trouble starts a probe of the backend at once, unless it only keeps being slow. After three failures in a row without a
 // success, the backend is distrusted for a while, whatever its probes say.
-func (r *router) Trouble(t *dataplane.Target, _ dataplane.Trouble) {
+func (r *router) Trouble(t *dataplane.Target, kind dataplane.Trouble) {
 	m := (*r.byTarget.Load())[t]
 	if m == nil {
 		return
 	}
-	m.prober.Kick()
+	if kind == dataplane.Silent {
+		m.prober.Nudge()
+	} else {
+		m.prober.Kick()
+	}
 	if broken, silent := t.Streak(); max(broken, silent) >= distrustStreak {
 		select {
 		case r.troubled <- struct{}{}:

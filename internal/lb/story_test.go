@@ -36,6 +36,7 @@ type ending struct {
 	cuts   string // the backends that were reset, each with a dot for every second until then
 	calls  int    // its own distress calls, as the master of a
 	usable string // at the end
+	home   bool   // at the end, a gets all connections to the virtual IP
 	status Status
 }
 
@@ -81,6 +82,7 @@ func (s story) tell(t *testing.T) (got ending) {
 		}
 	}
 	got.calls = len(log.with("no other master can be reached"))
+	got.home = r.home.Load() != nil
 	for _, m := range members {
 		if got.status.Backends = append(got.status.Backends, m.status(now)); m.usable(now) {
 			got.usable += m.backend.Name
@@ -189,6 +191,16 @@ func TestOverloadedBackendsAreNotCutInTurn(t *testing.T) {
 			"......",
 		}, "ab.", "c"},
 	})
+}
+
+func TestOverloadSpreadsTheVirtualIPsConnections(t *testing.T) {
+	const busy, over = "s.s.s.s.", "............"
+	if (story{busy, busy, busy}).tell(t).home {
+		t.Error("the own API server gets them all during the overload")
+	}
+	if !(story{busy + over, busy + over, busy + over}).tell(t).home {
+		t.Error("it does not get them afterwards")
+	}
 }
 
 func TestBackendWithoutEtcdIsCutThoughSomeProbesTimeOut(t *testing.T) {

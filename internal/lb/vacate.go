@@ -63,10 +63,10 @@ func (b *Balancer) ownMember() *member {
 	return nil
 }
 
-// noteHome updates b.home. The caller holds mu.
+// noteHome updates b.home. Under overload there is none: it would have more than its share. The caller holds mu.
 func (b *Balancer) noteHome(now time.Time) {
 	var home *dataplane.Target
-	if m := b.ownMember(); m != nil && m.usable(now) {
+	if m := b.ownMember(); m != nil && m.usable(now) && !b.strain.Overloaded(now) {
 		home = m.target
 	}
 	b.home.Store(home)

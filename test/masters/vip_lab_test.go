@@ -107,7 +107,7 @@ func TestVirtualIP(t *testing.T) {
 			t.Errorf("the address is still on %s", n)
 		}
 	}
-	m.must(t, "m1", "singleton", "rm", "vip")
+	m.must(t, "m1", "singleton", "rm", "--yes", "vip")
 }
 
 // A cluster has a virtual IP from the start. Its holder reboots, is upgraded and leaves, and no write fails.

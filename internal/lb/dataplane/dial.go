@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -169,8 +170,10 @@ func (l *loop) retry(c *conn, why Trouble) {
 // another backend, or waits longer if there is no better one or the budget for replays is used
 // up.
 func (l *loop) silent(c *conn) {
-	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
-	if !l.canMove(c) || l.eng.cfg.Router.Competitor(c.address, l.scratch) == nil {
+	if c.state == stAnswering {
+		c.target.noteSlow(time.Now())
+	}
+	if !l.canMove(c) || !l.hasCompetitor(c) {
 		l.eng.cfg.Router.Trouble(c.target, Silent)
 		l.lastQ.push(c, l.now)
 		return
@@ -192,6 +195,19 @@ func (l *loop) silent(c *conn) {
 	}
 	l.failed(c, Silent)
 	l.dial(c)
+}
+
+// hasCompetitor reports whether c may be better off at another backend. Once its own has accepted it, a slow
+// one is not: c would lose its place in one queue for the last in another, and cost both a handshake.
+func (l *loop) hasCompetitor(c *conn) bool {
+	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
+	for {
+		t := l.eng.cfg.Router.Competitor(c.address, l.scratch)
+		if t == nil || c.state != stAnswering || !t.isSlow(time.Now()) {
+			return t != nil
+		}
+		l.scratch = append(l.scratch, t)
+	}
 }
 
 func (l *loop) refillBudget(seconds float64) {

@@ -279,6 +279,29 @@ func TestSlowOneIsBetterThanNone(t *testing.T) {
 	}
 }
 
+// A connection stays with a slow backend if the others have just been slow, too.
+func TestNoReplayToASlowBackend(t *testing.T) {
+	mute := func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }
+	a, b, quick := server(t, "a", mute), server(t, "b", mute), server(t, "quick", named("fast"))
+	b.noteSlow(time.Now().Add(time.Hour))
+	r := &inOrder{targets: []*Target{a, b}}
+	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 20 * time.Millisecond})
+	_, _ = p.dial(t).Write(testHello)
+	eventually(t, "a to be slow", func() bool { return r.had("a", Silent) })
+	if a.slow.Load() == 0 || b.Stats().Total != 0 || p.Stats().Replays != 0 {
+		t.Errorf("a is slow: %v; b: %+v", a.slow.Load() != 0, b.Stats())
+	}
+	r.set(a, b, quick)
+	if got := p.ask(t, p.dial(t), 4); got != "fast" {
+		t.Errorf("answered by %q", got)
+	}
+	// One that does not even accept is left for any other.
+	r.set(fullBacklog(t), b)
+	before := b.Stats().Total
+	_, _ = p.dial(t).Write(testHello)
+	eventually(t, "b to get the connection", func() bool { return b.Stats().Total > before })
+}
+
 func TestReplayBudget(t *testing.T) {
 	bad := server(t, "bad", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
 	good := server(t, "good", named("good"))

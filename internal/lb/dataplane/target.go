@@ -20,6 +20,7 @@ type Target struct {
 	sa     []byte       // ready for connect(2)
 	broken atomic.Int32 // attempts that were refused or broken since its last answer
 	silent atomic.Int32 // attempts that got no answer at all since its last answer
+	slow   atomic.Int64 // until when it counts as slow, as a time since epoch
 	per    []targetCounters
 	loops  atomic.Int32 // per is zero from this index on
 }
@@ -118,6 +119,12 @@ func (t *Target) Heard() time.Time {
 	}
 	return epoch.Add(time.Duration(ms) * time.Millisecond)
 }
+
+// slowFor is how long a target counts as slow after it has accepted a connection, and not answered it in time.
+const slowFor = 2 * time.Second
+
+func (t *Target) noteSlow(now time.Time)    { t.slow.Store(int64(now.Sub(epoch) + slowFor)) }
+func (t *Target) isSlow(now time.Time) bool { return int64(now.Sub(epoch)) < t.slow.Load() }
 
 // TargetStats are counts since the target was created.
 type TargetStats struct {

@@ -68,6 +68,9 @@ const lateBy = 250 * time.Millisecond
 // kickPause is the shortest time between two probes caused by Kick.
 const kickPause = 100 * time.Millisecond
 
+// nudgeAfter is how long there must have been no Nudge for the next one to count.
+const nudgeAfter = 2 * time.Second
+
 // hurriedProbes is how many probes Hurry adds. If a fifth of the packets are lost, so many in a row lose none
 // once in 200 times.
 const hurriedProbes = 12
@@ -78,6 +81,7 @@ type Prober struct {
 	kick   chan struct{}
 	factor atomic.Int64 // multiplies Every
 	hurry  atomic.Int32 // how many hurried probes are left
+	nudged atomic.Int64 // from when a Nudge counts again, as a time since Config.Since
 
 	running sync.Mutex                   // held by Run
 	recent  [recentAnswers]time.Duration // how long the last answers took; only Run uses it
@@ -111,6 +115,15 @@ func (p *Prober) Kick() {
 	select {
 	case p.kick <- struct{}{}:
 	default:
+	}
+}
+
+// Nudge is Kick for a sign that overload would explain, and does nothing if another one came shortly before.
+// Otherwise each slow connection would cost a starved backend another handshake, and another check.
+func (p *Prober) Nudge() {
+	now := int64(time.Since(p.cfg.Since))
+	if quiet := p.nudged.Swap(now + int64(nudgeAfter)); now >= quiet {
+		p.Kick()
 	}
 }
 
@@ -203,12 +216,25 @@ func (p *Prober) Run(ctx context.Context) error {
 			begin(true)
 		}
 		if !now.Before(due) {
-			begin(count%p.cfg.FreshEvery == 0)
-			count++
+			if !p.awaitsSlow(underWay, now) {
+				begin(count%p.cfg.FreshEvery == 0)
+				count++
+			}
 			due = p.next(now)
 			timer.Reset(due.Sub(now))
 		}
 	}
+}
+
+// awaitsSlow reports whether a backend that has been slow is still likely to answer a probe that is under
+// way. Another one would need a connection of its own. It can wait: settle counts it when the first times out.
+func (p *Prober) awaitsSlow(underWay map[*attempt]bool, now time.Time) bool {
+	for a := range underWay {
+		if now.Sub(a.start) < min(a.timeout/2, a.timeout-p.cfg.Timeout) {
+			return true
+		}
+	}
+	return false
 }
 
 // settle reports the result of a probe. If it is silent, settle also reports later probes that

@@ -197,6 +197,53 @@ func TestKickProbesAtOnceOverANewConnection(t *testing.T) {
 	})
 }
 
+func TestOnlyTheFirstOfManyNudgesProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := run(t, Config{Every: time.Hour, Check: func(context.Context, bool) Result { return Result{Answer: pool.OK} }}, time.Second, func(p *Prober) {
+			for range 2 {
+				time.Sleep(nudgeAfter)
+				for range 100 {
+					p.Nudge()
+					time.Sleep(kickPause)
+				}
+			}
+		})
+		if n := l.count(pool.OK); n != 3 {
+			t.Errorf("%d probes, want the first one and one for each series", n)
+		}
+	})
+}
+
+// Each probe that overlaps another would cost the backend a handshake. A freeze is known as soon as with them.
+func TestASlowBackendGetsOneProbeAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var open, overlaps atomic.Int32
+		var frozen atomic.Bool
+		const took = 900 * time.Millisecond
+		l := run(t, Config{Check: func(ctx context.Context, _ bool) Result {
+			if frozen.Load() {
+				<-ctx.Done()
+				return Result{Answer: pool.Silent}
+			}
+			defer open.Add(-1)
+			if open.Add(1) > 1 {
+				overlaps.Add(1)
+			}
+			time.Sleep(took)
+			return Result{Answer: pool.OK}
+		}}, (1+slowFactor)*took+time.Second/2, func(*Prober) {
+			time.Sleep(time.Minute)
+			frozen.Store(true)
+		})
+		if n := overlaps.Load(); n > 2 {
+			t.Errorf("%d probes overlap, want only those around the first answer", n)
+		}
+		if n := l.count(pool.Silent); n < 2 {
+			t.Errorf("%d silent probes after one timeout, want 2", n)
+		}
+	})
+}
+
 func TestSlowLengthensTheInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n atomic.Int32
