@@ -39,7 +39,7 @@ type Balancer struct {
 	returned time.Time        // when a backend last returned; rebalancing follows
 	patient  time.Time        // until then no backend is judged early; see hang.go
 	strain   pool.Strain      // see overload.go
-	hurried  time.Time        // when the probers were last hurried; see network.go
+	hurried  time.Time        // when lost packets last began to start the samplers; see network.go
 	called   time.Time        // when it last made a distress call
 	serving  bool             // at least one backend is usable
 	turned   time.Time        // when that last changed

@@ -187,6 +187,9 @@ func (b *Balancer) index() {
 
 func (b *Balancer) newProber(m *member) {
 	m.prober = probe.New(b.probing(m))
+	if b.cfg.Check.Kind == CheckHTTPS {
+		m.sampler = probe.NewSampler(b.checking(m), func(r probe.Result) { b.sampled(m, r) })
+	}
 	b.startProber(m)
 }
 
@@ -198,6 +201,12 @@ func (b *Balancer) startProber(m *member) {
 	ctx, stop := context.WithCancel(b.runProbers)
 	m.stop = stop
 	b.probers.Go(func() error { return m.prober.Run(ctx) })
+	if sampler := m.sampler; sampler != nil {
+		b.probers.Go(func() error {
+			sampler.Run(ctx)
+			return nil
+		})
+	}
 	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= earlyQuestions {
 		b.probers.Go(func() error {
 			b.hearDistress(ctx, m, address)

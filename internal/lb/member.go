@@ -21,7 +21,8 @@ type member struct {
 	listed  string  // the backend's name in the list
 	target  *dataplane.Target
 	prober  *probe.Prober
-	stop    context.CancelFunc // ends the prober
+	sampler *probe.Sampler     // nil unless the check is HTTPS
+	stop    context.CancelFunc // ends both
 
 	health      pool.Health
 	drained     bool      // by an operator
@@ -65,28 +66,35 @@ func newTarget(b Backend) (*dataplane.Target, error) {
 	return dataplane.NewTarget(b.Name, ap)
 }
 
+// checking returns where and how m is asked.
+func (b *Balancer) checking(m *member) probe.HTTPSConfig {
+	network, address := "tcp", m.backend.Address
+	if path, ok := strings.CutPrefix(address, "unix:"); ok {
+		network, address = "unix", path
+	}
+	k := b.cfg.Check
+	return probe.HTTPSConfig{
+		Network: network, Address: address, Path: k.Path, Name: k.Name, Roots: k.Roots, Certificate: k.Certificate, Token: k.Token,
+		Over: &m.path,
+	}
+}
+
 // probing returns how m is probed.
 func (b *Balancer) probing(m *member) probe.Config {
 	k := b.cfg.Check
 	cfg := probe.Config{
 		Every: k.Every, Timeout: k.Timeout, Since: b.started,
 		Report: func(r probe.Result) { b.observed(m, r) },
+		Serves: func(r probe.Result) bool { return b.stillServes(m, r, time.Now()) },
 	}
-	network, address := "tcp", m.backend.Address
-	if path, ok := strings.CutPrefix(address, "unix:"); ok {
-		network, address = "unix", path
-	}
+	https := b.checking(m)
 	switch k.Kind {
 	case CheckHTTPS:
-		https := probe.HTTPSConfig{
-			Network: network, Address: address, Path: k.Path, Name: k.Name, Roots: k.Roots, Certificate: k.Certificate, Token: k.Token,
-			Over: &m.path,
-		}
 		cfg.Check, cfg.Close = probe.HTTPS(https)
 		cfg.Alive = probe.Alive(https)
 		cfg.Hangs = func(silent time.Duration) bool { return b.unanswered(m, silent) }
 	case CheckTCP:
-		cfg.Check = probe.TCP(network, address)
+		cfg.Check = probe.TCP(https.Network, https.Address)
 	default:
 		cfg.Check = probe.None()
 	}

@@ -15,13 +15,20 @@ const (
 	whyLossy  = "packets to it are lost"
 	whyCutOff = "its master reaches no other master"
 
-	// Lost packets lead to quicker probes for at most hurryFor in each hurryEvery.
+	// Lost packets start the samplers for at most hurryFor in each hurryEvery.
 	hurryFor   = 4 * time.Second
 	hurryEvery = 15 * time.Second
 )
 
-// noteLoss counts whether an answer needed a retransmission. If so, all backends are probed more
-// often for a moment, to find out soon whether that was chance, and whose fault it is.
+// sampled handles a result of m's sampler.
+func (b *Balancer) sampled(m *member, r probe.Result) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.noteLoss(m, r, time.Now())
+}
+
+// noteLoss counts whether an answer needed a retransmission. If so, all backends are sampled
+// for a moment, to find out soon whether that was chance, and whose fault it is.
 func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
 	if !r.Verified {
 		return
@@ -38,7 +45,9 @@ func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
 	}
 	if now.Sub(b.hurried) < hurryFor {
 		for _, each := range b.members {
-			each.prober.Hurry()
+			if each.sampler != nil {
+				each.sampler.Start()
+			}
 		}
 	}
 }

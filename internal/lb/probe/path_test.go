@@ -77,20 +77,33 @@ func TestAMachineThatRefusesIsReachable(t *testing.T) {
 	}
 }
 
-func TestHurryAddsFewProbesAndNoneForABusyBackend(t *testing.T) {
-	probes := func(takes time.Duration, do func(*Prober)) (n int) {
+func TestSamplesAreFewAndSlowerForABusyBackend(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes  time.Duration
+		answer Result
+		within time.Duration
+		want   int
+	}{
+		"quick":        {0, Result{Verified: true}, time.Hour, samples},
+		"busy":         {200 * time.Millisecond, Result{Verified: true}, 3 * time.Second, 3},
+		"losing":       {200 * time.Millisecond, Result{Verified: true, Lost: true}, 3 * time.Second, samples},
+		"not answered": {0, Result{Answer: pool.Gone}, time.Hour, 1},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			ok := func(context.Context, bool) Result {
-				time.Sleep(takes)
-				return Result{Answer: pool.OK, Verified: true}
+			asked, closed := 0, 0
+			s := NewSampler(HTTPSConfig{}, func(Result) {})
+			s.done = func() { closed++ }
+			s.ping = func(context.Context, bool) Result {
+				asked++
+				time.Sleep(c.takes)
+				return c.answer
 			}
-			n = run(t, Config{Check: ok}, time.Minute, do).count(pool.OK)
+			ctx, cancel := context.WithTimeout(t.Context(), c.within-time.Millisecond)
+			defer cancel()
+			s.Start()
+			if s.Run(ctx); asked != c.want || closed != 1 {
+				t.Errorf("%s: %d requests, want %d; closed %d times", name, asked, c.want, closed)
+			}
 		})
-		return n
-	}
-	for takes, want := range map[time.Duration]int{0: hurriedProbes, 150 * time.Millisecond: 0} {
-		if more := probes(takes, (*Prober).Hurry) - probes(takes, func(*Prober) {}); more > want || more < want-2 {
-			t.Errorf("answers take %v: %d more probes, want about %d", takes, more, want)
-		}
 	}
 }

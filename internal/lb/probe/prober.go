@@ -52,6 +52,9 @@ type Config struct {
 	// will do. Both may be nil.
 	Hangs func(silent time.Duration) bool
 	Alive Check
+	// Serves reports whether the backend has served others during a probe that it did not answer. Then it
+	// was only slow, and gets more time. May be nil.
+	Serves func(Result) bool
 }
 
 // These say how far Config.Timeout adapts to slow answers.
@@ -71,16 +74,11 @@ const kickPause = 100 * time.Millisecond
 // nudgeAfter is how long there must have been no Nudge for the next one to count.
 const nudgeAfter = 2 * time.Second
 
-// hurriedProbes is how many probes Hurry adds. If a fifth of the packets are lost, so many in a row lose none
-// once in 200 times.
-const hurriedProbes = 12
-
 // Prober probes one backend until its Run ends.
 type Prober struct {
 	cfg    Config
 	kick   chan struct{}
 	factor atomic.Int64 // multiplies Every
-	hurry  atomic.Int32 // how many hurried probes are left
 	nudged atomic.Int64 // from when a Nudge counts again, as a time since Config.Since
 
 	running sync.Mutex                   // held by Run
@@ -125,18 +123,6 @@ func (p *Prober) Nudge() {
 	if quiet := p.nudged.Swap(now + int64(nudgeAfter)); now >= quiet {
 		p.Kick()
 	}
-}
-
-// Hurry makes each of the next answers lead to another probe soon.
-func (p *Prober) Hurry() { p.hurry.Store(hurriedProbes) }
-
-// hurriedPause returns the time from r to a hurried probe. It grows with the backend's load, because a fault
-// of the network may hurry the balancers of thousands of nodes at once.
-func (p *Prober) hurriedPause(r Result) time.Duration {
-	if r.Lost {
-		return p.cfg.Every / 20
-	}
-	return max(p.cfg.Every/20, slowFactor*r.Took)
 }
 
 // Slow multiplies the configured interval by factor.
@@ -205,11 +191,6 @@ func (p *Prober) Run(ctx context.Context) error {
 		if underWay[ended.of] {
 			delete(underWay, ended.of)
 			p.settle(ended.Result, underWay, now)
-			if soon := now.Add(p.hurriedPause(ended.Result)); ended.Verified && len(underWay) == 0 && p.hurry.Load() > 0 && soon.Before(due) {
-				p.hurry.Add(-1)
-				due = soon
-				timer.Reset(soon.Sub(now))
-			}
 		}
 		if kick && now.Sub(kicked) >= kickPause {
 			kicked = now
@@ -245,13 +226,12 @@ func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 	if p.good++; r.Answer != pool.OK {
 		p.good = 0
 	}
-	switch r.Answer {
-	case pool.Silent:
-	case pool.OK:
+	// A backend that is starting or stopping says nothing about how fast it will answer.
+	if r.Answer == pool.OK || r.Answer == pool.Silent && p.cfg.Serves != nil && p.cfg.Serves(r) {
 		p.recent[p.answers%recentAnswers] = r.Took
 		p.answers++
-		return
-	default: // it is starting or stopping, which says nothing about how fast it will answer
+	}
+	if r.Answer != pool.Silent {
 		return
 	}
 	for a := range underWay {

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -174,6 +175,21 @@ func TestTimeoutFollowsSlowAnswers(t *testing.T) {
 			t.Errorf("time given after quick answers: %v", last)
 		}
 	})
+}
+
+// Otherwise a backend that is suddenly slower than the timeout would never get more time.
+func TestTimeoutGrowsForABackendThatServesOthers(t *testing.T) {
+	for _, serves := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			l := run(t, Config{Serves: func(Result) bool { return serves }, Check: func(ctx context.Context, _ bool) Result {
+				sleep.For(ctx, 2*time.Second)
+				return Result{Answer: pool.OK}
+			}}, 10*time.Second, nil)
+			if n := l.count(pool.OK); (n > 0) != serves {
+				t.Errorf("it serves others: %v; %d good answers", serves, n)
+			}
+		})
+	}
 }
 
 func TestKickProbesAtOnceOverANewConnection(t *testing.T) {
