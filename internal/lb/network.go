@@ -3,6 +3,7 @@ package lb
 import (
 	"time"
 
+	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
 
@@ -70,11 +71,13 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 		return ""
 	}
 	var better, answered bool // another backend is usable; and has answered since m's call
+	var waits bool            // another one only waits for etcd, whose leader m may be
 	clean := 0                // paths that are, less those that are not
 	for _, o := range b.members {
 		if o != m && o.usable(now) && !o.calls(now) && !o.loss.Lossy() {
 			better, answered = true, answered || o.good.After(m.called)
 		}
+		waits = waits || o != m && o.last.Answer == pool.Red && now.Sub(o.good) < sparedStuck
 		switch {
 		case !o.loss.Clean():
 			clean--
@@ -85,7 +88,10 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 	switch {
 	case m.calls(now) && answered:
 		return whyCutOff
-	case m.loss.Lossy() && better && (clean > 0 || m.shunned == whyLossy): // otherwise the fault may be ours
+	case !m.loss.Lossy():
+	case better && clean > 0: // otherwise the fault may be ours
+		return whyLossy
+	case m.shunned == whyLossy && (better || waits): // or it would get all new connections, to be reset again
 		return whyLossy
 	}
 	return ""

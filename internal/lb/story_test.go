@@ -240,13 +240,14 @@ func TestMasterCallsOnlyIfItReachesNoOther(t *testing.T) {
 func TestLossyBackendIsAvoided(t *testing.T) {
 	clean := strings.Repeat(".", 28)
 	tellAll(t, map[string]outcome{
-		"after five losses":        {story{"l.l.ll.l", clean, clean}, "a...", "bc"},
-		"not after four":           {story{"l.l.ll..", clean, clean}, "", "abc"},
-		"until it has been clean":  {story{"lllll" + clean[:20], clean, clean}, "a..", "abc"},
-		"and no sooner":            {story{"lllll" + clean[:19], clean, clean}, "a..", "bc"},
-		"not if the fault is ours": {story{"llllll..", "l.l.llll", ".l.l.lll"}, "", "abc"},
-		"another one fails next":   {story{"lllll..l", "......xx", clean}, "a..", "c"},
-		"both others fail next":    {story{"lllll..l", "......xx", "......xx"}, "a..", "a"},
+		"after five losses":         {story{"l.l.ll.l", clean, clean}, "a...", "bc"},
+		"not after four":            {story{"l.l.ll..", clean, clean}, "", "abc"},
+		"until it has been clean":   {story{"lllll" + clean[:20], clean, clean}, "a..", "abc"},
+		"and no sooner":             {story{"lllll" + clean[:19], clean, clean}, "a..", "bc"},
+		"not if the fault is ours":  {story{"llllll..", "l.l.llll", ".l.l.lll"}, "", "abc"},
+		"another one fails next":    {story{"lllll..l", "......xx", clean}, "a..", "c"},
+		"both others wait for etcd": {story{"lllll..l", "......ee", "......et"}, "a..", ""},
+		"both others fail next":     {story{"lllll..l", "......xx", "......xx"}, "a..", "a"},
 	})
 }
 

@@ -84,10 +84,11 @@ func TestSamplesAreFewAndSlowerForABusyBackend(t *testing.T) {
 		within time.Duration
 		want   int
 	}{
-		"quick":        {0, Result{Verified: true}, time.Hour, samples},
-		"busy":         {200 * time.Millisecond, Result{Verified: true}, 3 * time.Second, 3},
-		"losing":       {200 * time.Millisecond, Result{Verified: true, Lost: true}, 3 * time.Second, samples},
-		"not answered": {0, Result{Answer: pool.Gone}, time.Hour, 1},
+		"quick":   {0, Result{Verified: true}, time.Hour, samples},
+		"busy":    {200 * time.Millisecond, Result{Verified: true}, 3 * time.Second, 3},
+		"losing":  {200 * time.Millisecond, Result{Verified: true, Lost: true}, 3 * time.Second, samples},
+		"refused": {0, Result{Answer: pool.Gone}, time.Hour, 1},
+		"silent":  {sampleTimeout, Result{Answer: pool.Silent}, time.Hour, samples},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			asked, closed := 0, 0

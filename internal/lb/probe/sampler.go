@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/lb/pool"
 )
 
 const (
@@ -68,7 +69,7 @@ func (s *Sampler) sample(ctx context.Context) bool {
 	began := time.Now()
 	r := s.ping(limited, false)
 	if r.Took = time.Since(began); !r.Verified {
-		return false
+		return r.Answer == pool.Silent && sleep.For(ctx, samplePause) // the handshake may have been lost
 	}
 	s.report(r)
 	if r.Lost {
