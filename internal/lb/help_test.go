@@ -155,14 +155,15 @@ func (f *freezer) unfreeze() { f.mu.Lock(); close(f.thaw); f.thaw = nil; f.mu.Un
 // apiServer answers /readyz, and any other request with its name. It can fail its checks,
 // freeze, die and return.
 type apiServer struct {
-	tb   testing.TB
-	name string
-	addr string
-	cert tls.Certificate
-	red  atomic.Bool
-	sick atomic.Bool  // red because its etcd hangs
-	asks atomic.Int64 // requests for /readyz
-	hung atomic.Bool  // health checks get no answer, other requests do
+	tb    testing.TB
+	name  string
+	addr  string
+	cert  tls.Certificate
+	red   atomic.Bool
+	sick  atomic.Bool  // red because its etcd hangs
+	asks  atomic.Int64 // requests for /readyz
+	pings atomic.Int64 // and for /livez/ping
+	hung  atomic.Bool  // health checks get no answer, other requests do
 
 	mu  sync.Mutex
 	ln  *freezer
@@ -199,7 +200,7 @@ func (s *apiServer) start() {
 		}
 		return s.hung.Load()
 	}
-	mux.HandleFunc("/livez/", func(_ http.ResponseWriter, r *http.Request) { hang(r) })
+	mux.HandleFunc("/livez/", func(_ http.ResponseWriter, r *http.Request) { s.pings.Add(1); hang(r) })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
 		s.asks.Add(1)
 		if hang(r) {

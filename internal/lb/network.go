@@ -77,7 +77,7 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 		if o != m && o.usable(now) && !o.calls(now) && !o.loss.Lossy() {
 			better, answered = true, answered || o.good.After(m.called)
 		}
-		waits = waits || o != m && o.last.Answer == pool.Red && now.Sub(o.good) < sparedStuck
+		waits = waits || o != m && o.last.Answer == pool.Red && (o.last.Stuck || !o.last.Verified) && now.Sub(o.good) < sparedStuck
 		switch {
 		case !o.loss.Clean():
 			clean--

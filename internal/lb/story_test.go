@@ -251,6 +251,14 @@ func TestLossyBackendIsAvoided(t *testing.T) {
 	})
 }
 
+func TestALostPacketStartsTheSamplers(t *testing.T) {
+	ca, s := three(t)
+	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Check: seldom(ca)})
+	r.until("a", "ready")
+	r.observed(r.member("a"), answers['l'])
+	eventually(t, "pings to all", func() bool { return min(s[0].pings.Load(), s[1].pings.Load(), s[2].pings.Load()) > 2 })
+}
+
 func TestMasterKnowsThatItLosesPackets(t *testing.T) {
 	for name, c := range map[string]struct {
 		story

@@ -12,7 +12,8 @@ import (
 )
 
 // Only an API server can end a connection without a race, by HTTP/2's GOAWAY, and it does so only when it
-// stops. So connections to the virtual IP go to this machine's own, which stops when the machine does.
+// stops. So connections to the virtual IP go to this machine's own, which stops when the machine does
+// (but see noteHome).
 
 // WhyStopping is Status.Why of a balancer that was told to stop.
 const WhyStopping = "stopping"

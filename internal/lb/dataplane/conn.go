@@ -61,6 +61,7 @@ type conn struct {
 	tried   []*Target
 	slow    *Target // the first target that was given up because it was silent
 	final   bool    // there is no other target left to try
+	waits   uint8   // how often it has stayed with a slow target, because the others were slow, too
 	address netip.Addr
 	born    int32 // ticks
 	asked   bool  // the last bytes came from the client

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 const (
 	replayBurst     = 128.0 // replays that a loop may do at once
 	replayPerSecond = 5.0   // and those that it may do at any rate
+	// slowTries is for how many times ReplayAfter a target counts as slow, after it has accepted a
+	// connection and not answered it in time.
+	slowTries = 7
 )
 
 // readClient reads the client's ClientHello.
@@ -83,9 +87,14 @@ func replayable(v helloVerdict, whole, got int, plain bool) (n int, replay bool)
 }
 
 // dial connects c to the next backend, or closes c if there is none.
-func (l *loop) dial(c *conn) {
-	for {
-		t := l.pick(c)
+func (l *loop) dial(c *conn) { l.dialFirst(c, nil) }
+
+// dialFirst is dial, and begins with t unless that is nil.
+func (l *loop) dialFirst(c *conn, t *Target) {
+	for ; ; t = nil {
+		if t == nil {
+			t = l.pick(c)
+		}
 		if t == nil && c.slow != nil {
 			// All others failed, so the one that was only slow gets more time.
 			t, c.slow, c.final = c.slow, nil, true
@@ -170,41 +179,57 @@ func (l *loop) retry(c *conn, why Trouble) {
 // another backend, or waits longer if there is no better one or the budget for replays is used
 // up.
 func (l *loop) silent(c *conn) {
-	if c.state == stAnswering {
-		c.target.noteSlow(time.Now())
+	router := l.eng.cfg.Router
+	wait := func(q *queue) {
+		router.Trouble(c.target, Silent)
+		q.push(c, l.now)
 	}
-	if !l.canMove(c) || !l.hasCompetitor(c) {
-		l.eng.cfg.Router.Trouble(c.target, Silent)
-		l.lastQ.push(c, l.now)
+	accepted := c.state == stAnswering
+	if accepted {
+		c.target.slowUntil(time.Now().Add(slowTries * l.eng.cfg.ReplayAfter))
+	}
+	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
+	if !l.canMove(c) || router.Competitor(c.address, l.scratch) == nil {
+		wait(&l.lastQ)
 		return
 	}
 	// A backend that has not even accepted has had no work with this client, so leaving it
-	// needs no budget.
-	if c.state == stAnswering {
+	// needs neither a quicker one nor budget.
+	var next *Target
+	if accepted {
+		switch {
+		case l.firstQuick(c, router.Competitor) != nil:
+		case c.waits > slowTries: // the others were not just slow for a moment
+			wait(&l.lastQ)
+			return
+		default: // c would lose its place in one queue for the last in another, and cost both a handshake
+			c.waits++
+			wait(&l.tryQ)
+			return
+		}
 		if l.tokens < 1 {
 			l.eng.count.replayDenied.Add(1)
-			l.eng.cfg.Router.Trouble(c.target, Silent)
-			l.tryQ.push(c, l.now) // it may still answer, or be ejected
+			wait(&l.tryQ) // it may still answer, or be ejected
 			return
 		}
 		l.tokens--
+		next = l.firstQuick(c, router.Pick)
 	}
 	l.eng.count.replays.Add(1)
 	if c.slow == nil {
 		c.slow = c.target
 	}
 	l.failed(c, Silent)
-	l.dial(c)
+	l.dialFirst(c, next)
 }
 
-// hasCompetitor reports whether c may be better off at another backend. Once its own has accepted it, a slow
-// one is not: c would lose its place in one queue for the last in another, and cost both a handshake.
-func (l *loop) hasCompetitor(c *conn) bool {
+// firstQuick returns the first target that choose offers for c and that is not slow, or nil.
+func (l *loop) firstQuick(c *conn, choose func(netip.Addr, []*Target) *Target) *Target {
 	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
 	for {
-		t := l.eng.cfg.Router.Competitor(c.address, l.scratch)
-		if t == nil || c.state != stAnswering || !t.isSlow(time.Now()) {
-			return t != nil
+		t := choose(c.address, l.scratch)
+		if t == nil || !t.isSlow(time.Now()) {
+			return t
 		}
 		l.scratch = append(l.scratch, t)
 	}

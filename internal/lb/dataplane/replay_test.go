@@ -279,27 +279,38 @@ func TestSlowOneIsBetterThanNone(t *testing.T) {
 	}
 }
 
-// A connection stays with a slow backend if the others have just been slow, too.
+// A connection stays with a slow backend while the others are slow, too.
 func TestNoReplayToASlowBackend(t *testing.T) {
 	mute := func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }
-	a, b, quick := server(t, "a", mute), server(t, "b", mute), server(t, "quick", named("fast"))
-	b.noteSlow(time.Now().Add(time.Hour))
+	a, b, quick := server(t, "a", mute), server(t, "b", named("slow")), server(t, "quick", named("fast"))
+	b.slowUntil(time.Now().Add(time.Hour))
 	r := &inOrder{targets: []*Target{a, b}}
-	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 20 * time.Millisecond})
+	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 20 * time.Millisecond, AnswerTimeout: 20 * time.Millisecond})
 	_, _ = p.dial(t).Write(testHello)
-	eventually(t, "a to be slow", func() bool { return r.had("a", Silent) })
-	if a.slow.Load() == 0 || b.Stats().Total != 0 || p.Stats().Replays != 0 {
-		t.Errorf("a is slow: %v; b: %+v", a.slow.Load() != 0, b.Stats())
+	eventually(t, "the connection to time out", func() bool { return p.Stats().NoAnswer == 1 })
+	if a.slow.Load() == 0 || b.Stats().Total != 0 {
+		t.Errorf("a was slow: %v; b: %+v", a.slow.Load() != 0, b.Stats())
 	}
+
+	p = start(t, Config{Router: r, Hello: true, ReplayAfter: 20 * time.Millisecond})
 	r.set(a, b, quick)
-	if got := p.ask(t, p.dial(t), 4); got != "fast" {
+	if got := p.ask(t, p.dial(t), 4); got != "fast" || b.Stats().Total != 0 {
+		t.Errorf("answered by %q; b: %+v", got, b.Stats())
+	}
+	r.set(fullBacklog(t), b)
+	if got := p.ask(t, p.dial(t), 4); got != "slow" {
+		t.Errorf("one that does not even accept is left for %q", got)
+	}
+}
+
+func TestReplayWhenAnotherIsNoLongerSlow(t *testing.T) {
+	a, b := server(t, "a", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }), server(t, "b", named("good"))
+	const after = 50 * time.Millisecond
+	p := start(t, Config{Router: &inOrder{targets: []*Target{a, b}}, Hello: true, ReplayAfter: after})
+	b.slowUntil(time.Now().Add(slowTries * after))
+	if got := p.ask(t, p.dial(t), 4); got != "good" {
 		t.Errorf("answered by %q", got)
 	}
-	// One that does not even accept is left for any other.
-	r.set(fullBacklog(t), b)
-	before := b.Stats().Total
-	_, _ = p.dial(t).Write(testHello)
-	eventually(t, "b to get the connection", func() bool { return b.Stats().Total > before })
 }
 
 func TestReplayBudget(t *testing.T) {

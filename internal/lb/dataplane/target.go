@@ -120,10 +120,7 @@ func (t *Target) Heard() time.Time {
 	return epoch.Add(time.Duration(ms) * time.Millisecond)
 }
 
-// slowFor is how long a target counts as slow after it has accepted a connection, and not answered it in time.
-const slowFor = 2 * time.Second
-
-func (t *Target) noteSlow(now time.Time)    { t.slow.Store(int64(now.Sub(epoch) + slowFor)) }
+func (t *Target) slowUntil(end time.Time)   { t.slow.Store(int64(end.Sub(epoch))) }
 func (t *Target) isSlow(now time.Time) bool { return int64(now.Sub(epoch)) < t.slow.Load() }
 
 // TargetStats are counts since the target was created.
