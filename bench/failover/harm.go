@@ -108,9 +108,9 @@ const busyUnit = "busy-loops"
 // lowest priority starve a part of the same, but not the balancers and etcd.
 func (p *plane) renice(ctx context.Context, part, nice, script string) error {
 	return p.onMasters(ctx, "sh", "-ec", script+`
-pids=$(pgrep -f "$2")
+pids=$(pgrep -f "$2") || [ "$1" = 0 ] # one that was restarted meanwhile has its usual priority
 # Twice, for threads that are created meanwhile.
-for pid in $pids $pids; do renice -n "$1" -p $(ls "/proc/$pid/task") >/dev/null; done`, "sh", nice, p.pattern(part))
+for pid in $pids $pids; do renice -n "$1" -p $(ls "/proc/$pid/task") >/dev/null || [ "$1" = 0 ]; done`, "sh", nice, p.pattern(part))
 }
 
 // silence makes a host as silent as one without power. Without its cable, not even its kernel answers

@@ -61,7 +61,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 			watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: cfg.Certificates}),
 		Decided:      func(d watchdog.Decision) { cfg.Record(decided(d)) },
 		Targets:      targets(cfg.Cluster, cfg.Self, cfg.Probes),
-		Dependencies: map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: pressure.CPU, needsAPI: cfg.Probes.AnyAPIServer},
+		Dependencies: map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer},
 		Supervisor:   &w.supervisor,
 		Policy:       watchdog.PolicyOf(w.policy),
 		Permit:       cfg.Permit,

@@ -6,6 +6,7 @@ package pressure
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -21,9 +22,26 @@ const overloaded = 80
 const quietWithin = time.Minute
 
 // CPU returns an error if the machine is overloaded.
-func CPU(context.Context) error { return cpu(procfs.DefaultMountPoint) }
+func CPU(ctx context.Context) error { return new(Meter).CPU(ctx) }
 
-func cpu(proc string) error {
+// Meter also notices an overload that has just begun. The kernel's average needs up to 16 s for that, longer
+// than a watchdog's probes take. The zero value is ready to use.
+type Meter struct {
+	mu     sync.Mutex
+	at     time.Time     // of the last reading
+	waited time.Duration // the kernel's total then
+}
+
+// A Meter judges the time between two readings if it is within these bounds.
+const (
+	leastSpan = 500 * time.Millisecond
+	mostSpan  = 15 * time.Second
+)
+
+// CPU returns an error if the machine is overloaded, or has been since the last call.
+func (m *Meter) CPU(context.Context) error { return m.read(procfs.DefaultMountPoint, time.Now()) }
+
+func (m *Meter) read(proc string, now time.Time) error {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {
 		return nil // without information, do not hold back
@@ -32,10 +50,21 @@ func cpu(proc string) error {
 	if err != nil || psi.Some == nil {
 		return nil // the kernel has no pressure stall information
 	}
-	if psi.Some.Avg10 > overloaded {
-		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", psi.Some.Avg10)
+	if percent := max(psi.Some.Avg10, m.lately(time.Duration(psi.Some.Total)*time.Microsecond, now)); percent > overloaded {
+		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", min(percent, 100))
 	}
 	return nil
+}
+
+// lately returns the pressure since the last reading, in percent; 0: unknown.
+func (m *Meter) lately(waited time.Duration, now time.Time) (percent float64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if span := now.Sub(m.at); span >= leastSpan && span <= mostSpan {
+		percent = 100 * float64(waited-m.waited) / float64(span)
+	}
+	m.at, m.waited = now, waited
+	return percent
 }
 
 // Postpone returns an error if a restart that has been due since then should wait a little longer,

@@ -1,6 +1,7 @@
 package pressure
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,19 +18,45 @@ func TestOverloaded(t *testing.T) {
 		{"overloaded", pressureOf(95), true},
 		{"a kernel without this information", "", false},
 	} {
-		proc := t.TempDir()
-		if c.file != "" {
-			if err := os.Mkdir(filepath.Join(proc, "pressure"), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(proc, "pressure", "cpu"), []byte(c.file), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := cpu(proc); (err != nil) != c.busy {
+		if err := new(Meter).read(procWith(t, c.file), time.Now()); (err != nil) != c.busy {
 			t.Errorf("%s: %v", c.what, err)
 		}
 	}
+}
+
+// The kernel's average is still low in all of these.
+func TestASuddenOverload(t *testing.T) {
+	var m Meter
+	now, total := time.Now(), time.Hour
+	for i, c := range []struct {
+		after, waited time.Duration
+		busy          bool
+	}{
+		{0, 0, false},
+		{2 * time.Second, 1900 * time.Millisecond, true},
+		{2 * time.Second, time.Second, false},
+		{time.Millisecond, time.Millisecond, false},
+		{time.Hour, time.Hour, false},
+	} {
+		now, total = now.Add(c.after), total+c.waited
+		file := fmt.Sprintf("some avg10=20.00 avg60=1.00 avg300=1.00 total=%d\n", total.Microseconds())
+		if err := m.read(procWith(t, file), now); (err != nil) != c.busy {
+			t.Errorf("reading %d: %v", i, err)
+		}
+	}
+}
+
+// procWith returns a /proc with that pressure/cpu, or without one.
+func procWith(t *testing.T, file string) string {
+	t.Helper()
+	proc := t.TempDir()
+	if file == "" {
+		return proc
+	}
+	if err := errors.Join(os.Mkdir(filepath.Join(proc, "pressure"), 0o755), os.WriteFile(filepath.Join(proc, "pressure", "cpu"), []byte(file), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return proc
 }
 
 func pressureOf(percent float64) string {
