@@ -82,29 +82,36 @@ type task struct {
 	step
 }
 
-// missing returns what is still to be measured, in order.
+// missing returns what is still to be measured, in order. Steps that are repeated take turns, so that
+// the pause that one needs also serves the other.
 func missing(o options, r *results) (tasks []task) {
 	for i, size := range o.sizes {
-		for _, s := range steps {
+		lacking := func(s step) int {
+			if (len(o.only) > 0 && !slices.Contains(o.only, s.name)) || !s.at(i, len(o.sizes)) {
+				return 0
+			}
 			want := 1
 			if s.repeated {
 				want = o.repeats
 			}
-			if (len(o.only) > 0 && !slices.Contains(o.only, s.name)) || !s.at(i, len(o.sizes)) {
-				continue
-			}
-			for range want - len(r.values(size, s.last)) {
-				tasks = append(tasks, task{size, s})
+			return want - len(r.values(size, s.last))
+		}
+		for round := range max(1, o.repeats) {
+			for _, s := range steps {
+				if round < lacking(s) {
+					tasks = append(tasks, task{size, s})
+				}
 			}
 		}
 	}
 	return tasks
 }
 
-// dropIn has room for the nodes' pod ranges, keeps the nodes ready although they have no kubelets, and keeps the
-// watchdog from taking the repeats for a crash loop.
+// dropIn has room for the nodes' pod ranges, keeps the nodes ready although they have no kubelets, keeps the
+// watchdog from taking the repeats for a crash loop, and starts no test restore beside them.
 const dropIn = `kubernetes: {clusterCIDR: 10.128.0.0/11, schedulerStandby: %s}
 watchdog: {budget: 50}
+etcd: {backup: {rehearse: never}}
 singletons:
   - {name: kube-scheduler}
   - {name: kube-controller-manager, extraArgs: {node-monitor-grace-period: 1000h}}

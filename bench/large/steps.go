@@ -110,24 +110,25 @@ func (b *bench) power(ctx context.Context) error {
 	return b.start(ctx, allPowerCut)
 }
 
-// backup makes a backup, tests it, destroys the cluster, and restores it.
+// backup makes a backup, destroys the cluster, tests the backup, and restores it.
 func (b *bench) backup(ctx context.Context) error {
 	file, keyFile := filepath.Join(filepath.Dir(b.Dir), "backup"), filepath.Join(filepath.Dir(b.Dir), "key")
 	defer os.Remove(file)
 	if err := b.command(ctx, backupSave, "backup", "save", file, "--name", masters[0]); err != nil {
 		return err
 	}
-	if err := b.command(ctx, testRestore, "backup", "verify", "--restore", file); err != nil {
-		return err
-	}
 	key, err := b.Hactl(ctx, "backup", "key", "--root", b.layout(masters[0]).Root)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), b.killAll(ctx), os.RemoveAll(b.Dir)); err != nil {
+	if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), b.killAll(ctx)); err != nil {
 		return err
 	}
-	return b.start(ctx, restore, "--restore", file, "--identity", keyFile)
+	tested := b.command(ctx, testRestore, "backup", "verify", "--restore", file) // a fourth API server might not fit into memory
+	if err := os.RemoveAll(b.Dir); err != nil {
+		return err
+	}
+	return errors.Join(tested, b.start(ctx, restore, "--restore", file, "--identity", keyFile))
 }
 
 func (b *bench) defrag(ctx context.Context) error {
