@@ -63,7 +63,7 @@ const (
 	late     = 5 * time.Second
 )
 
-// usualFailures are those that fit into 90 minutes; the README has the arithmetic. In this order, the
+// usualFailures are those that fit into 90 minutes. In this order, the
 // rest after one failure is mostly filled by others that need none.
 func usualFailures() []failure {
 	return []failure{
