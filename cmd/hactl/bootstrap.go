@@ -26,7 +26,10 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-const bootstrapTimeout = 10 * time.Minute
+const bootstrapTimeout = 30 * time.Minute
+
+// leaveTimeout is that of leave and reset, which wait for no cache to fill.
+const leaveTimeout = 10 * time.Minute
 
 func bootstrapCommand(e *env) *cli.Command {
 	return &cli.Command{

@@ -39,6 +39,8 @@ func asTyped(ctx context.Context, args ...string) (stdout string, err error) {
 var corrected = []string{
 	"hactl dev up --masters: default , was 0",
 	"hactl dev up --timeout: default , was 3m0s", // now counted from the last progress
+	"hactl bootstrap --timeout: default 30m0s, was 10m0s",
+	"hactl join --timeout: default 30m0s, was 10m0s",
 	"hactl etcd defrag --timeout: default 1h0m0s, was 5m0s",
 	"hactl etcd alarm repair --timeout: default 1h0m0s, was 5m0s",
 }

@@ -63,7 +63,7 @@ func recoverFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "use-damaged", EnvVars: []string{"HACTL_USE_DAMAGED"}, Usage: "accept this master's data although it differs from that of other members"},
 		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"}, Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
 		&cli.DurationFlag{Name: "backup-wait", Value: time.Minute, EnvVars: []string{"HACTL_BACKUP_WAIT"}, Usage: "how long the backup before the recovery may take; 0: make none"},
-		&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
+		&cli.DurationFlag{Name: "timeout", Value: 30 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
 		dryRunFlag(), yesFlag(), jsonFlag("table"),
 	}
 }

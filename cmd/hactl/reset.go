@@ -17,7 +17,7 @@ func resetCommand(e *env) *cli.Command {
 			"anyway, for instance to end a whole cluster. On a worker it also does what hactl leave does.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: "wipe even a voter, which leaves its cluster with a dead member"},
-			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
+			&cli.DurationFlag{Name: "timeout", Value: leaveTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
 			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
 		},
 		Action: func(c *cli.Context) error { return runReset(c, e) },

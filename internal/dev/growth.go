@@ -12,7 +12,7 @@ const (
 	// stallLimit is how long it waits without progress until everything serves.
 	stallLimit = 3 * time.Minute
 	// setUpLimit is how long masters may take to create, join or restore the cluster, as in hactl bootstrap.
-	setUpLimit = 10 * time.Minute
+	setUpLimit = 30 * time.Minute
 )
 
 func (cfg Config) setUpTimeout() time.Duration { return cmp.Or(cfg.Timeout, setUpLimit) }

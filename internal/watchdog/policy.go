@@ -25,8 +25,8 @@ type Policy struct {
 	// Grace is how long a new process may fail probes before it has answered one; default 60s.
 	// A Target may have its own.
 	Grace time.Duration
-	// Work is how long a process may say that it is at work instead of answering; default 10m,
-	// which is enough for the defragmentation of 8 GiB on a slow disk.
+	// Work is how long a process may say that it is at work instead of answering; default 20m,
+	// which is enough to defragment 8 GiB on a slow disk, or to fill the caches of the largest cluster.
 	Work   time.Duration
 	Window time.Duration // the period for Budget; default 10m
 	Budget int           // restarts of one unit within Window; default 5
@@ -51,7 +51,7 @@ func (p Policy) withDefaults() Policy {
 	p.Fall = cmp.Or(p.Fall, 3)
 	p.Rise = cmp.Or(p.Rise, 2)
 	p.Grace = cmp.Or(p.Grace, time.Minute)
-	p.Work = cmp.Or(p.Work, 10*time.Minute)
+	p.Work = cmp.Or(p.Work, 20*time.Minute)
 	p.Window = cmp.Or(p.Window, 10*time.Minute)
 	p.Budget = cmp.Or(p.Budget, 5)
 	p.LeakHold = cmp.Or(p.LeakHold, 5*time.Minute)
