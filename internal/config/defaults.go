@@ -33,7 +33,7 @@ var defaultModes = []string{"Node", "RBAC"}
 // DefaultV1 is like Default, with the defaults of V1 for IPv4 masters without workers.
 func DefaultV1() *Cluster {
 	c := Default()
-	c.APIVersion, c.MastersAsNodes = V1, MastersSchedulable
+	c.APIVersion, c.MastersAsNodes, c.Kubernetes.Version = V1, MastersSchedulable, "v1.37.3"
 	for _, name := range []string{AddonNetwork, AddonKubeProxy, AddonDNS, AddonMetrics} {
 		c.Addons.ByName(name).Enabled = true
 	}

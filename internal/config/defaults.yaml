@@ -15,6 +15,14 @@ name: prod
 token:
   file: /etc/hactl/token          # the token for joining: hactl token create > FILE; chmod 600 FILE
 
+# How hactl apply logs in; what is left out is up to ~/.ssh/config. A master or a
+# worker may have its own ssh, and in it a host: a name for ssh in place of its address.
+#- ssh:
+#-   user: admin                  # root, or a user who may use sudo
+#-   port: 22
+#-   key: ~/.ssh/id_ed25519
+#-   jump: bastion.example.com
+
 # The machines of the control plane: 1, 3 or 5 (an even number tolerates no more
 # failures than one master fewer). name: a DNS label; address: an IP address.
 masters:

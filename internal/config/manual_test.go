@@ -36,6 +36,9 @@ func TestTheDocsNameEveryField(t *testing.T) {
 	}
 	for _, path := range leaves(reflect.TypeFor[Cluster](), "") {
 		common := addonField.ReplaceAllString(path, "addons.NAME.$1")
+		if _, login, ok := strings.Cut(common, "[].ssh."); ok { // described once
+			common = "ssh." + login
+		}
 		if !strings.Contains(string(doc), "| `"+common+"` |") {
 			t.Errorf("no row for %s", path)
 		}

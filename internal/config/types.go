@@ -18,6 +18,7 @@ type Cluster struct {
 	// gossip label, so that clusters never mix.
 	Name  string `yaml:"name"`
 	Token Token  `yaml:"token"`
+	SSH   SSH    `yaml:"ssh,omitempty"` // only read on the administrator's machine
 	// Masters are all machines of the control plane. Set either Masters or Discovery.
 	Masters   []Master   `yaml:"masters,omitempty"`
 	Discovery *Discovery `yaml:"discovery,omitempty"`
@@ -51,6 +52,7 @@ type Master struct {
 	// Spare: this master is not a member of etcd until it replaces a lost one. Like the fields of
 	// Backup, it is omitted by Marshal if it is not set.
 	Spare bool `yaml:"spare,omitempty"`
+	SSH   SSH  `yaml:"ssh,omitempty"` // where it differs from the cluster's
 }
 
 // Seats is the number of masters that should be etcd members: those that are not configured as
