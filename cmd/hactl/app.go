@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"log/slog"
+	"runtime"
 
 	"github.com/urfave/cli/v2"
 
@@ -54,6 +55,7 @@ func newApp(e *env) *cli.App {
 		recorded(e, path, c)
 		fallBackToDev(e, path, c)
 		present(path, c)
+		refuseWithoutLinux(runtime.GOOS, path, c)
 		strict(c)
 	})
 	return &cli.App{

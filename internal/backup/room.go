@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // etcd exits when its disk is full, so part of that disk is reserved: more of it for backups that
@@ -31,7 +32,7 @@ func diskRoom(dir string, percent int64) (free, reserve int64, err error) {
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return 0, 0, fmt.Errorf("look at the free space of %s: %w", dir, err)
 	}
-	return int64(fs.Bavail) * fs.Bsize, reserved(int64(fs.Blocks)*fs.Bsize, percent), nil
+	return int64(fs.Bavail) * int64(fs.Bsize), reserved(int64(fs.Blocks)*int64(fs.Bsize), percent), nil
 }
 
 func reserved(total, percent int64) int64 { return min(total/100*percent, maxReserve) }
@@ -64,12 +65,12 @@ func SameDisk(a, b string) bool {
 
 // remoteFilesystems are file systems whose data survive the loss of this machine.
 var remoteFilesystems = map[uint32]bool{
-	unix.NFS_SUPER_MAGIC: true, unix.SMB_SUPER_MAGIC: true, unix.SMB2_SUPER_MAGIC: true, unix.CIFS_SUPER_MAGIC: true,
-	unix.CEPH_SUPER_MAGIC: true, unix.AFS_SUPER_MAGIC: true, unix.AFS_FS_MAGIC: true, unix.V9FS_MAGIC: true, unix.OCFS2_SUPER_MAGIC: true,
-	unix.FUSE_SUPER_MAGIC: true, // GlusterFS, sshfs, virtiofs, …
-	0x01161970:            true, // GFS2
-	0x0bd00bd0:            true, // Lustre
-	0x47504653:            true, // GPFS
+	linux.NFS_SUPER_MAGIC: true, linux.SMB_SUPER_MAGIC: true, linux.SMB2_SUPER_MAGIC: true, linux.CIFS_SUPER_MAGIC: true,
+	linux.CEPH_SUPER_MAGIC: true, linux.AFS_SUPER_MAGIC: true, linux.AFS_FS_MAGIC: true, linux.V9FS_MAGIC: true, linux.OCFS2_SUPER_MAGIC: true,
+	linux.FUSE_SUPER_MAGIC: true, // GlusterFS, sshfs, virtiofs, …
+	0x01161970:             true, // GFS2
+	0x0bd00bd0:             true, // Lustre
+	0x47504653:             true, // GPFS
 }
 
 // OwnDisk reports whether the directory would be lost with this machine, judging by its file system.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // spared is how much space a full disk keeps: enough for etcd's next log file (64 MB), and for what else
@@ -38,7 +40,7 @@ func fillDisk(dir string) (*ballast, error) {
 	if err := os.Remove(f.Name()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil {
+	if err := linux.Fallocate(int(f.Fd()), 0, 0, size); err != nil {
 		return nil, errors.Join(fmt.Errorf("use up the space on the disk of %s: %w", dir, err), f.Close())
 	}
 	b := &ballast{f, make(chan struct{}), make(chan struct{})}
@@ -83,5 +85,5 @@ func room(dir string) (int64, error) {
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return 0, fmt.Errorf("the disk of %s: %w", dir, err)
 	}
-	return int64(fs.Bavail) * fs.Bsize, nil
+	return int64(fs.Bavail) * int64(fs.Bsize), nil
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Clock measures a lease. It must keep running while the machine sleeps and must not follow the
@@ -27,7 +29,7 @@ type Boottime struct{}
 // Now reads the clock. It cannot fail on a kernel that runs Go.
 func (Boottime) Now() time.Duration {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(linux.CLOCK_BOOTTIME, &ts); err != nil {
 		panic(fmt.Sprintf("clock_gettime(CLOCK_BOOTTIME): %v", err)) // EINVAL and EFAULT only
 	}
 	return time.Duration(ts.Nano())
@@ -56,12 +58,12 @@ func (b Boottime) At(t time.Duration) (<-chan struct{}, func()) {
 }
 
 func timerfd(t time.Duration) (*os.File, error) {
-	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	fd, err := linux.TimerfdCreate(linux.CLOCK_BOOTTIME, linux.TFD_NONBLOCK|linux.TFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("timerfd_create: %w", err)
 	}
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
-	if err := unix.TimerfdSettime(fd, unix.TFD_TIMER_ABSTIME, &spec, nil); err != nil {
+	spec := linux.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
+	if err := linux.TimerfdSettime(fd, linux.TFD_TIMER_ABSTIME, &spec, nil); err != nil {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("timerfd_settime: %w", err)
 	}

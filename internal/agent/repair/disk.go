@@ -20,10 +20,10 @@ func disks(l layout.Layout, percent int) []watchdog.Notice {
 	for _, dir := range []string{l.EtcdData(), l.State(), l.Logs(), l.Kubernetes()} {
 		var st syscall.Stat_t
 		if syscall.Stat(dir, &st) == nil {
-			if seen[st.Dev] {
+			if seen[uint64(st.Dev)] {
 				continue
 			}
-			seen[st.Dev] = true
+			seen[uint64(st.Dev)] = true
 		}
 		notices = append(notices, watchdog.Notice{Name: "disk:" + dir, Reason: watchdog.DiskLow, Check: diskCheck(dir, percent)})
 	}

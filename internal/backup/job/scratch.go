@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -72,7 +73,7 @@ func fitsIntoMemory(size, available int64) bool {
 
 func isInMemory(dir string) bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(dir, &fs) == nil && fs.Type == unix.TMPFS_MAGIC
+	return unix.Statfs(dir, &fs) == nil && fs.Type == linux.TMPFS_MAGIC
 }
 
 // clearScratch removes the directories of killed programs in dir.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // leftoverAge is how old a temporary file must be before Write removes it. A younger one may
@@ -96,7 +98,7 @@ func MkdirWrite(path string, data []byte, perm, dirPerm fs.FileMode) error {
 // RenameNoReplace renames tmp, a synced file in the same directory, to path. If path exists, it
 // changes nothing and returns fs.ErrExist, wrapped.
 func RenameNoReplace(tmp, path string) error {
-	err := unix.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
+	err := linux.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, path, linux.RENAME_NOREPLACE)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) { // NFS, for example, does not support the flag
 		if err = os.Link(tmp, path); err == nil {
 			err = os.Remove(tmp)

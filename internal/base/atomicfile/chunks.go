@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // The kernel keeps most of a large file in memory, and writes it all at once at the end. The writers
@@ -44,9 +46,9 @@ func (w *PacedWriter) Write(p []byte) (done int, err error) {
 // only once, so the caller's sync would not notice them any more.
 func (w *PacedWriter) send() error {
 	fd := int(w.file.Fd())
-	err := unix.SyncFileRange(fd, w.unsent, w.end-w.unsent, unix.SYNC_FILE_RANGE_WRITE)
+	err := linux.SyncFileRange(fd, w.unsent, w.end-w.unsent, linux.SYNC_FILE_RANGE_WRITE)
 	if w.lastSent < w.unsent { // a length of 0 would mean the whole file
-		err = errors.Join(err, unix.SyncFileRange(fd, w.lastSent, w.unsent-w.lastSent, unix.SYNC_FILE_RANGE_WAIT_BEFORE))
+		err = errors.Join(err, linux.SyncFileRange(fd, w.lastSent, w.unsent-w.lastSent, linux.SYNC_FILE_RANGE_WAIT_BEFORE))
 	}
 	w.lastSent, w.unsent = w.unsent, w.end
 	if lostData(err) {

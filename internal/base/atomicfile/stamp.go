@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Stamp returns a text that changes whenever one of the files changes, so that a caller only has to
@@ -30,7 +32,7 @@ func stamp(b *strings.Builder, path string) {
 	if fi, err := os.Stat(path); err == nil {
 		fmt.Fprintf(b, " %d %d", fi.ModTime().UnixNano(), fi.Size())
 		if st, ok := fi.Sys().(*syscall.Stat_t); ok { // these also change if another file is moved here
-			fmt.Fprintf(b, " %d %d", st.Ino, st.Ctim.Nano())
+			fmt.Fprintf(b, " %d %d", st.Ino, linux.ChangeTime(st))
 		}
 	}
 	b.WriteByte('\n')

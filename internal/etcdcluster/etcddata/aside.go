@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // AsideTime is the format of the time in the names of directories with replaced data.
@@ -41,9 +42,9 @@ func MoveAside(dir, aside string) error {
 
 // IsMount reports whether something is mounted at dir, even if it is a directory of the same disk.
 func IsMount(dir string) bool {
-	var st unix.Statx_t
-	err := unix.Statx(unix.AT_FDCWD, dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BASIC_STATS, &st)
-	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
+	var st linux.Statx_t
+	err := linux.Statx(unix.AT_FDCWD, dir, unix.AT_SYMLINK_NOFOLLOW, linux.STATX_BASIC_STATS, &st)
+	return err == nil && st.Attributes&linux.STATX_ATTR_MOUNT_ROOT != 0
 }
 
 // The names of directories with old data consist of the data directory's, one of these, and the time.

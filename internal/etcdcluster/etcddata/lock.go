@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 )
@@ -66,11 +67,11 @@ func Mark(stateDir string, part int64) (unmark func(), err error) {
 	if f, err = backstop.EndFirst(f); err != nil {
 		return nil, err
 	}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, lockOf(part, unix.F_WRLCK)); err != nil {
+	if err := unix.FcntlFlock(f.Fd(), linux.F_OFD_SETLK, lockOf(part, unix.F_WRLCK)); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock a part of %s: %w", f.Name(), err), f.Close())
 	}
 	return sync.OnceFunc(func() {
-		_ = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, lockOf(part, unix.F_UNLCK))
+		_ = unix.FcntlFlock(f.Fd(), linux.F_OFD_SETLK, lockOf(part, unix.F_UNLCK))
 		_ = f.Close()
 	}), nil
 }
@@ -89,5 +90,5 @@ func partLocked(stateDir string, part int64) bool {
 	}
 	defer f.Close()
 	lock := lockOf(part, unix.F_WRLCK)
-	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, lock) == nil && lock.Type != unix.F_UNLCK
+	return unix.FcntlFlock(f.Fd(), linux.F_OFD_GETLK, lock) == nil && lock.Type != unix.F_UNLCK
 }

@@ -33,7 +33,7 @@ func CheckFreeSpace(size int64, dir, also string) error {
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return fmt.Errorf("check the free space of %s: %w", dir, err)
 	}
-	if free := int64(fs.Bavail) * fs.Bsize; free < size {
+	if free := int64(fs.Bavail) * int64(fs.Bsize); free < size {
 		return exitcode.Errorf(exitcode.Refused, "%d MiB are needed in %s, which has %d MiB free", size>>20, dir, free>>20).
 			WithHint("make room there: df -h %s%s", dir, also)
 	}

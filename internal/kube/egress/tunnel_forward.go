@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // forward connects a master's stream to its target.
@@ -71,16 +73,16 @@ func watchSent(conn *net.TCPConn) {
 	})
 }
 
-func silent(info *unix.TCPInfo) bool {
+func silent(info *linux.TCPInfo) bool {
 	return info.Retransmits > 1 && time.Duration(info.Last_ack_recv)*time.Millisecond >= maxSilence
 }
 
-func tcpInfo(conn *net.TCPConn) (info *unix.TCPInfo, err error) {
+func tcpInfo(conn *net.TCPConn) (info *linux.TCPInfo, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	if closed := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }); closed != nil {
+	if closed := raw.Control(func(fd uintptr) { info, err = linux.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, linux.TCP_INFO) }); closed != nil {
 		return nil, closed
 	}
 	return info, err

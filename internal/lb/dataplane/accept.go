@@ -6,6 +6,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 const (
@@ -23,7 +25,7 @@ func (l *loop) watchListeners() {
 }
 
 func (l *loop) watchListener(i int, fd int32) {
-	*l.ev = unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLEXCLUSIVE, Fd: dataListener, Pad: int32(i)}
+	*l.ev = linux.EpollEvent{Events: linux.EPOLLIN | linux.EPOLLEXCLUSIVE, Fd: dataListener, Pad: int32(i)}
 	if errno := rawEpollAdd(l.ep, fd, l.ev); errno != 0 && errno != unix.EEXIST {
 		l.eng.cfg.Logger.Error("watch listener", "err", errno)
 	}
@@ -31,7 +33,7 @@ func (l *loop) watchListener(i int, fd int32) {
 
 func (l *loop) unwatchListeners() {
 	for _, fd := range l.eng.listenerFDs() {
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_DEL, int(fd), nil)
+		_ = linux.EpollCtl(l.ep, linux.EPOLL_CTL_DEL, int(fd), nil)
 	}
 }
 
@@ -66,7 +68,7 @@ func (l *loop) accept(i int) {
 // ran. A loop that watches a listener without accepting would spin.
 func (l *loop) leaveListeners(fds []int32) {
 	for _, fd := range fds {
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_DEL, int(fd), nil)
+		_ = linux.EpollCtl(l.ep, linux.EPOLL_CTL_DEL, int(fd), nil)
 		l.acceptAll(fd)
 	}
 	for l.followers.head != nil {
@@ -152,7 +154,7 @@ func (l *loop) begin(fd int32, addr netip.Addr) {
 // watch registers one of c's sockets with epoll. If that fails, because the kernel is out of memory,
 // it closes c, which would never be served, and returns false.
 func (l *loop) watch(fd int32, c *conn, side int32) bool {
-	*l.ev = unix.EpollEvent{Events: interest, Fd: int32(c.slot<<1) | side, Pad: int32(c.gen)}
+	*l.ev = linux.EpollEvent{Events: interest, Fd: int32(c.slot<<1) | side, Pad: int32(c.gen)}
 	if rawEpollAdd(l.ep, fd, l.ev) != 0 {
 		l.close(c, true)
 		return false

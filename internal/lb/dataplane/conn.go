@@ -3,7 +3,7 @@ package dataplane
 import (
 	"net/netip"
 
-	"golang.org/x/sys/unix"
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // state is the state of a connection.
@@ -79,21 +79,21 @@ const (
 )
 
 // interest has the epoll events for which every socket is registered, once and edge-triggered.
-const interest = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
+const interest = linux.EPOLLIN | linux.EPOLLOUT | linux.EPOLLRDHUP | linux.EPOLLET
 
 // note updates e from the events of epoll.
 func (e *end) note(events uint32) {
-	if events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
+	if events&(linux.EPOLLIN|linux.EPOLLRDHUP|linux.EPOLLHUP|linux.EPOLLERR) != 0 {
 		e.readable = true
 	}
-	if events&(unix.EPOLLOUT|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
+	if events&(linux.EPOLLOUT|linux.EPOLLHUP|linux.EPOLLERR) != 0 {
 		e.writable = true
 	}
-	if events&(unix.EPOLLRDHUP|unix.EPOLLHUP) != 0 {
+	if events&(linux.EPOLLRDHUP|linux.EPOLLHUP) != 0 {
 		e.hup = true
 	}
-	e.gone = e.gone || events&unix.EPOLLHUP != 0
-	e.failed = e.failed || events&unix.EPOLLERR != 0
+	e.gone = e.gone || events&linux.EPOLLHUP != 0
+	e.failed = e.failed || events&linux.EPOLLERR != 0
 }
 
 // take returns an unused conn, or a new one.

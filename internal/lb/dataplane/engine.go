@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Engine is the data path: listeners, loops and their connections. Make it with New, add
@@ -153,7 +155,7 @@ func (e *Engine) forgetListeners() []int32 {
 			// If another process has the socket, too, closing the descriptor does not remove it
 			// from epoll.
 			if l.ep >= 0 {
-				_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_DEL, int(fd), nil)
+				_ = linux.EpollCtl(l.ep, linux.EPOLL_CTL_DEL, int(fd), nil)
 			}
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 const (
@@ -50,8 +52,8 @@ type loop struct {
 	followers queue // they have no time limit
 
 	buf        []byte
-	events     []unix.EpollEvent
-	ev         *unix.EpollEvent
+	events     []linux.EpollEvent
+	ev         *linux.EpollEvent
 	peer       *acceptBuf
 	tcpInfo    *tcpInfoBuf
 	one        *int32
@@ -71,8 +73,8 @@ type loop struct {
 func newLoop(id int, e *Engine) (_ *loop, err error) {
 	l := &loop{
 		id: id, eng: e, ep: -1, wake: -1, reserve: -1,
-		buf: make([]byte, bufSize), events: make([]unix.EpollEvent, maxEvents),
-		ev: new(unix.EpollEvent), peer: new(acceptBuf), tcpInfo: new(tcpInfoBuf), one: new(int32), unsent: new(int32),
+		buf: make([]byte, bufSize), events: make([]linux.EpollEvent, maxEvents),
+		ev: new(linux.EpollEvent), peer: new(acceptBuf), tcpInfo: new(tcpInfoBuf), one: new(int32), unsent: new(int32),
 		lingerNone: &unix.Linger{Onoff: 1},
 		tokens:     replayBurst,
 	}
@@ -88,15 +90,15 @@ func newLoop(id int, e *Engine) (_ *loop, err error) {
 			l.release()
 		}
 	}()
-	if l.ep, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+	if l.ep, err = linux.EpollCreate1(linux.EPOLL_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("create epoll: %w", err)
 	}
-	wake, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	wake, err := linux.Eventfd(0, linux.EFD_CLOEXEC|linux.EFD_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("create eventfd: %w", err)
 	}
 	l.wake = int32(wake)
-	if err := unix.EpollCtl(l.ep, unix.EPOLL_CTL_ADD, wake, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: dataMailbox}); err != nil {
+	if err := linux.EpollCtl(l.ep, linux.EPOLL_CTL_ADD, wake, &linux.EpollEvent{Events: linux.EPOLLIN, Fd: dataMailbox}); err != nil {
 		return nil, fmt.Errorf("watch the mailbox: %w", err)
 	}
 	l.openReserve()
@@ -145,7 +147,7 @@ func (l *loop) finish() {
 // dispatch first serves the connections that have events, and only then accepts new ones and
 // reads the mailbox. Those can close connections or give them other backends, and an event for
 // the old backend must not be taken for one of the new.
-func (l *loop) dispatch(events []unix.EpollEvent) {
+func (l *loop) dispatch(events []linux.EpollEvent) {
 	for i := range events {
 		if ev := &events[i]; ev.Fd >= 0 {
 			l.note(ev)
@@ -163,7 +165,7 @@ func (l *loop) dispatch(events []unix.EpollEvent) {
 }
 
 // note records an event for its connection, which serve then continues.
-func (l *loop) note(ev *unix.EpollEvent) {
+func (l *loop) note(ev *linux.EpollEvent) {
 	slot, side := uint32(ev.Fd)>>1, ev.Fd&1
 	c := l.conns[slot]
 	if c.state == stFree || c.gen != uint32(ev.Pad) {

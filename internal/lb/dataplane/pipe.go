@@ -1,6 +1,10 @@
 package dataplane
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
+)
 
 const (
 	pipeSize  = 1 << 20 // the most that an unprivileged user gets
@@ -32,11 +36,11 @@ func (pc *pipeCache) get() *pipe {
 		return nil
 	}
 	var fds [2]int
-	if unix.Pipe2(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC) != nil {
+	if linux.Pipe2(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC) != nil {
 		return nil
 	}
 	// This fails for an unprivileged user with many pipes; a smaller one works, too.
-	_, _ = unix.FcntlInt(uintptr(fds[1]), unix.F_SETPIPE_SZ, pipeSize)
+	_, _ = unix.FcntlInt(uintptr(fds[1]), linux.F_SETPIPE_SZ, pipeSize)
 	pc.lent++
 	return &pipe{r: int32(fds[0]), w: int32(fds[1])}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 type sockOpt struct {
@@ -36,7 +38,7 @@ func deadPeerOpts(after time.Duration) []sockOpt {
 	count := max(1, (sec-idle)/interval)
 	return append(opts,
 		sockOpt{unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
-		sockOpt{unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, idle},
+		sockOpt{unix.IPPROTO_TCP, linux.TCP_KEEPIDLE, idle},
 		sockOpt{unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, interval},
 		sockOpt{unix.IPPROTO_TCP, unix.TCP_KEEPCNT, count})
 }
@@ -53,7 +55,7 @@ func (l *loop) setOpts(fd int32) {
 // PrepareListener sets the options of a listening TCP socket, which accepted connections
 // inherit. It does not change other kinds of sockets.
 func PrepareListener(fd int, deadAfter time.Duration) error {
-	domain, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
+	domain, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, linux.SO_DOMAIN)
 	if err != nil {
 		return fmt.Errorf("read the listener's domain: %w", err)
 	}

@@ -5,6 +5,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // The non-blocking calls below bypass the Go scheduler, because they never wait, and telling
@@ -46,7 +48,7 @@ func rawSend(fd int32, p []byte) result {
 }
 
 func rawSplice(from, to int32, max int) (int, syscall.Errno) {
-	n, _, e := syscall.RawSyscall6(unix.SYS_SPLICE, uintptr(from), 0, uintptr(to), 0, uintptr(max), unix.SPLICE_F_NONBLOCK|unix.SPLICE_F_MOVE)
+	n, _, e := syscall.RawSyscall6(linux.SYS_SPLICE, uintptr(from), 0, uintptr(to), 0, uintptr(max), linux.SPLICE_F_NONBLOCK|linux.SPLICE_F_MOVE)
 	return int(n), e
 }
 
@@ -57,7 +59,7 @@ func rawShutdownWrite(fd int32) {
 }
 
 func rawSocket(family, proto int) (int32, syscall.Errno) {
-	fd, _, e := syscall.RawSyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, uintptr(proto))
+	fd, _, e := syscall.RawSyscall(unix.SYS_SOCKET, uintptr(family), unix.SOCK_STREAM|linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC, uintptr(proto))
 	return int32(fd), e
 }
 
@@ -75,15 +77,15 @@ func rawSetLinger(fd int32, v *unix.Linger) {
 	_, _, _ = syscall.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_LINGER, uintptr(unsafe.Pointer(v)), unsafe.Sizeof(*v), 0)
 }
 
-func rawEpollAdd(ep int, fd int32, ev *unix.EpollEvent) syscall.Errno {
-	_, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_CTL, uintptr(ep), unix.EPOLL_CTL_ADD, uintptr(fd), uintptr(unsafe.Pointer(ev)), 0, 0)
+func rawEpollAdd(ep int, fd int32, ev *linux.EpollEvent) syscall.Errno {
+	_, _, e := syscall.RawSyscall6(linux.SYS_EPOLL_CTL, uintptr(ep), linux.EPOLL_CTL_ADD, uintptr(fd), uintptr(unsafe.Pointer(ev)), 0, 0)
 	return e
 }
 
 // rawEpollWait waits at most ms milliseconds, during which it occupies its P of the Go
 // scheduler.
-func rawEpollWait(ep int, evs []unix.EpollEvent, ms int) (int, error) {
-	n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(ep), uintptr(unsafe.Pointer(unsafe.SliceData(evs))), uintptr(len(evs)), uintptr(ms), 0, 0)
+func rawEpollWait(ep int, evs []linux.EpollEvent, ms int) (int, error) {
+	n, _, e := syscall.RawSyscall6(linux.SYS_EPOLL_PWAIT, uintptr(ep), uintptr(unsafe.Pointer(unsafe.SliceData(evs))), uintptr(len(evs)), uintptr(ms), 0, 0)
 	if e != 0 {
 		return -1, e
 	}
@@ -98,18 +100,18 @@ type acceptBuf struct {
 
 func rawAccept(fd int32, b *acceptBuf) (int32, syscall.Errno) {
 	b.len = uint32(unsafe.Sizeof(b.sa))
-	n, _, e := syscall.RawSyscall6(unix.SYS_ACCEPT4, uintptr(fd), uintptr(unsafe.Pointer(&b.sa)), uintptr(unsafe.Pointer(&b.len)), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0)
+	n, _, e := syscall.RawSyscall6(linux.SYS_ACCEPT4, uintptr(fd), uintptr(unsafe.Pointer(&b.sa)), uintptr(unsafe.Pointer(&b.len)), linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC, 0, 0)
 	return int32(n), e
 }
 
 // rawTCPInfo fills b. It returns false if fd is not a TCP socket.
 func rawTCPInfo(fd int32, b *tcpInfoBuf) bool {
 	b.len = uint32(unsafe.Sizeof(b.info))
-	_, _, e := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, unix.TCP_INFO, uintptr(unsafe.Pointer(&b.info)), uintptr(unsafe.Pointer(&b.len)), 0)
+	_, _, e := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, linux.TCP_INFO, uintptr(unsafe.Pointer(&b.info)), uintptr(unsafe.Pointer(&b.len)), 0)
 	return e == 0
 }
 
 type tcpInfoBuf struct {
-	info unix.TCPInfo
+	info linux.TCPInfo
 	len  uint32
 }

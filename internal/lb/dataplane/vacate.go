@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -155,9 +156,9 @@ func ignoreClients(fd int, ignore bool) error {
 		least = 255
 	}
 	if localAddress(int32(fd)).Addr().Is6() {
-		return unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MINHOPCOUNT, least)
+		return unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, linux.IPV6_MINHOPCOUNT, least)
 	}
-	return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, least)
+	return unix.SetsockoptInt(fd, unix.IPPROTO_IP, linux.IP_MINTTL, least)
 }
 
 // localAddress is invalid for a unix socket.

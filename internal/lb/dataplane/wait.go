@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 const (
@@ -45,7 +47,7 @@ func (l *loop) wait() (n int, err error) {
 		if l.streak.busy() {
 			l.streak = 0
 		}
-		n, err = unix.EpollWait(l.ep, l.events, limit)
+		n, err = linux.EpollWait(l.ep, l.events, limit)
 	}
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		return 0, fmt.Errorf("epoll wait: %w", err)

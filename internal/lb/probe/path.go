@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Path is what TCP says of the network to a backend. Kernels acknowledge packets however busy or
@@ -66,7 +68,7 @@ func watchLoss(ctx context.Context) (context.Context, func() bool) {
 }
 
 // tcpInfo returns the kernel's counters of a TLS connection, or zeros if it has none.
-func tcpInfo(c net.Conn) (info unix.TCPInfo) {
+func tcpInfo(c net.Conn) (info linux.TCPInfo) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
@@ -76,7 +78,7 @@ func tcpInfo(c net.Conn) (info unix.TCPInfo) {
 	}
 	if raw, err := tcp.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // fails if the connection has ended
-			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			if got, err := linux.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, linux.TCP_INFO); err == nil {
 				info = *got
 			}
 		})

@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
@@ -162,7 +163,8 @@ func (t *Test) run(ctx context.Context, dir string, args []string) error {
 	if t.cfg.Gentle {
 		cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	linux.SetDeathSignal(cmd.SysProcAttr, syscall.SIGKILL)
 	runtime.LockOSThread() // the signal comes when the thread ends
 	defer runtime.UnlockOSThread()
 	return cmp.Or(cmd.Run(), errExited)

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // probeTimeout limits each probe. It is longer than the second after which TCP repeats a SYN.
@@ -108,11 +108,11 @@ func inNamespace(path string, do func() error) error {
 		return err
 	}
 	defer there.Close()
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	if err := linux.Setns(int(there.Fd()), linux.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("enter %s: %w", path, err)
 	}
 	err = do()
-	if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
+	if linux.Setns(int(home.Fd()), linux.CLONE_NEWNET) == nil {
 		runtime.UnlockOSThread()
 	}
 	return err

@@ -10,8 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -128,8 +127,8 @@ func addresses() []netip.Addr {
 // cpus returns the number of CPUs that this process may use, not the number that Go was
 // told to use.
 func cpus() int {
-	var set unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &set); err != nil {
+	var set linux.CPUSet
+	if err := linux.SchedGetaffinity(0, &set); err != nil {
 		return 1
 	}
 	return set.Count()
@@ -137,16 +136,16 @@ func cpus() int {
 
 func lookClock() (unsynchronised bool, err error) {
 	// Modes 0 only reads. The state TIME_ERROR means the same as the status bit.
-	var t unix.Timex
-	if _, err := unix.Adjtimex(&t); err != nil {
+	var t linux.Timex
+	if _, err := linux.Adjtimex(&t); err != nil {
 		return false, fmt.Errorf("adjtimex: %w", err)
 	}
-	return t.Status&unix.STA_UNSYNC != 0, nil
+	return t.Status&linux.STA_UNSYNC != 0, nil
 }
 
 func lookMemory() (memory, swap uint64, err error) {
-	var s unix.Sysinfo_t
-	if err := unix.Sysinfo(&s); err != nil {
+	var s linux.Sysinfo_t
+	if err := linux.Sysinfo(&s); err != nil {
 		return 0, 0, fmt.Errorf("sysinfo: %w", err)
 	}
 	unit := uint64(s.Unit)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // The probes of RFC 5227 (IPv4 address conflict detection), with the same number of packets but
@@ -82,7 +84,7 @@ func duplicate6(addr netip.Addr) ([]string, error) {
 			if _, err := fmt.Sscanf(f[4], "%x", &flags); err != nil {
 				return nil, err
 			}
-			if flags&unix.IFA_F_DADFAILED != 0 {
+			if flags&linux.IFA_F_DADFAILED != 0 {
 				return []string{"the kernel's own probe on " + f[5] + " failed"}, nil
 			}
 		}
@@ -91,8 +93,8 @@ func duplicate6(addr netip.Addr) ([]string, error) {
 }
 
 func probeARP(ctx context.Context, ifi *net.Interface, addr netip.Addr, own []string) ([]string, error) {
-	const etherARP = unix.ETH_P_ARP<<8&0xff00 | unix.ETH_P_ARP>>8 // network order
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, etherARP)
+	const etherARP = linux.ETH_P_ARP<<8&0xff00 | linux.ETH_P_ARP>>8 // network order
+	fd, err := unix.Socket(linux.AF_PACKET, unix.SOCK_DGRAM|linux.SOCK_CLOEXEC, etherARP)
 	if errors.Is(err, unix.EPERM) {
 		return nil, errors.New("only root can send ARP probes")
 	}
@@ -100,11 +102,11 @@ func probeARP(ctx context.Context, ifi *net.Interface, addr netip.Addr, own []st
 		return nil, fmt.Errorf("packet socket: %w", err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	here := &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: ifi.Index}
+	here := &linux.SockaddrLinklayer{Protocol: etherARP, Ifindex: ifi.Index}
 	if err := unix.Bind(fd, here); err != nil {
 		return nil, fmt.Errorf("bind to %s: %w", ifi.Name, err)
 	}
-	everyone := &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: ifi.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+	everyone := &linux.SockaddrLinklayer{Protocol: etherARP, Ifindex: ifi.Index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 	var others []string
 	for range arpProbes {
 		if err := unix.Sendto(fd, arpProbe(ifi.HardwareAddr, addr), 0, everyone); err != nil {

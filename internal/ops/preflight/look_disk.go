@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 )
@@ -57,13 +58,13 @@ func fsyncs(ctx context.Context, dir string, writes int, most time.Duration) Fsy
 		return out
 	}
 	var st unix.Statfs_t
-	if err := unix.Fstatfs(int(file.Fd()), &st); err == nil && int64(st.Type) == unix.TMPFS_MAGIC { //nolint:unconvert // its type differs between machines
+	if err := unix.Fstatfs(int(file.Fd()), &st); err == nil && int64(st.Type) == linux.TMPFS_MAGIC { //nolint:unconvert // its type differs between machines
 		out.FS = "tmpfs"
 	}
 	// Like etcd's log, the file is preallocated, so that a write changes no metadata. Not every
 	// file system supports that.
 	size := int64(writes) * fsyncBytes
-	if err := unix.Fallocate(int(file.Fd()), 0, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+	if err := linux.Fallocate(int(file.Fd()), 0, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 		out.Err = fmt.Errorf("take %d KiB: %w", size>>10, err)
 		return out
 	}
@@ -73,7 +74,7 @@ func fsyncs(ctx context.Context, dir string, writes int, most time.Duration) Fsy
 	for begin := time.Now(); out.Err == nil && len(took) < writes && ctx.Err() == nil && (len(took) == 0 || time.Since(begin) < most); {
 		sent := time.Now()
 		if _, out.Err = file.WriteAt(buf, int64(len(took))*fsyncBytes); out.Err == nil {
-			out.Err = unix.Fdatasync(int(file.Fd()))
+			out.Err = linux.Fdatasync(int(file.Fd()))
 		}
 		took = append(took, time.Since(sent))
 	}
@@ -148,7 +149,7 @@ func lookVolume(dir string) (device uint64, v Volume) {
 		return 0, v
 	}
 	v.Free = fs.Bavail * uint64(fs.Bsize) //nolint:gosec // a block's size is positive
-	v.ReadOnly = fs.Flags&unix.ST_RDONLY != 0
+	v.ReadOnly = fs.Flags&linux.ST_RDONLY != 0
 	return uint64(st.Dev), v //nolint:unconvert // its type differs between machines
 }
 

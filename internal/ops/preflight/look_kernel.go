@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -44,7 +45,7 @@ var takesV1 = regexp.MustCompile(`(?m)^\s*"?failCgroupV1"?\s*:\s*false\b`)
 
 // lacksPidfd reports whether the kernel is older than pidfd_open (Linux 5.3).
 func lacksPidfd() bool {
-	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	fd, err := linux.PidfdOpen(os.Getpid(), 0)
 	if err == nil {
 		_ = unix.Close(fd)
 	}

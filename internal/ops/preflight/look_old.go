@@ -14,8 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -92,7 +91,7 @@ func lookOpenFiles() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if hasCapability(status, unix.CAP_SYS_RESOURCE) {
+	if hasCapability(status, linux.CAP_SYS_RESOURCE) {
 		text, err := os.ReadFile("/proc/sys/fs/nr_open")
 		if err != nil {
 			return 0, err

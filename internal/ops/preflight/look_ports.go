@@ -13,6 +13,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -96,7 +97,7 @@ func tryPort(network string, p config.Port) (taken bool, err error) {
 		kind = unix.SOCK_DGRAM
 	}
 	family, to := sockaddr(addr, p.Port)
-	fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(family, kind|linux.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return false, fmt.Errorf("socket: %w", err)
 	}

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -100,8 +100,8 @@ func (o OnMaster) Reserved(c *config.Cluster) (int64, error) {
 
 // reservation returns what a master's kubelet keeps from pods.
 func reservation() object {
-	var info unix.Sysinfo_t
-	_ = unix.Sysinfo(&info)                                                   // it only fails for a bad pointer
+	var info linux.Sysinfo_t
+	_ = linux.Sysinfo(&info)                                                  // it only fails for a bad pointer
 	return reserve(runtime.NumCPU(), uint64(info.Totalram)*uint64(info.Unit)) //nolint:unconvert // their types depend on the architecture
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config/layout"
 )
@@ -73,7 +74,7 @@ func unmountBelow(dir string) error {
 	}
 	for _, m := range mountsBelow(dir, string(table)) {
 		// The table lists a mount twice if dir is mounted on itself; both go together.
-		if err := unix.Unmount(m, unix.UMOUNT_NOFOLLOW); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
+		if err := unix.Unmount(m, linux.UMOUNT_NOFOLLOW); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return exitcode.Errorf(exitcode.Failed, "unmount %s: %w", m, err).WithHint("fuser -vm %s shows who uses it; then run the same command again", m)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // message contains what a process sent with sd_notify(3). Fields that hactl does not use are left
@@ -70,7 +72,7 @@ func listenNotify(ctx context.Context, path string) (*net.UnixConn, error) {
 		var err error
 		cerr := c.Control(func(fd uintptr) {
 			err = errors.Join(unix.Fchmod(int(fd), 0o600), // the mode that bind gives the file
-				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, linux.SO_PASSCRED, 1))
 		})
 		return errors.Join(cerr, err)
 	}}
@@ -118,8 +120,8 @@ func senderPID(oob []byte) (int, error) {
 			continue
 		}
 		switch msgs[i].Header.Type {
-		case unix.SCM_CREDENTIALS:
-			cred, err := unix.ParseUnixCredentials(&msgs[i])
+		case linux.SCM_CREDENTIALS:
+			cred, err := linux.ParseUnixCredentials(&msgs[i])
 			if err != nil {
 				return 0, fmt.Errorf("credentials: %w", err)
 			}

@@ -6,6 +6,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Fuse is a kernel timer that kills the calling process with SIGKILL. The process itself need
@@ -25,7 +27,7 @@ func NewFuse() (*Fuse, error) {
 		_              [12]int32
 	}{signal: int32(unix.SIGKILL), notify: sigevSignal}
 	f := new(Fuse)
-	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(event)), uintptr(unsafe.Pointer(&f.id)))
+	_, _, errno := unix.Syscall(linux.SYS_TIMER_CREATE, linux.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(event)), uintptr(unsafe.Pointer(&f.id)))
 	if errno != 0 {
 		return nil, fmt.Errorf("timer_create: %w", errno)
 	}
@@ -37,8 +39,8 @@ const sigevSignal = 0 // SIGEV_SIGNAL: the process, not a thread, gets the signa
 // Light sets the moment on CLOCK_BOOTTIME at which the process is killed, and replaces an
 // earlier one. If t has passed, the process is killed immediately. Zero puts the fuse out.
 func (f *Fuse) Light(t time.Duration) error {
-	spec := &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
-	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(f.id), unix.TFD_TIMER_ABSTIME, uintptr(unsafe.Pointer(spec)), 0, 0, 0)
+	spec := &linux.ItimerSpec{Value: unix.NsecToTimespec(int64(t))}
+	_, _, errno := unix.Syscall6(linux.SYS_TIMER_SETTIME, uintptr(f.id), linux.TFD_TIMER_ABSTIME, uintptr(unsafe.Pointer(spec)), 0, 0, 0)
 	if errno != 0 {
 		return fmt.Errorf("timer_settime: %w", errno)
 	}

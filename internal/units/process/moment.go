@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Moment is a point in time that can be compared with the start of processes, whatever happens to
@@ -20,7 +22,7 @@ func Now() (Moment, error) {
 		return Moment{}, err
 	}
 	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+	if err := unix.ClockGettime(linux.CLOCK_BOOTTIME, &now); err != nil {
 		return Moment{}, err
 	}
 	return Moment{host, uint64(time.Duration(now.Nano()) / tick)}, nil

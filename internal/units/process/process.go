@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // MarkEnv is the environment variable that identifies descendants that have left their process
@@ -120,11 +122,12 @@ func procAttr(cfg Config) (attr *os.ProcAttr, cleanup func(), err error) {
 			}
 		}
 	}
-	sys := &syscall.SysProcAttr{Setsid: cfg.Session, Setpgid: !cfg.Session && !cfg.Foreground, Pdeathsig: syscall.SIGKILL}
+	sys := &syscall.SysProcAttr{Setsid: cfg.Session, Setpgid: !cfg.Session && !cfg.Foreground}
+	linux.SetDeathSignal(sys, syscall.SIGKILL)
 	if cfg.DeathSignal > 0 {
-		sys.Pdeathsig = cfg.DeathSignal
+		linux.SetDeathSignal(sys, cfg.DeathSignal)
 	} else if cfg.DeathSignal < 0 {
-		sys.Pdeathsig = 0
+		linux.SetDeathSignal(sys, 0)
 	}
 	if cfg.Foreground {
 		if cfg.Session || cfg.Stdin == nil {
@@ -141,11 +144,11 @@ func (p *Process) run(path string, argv []string, attr *os.ProcAttr, slack time.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if slack > 0 { // the child inherits it from this thread
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(slack.Nanoseconds()), 0, 0, 0)
+		_ = linux.Prctl(linux.PR_SET_TIMERSLACK, uintptr(slack.Nanoseconds()), 0, 0, 0)
 	}
 	proc, err := os.StartProcess(path, argv, attr)
 	if slack > 0 {
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // restore this thread's own
+		_ = linux.Prctl(linux.PR_SET_TIMERSLACK, 0, 0, 0, 0) // restore this thread's own
 	}
 	if err != nil {
 		started <- err
@@ -172,8 +175,8 @@ func (p *Process) run(path string, argv []string, attr *os.ProcAttr, slack time.
 // waitExit waits until the child pid has ended, without reaping it.
 func waitExit(pid int) {
 	for {
-		var info unix.Siginfo
-		err := unix.Waitid(unix.P_PID, pid, &info, unix.WEXITED|unix.WNOWAIT, nil)
+		var info linux.Siginfo
+		err := linux.Waitid(linux.P_PID, pid, &info, unix.WEXITED|unix.WNOWAIT, nil)
 		if !errors.Is(err, unix.EINTR) {
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // tick is the unit of the times in /proc/PID/stat. It is the same on every architecture that Go
@@ -39,7 +41,7 @@ func ChildStarted(pid int) (time.Time, error) {
 
 func (s stat) started() (time.Time, error) {
 	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+	if err := unix.ClockGettime(linux.CLOCK_BOOTTIME, &now); err != nil {
 		return time.Time{}, err
 	}
 	return time.Now().Add(time.Duration(s.Start)*tick - time.Duration(now.Nano())), nil

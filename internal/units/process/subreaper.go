@@ -8,13 +8,15 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // BecomeSubreaper makes the calling process the new parent of every descendant that loses its
 // own, instead of PID 1. So a process that daemonizes remains a descendant. Children do not
 // inherit this.
 func BecomeSubreaper() error {
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+	if err := linux.Prctl(linux.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("become subreaper: %w", err)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -148,7 +149,7 @@ func hasMark(pid int, mark string) bool {
 
 // signal sends sig to the process that s describes, or to none if that has ended.
 func (s stat) signal(sig syscall.Signal) error {
-	fd, err := unix.PidfdOpen(s.PID, 0)
+	fd, err := linux.PidfdOpen(s.PID, 0)
 	if err != nil {
 		return gone(err)
 	}
@@ -157,7 +158,7 @@ func (s stat) signal(sig syscall.Signal) error {
 	if err != nil || now.Start != s.Start {
 		return nil
 	}
-	if err := unix.PidfdSendSignal(fd, sig, nil, 0); gone(err) != nil {
+	if err := linux.PidfdSendSignal(fd, sig, nil, 0); gone(err) != nil {
 		return fmt.Errorf("signal pid %d: %w", s.PID, err)
 	}
 	return nil

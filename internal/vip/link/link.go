@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 )
 
@@ -82,7 +83,7 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	l := Link{Interface: interfaces[i], Address: p.Address}
 	own := slices.IndexFunc(all, func(a address) bool {
 		return a.index == l.Index && a.Addr() != p.Address && a.Addr().Is4() == p.Address.Is4() &&
-			!a.Addr().IsLinkLocalUnicast() && a.flags&unix.IFA_F_TENTATIVE == 0
+			!a.Addr().IsLinkLocalUnicast() && a.flags&linux.IFA_F_TENTATIVE == 0
 	})
 	if own < 0 {
 		return Link{}, fmt.Errorf("%s has no address of its own in the family of %s", l.Name, p.Address)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Neighbours speaks ARP or neighbour discovery about a Link's address.
@@ -22,17 +24,17 @@ type Neighbours struct {
 }
 
 // etherARP is ARP's protocol number in network byte order.
-var etherARP = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))
+var etherARP = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, linux.ETH_P_ARP))
 
 // Neighbours opens a raw socket, which needs CAP_NET_RAW.
 func (l Link) Neighbours() (*Neighbours, error) {
 	if len(l.HardwareAddr) != macBytes {
 		return nil, fmt.Errorf("%s is not an Ethernet interface", l.Name)
 	}
-	const flags = unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
+	const flags = linux.SOCK_CLOEXEC | linux.SOCK_NONBLOCK
 	domain, kind, protocol, bind := unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_ICMPV6, l.bindICMP
 	if l.Address.Is4() {
-		domain, kind, protocol, bind = unix.AF_PACKET, unix.SOCK_DGRAM, 0, l.bindARP
+		domain, kind, protocol, bind = linux.AF_PACKET, unix.SOCK_DGRAM, 0, l.bindARP
 	}
 	fd, err := unix.Socket(domain, kind|flags, protocol)
 	if err != nil {
@@ -45,12 +47,12 @@ func (l Link) Neighbours() (*Neighbours, error) {
 }
 
 func (l Link) bindARP(fd int) error {
-	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: l.Index})
+	return unix.Bind(fd, &linux.SockaddrLinklayer{Protocol: etherARP, Ifindex: l.Index})
 }
 
 func (l Link) bindICMP(fd int) error {
 	return errors.Join(
-		unix.BindToDevice(fd, l.Name),
+		linux.BindToDevice(fd, l.Name),
 		unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255), // RFC 4861, 7.1
 		unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_LOOP, 0),
 	)
@@ -95,7 +97,7 @@ func (n *Neighbours) Ask(likely net.HardwareAddr, wait time.Duration) (owner net
 }
 
 func (n *Neighbours) sendARP(packet []byte, mac net.HardwareAddr) error {
-	to := &unix.SockaddrLinklayer{Protocol: etherARP, Ifindex: n.link.Index, Halen: macBytes, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+	to := &linux.SockaddrLinklayer{Protocol: etherARP, Ifindex: n.link.Index, Halen: macBytes, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 	copy(to.Addr[:], mac)
 	return unix.Sendto(n.fd, packet, 0, to)
 }

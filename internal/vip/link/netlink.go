@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // address is one address of an interface.
@@ -20,30 +21,30 @@ type address struct {
 }
 
 // ours reports whether the address is of the kind that add makes.
-func (a address) ours() bool { return a.IsSingleIP() && a.flags&unix.IFA_F_PERMANENT == 0 }
+func (a address) ours() bool { return a.IsSingleIP() && a.flags&linux.IFA_F_PERMANENT == 0 }
 
 // addresses lists the machine's addresses in the kernel's order.
 func addresses() ([]address, error) {
-	dump, err := syscall.NetlinkRIB(unix.RTM_GETADDR, unix.AF_UNSPEC)
+	dump, err := linux.NetlinkRIB(linux.RTM_GETADDR, unix.AF_UNSPEC)
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
-	messages, err := syscall.ParseNetlinkMessage(dump)
+	messages, err := linux.ParseNetlinkMessage(dump)
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
 	var all []address
 	for _, m := range messages {
-		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < unix.SizeofIfAddrmsg {
+		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < linux.SizeofIfAddrmsg {
 			continue
 		}
-		attributes, err := syscall.ParseNetlinkRouteAttr(&m)
+		attributes, err := linux.ParseNetlinkRouteAttr(&m)
 		if err != nil {
 			return nil, fmt.Errorf("list the addresses: %w", err)
 		}
 		var ip netip.Addr
 		for _, a := range attributes { // if there are both, IFA_ADDRESS may be the peer's
-			if a.Attr.Type == unix.IFA_LOCAL || a.Attr.Type == unix.IFA_ADDRESS && !ip.IsValid() {
+			if a.Attr.Type == linux.IFA_LOCAL || a.Attr.Type == linux.IFA_ADDRESS && !ip.IsValid() {
 				ip, _ = netip.AddrFromSlice(a.Value)
 			}
 		}
@@ -53,12 +54,12 @@ func addresses() ([]address, error) {
 }
 
 func add(index int, addr netip.Addr, seconds uint32) error {
-	body := attribute(addressMessage(index, addr), unix.IFA_CACHEINFO, words(0, seconds, 0, 0)) // preferred, valid
+	body := attribute(addressMessage(index, addr), linux.IFA_CACHEINFO, words(0, seconds, 0, 0)) // preferred, valid
 	if addr.Is6() {
 		// The last holder may still answer, and duplicate detection would then disable the address.
-		body = attribute(body, unix.IFA_FLAGS, words(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE))
+		body = attribute(body, linux.IFA_FLAGS, words(linux.IFA_F_NODAD|linux.IFA_F_NOPREFIXROUTE))
 	}
-	return request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, body)
+	return request(unix.RTM_NEWADDR, linux.NLM_F_CREATE|linux.NLM_F_REPLACE, body)
 }
 
 func remove(index int, addr netip.Addr) error {
@@ -71,13 +72,13 @@ func addressMessage(index int, addr netip.Addr) []byte {
 	if addr.Is4() {
 		family = unix.AF_INET
 	}
-	body := append([]byte{family, byte(addr.BitLen()), 0, unix.RT_SCOPE_UNIVERSE}, words(uint32(index))...)
-	return attribute(attribute(body, unix.IFA_LOCAL, addr.AsSlice()), unix.IFA_ADDRESS, addr.AsSlice())
+	body := append([]byte{family, byte(addr.BitLen()), 0, linux.RT_SCOPE_UNIVERSE}, words(uint32(index))...)
+	return attribute(attribute(body, linux.IFA_LOCAL, addr.AsSlice()), linux.IFA_ADDRESS, addr.AsSlice())
 }
 
 // attribute appends a value whose length is a multiple of four.
 func attribute(b []byte, kind uint16, value []byte) []byte {
-	b = binary.NativeEndian.AppendUint16(b, uint16(unix.SizeofRtAttr+len(value)))
+	b = binary.NativeEndian.AppendUint16(b, uint16(linux.SizeofRtAttr+len(value)))
 	return append(binary.NativeEndian.AppendUint16(b, kind), value...)
 }
 
@@ -90,22 +91,22 @@ func words(values ...uint32) (b []byte) {
 
 // request sends one message and returns the kernel's verdict, which is there when the sending returns.
 func request(kind, flags uint16, body []byte) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
+	fd, err := unix.Socket(linux.AF_NETLINK, unix.SOCK_RAW|linux.SOCK_CLOEXEC, linux.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
-	m := binary.NativeEndian.AppendUint16(words(uint32(unix.SizeofNlMsghdr+len(body))), kind)
-	m = binary.NativeEndian.AppendUint16(m, flags|unix.NLM_F_REQUEST|unix.NLM_F_ACK)
+	m := binary.NativeEndian.AppendUint16(words(uint32(linux.SizeofNlMsghdr+len(body))), kind)
+	m = binary.NativeEndian.AppendUint16(m, flags|linux.NLM_F_REQUEST|linux.NLM_F_ACK)
 	m = append(append(m, words(1, 0)...), body...)
-	if err := unix.Sendto(fd, m, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	if err := unix.Sendto(fd, m, 0, &linux.SockaddrNetlink{Family: linux.AF_NETLINK}); err != nil {
 		return err
 	}
-	var ack [unix.SizeofNlMsghdr + 4]byte
+	var ack [linux.SizeofNlMsghdr + 4]byte
 	if _, _, err := unix.Recvfrom(fd, ack[:], unix.MSG_DONTWAIT); err != nil {
 		return err
 	}
-	if code := int32(binary.NativeEndian.Uint32(ack[unix.SizeofNlMsghdr:])); code != 0 {
+	if code := int32(binary.NativeEndian.Uint32(ack[linux.SizeofNlMsghdr:])); code != 0 {
 		return unix.Errno(-code)
 	}
 	return nil
@@ -113,19 +114,19 @@ func request(kind, flags uint16, body []byte) error {
 
 // Follow calls changed whenever an interface or an address has changed, until ctx ends.
 func Follow(ctx context.Context, changed func()) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
+	fd, err := unix.Socket(linux.AF_NETLINK, unix.SOCK_RAW|linux.SOCK_CLOEXEC|linux.SOCK_NONBLOCK, linux.NETLINK_ROUTE)
 	if err != nil {
 		return fmt.Errorf("follow the interfaces: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), "netlink")
 	defer f.Close()
-	const groups = unix.RTMGRP_LINK | unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV6_IFADDR
-	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
+	const groups = linux.RTMGRP_LINK | linux.RTMGRP_IPV4_IFADDR | linux.RTMGRP_IPV6_IFADDR
+	if err := unix.Bind(fd, &linux.SockaddrNetlink{Family: linux.AF_NETLINK, Groups: groups}); err != nil {
 		return fmt.Errorf("follow the interfaces: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = f.Close() })()
 	for {
-		var header [unix.SizeofNlMsghdr]byte
+		var header [linux.SizeofNlMsghdr]byte
 		switch _, err := f.Read(header[:]); {
 		case ctx.Err() != nil:
 			return nil

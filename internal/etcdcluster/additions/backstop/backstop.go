@@ -17,6 +17,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Listen listens at a loopback address as the first program. When the process is killed, the
@@ -53,7 +55,7 @@ func bind(address string) (*listener, error) {
 	if !to.Addr().Is4() {
 		return nil, fmt.Errorf("%s: want an IPv4 address", address)
 	}
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
@@ -96,7 +98,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		var fd int
 		var err error
 		if rerr := l.raw.Read(func(listening uintptr) bool {
-			fd, _, err = unix.Accept4(int(listening), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+			fd, _, err = linux.Accept4(int(listening), linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC)
 			return !errors.Is(err, unix.EAGAIN)
 		}); rerr != nil {
 			return nil, rerr
@@ -152,7 +154,7 @@ func ListenBehind(ctx context.Context, address string) (net.Listener, error) {
 		var err error
 		cerr := c.Control(func(fd uintptr) {
 			err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
-			if derr := unix.BindToDevice(int(fd), "lo"); !errors.Is(derr, unix.EPERM) { // before Linux 5.7, only root may do this
+			if derr := linux.BindToDevice(int(fd), "lo"); !errors.Is(derr, unix.EPERM) { // before Linux 5.7, only root may do this
 				err = errors.Join(err, derr)
 			}
 		})

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/config"
@@ -115,7 +116,7 @@ func socket(path string) (*net.UnixListener, error) {
 // freeBind lets the proxy start before the machine has its address.
 func freeBind(_, _ string, c syscall.RawConn) error {
 	var set error
-	err := c.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) })
+	err := c.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, linux.IP_FREEBIND, 1) })
 	return errors.Join(err, set)
 }
 

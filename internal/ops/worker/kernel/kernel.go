@@ -15,10 +15,9 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -94,7 +93,7 @@ func advertised(l layout.Layout) (names []string) {
 	routes, _ := os.ReadFile(l.Under("/proc/net/ipv6_route")) // without the file there are none
 	for line := range strings.Lines(string(routes)) {
 		if f := strings.Fields(line); len(f) == 10 {
-			if flags, err := strconv.ParseUint(f[8], 16, 32); err == nil && flags&unix.RTF_ADDRCONF != 0 {
+			if flags, err := strconv.ParseUint(f[8], 16, 32); err == nil && flags&linux.RTF_ADDRCONF != 0 {
 				names = append(names, f[9])
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // Address is one of this machine's.
@@ -59,7 +59,7 @@ func transients(table string) (found []netip.Addr) {
 		}
 		raw, _ := hex.DecodeString(f[0])
 		flags, _ := strconv.ParseUint(f[4], 16, 32)
-		if a, ok := netip.AddrFromSlice(raw); ok && flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED|unix.IFA_F_DADFAILED) != 0 {
+		if a, ok := netip.AddrFromSlice(raw); ok && flags&(linux.IFA_F_TEMPORARY|linux.IFA_F_DEPRECATED|linux.IFA_F_DADFAILED) != 0 {
 			found = append(found, a)
 		}
 	}

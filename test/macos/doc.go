@@ -1,0 +1,2 @@
+// Package macos tests that hactl compiles for macOS, where administrators run hactl apply.
+package macos
