@@ -1,0 +1,135 @@
+package contexts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+func home(t *testing.T) func(string) string {
+	dir := t.TempDir()
+	return func(name string) string { return map[string]string{"HOME": dir}[name] }
+}
+
+func write(t *testing.T, path, text string) string {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func clusterFile(t *testing.T, address, ssh string) string {
+	return write(t, filepath.Join(t.TempDir(), "cluster.yaml"),
+		fmt.Sprintf("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nssh: {%s}\nmasters: [{name: m1, address: %s}]\n", ssh, address))
+}
+
+func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
+	env, a, b := home(t), clusterFile(t, "192.0.2.1", ""), clusterFile(t, "192.0.2.2", "")
+	current := func(want string) {
+		t.Helper()
+		if c, err := Get(env, ""); c.Name != want || errors.Is(err, ErrNone) != (want == "") {
+			t.Fatalf("the current context is %q (%v), want %q", c.Name, err, want)
+		}
+	}
+	current("")
+	for i, k := range [][2]string{{"a", a}, {"b", b}, {"b", b}} {
+		if changed, err := Remember(env, k[0], k[1]); err != nil || changed != (i < 2) {
+			t.Fatalf("%d: changed %v, %v", i, changed, err)
+		}
+		current("a")
+	}
+	if _, err := Use(env, "c"); exitcode.Of(err) != exitcode.Usage {
+		t.Errorf("use c: %v", err)
+	}
+	current("a")
+	if _, err := Use(env, "b"); err != nil {
+		t.Fatal(err)
+	}
+	current("b")
+	if err := Remove(env, "b"); err != nil {
+		t.Fatal(err)
+	}
+	current("")
+	if _, err := Remember(env, "b", b); err != nil {
+		t.Fatal(err)
+	}
+	current("")
+	if c, err := Resolve(env, "a"); err != nil || c.Masters[0].Address != "192.0.2.1" {
+		t.Errorf("a: %v", err)
+	}
+}
+
+func TestANameStaysWithItsCluster(t *testing.T) {
+	for name, k := range map[string]struct {
+		address, ssh string
+		gone, force  bool
+		want         int
+	}{
+		"a copy of the file":      {address: "192.0.2.1", ssh: "user: ada"},
+		"other masters":           {address: "192.0.2.2", want: exitcode.Refused},
+		"behind another jump":     {address: "192.0.2.1", ssh: "jump: shop2", want: exitcode.Refused},
+		"the old file is gone":    {address: "192.0.2.2", gone: true},
+		"other masters, by force": {address: "192.0.2.2", force: true},
+	} {
+		env, old, next := home(t), clusterFile(t, "192.0.2.1", ""), clusterFile(t, k.address, k.ssh)
+		if _, err := Remember(env, "prod", old); err != nil {
+			t.Fatal(err)
+		}
+		if k.gone {
+			os.Remove(old)
+		}
+		_, err := Add(env, "prod", next, k.force)
+		if c, _ := Get(env, "prod"); exitcode.Of(err) != k.want || (c.File == next) != (err == nil) {
+			t.Errorf("%s: %v; it names %s", name, err, c.File)
+		}
+	}
+}
+
+func TestFilesThatPeopleWrite(t *testing.T) {
+	env := home(t)
+	write(t, Path(env), "\ufeff# ours\r\ncurrent: 17\r\ncontexts:\r\n  17: shops/17.yaml\r\n")
+	want := Context{Name: "17", File: filepath.Join(filepath.Dir(Path(env)), "shops", "17.yaml"), Current: true}
+	if all, err := List(env); err != nil || len(all) != 1 || all[0] != want {
+		t.Errorf("%+v, %v", all, err)
+	}
+	if _, err := Resolve(env, ""); exitcode.Of(err) != exitcode.Usage {
+		t.Errorf("a missing cluster.yaml: %v", err)
+	}
+	for _, bad := range []string{"contexts: [a]", "context: {a: b}", "contexts: {a: }", "contexts: {'a b': c}", "contexts: {a: b, a: c}"} {
+		write(t, Path(env), bad)
+		_, err := Remember(env, "x", clusterFile(t, "192.0.2.1", ""))
+		if after, _ := os.ReadFile(Path(env)); exitcode.Of(err) != exitcode.Usage || string(after) != bad {
+			t.Errorf("%s: %v; it is now %q", bad, err, after)
+		}
+	}
+}
+
+func TestAKeyNextToTheFileIsFound(t *testing.T) {
+	file := clusterFile(t, "192.0.2.1", "key: keys/id")
+	key := write(t, filepath.Join(filepath.Dir(file), "keys", "id"), "")
+	if c, err := (Context{File: file}).Cluster(); err != nil || c.Machines()[0].SSH.Key != key {
+		t.Errorf("%+v, %v", c, err)
+	}
+}
+
+func TestNoSimultaneousChangeIsLost(t *testing.T) {
+	env, file := home(t), clusterFile(t, "192.0.2.1", "")
+	var wg sync.WaitGroup
+	for i := range 20 {
+		wg.Go(func() {
+			if _, err := Remember(env, fmt.Sprint("c", i), file); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if all, err := List(env); len(all) != 20 {
+		t.Errorf("%d contexts, %v", len(all), err)
+	}
+}
