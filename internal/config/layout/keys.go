@@ -20,6 +20,8 @@ const (
 	KeyToken     = KeyRoot + "v1/token"        // the control-plane join token
 	KeyUpgrade   = KeyRoot + "v1/upgrade"      // the record of the upgrade
 
+	KeyMaintenance = KeyRoot + "v1/maintenance/" // a record of each machine in maintenance
+
 	KeyAddons         = KeyRoot + "v1/addons/" // the add-ons: objects, inventories, health
 	KeyAddonsWanted   = KeyAddons + "wanted/"  // a record of each
 	KeyAddonsSettings = KeyAddons + "settings" // what the built-in ones are rendered from

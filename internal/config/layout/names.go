@@ -12,6 +12,7 @@ const (
 	CheckpointsName      = "checkpoints"    // a directory
 	UpgradeLockName      = "upgrade.lock"   // held by the process that upgrades this master
 	NetworksName         = "networks.json"  // the address ranges and the domain that the cluster runs with
+	RebootName           = "reboot.json"    // this machine has had its turn in an unfinished hactl reboot
 	MachineIDName        = "machine"
 	KubeFilesName        = "kube-files.json" // the Kubernetes files that hactl wrote
 
