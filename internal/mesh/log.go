@@ -1,12 +1,15 @@
 package mesh
 
 import (
+	"io"
 	"log"
 	"log/slog"
 	"regexp"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/hactl/hactl/internal/base/logging"
 )
@@ -31,6 +34,18 @@ func libraryLogger(l *slog.Logger, trouble func(), quiet bool) *log.Logger {
 	return log.New(&deduplicator{
 		logger: l, trouble: trouble, quiet: quiet, now: time.Now, next: logging.Std(l), lines: map[string]line{},
 	}, "", 0)
+}
+
+// silencer ends memberlist's log with its transport: Shutdown does not wait for a probe under way,
+// which would then complain of the closed socket.
+type silencer struct {
+	memberlist.NodeAwareTransport
+	log *log.Logger
+}
+
+func (s silencer) Shutdown() error {
+	s.log.SetOutput(io.Discard)
+	return s.NodeAwareTransport.Shutdown()
 }
 
 type deduplicator struct {

@@ -69,3 +69,20 @@ func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
 		}
 	}
 }
+
+func TestNothingIsLoggedAfterShutdown(t *testing.T) {
+	var out strings.Builder
+	c := Config{Bind: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(&out, nil)), Trouble: func() {}}
+	lib, err := c.Library()
+	if err != nil {
+		t.Fatal(err)
+	}
+	lib.Logger.Print("[ERR] memberlist: before")
+	if err := lib.Transport.Shutdown(); err != nil {
+		t.Fatal(err)
+	}
+	lib.Logger.Print("[ERR] memberlist: too late")
+	if got := out.String(); !strings.Contains(got, "before") || strings.Contains(got, "too late") {
+		t.Errorf("logged:\n%s", got)
+	}
+}

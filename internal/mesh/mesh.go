@@ -100,7 +100,7 @@ func (c Config) Library() (*memberlist.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	limited := newLimiter(t, c.Peers)
+	limited := newLimiter(silencer{t, m.Logger}, c.Peers)
 	if m.Transport = limited; c.Wrap != nil {
 		m.Transport = c.Wrap(limited)
 	}
