@@ -35,6 +35,16 @@ func (l *link) start(ctx context.Context, t timing) (err error) {
 	return err
 }
 
+// closed reports whether the tunnel has ended.
+func (l *link) closed() bool {
+	select {
+	case <-l.wire.closed:
+		return true
+	default:
+		return l.h2 == nil || l.h2.Err() != nil
+	}
+}
+
 // maxReason limits what is read of a node's reason for a failed dial.
 const maxReason = 200
 

@@ -41,6 +41,7 @@ func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
 		_ = writeVerdict(w, wait) // without it the node asks again sooner
 		return
 	}
+	defer p.metrics.closed.Inc()
 	defer p.unseat(s)
 	err := s.link.start(ctx, p.cfg.timing)
 	if err == nil {
@@ -70,7 +71,6 @@ func (p *Proxy) unseat(s *seat) {
 	defer p.mu.Unlock()
 	p.roster.remove(s)
 	p.expected = time.Now().Add(p.cfg.timing.grace)
-	p.metrics.closed.Inc()
 }
 
 // errNoTunnel is returned by a dial while no node is connected.
@@ -101,6 +101,26 @@ func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
 	}
 }
 
+// open has the next node connect to target; the seat is nil if there is no node. A tunnel that turns
+// out to be closed does not use up the attempt, or a dial could fail just before a replacement arrives.
+func (p *Proxy) open(ctx context.Context, tried map[*seat]int, target string) (*seat, io.ReadWriteCloser, error) {
+	for {
+		s, err := p.take(ctx, tried)
+		if err != nil {
+			return nil, nil, err
+		}
+		conn, err := s.link.open(ctx, target, func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			s.streams--
+		})
+		if err == nil || !s.link.closed() {
+			return s, conn, err
+		}
+		p.unseat(s)
+	}
+}
+
 // way returns a dial's attempts to connect to target. In a new connection each calls prove, unless that
 // is nil.
 type way func(target string, prove proof) attempt
@@ -109,15 +129,10 @@ type way func(target string, prove proof) attempt
 func (p *Proxy) throughNodes(target string, prove proof) attempt {
 	tried := map[*seat]int{}
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
-		s, err := p.take(ctx, tried)
-		if err != nil {
+		s, conn, err := p.open(ctx, tried, target)
+		if s == nil {
 			return nil, err
 		}
-		conn, err := s.link.open(ctx, target, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			s.streams--
-		})
 		if err == nil && prove != nil {
 			conn, err = prove(ctx, conn)
 		}
