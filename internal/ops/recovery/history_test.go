@@ -73,9 +73,16 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 	progress("by all")
 	m5.end(syscall.SIGKILL)
 	progress("without m5")
+	testwait.For(t, "m4 to have them", patience, func() error { return past.Read(t.Context(), stores[3]) }) // m1 to m3 are a quorum
 	for _, h := range hosts[:3] {
 		h.end(syscall.SIGKILL)
 	}
+	testwait.For(t, "m4 to be without a leader", patience, func() error { // as the leader, it would send its log to m5
+		if st := etcdadmin.Observe(t.Context(), []string{c.Masters[3].EtcdClientURL()}, clientTLS(t, m4))[0]; !st.Reachable || st.LeaderID != "" {
+			return fmt.Errorf("%+v", st)
+		}
+		return nil
+	})
 	if err := m5.Start(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -144,7 +146,7 @@ func TestNobodyMissesAHandOver(t *testing.T) {
 			for n := 0; !over.Load(); n++ {
 				key := fmt.Sprintf("%d-%d", i, n)
 				resp, err := cl.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).Then(clientv3.OpPut(key, "x")).Commit()
-				if err != nil && stopping.Load() == through && status.Code(err) != codes.Unknown {
+				if err != nil && stopping.Load() == through && (status.Code(err) != codes.Unknown || errors.Is(err, rpctypes.ErrTimeoutDueToLeaderFail)) {
 					return // the member has stopped, and is not only handing over
 				}
 				if err != nil || !resp.Succeeded {
