@@ -60,6 +60,7 @@ lint: $(LINT)
 .PHONY: unit
 unit:
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
+	$(GO) test -vet=off -count=1 ./test/macos # a type check, which the race detector would only slow down
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
 .PHONY: e2e
@@ -229,7 +230,7 @@ bench-idle: ## 50,000 idle connections through each load balancer, in a virtual 
 	@bench/lb/vm $(BENCH)
 
 .PHONY: packages
-packages: ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, podmaster and hactl-lb, for amd64 and arm64; PACKAGES='-arch amd64 -only hactl'
+packages: ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, podmaster and hactl-lb, for amd64 and arm64, and hactl for macOS; PACKAGES='-arch amd64 -only hactl'
 	$(GO) test -C deploy/packages .
 	$(GO) run -C deploy/packages . $(PACKAGES)
 
@@ -238,10 +239,12 @@ packages-lab: build kube ## go install, completion in zsh and fish, and the pack
 	$(GO) test -tags lab -count=1 -timeout 60m ./test/packages
 
 .PHONY: release
-release: ## the packages of a tag, after a proof that go install takes it
+release: ## the packages of a tag, and dist/repository for apt and dnf, after a proof that go install takes it; SIGNING_KEY=FINGERPRINT BASE_URL=https://…
+	$(if $(and $(SIGNING_KEY),$(BASE_URL)),,$(error a release is signed: make release SIGNING_KEY=FINGERPRINT BASE_URL=URL, with a key from gpg --list-secret-keys and the address at which dist/repository will be served))
+	@deploy/vagrant/lxc/packages apt-utils createrepo-c gpg gpg-agent rpm
 	$(GO) test -tags lab -count=1 -run '^TestGoInstall$$' ./test/packages
 	$(GO) test -C deploy/packages .
-	$(GO) run -C deploy/packages . -release $(PACKAGES)
+	$(GO) run -C deploy/packages . -release -key '$(SIGNING_KEY)' -url '$(BASE_URL)' $(PACKAGES)
 
 .PHONY: clean
 clean: ## remove bin/ (not the caches)

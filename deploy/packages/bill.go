@@ -64,8 +64,8 @@ func modulesOf(dir string, programs []string) (modules []debug.Module, golang st
 }
 
 // bill returns a package's bill of materials, in the CycloneDX format.
-func (b *build) bill(d nfpm.Config, arch string) ([]byte, error) {
-	modules, golang, err := modulesOf(filepath.Join(b.stage, arch), programsOf(d.Name))
+func (b *build) bill(d nfpm.Config, arch string, programs []string) ([]byte, error) {
+	modules, golang, err := modulesOf(filepath.Join(b.stage, arch), programs)
 	if err != nil {
 		return nil, err
 	}
@@ -104,43 +104,48 @@ func purl(path, version string) string {
 
 var licenseFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice)([.-].*)?$`)
 
-// copyrights writes copyright/PACKAGE: hactl's licence, and those of the modules in the programs,
-// as these require. Modules with the same text share it.
+// copyrights writes the copyright file of each package.
 func (b *build) copyrights(ctx context.Context, dir string) error {
-	own, err := os.ReadFile(filepath.Join(b.root, "LICENSE"))
-	if err != nil {
-		return err
-	}
 	for _, name := range []string{"hactl", "podmaster", "hactl-kube", "hactl-node", "hactl-lb"} {
 		if !b.wants(name) {
 			continue
 		}
-		modules, _, err := modulesOf(dir, programsOf(name))
-		if err != nil {
-			return err
-		}
-		home := b.root
-		if ofKubernetes(name) {
-			home = filepath.Join(b.root, "kube")
-		}
-		words, err := b.licenses(ctx, home, modules)
-		if err != nil {
-			return err
-		}
-		var text bytes.Buffer
-		fmt.Fprintf(&text, "%s is under the Apache License, Version 2.0, which comes first.\n", name)
-		if len(words) > 0 {
-			text.WriteString("Its programs contain the modules named below, each under the words that follow.\n")
-		}
-		fmt.Fprintf(&text, "\n%s\n", own)
-		for _, w := range words {
-			fmt.Fprintf(&text, "%s\n%s\n\n%s\n", strings.Repeat("=", 80), strings.Join(w.modules, "\n"), w.text)
-		}
-		if err := write(filepath.Join(dir, "copyright", name), text.Bytes()); err != nil {
+		if err := b.copyright(ctx, dir, name, programsOf(name)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// copyright writes copyright/NAME: hactl's licence, and those of the modules in the programs,
+// as these require. Modules with the same text share it.
+func (b *build) copyright(ctx context.Context, dir, name string, programs []string) error {
+	own, err := os.ReadFile(filepath.Join(b.root, "LICENSE"))
+	if err != nil {
+		return err
+	}
+	modules, _, err := modulesOf(dir, programs)
+	if err != nil {
+		return err
+	}
+	home := b.root
+	if ofKubernetes(name) {
+		home = filepath.Join(b.root, "kube")
+	}
+	words, err := b.licenses(ctx, home, modules)
+	if err != nil {
+		return err
+	}
+	var text bytes.Buffer
+	fmt.Fprintf(&text, "%s is under the Apache License, Version 2.0, which comes first.\n", name)
+	if len(words) > 0 {
+		text.WriteString("Its programs contain the modules named below, each under the words that follow.\n")
+	}
+	fmt.Fprintf(&text, "\n%s\n", own)
+	for _, w := range words {
+		fmt.Fprintf(&text, "%s\n%s\n\n%s\n", strings.Repeat("=", 80), strings.Join(w.modules, "\n"), w.text)
+	}
+	return write(filepath.Join(dir, "copyright", name), text.Bytes())
 }
 
 // license is the text of a licence, and the modules that have it.

@@ -125,14 +125,23 @@ func (b *build) compile(ctx context.Context, arch string) error {
 		return nil
 	}
 	fmt.Fprintf(os.Stderr, "packages: compiling hactl and podmaster for %s\n", arch)
-	env := []string{"GOARCH=" + arch, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOAMD64=", "GOARM64="}
-	stamp := "-s -w -buildid= -X github.com/hactl/hactl/internal/base/version.commit=" + b.commit
 	for program, tags := range map[string]string{"hactl": "", "podmaster": "grpcnotrace,urfave_cli_no_docs"} {
-		if _, err := b.output(ctx, env, "go", "build", "-buildvcs=false", "-tags", tags, "-ldflags", stamp, "-o", filepath.Join(bin, program), "./cmd/"+program); err != nil {
+		if err := b.goBuild(ctx, "linux", arch, tags, filepath.Join(bin, program)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// goBuild builds the program of cmd/ that has the name of the file to.
+func (b *build) goBuild(ctx context.Context, system, arch, tags, to string) error {
+	env := []string{"GOOS=" + system, "GOARCH=" + arch, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOAMD64=", "GOARM64="}
+	stamp := "-s -w -X github.com/hactl/hactl/internal/base/version.commit=" + b.commit
+	if system == "linux" { // macOS wants the UUID that the linker derives from the build ID
+		stamp += " -buildid="
+	}
+	_, err := b.output(ctx, env, "go", "build", "-buildvcs=false", "-tags", tags, "-ldflags", stamp, "-o", to, "./cmd/"+filepath.Base(to))
+	return err
 }
 
 // sets are the other projects' programs: kubebin's name for them, which is also their folder, and the

@@ -9,6 +9,8 @@
 // Two runs for one commit, with the same Go release, produce identical files: all times are the
 // commit's, and nothing depends on the machine that builds them. It is a separate module, so that
 // hactl itself has few dependencies.
+//
+// With -key and -url it also writes dist/repository: signed copies for apt and dnf, and install.sh.
 package main
 
 import (
@@ -39,11 +41,13 @@ func main() {
 // options are the flags.
 type options struct {
 	out     string   // folder
-	arches  []string // in Go's notation
+	arches  []string // in Go's notation; for macOS after "darwin-"
 	formats []string // deb, rpm, tar.gz
 	only    []string // packages; empty: all
 	version string   // instead of the one from git
 	release bool     // refuse to build anything but a tag
+	key     string   // for gpg; empty: no repositories
+	url     string   // where the repositories will be served
 }
 
 func parse(args []string) (options, error) {
@@ -53,18 +57,24 @@ func parse(args []string) (options, error) {
 		return func() []string { return strings.FieldsFunc(*s, func(r rune) bool { return r == ',' || r == ' ' }) }
 	}
 	out := fl.String("out", "dist", "`FOLDER` for the packages, in hactl's repository")
-	arches := list("arch", "amd64,arm64", "kinds of machines")
+	arches := list("arch", "amd64,arm64,darwin-amd64,darwin-arm64", "kinds of machines")
 	formats := list("formats", "deb,rpm,tar.gz", "kinds of packages")
 	only := list("only", "", "`NAMES` of packages (default: all)")
 	version := fl.String("version", "", "call them `VERSION`, to try an upgrade (default: the tag's, or the commit's)")
-	release := fl.Bool("release", false, "refuse everything but a tagged commit without changes")
+	release := fl.Bool("release", false, "refuse everything but a tagged commit without changes; needs -key and -url")
+	key := fl.String("key", "", "write repositories, signed with this `KEY` of gpg's keyring")
+	url := fl.String("url", "", "the `URL` at which the folder repository will be served")
 	if err := fl.Parse(args); err != nil {
 		return options{}, err
 	}
 	if fl.NArg() > 0 {
 		return options{}, fmt.Errorf("no arguments are taken, got %q", fl.Args())
 	}
-	return options{out: *out, arches: arches(), formats: formats(), only: only(), version: *version, release: *release}, nil
+	o := options{
+		out: *out, arches: arches(), formats: formats(), only: only(), version: *version, release: *release,
+		key: *key, url: strings.TrimRight(*url, "/"),
+	}
+	return o, o.checkRepository()
 }
 
 func run(ctx context.Context, args []string) error {
@@ -78,6 +88,12 @@ func run(ctx context.Context, args []string) error {
 	}
 	if !filepath.IsAbs(o.out) {
 		o.out = filepath.Join(root, o.out)
+	}
+	var repo *repository
+	if o.key != "" { // first, since the rest takes minutes
+		if repo, err = newRepository(ctx, o); err != nil {
+			return err
+		}
 	}
 	b := &build{root: root, options: o}
 	if b.stage, err = os.MkdirTemp("", "hactl-packages-"); err != nil {
@@ -96,6 +112,14 @@ func run(ctx context.Context, args []string) error {
 	}
 	var made []string
 	for _, arch := range o.arches {
+		if cpu, ok := strings.CutPrefix(arch, darwin); ok {
+			files, err := b.forMacOS(ctx, cpu)
+			if err != nil {
+				return fmt.Errorf("hactl for %s: %w", arch, err)
+			}
+			made = append(made, files...)
+			continue
+		}
 		if err := b.fill(ctx, arch); err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
@@ -110,5 +134,8 @@ func run(ctx context.Context, args []string) error {
 			made = append(made, files...)
 		}
 	}
-	return writeSums(o.out, made)
+	if err := writeSums(o.out, made); err != nil || repo == nil {
+		return err
+	}
+	return repo.write(ctx, made)
 }

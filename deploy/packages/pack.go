@@ -71,7 +71,7 @@ func (b *build) pack(d nfpm.Config, arch string) ([]string, error) {
 		}
 		made = append(made, name)
 	}
-	bill, err := b.bill(d, arch)
+	bill, err := b.bill(d, arch, programsOf(d.Name))
 	if err != nil {
 		return nil, err
 	}
