@@ -24,7 +24,7 @@ func groupedHelp(groups []group) string {
 		}
 		fmt.Fprintf(&b, "\n  %s:", g.title)
 		for _, c := range g.commands {
-			fmt.Fprintf(&b, "\n   %-10s  %s", c.Name, c.Usage)
+			fmt.Fprintf(&b, "\n   %-11s  %s", c.Name, c.Usage)
 		}
 	}
 	return strings.Replace(cli.AppHelpTemplate, `{{template "visibleCommandCategoryTemplate" .}}`, b.String(), 1)

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
+	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
 )
@@ -36,6 +37,7 @@ type parts struct {
 	loss         *member.PacketLoss
 	watchdog     *repair.Watchdog
 	quarantine   *repair.Quarantine
+	maintenance  *withdraw.Keeper
 	missing      *spare.Missing
 	standby      *spare.Standby // nil: this machine is no spare
 	backups      *backups.Scheduler
@@ -104,6 +106,8 @@ func (a *Agent) list() []supervise.Part {
 	add("check-services", services.Run)
 	add("watch-quarantined", p.quarantine.Marks.Run)
 	add("quarantine", p.quarantine.Run)
+	add("watch-maintenance", p.maintenance.Changes.Run)
+	add("maintenance", p.maintenance.Run)
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: &p.troubles, Record: record, Logger: log}.Run)
 	add("nodes", p.nodes.Run)
 	add("telemetry", p.telemetry.Run)

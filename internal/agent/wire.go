@@ -60,10 +60,15 @@ func (a *Agent) wireShared() error {
 	if a.probes, err = probe.New(c, a.self, l); err != nil {
 		return err
 	}
+	a.parts.maintenance = a.newKeeper()
 	a.safety = &restart.Probes{
-		Endpoints: c.EtcdClientURLs(), Own: a.index, TLS: a.etcd.TLS, Quorum: a.etcd.Quorum,
+		Maintenance: a.parts.maintenance.Master,
+		Endpoints:   c.EtcdClientURLs(), Own: a.index, TLS: a.etcd.TLS, Quorum: a.etcd.Quorum,
 		OtherAPIServer: func(ctx context.Context) error { return a.probes.Others(ctx, a.probes.Ready) },
 		Lone:           func() bool { return a.etcd.Present(len(c.Masters)) == 1 },
+	}
+	for _, m := range c.Masters {
+		a.safety.Names = append(a.safety.Names, m.Name)
 	}
 	store, err := pki.New(pki.Config{Dir: l.PKI()})
 	if err != nil {
@@ -204,7 +209,7 @@ func (a *Agent) wireJobs() error {
 	if a.isSpare {
 		store.Client = a.etcd.Cluster // a spare has no member, but is upgraded, too
 		p.standby = &spare.Standby{
-			Cluster: c, Layout: l, Self: a.self, Backups: book.State, Members: p.rejoiner.Admin.Members,
+			Cluster: c, Layout: l, Self: a.self, Backups: book.State, Members: p.rejoiner.Admin.Members, Maintenance: a.readMaintenance,
 			Busy:       func(ctx context.Context) (bool, error) { return restart.Taken(ctx, a.etcd.Cluster) },
 			Missing:    func(ctx context.Context) api.Witnesses { return api.AskWitnesses(ctx, c, l, log) },
 			ConfigHash: p.rendezvous.ConfigHash, Hactl: spare.Command(underSystemd), Record: a.events.Record, Logger: log,

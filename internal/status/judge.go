@@ -57,6 +57,7 @@ func Judge(r *Report) {
 		j.nothing()
 	}
 	j.masters()
+	j.maintenance()
 	j.backups()
 	j.unknown()
 	j.addons() // last: they hide nothing about the control plane

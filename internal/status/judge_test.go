@@ -28,6 +28,10 @@ var rules = []struct {
 	{"one master, as configured", 1, func(*Report) {}, Healthy, nil},
 	{"five masters", 5, func(*Report) {}, Healthy, nil},
 
+	{"a master in maintenance", 3, inMaintenance(ReadyToGo), Degraded, []string{"maintenance m3"}},
+	{"one that should be back", 3, inMaintenance(Ending), Degraded, []string{"apiserver-not-ready m3/kube-apiserver", "process-not-active m3/kube-apiserver", "maintenance m3"}},
+	{"a worker in maintenance", 3, func(r *Report) { r.Maintenance = []Maintenance{{Machine: "w1", Role: AsWorker, State: ReadyToGo}} }, Healthy, []string{"maintenance w1"}},
+
 	{"an abandoned restore", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "restoring", CanUndo: true} }, Degraded, []string{"restore-unfinished m2"}},
 	{"an interrupted undo", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "undoing"} }, Degraded, []string{"restore-unfinished m2"}},
 	{"undone, and started by hand", 3, func(r *Report) { r.Masters[1].Restore = &Restore{Stage: "undone"} }, Degraded, []string{"restore-unfinished m2"}},
@@ -367,6 +371,15 @@ var rules = []struct {
 // extra is a singleton that the configuration does not name.
 func extra(holder string, silent time.Duration, waiting ...string) Singleton {
 	return Singleton{Name: "demo", Known: Linearizable, Extra: true, Holder: holder, TTL: 3, Renewed: now.Add(-silent), Waiting: waiting}
+}
+
+// inMaintenance stops the API server of m3, and gives it a record.
+func inMaintenance(state string) func(*Report) {
+	return func(r *Report) {
+		loseAPIServer(r, 2)
+		r.Masters[2].Processes[1].Active = "inactive"
+		r.Maintenance = []Maintenance{{Machine: "m3", Role: AsMaster, State: state}}
+	}
 }
 
 func flap(r *Report, times int) {

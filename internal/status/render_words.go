@@ -103,6 +103,8 @@ func apiServerWord(r *Report, master string) Cell {
 	switch a := &r.APIServers[i]; {
 	case a.Ready == Yes:
 		return good("ready")
+	case r.Withdrawn(master):
+		return odd("maintenance")
 	case a.Ready != No:
 		return unclear
 	case a.Live == Yes:

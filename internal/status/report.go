@@ -52,6 +52,8 @@ type Report struct {
 	Backups *Backups `json:"backups,omitempty"`
 	// Addons are those that are not disabled.
 	Addons []Addon `json:"addons,omitempty"`
+	// Maintenance lists the machines that are in maintenance.
+	Maintenance []Maintenance `json:"maintenance,omitempty"`
 	// Dev is true for a `hactl dev` cluster, and DevDir is its directory unless that is the default
 	// one. They only change the hints.
 	Dev    bool   `json:"dev,omitempty"`

@@ -30,6 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -43,17 +44,18 @@ const (
 // Standby waits, on a spare, for a lost master, and runs `hactl join` to replace it. Once this
 // machine is a member, the agent exits, and its supervisor starts it again as a master's.
 type Standby struct {
-	Cluster    *config.Cluster
-	Layout     layout.Layout
-	Self       config.Master
-	Busy       func(ctx context.Context) (bool, error) // somebody holds the restart lock
-	Backups    func(ctx context.Context) (ledger.State, error)
-	Members    func(ctx context.Context) ([]etcdadmin.MemberStatus, error)
-	Missing    func(ctx context.Context) api.Witnesses
-	ConfigHash func() string // of this machine's configuration
-	Hactl      command.Func  // see Command
-	Record     func(event.Event)
-	Logger     *slog.Logger
+	Cluster     *config.Cluster
+	Layout      layout.Layout
+	Self        config.Master
+	Busy        func(ctx context.Context) (bool, error) // somebody holds the restart lock
+	Backups     func(ctx context.Context) (ledger.State, error)
+	Members     func(ctx context.Context) ([]etcdadmin.MemberStatus, error)
+	Missing     func(ctx context.Context) api.Witnesses
+	Maintenance func(ctx context.Context) (downtime.Roster, error) // nil: no machine is
+	ConfigHash  func() string                                      // of this machine's configuration
+	Hactl       command.Func                                       // see Command
+	Record      func(event.Event)
+	Logger      *slog.Logger
 
 	reported    atomic.Pointer[status.Spare]
 	unfit       string
@@ -197,6 +199,11 @@ func (s *Standby) view(ctx context.Context) (vacancy, error) {
 	}
 	if v.busy, err = s.Busy(ctx); err != nil {
 		return v, fmt.Errorf("ask etcd who restarts: %w", err)
+	}
+	if s.Maintenance != nil {
+		if v.maintenance, err = s.Maintenance(ctx); err != nil {
+			return v, err
+		}
 	}
 	v.now = time.Now()
 	return v, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/status/downtime"
 )
 
 // vacancy is everything that decides whether this spare replaces a lost master.
@@ -29,6 +30,8 @@ type vacancy struct {
 	backups ledger.State
 	busy    bool   // a restart or another change is in progress, according to the restart lock
 	unfit   string // why this machine cannot be a master; empty: it can
+
+	maintenance downtime.Roster
 }
 
 // opening is a member slot that is free, or belongs to a lost master.
@@ -113,6 +116,11 @@ func (v vacancy) free() (o opening) {
 
 // against says why the lost master must not be replaced now; empty: it can be.
 func (v vacancy) against(lost string) string {
+	for _, name := range []string{lost, v.self.Name} {
+		if _, is := v.maintenance.Of(name); is {
+			return name + " is in maintenance"
+		}
+	}
 	if why := v.quorum(lost); why != "" {
 		return why
 	}

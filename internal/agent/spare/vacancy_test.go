@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/downtime"
 )
 
 var vacancyNow = time.Date(2026, 12, 19, 18, 0, 0, 0, time.UTC)
@@ -41,6 +42,12 @@ func lostForTwoHours() vacancy {
 	}
 	v.members[1].Reachable, v.members[1].LeaderID = false, ""
 	return v
+}
+
+func inMaintenance(name string) func(*vacancy) {
+	return func(v *vacancy) {
+		v.maintenance.Records = []downtime.Record{{Maintenance: status.Maintenance{Machine: name}}}
+	}
 }
 
 // vacancies are changes to this situation, and what the spare then does.
@@ -83,6 +90,9 @@ var vacancies = []struct {
 	}, "m2", false, "not available without m2"},
 	{"a backup on another one's", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m1", OwnDisk: true}) }, "m2", true, ""},
 	{"a backup that the lost master stored elsewhere", func(v *vacancy) { v.backups = provenAt(time.Hour, ledger.Destination{Master: "m2"}) }, "m2", true, ""},
+	{"it is in maintenance", inMaintenance("m2"), "m2", false, "m2 is in maintenance"},
+	{"this machine is", inMaintenance("m4"), "m2", false, "m4 is in maintenance"},
+	{"another one is", inMaintenance("m3"), "m2", true, ""},
 	{"somebody restarts", func(v *vacancy) { v.busy = true }, "m2", false, "in progress"},
 	{"another configuration", func(v *vacancy) { v.config = "old" }, "m2", false, "m1 has a different configuration"},
 	{"this machine is not fit", func(v *vacancy) { v.unfit = "no kube-apiserver" }, "m2", false, "no kube-apiserver"},
@@ -112,6 +122,7 @@ var vacancyMistakes = map[string]func(*vacancy){
 			v.backups.Destinations[i].Master, v.backups.Destinations[i].Failed = "m1", nil
 		}
 	},
+	"maintenance is a loss":                     func(v *vacancy) { v.maintenance.Records = nil },
 	"others may be at it":                       func(v *vacancy) { v.busy = false },
 	"the masters may have other configurations": func(v *vacancy) { v.config = "c" },
 	"there may be more members than places":     func(v *vacancy) { v.slots++ },

@@ -48,6 +48,9 @@ func errorOf(s metav1.Status) *Error {
 	}
 	e.After = time.Duration(s.Details.RetryAfterSeconds) * time.Second
 	for _, cause := range s.Details.Causes {
+		if cause.Type == "DisruptionBudget" { // only the cause names it
+			e.Message += " " + cause.Message
+		}
 		// The answer was text and not a Status, so the message is only client-go's guess.
 		if cause.Type == metav1.CauseTypeUnexpectedServerResponse && cause.Message != "" && cause.Message != "unknown" {
 			e.Message = fmt.Sprintf("%.200q", cause.Message)

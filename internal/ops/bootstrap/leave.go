@@ -195,7 +195,10 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 	if _, err := r.checkOriginal(ms[i]); err != nil {
 		return "", err
 	}
-	return tolerance(ms), leaveGuard(ms, s)
+	if err := leaveGuard(ms, s); err != nil {
+		return "", err
+	}
+	return tolerance(ms), r.refuseBesideMaintenance(ctx)
 }
 
 // leaveGuard is etcdadmin.Guard with a message for users of leave.

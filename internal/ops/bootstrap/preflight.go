@@ -29,6 +29,9 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 		_, err := r.agree(ctx) // returns the reason why it may not come back
 		return "", err
 	}
+	if err := r.refuseInMaintenance(ctx); err != nil {
+		return "", err
+	}
 	if err := r.check(ctx, nil); err != nil { // reports every problem with its fix
 		return "", err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/status/downtime"
 )
 
 const (
@@ -44,6 +45,11 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 		var err error
 		if lock != nil || r.Part == Etcd { // without a quorum no API server is ready
 			v, err = r.Look(ctx)
+		}
+		if quorum && err == nil { // under the lock, nobody begins a master's maintenance
+			var all downtime.Roster
+			all, err = downtime.Read(ctx, r.Client)
+			v.Maintenance = all.Master()
 		}
 		if v.Quorum = quorum; err == nil {
 			err = May(v, r.Part, Planned)

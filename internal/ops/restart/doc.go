@@ -7,6 +7,7 @@
 //	key rotation        TryFor        then Probes.May
 //	bootstrap, upgrade  Await         waits for the lock, then for May
 //	upgrade, drill      May           on a status report, before they begin
+//	maintenance         Needed        under the lock; until its end, May counts that master as down
 //
 // Defragmentation and a spare's takeover hold the lock, too. Changes of membership are permanent, and
 // have rules of their own in etcdcluster. design/decisions has the table of answers, and the reasons.

@@ -45,6 +45,21 @@ const (
 
 // May returns nil if the part may go down now, or else an error that says what the cluster would lose.
 func May(v View, part Part, urgency Urgency) error {
+	if v.Maintenance != "" && urgency == Upgrade {
+		return errors.New(v.Maintenance + " is in maintenance")
+	}
+	if err := may(v, part, urgency); err != nil || v.Maintenance == "" {
+		return err
+	}
+	v.Members, v.APIServers, v.Balancers = v.discounting(v.Members), v.discounting(v.APIServers), v.discounting(v.Balancers)
+	if may(v, part, urgency) != nil {
+		return errors.New(v.Maintenance + " is in maintenance, and may go down at any time")
+	}
+	return nil
+}
+
+// may is May without regard to maintenance.
+func may(v View, part Part, urgency Urgency) error {
 	var why []string
 	if urgency == Upgrade {
 		why = v.unhealthy()

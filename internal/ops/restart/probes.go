@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/health"
@@ -20,12 +21,15 @@ const (
 // Probes are how an agent sees the cluster, without a status report.
 type Probes struct {
 	Endpoints []string // etcd's client URL of each master
+	Names     []string // of each master
 	Own       int      // the index of this master's
 	TLS       *tls.Config
 
 	Quorum         health.Check // succeeds if a linearizable read works
 	OtherAPIServer health.Check // succeeds if another master's API server is ready
 	Lone           func() bool  // reports whether our member is the only voter
+	// Maintenance returns the name of the master that is in maintenance, if any. It may be nil.
+	Maintenance func() string
 }
 
 // May looks at the cluster for up to a second, and applies the function May.
@@ -39,6 +43,9 @@ func (p *Probes) May(ctx context.Context, part Part, urgency Urgency) error {
 // that our API server is ready.
 func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
 	v := View{Quorum: true}
+	if p.Maintenance != nil {
+		v.Maintenance = p.Maintenance()
+	}
 	var unready error
 	if (part == APIServer || part == Host) && urgency != Hung {
 		unready = p.OtherAPIServer(ctx)
@@ -66,5 +73,11 @@ func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
 }
 
 func (p *Probes) members(ctx context.Context) []Instance {
-	return Members(etcdadmin.Observe(ctx, p.Endpoints, p.TLS), func(m etcdadmin.MemberStatus) bool { return m.Endpoint == p.Endpoints[p.Own] })
+	all := etcdadmin.Observe(ctx, p.Endpoints, p.TLS)
+	for i := range all { // a member may not have said its name in time
+		if at := slices.Index(p.Endpoints, all[i].Endpoint); at >= 0 && at < len(p.Names) {
+			all[i].Name = p.Names[at]
+		}
+	}
+	return Members(all, func(m etcdadmin.MemberStatus) bool { return m.Endpoint == p.Endpoints[p.Own] })
 }

@@ -15,6 +15,8 @@ type View struct {
 	APIServers []Instance
 	Balancers  []Instance
 	Unheld     []string // the singletons that should run, and whose lease nobody holds
+	// Maintenance is the master that is in maintenance, and so may go down at any time; empty: none.
+	Maintenance string
 }
 
 // Instance is one etcd member, API server or load balancer.
@@ -24,6 +26,19 @@ type Instance struct {
 	Up       bool // a member responds and follows a leader; a server is ready
 	Learner  bool // a member that does not vote
 	NoMember bool // a server of a machine without a member: a spare, or a master that is lost or has not joined
+}
+
+// discounting returns the instances with that of another master in maintenance as down. If our own is down
+// already, they stay as they are: its restart costs nothing, and may bring it back in time.
+func (v View) discounting(all []Instance) []Instance {
+	if v.Maintenance == "" || slices.ContainsFunc(all, func(i Instance) bool { return i.Own && !i.Up }) {
+		return all
+	}
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Up = all[i].Up && (all[i].Own || all[i].Name != v.Maintenance)
+	}
+	return all
 }
 
 // Members converts what etcd's members have said. own recognises the member of the master that asks.
@@ -39,7 +54,7 @@ func Members(all []etcdadmin.MemberStatus, own func(etcdadmin.MemberStatus) bool
 
 // Reported converts a status report for the master called self.
 func Reported(r *status.Report, self string) View {
-	v := View{Quorum: r.Etcd.Quorum == status.Yes}
+	v := View{Quorum: r.Etcd.Quorum == status.Yes, Maintenance: r.MasterInMaintenance()}
 	for _, m := range r.Etcd.Members {
 		v.Members = append(v.Members, Instance{Name: m.Name, Own: m.Name == self, Up: m.Reachable && m.Leader != "", Learner: m.Role == status.RoleLearner})
 	}

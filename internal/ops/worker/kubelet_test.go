@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/drain"
 )
 
 func TestKubeletConfiguration(t *testing.T) {
@@ -166,11 +167,11 @@ func TestWhichPodsMove(t *testing.T) {
 		`{"metadata": {"annotations": {"kubernetes.io/config.mirror": "x"}}}`:                         false,
 		`{"status": {"phase": "Succeeded"}}`:                                                          false,
 	} {
-		var p pod
+		var p drain.Pod
 		if err := yaml.Unmarshal([]byte(text), &p); err != nil {
 			t.Fatal(err)
 		}
-		if p.moves() != want {
+		if p.Moves() != want {
 			t.Errorf("%s moves: %v", text, !want)
 		}
 	}

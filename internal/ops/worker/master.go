@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -197,11 +198,11 @@ func (r *run) stopBeingNode(ctx context.Context) error {
 // refuseWithPods refuses to end a node that has other pods than those that every node has.
 func refuseWithPods(ctx context.Context, l layout.Layout, node string) error {
 	return asAdmin(l, func(api *apiclient.Client) error {
-		pods, err := apiclient.List[pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+		pods, err := drain.Pods(ctx, api, node)
 		if err != nil {
 			return fmt.Errorf("list the pods of node %s: %w", node, err)
 		}
-		if pods = slices.DeleteFunc(pods, func(p pod) bool { return !p.moves() }); len(pods) > 0 {
+		if pods = slices.DeleteFunc(pods, func(p drain.Pod) bool { return !p.Moves() }); len(pods) > 0 {
 			return exitcode.Errorf(exitcode.Refused, "mastersAsNodes is none, but this master is node %s, and still runs %d pods, such as %s in %s",
 				node, len(pods), pods[0].Metadata.Name, pods[0].Metadata.Namespace).
 				WithHint("kubectl drain %s --ignore-daemonsets --delete-emptydir-data, then run the same command again; or set mastersAsNodes: tainted", node)

@@ -14,13 +14,7 @@ import (
 // addons returns those that are not disabled, from any member's local data; nil if nobody answers, which the
 // questions to etcd report.
 func (c *Collector) addons(ctx context.Context) []status.Addon {
-	conf, err := c.etcdTLS()
-	if err != nil {
-		return nil
-	}
-	client, err := etcdclient.New(etcdclient.Config{
-		Endpoints: endpoints(c.cfg.Cluster), TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
-	})
+	client, err := c.anyMember()
 	if err != nil {
 		return nil
 	}
@@ -41,4 +35,15 @@ func (c *Collector) addons(ctx context.Context) []status.Addon {
 		}
 	}
 	return shown
+}
+
+// anyMember returns a client that asks one member, once. The caller closes it.
+func (c *Collector) anyMember() (*clientv3.Client, error) {
+	conf, err := c.etcdTLS()
+	if err != nil {
+		return nil, err
+	}
+	return etcdclient.New(etcdclient.Config{
+		Endpoints: endpoints(c.cfg.Cluster), TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
+	})
 }

@@ -104,6 +104,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 	wg.Go(func() { r.Etcd, r.Singletons = c.cfg.Etcd(ctx) })
 	wg.Go(func() { r.Backups = c.cfg.Backups(ctx) })
 	wg.Go(func() { r.Addons = c.addons(ctx) })
+	wg.Go(func() { r.Maintenance = c.maintenance(ctx) })
 	if c.cfg.FrontDoor != "" {
 		wg.Go(func() {
 			a := probes.through(ctx, c.cfg.FrontDoor)

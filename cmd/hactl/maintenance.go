@@ -1,0 +1,129 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/ops/maintenance"
+)
+
+func maintenanceCommand(e *env) *cli.Command {
+	flags := func(more ...cli.Flag) []cli.Flag { return append(more, jsonFlag("text"), rootFlag()) }
+	timeout := func() cli.Flag {
+		return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"}
+	}
+	force := func(usage string) cli.Flag {
+		return &cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: usage}
+	}
+	nodeOnly := func() cli.Flag {
+		return &cli.BoolFlag{Name: "node-only", EnvVars: []string{"HACTL_NODE_ONLY"}, Usage: "of a master, only move the pods: it keeps serving, and may not go down"}
+	}
+	return &cli.Command{
+		Name:  "maintenance",
+		Usage: "take a master or worker out of service, and bring it back",
+		Subcommands: []*cli.Command{
+			{
+				Name: "begin", Usage: "move everything away from a machine, and say when it may go down", ArgsUsage: "MACHINE",
+				Description: "Cordons its node and evicts the pods, within their disruption budgets. A master then stops its API server,\n" +
+					"and hands over singletons, the virtual IP and etcd's leadership. This lasts until hactl maintenance end, also\n" +
+					"across reboots. Run it on any master; if it is interrupted, run it again.\n\n" +
+					"Refused (exit code 3) if the cluster cannot do without the machine, or another master is in maintenance.",
+				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), force("accept an outage, and leave the pods that cannot move; never for a second master"), dryRunFlag()),
+				Action: func(c *cli.Context) error {
+					return runMaintenance(c, e, maintenance.Begin, func(r *maintenance.Result) string {
+						if !r.MayGoDown {
+							return "the pods have left %[1]s, which still serves as a master. Afterwards: hactl maintenance end %[1]s"
+						}
+						return "%[1]s may go down now. Afterwards: hactl maintenance end %[1]s"
+					})
+				},
+			},
+			{
+				Name: "end", Usage: "bring a machine back into service, and wait until it is healthy", ArgsUsage: "MACHINE",
+				Description: "Undoes what begin did: a node that was cordoned before stays cordoned.",
+				Flags:       flags(timeout(), force("do not wait until it is healthy"), dryRunFlag()),
+				Action: func(c *cli.Context) error {
+					return runMaintenance(c, e, maintenance.End, func(*maintenance.Result) string { return "%s is not in maintenance" })
+				},
+			},
+			{
+				Name: "check", Usage: "say by exit code whether the cluster can do without a machine now", ArgsUsage: "[MACHINE]",
+				Description: "Changes and reserves nothing. MACHINE defaults to this one. A worker can only check itself, and does not see\n" +
+					"whether other nodes would take its pods.\n" +
+					"Exit code 0: it may go down; 3: it may not; 5: the cluster cannot be asked.",
+				Flags: flags(nodeOnly(), deleteUnmanagedFlag()),
+				Action: func(c *cli.Context) error {
+					return runMaintenance(c, e, maintenance.Check, func(*maintenance.Result) string { return "the cluster can do without %s now" })
+				},
+			},
+			{
+				Name: "ls", Usage: "list the machines that are in maintenance",
+				Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", EnvVars: []string{"HACTL_ALL"}, Usage: "also the masters and nodes that are in service"}, jsonFlag("table"), rootFlag()},
+				Action: func(c *cli.Context) error { return listMaintenance(c, e) },
+			},
+		},
+	}
+}
+
+func deleteUnmanagedFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "delete-unmanaged", EnvVars: []string{"HACTL_DELETE_UNMANAGED"}, Usage: "also evict pods that no controller would replace"}
+}
+
+// runMaintenance runs begin, end or check. success returns what to say, as a format for the machine's name.
+func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance.Options) (*maintenance.Result, error), success func(*maintenance.Result) string) error {
+	asJSON, err := wantsJSON(c, "text")
+	if err != nil {
+		return err
+	}
+	if optional := c.Command.Name == "check" && c.NArg() == 0; !optional && (c.NArg() != 1 || c.Args().First() == "") {
+		return exitcode.Errorf(exitcode.Usage, "want the name of one master or node").WithHint("hactl maintenance ls --all")
+	}
+	if c.Duration("timeout") < 0 {
+		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", c.Duration("timeout"))
+	}
+	if c.Command.Name != "check" {
+		if err := mastersOnly(layoutOf(c), "run it on a master"); err != nil {
+			return err
+		}
+	}
+	r, err := do(c.Context, maintenance.Options{
+		Layout: layoutOf(c), Machine: c.Args().First(), NodeOnly: c.Bool("node-only"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"),
+		Force: overrides(c, e, "force"), DryRun: c.Bool("dry-run"), Reason: c.String("reason"), By: by(), Timeout: c.Duration("timeout"), Progress: e.stderr,
+	})
+	switch {
+	case r != nil && asJSON:
+		return cmp.Or(err, writeJSON(e.stdout, r))
+	case err == nil && !r.DryRun:
+		fmt.Fprintf(e.stderr, success(r)+"\n", plain.Word(r.Machine))
+	}
+	return err
+}
+
+func listMaintenance(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "table")
+	if err = cmp.Or(err, noArguments(c), mastersOnly(layoutOf(c), "run it on a master")); err != nil {
+		return err
+	}
+	l, err := maintenance.List(c.Context, maintenance.Options{Layout: layoutOf(c)}, c.Bool("all"))
+	switch {
+	case err != nil:
+		return err
+	case asJSON:
+		return writeJSON(e.stdout, l)
+	case len(l.Machines) == 0:
+		fmt.Fprintln(e.stderr, "no machine is in maintenance")
+		return nil
+	}
+	var rows plain.Rows
+	rows.Add("MACHINE", "ROLE", "STATE", "SINCE", "BY", "REASON")
+	for _, m := range l.Machines {
+		rows.Add(m.Machine, m.Role, cmp.Or(m.State, "in service"), since(m.Since, time.Now()), dash(m.By), dash(m.Reason))
+	}
+	return plain.Table(e.stdout, rows)
+}

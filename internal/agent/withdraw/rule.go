@@ -1,0 +1,41 @@
+package withdraw
+
+import "time"
+
+const (
+	// recallAfter is how long the cluster must need this master before it serves again. A hand-over or one slow
+	// answer takes less.
+	recallAfter = 5 * time.Second
+	// calmAfter is how long it must then have been dispensable, so that its API server does not come and go.
+	calmAfter = 30 * time.Second
+)
+
+// wish is what should become of the units.
+type wish int
+
+const (
+	leaveAlone wish = iota
+	stop
+	serve
+)
+
+// rule decides for a master that is in maintenance. Its zero value has seen nothing yet.
+type rule struct {
+	wish   wish
+	needed bool      // at the last look
+	since  time.Time // since when all looks have agreed on that
+}
+
+// next takes the result of a look, and returns the wish. It is pure.
+func (r *rule) next(needed bool, now time.Time) wish {
+	if r.since.IsZero() || needed != r.needed {
+		r.needed, r.since = needed, now
+	}
+	switch lasts := now.Sub(r.since); {
+	case needed && lasts >= recallAfter:
+		r.wish = serve
+	case !needed && (r.wish != serve || lasts >= calmAfter):
+		r.wish = stop
+	}
+	return r.wish
+}

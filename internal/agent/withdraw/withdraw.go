@@ -1,0 +1,184 @@
+// Package withdraw keeps a master out of service while it is in maintenance, also after a reboot: it stops the API
+// server, the podmasters and the virtual IP's unit, and gives etcd's leadership away. It starts them again when
+// the maintenance ends, and for as long as the cluster cannot do without this master (rule.go).
+//
+// Only a stopping API server can end its connections without a failed request, and every balancer notices
+// it, also those of workers. See design/decisions/0038.
+package withdraw
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/restart"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/downtime"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
+)
+
+const (
+	every     = time.Second
+	lookEvery = 2 * time.Second // a look asks every part of the cluster
+	// jobTime limits the wait for a unit, and retryAfter is the pause after a failure.
+	jobTime, retryAfter = 5 * time.Minute, 20 * time.Second
+)
+
+// Keeper is the agent's part.
+type Keeper struct {
+	Self    string
+	Changes *etcdconn.Changes // of layout.KeyMaintenance; nil: the roster is read in every round
+	// Read reads the roster through a quorum, and Peek from this master's member alone.
+	Read, Peek func(context.Context) (downtime.Roster, error)
+	Report     func(context.Context) (*status.Report, error)
+	MoveLeader func(context.Context) error
+	Outside    func() bool // this machine is no member any more, and must start nothing
+	Manager    units.Manager
+	Record     func(event.Event)
+
+	roster  atomic.Pointer[downtime.Roster] // as last read
+	readErr error                           // of the last Read
+	rule    rule
+	looked  time.Time
+	why     string   // the reason of the rule's wish
+	owed    bool     // units may have been stopped, and have not all been seen running since
+	busy    sync.Map // the jobs in progress
+	jobs    sync.WaitGroup
+}
+
+// Master returns the master that is in maintenance, as of about a second ago; empty: none is.
+func (k *Keeper) Master() string {
+	if all := k.roster.Load(); all != nil {
+		return all.Master()
+	}
+	return ""
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer k.jobs.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for {
+		k.step(ctx, time.Now())
+		if !sleep.For(ctx, beat.Pause(every)) {
+			return nil
+		}
+	}
+}
+
+func (k *Keeper) step(ctx context.Context, now time.Time) {
+	own := k.own(ctx, now)
+	if !own.Withdrawn() {
+		k.rule, k.looked = rule{}, time.Time{}
+		if k.owed = k.owed || own.Role == status.AsMaster && own.State == status.Ending; k.owed {
+			k.owed = !k.bring(ctx, serve, "the maintenance ends")
+		}
+		return
+	}
+	k.owed = true
+	if now.Sub(k.looked) >= lookEvery {
+		k.looked = now
+		k.look(ctx, now)
+	}
+	k.bring(ctx, k.rule.wish, k.why)
+}
+
+// own returns this master's record; zero: it has none.
+func (k *Keeper) own(ctx context.Context, now time.Time) status.Maintenance {
+	if k.Changes.Due(now) {
+		all, err := limited(ctx, k.Read)
+		if k.readErr = err; err != nil {
+			k.Changes.ReadAgain()
+		}
+		if err != nil && k.roster.Load() == nil { // an earlier agent may have stopped units
+			all, err = limited(ctx, k.Peek)
+		}
+		if err == nil {
+			k.roster.Store(&all)
+		}
+	}
+	var own downtime.Record
+	if all := k.roster.Load(); all != nil {
+		own, _ = all.Of(k.Self)
+	}
+	return own.Maintenance
+}
+
+func limited(ctx context.Context, read func(context.Context) (downtime.Roster, error)) (downtime.Roster, error) {
+	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	defer cancel()
+	return read(ctx)
+}
+
+// look asks whether the cluster needs this master. What is unknown counts as a need.
+func (k *Keeper) look(ctx context.Context, now time.Time) {
+	var r *status.Report
+	need := k.readErr
+	if need == nil {
+		r, need = k.Report(ctx)
+	}
+	if need == nil {
+		need = restart.Needed(r, k.Self)
+	}
+	switch wish := k.rule.next(need != nil, now); {
+	case wish == serve && need != nil:
+		k.why = "the cluster needs this master despite its maintenance: " + need.Error()
+	case wish == stop && need == nil:
+		if k.why = "this master is in maintenance"; r.Etcd.Leader == k.Self {
+			k.job(ctx, "move-leader", master.Etcd, k.why, func(ctx context.Context, _ string) error { return k.MoveLeader(ctx) })
+		}
+	}
+}
+
+// bring starts the jobs that fulfil a wish, and reports whether none was needed. They run simultaneously, as the
+// virtual IP's hand-over requires.
+func (k *Keeper) bring(ctx context.Context, w wish, why string) (done bool) {
+	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	defer cancel()
+	states, err := k.Manager.Units(asked)
+	if err != nil || k.Outside() {
+		return false
+	}
+	done = true
+	for _, s := range states {
+		switch running := s.Active == units.Active || s.Active == units.Activating; {
+		case !status.Withdraws(s.Name):
+		case w == stop && running:
+			done = false
+			k.job(ctx, "stop", s.Name, why, k.Manager.Stop)
+		case w == serve && !running:
+			if done = false; s.Active != units.Deactivating {
+				k.job(ctx, "start", s.Name, why, k.Manager.Start)
+			}
+		}
+	}
+	return done
+}
+
+// job runs do in the background, unless it is running already: an API server may take a minute to stop.
+func (k *Keeper) job(ctx context.Context, action, unit, why string, do func(ctx context.Context, unit string) error) {
+	if _, running := k.busy.LoadOrStore(action+" "+unit, true); running {
+		return
+	}
+	k.jobs.Go(func() {
+		defer k.busy.Delete(action + " " + unit)
+		limited, cancel := context.WithTimeout(ctx, jobTime)
+		defer cancel()
+		began := time.Now()
+		err := do(limited, unit)
+		if ctx.Err() != nil {
+			return // the next agent continues
+		}
+		k.Record(event.Event{Source: "maintenance", Unit: unit, Action: action, Reason: why, Result: event.ResultOf(err), Took: time.Since(began).Seconds()})
+		if err != nil {
+			sleep.For(ctx, retryAfter)
+		}
+	})
+}

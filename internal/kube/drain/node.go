@@ -1,0 +1,71 @@
+package drain
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+const nodes = "/api/v1/nodes"
+
+// Node has the fields of a Node that matter here.
+type Node struct {
+	Metadata struct{ Name string }
+	Spec     struct {
+		Unschedulable bool
+		Taints        []Taint
+	}
+	Status struct {
+		Conditions []Condition
+		NodeInfo   struct{ BootID string }
+	}
+}
+
+// Taint keeps pods away from a node.
+type Taint struct{ Key, Value, Effect string }
+
+// Nodes lists all nodes. A node's own credentials do not permit that.
+func Nodes(ctx context.Context, api *apiclient.Client) ([]Node, error) {
+	return apiclient.List[Node](ctx, api, nodes, nil)
+}
+
+// Find returns the node with that name; nil: there is none.
+func Find(ctx context.Context, api *apiclient.Client, name string) (*Node, error) {
+	var n Node
+	switch err := api.Do(ctx, http.MethodGet, nodes+"/"+url.PathEscape(name), nil, &n); {
+	case apiclient.Is(err, http.StatusNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("ask for node %s: %w", name, err)
+	}
+	return &n, nil
+}
+
+// Cordon keeps new pods away from a node, or ends that.
+func Cordon(ctx context.Context, api *apiclient.Client, name string, on bool) error {
+	return api.Write(ctx, http.MethodPatch, nodes+"/"+url.PathEscape(name), object{"spec": object{"unschedulable": on}}, nil)
+}
+
+// Heartbeat returns a text that changes whenever the node's kubelet renews its lease; empty: it has no lease.
+func Heartbeat(ctx context.Context, api *apiclient.Client, name string) (string, error) {
+	var lease struct{ Spec struct{ RenewTime string } }
+	err := api.Do(ctx, http.MethodGet, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"+url.PathEscape(name), nil, &lease)
+	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
+		return "", fmt.Errorf("ask for the lease of node %s: %w", name, err)
+	}
+	return lease.Spec.RenewTime, nil
+}
+
+// Ready reports whether the node is ready.
+func (n Node) Ready() bool { return ready(n.Status.Conditions) }
+
+// Takes reports whether the node is ready, not cordoned, and has no taint that keeps p away. It does not
+// consider resources, selectors, affinities or volumes.
+func (n Node) Takes(p Pod) bool {
+	return n.Ready() && !n.Spec.Unschedulable &&
+		!slices.ContainsFunc(n.Spec.Taints, func(t Taint) bool { return t.Effect != "PreferNoSchedule" && !p.tolerates(t) })
+}

@@ -1,0 +1,112 @@
+// Package drain has what is needed to move the pods off a node, as kubectl drain does: which pods move, where
+// they could go, and their eviction. It does not wait.
+package drain
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+type object = map[string]any
+
+// Pod has the fields of a Pod that matter here.
+type Pod struct {
+	Metadata struct {
+		Name, Namespace, UID string
+		DeletionTimestamp    string
+		Annotations          map[string]string
+		OwnerReferences      []Owner
+	}
+	Spec   struct{ Tolerations []Toleration }
+	Status struct {
+		Phase      string
+		Conditions []Condition
+	}
+}
+
+// Owner is an owner reference.
+type Owner struct {
+	Kind, Name string
+	Controller bool
+}
+
+// Toleration lets a pod run on nodes with a taint.
+type Toleration struct{ Key, Operator, Value, Effect string }
+
+// Condition is one of a pod or a node.
+type Condition struct{ Type, Status string }
+
+func ready(all []Condition) bool { return slices.Contains(all, Condition{"Ready", "True"}) }
+
+// Pods lists the pods on a node.
+func Pods(ctx context.Context, api *apiclient.Client, node string) ([]Pod, error) {
+	return apiclient.List[Pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+}
+
+func (p Pod) String() string {
+	return fmt.Sprintf("pod %s in %s", p.Metadata.Name, p.Metadata.Namespace)
+}
+
+// Ready reports whether the pod is ready.
+func (p Pod) Ready() bool { return ready(p.Status.Conditions) }
+
+// Leaving reports whether the pod is being deleted.
+func (p Pod) Leaving() bool { return p.Metadata.DeletionTimestamp != "" }
+
+// Managed reports whether a controller would replace the pod.
+func (p Pod) Managed() bool {
+	return slices.ContainsFunc(p.Metadata.OwnerReferences, func(o Owner) bool { return o.Controller })
+}
+
+// DaemonSet returns the pod's DaemonSet as NAMESPACE/NAME; empty: it has none.
+func (p Pod) DaemonSet() string {
+	for _, o := range p.Metadata.OwnerReferences {
+		if o.Kind == "DaemonSet" {
+			return p.Metadata.Namespace + "/" + o.Name
+		}
+	}
+	return ""
+}
+
+// Moves reports whether a pod has to move to another node. Pods that have ended, static pods and
+// pods of DaemonSets do not.
+func (p Pod) Moves() bool {
+	_, static := p.Metadata.Annotations["kubernetes.io/config.mirror"]
+	return !static && p.Status.Phase != "Succeeded" && p.Status.Phase != "Failed" && p.DaemonSet() == ""
+}
+
+// IgnoresCordon reports whether the pod may be scheduled on a cordoned node.
+func (p Pod) IgnoresCordon() bool {
+	return p.tolerates(Taint{Key: "node.kubernetes.io/unschedulable", Effect: "NoSchedule"})
+}
+
+func (p Pod) tolerates(taint Taint) bool {
+	return slices.ContainsFunc(p.Spec.Tolerations, func(t Toleration) bool {
+		return (t.Effect == "" || t.Effect == taint.Effect) && (t.Key == "" || t.Key == taint.Key) && (t.Operator == "Exists" || t.Value == taint.Value)
+	})
+}
+
+// Evict asks Kubernetes to delete the pod, but not a later one of the same name. A pod that is gone is no error.
+// If a disruption budget forbids it, the answer is http.StatusTooManyRequests.
+func (p Pod) Evict(ctx context.Context, api *apiclient.Client, dryRun bool) error {
+	m, options := p.Metadata, object{}
+	if m.UID != "" {
+		options["preconditions"] = object{"uid": m.UID}
+	}
+	path := "/api/v1/namespaces/" + m.Namespace + "/pods/" + m.Name + "/eviction"
+	if dryRun {
+		path, options["dryRun"] = path+"?dryRun=All", []string{"All"}
+	}
+	err := api.Write(ctx, http.MethodPost, path, object{
+		"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": m.Name, "namespace": m.Namespace}, "deleteOptions": options,
+	}, nil)
+	if apiclient.Is(err, http.StatusNotFound) || apiclient.Is(err, http.StatusConflict) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,90 @@
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/downtime"
+)
+
+// looks is how often the cluster is asked before it counts as unreachable, or as needing a master. One slow answer
+// or a hand-over should not stop a rolling reboot.
+const looks = 5
+
+// gather returns the facts.
+func (s *session) gather(ctx context.Context) (facts, error) {
+	for look := 1; ; look++ {
+		f, err := s.look(ctx)
+		settled := err == nil && (s.Force || len(f.conflicts()) > 0 || len(f.controlPlane()) == 0)
+		if settled || exitcode.Of(err) == exitcode.Usage || look == looks || !sleep.For(ctx, s.pause) {
+			if err == nil {
+				err = ctx.Err() // then everything seemed to be down
+			}
+			if err != nil {
+				return f, s.unreachable(err)
+			}
+			if own, is := f.roster.Of(s.Machine); is {
+				s.result.Maintenance = own.Maintenance
+			} else {
+				s.result.Role = f.role
+			}
+			return f, nil
+		}
+	}
+}
+
+func (s *session) look(ctx context.Context) (f facts, err error) {
+	f = facts{machine: s.Machine, role: status.AsWorker, deleteUnmanaged: s.DeleteUnmanaged}
+	if f.roster, err = downtime.Read(ctx, s.etcd); err != nil {
+		return f, err
+	}
+	own, begun := f.roster.Of(s.Machine)
+	_, configured := s.cluster.MasterByName(s.Machine)
+	if configured && (!s.NodeOnly || begun && own.Role != status.AsWorker) {
+		if err := s.lookAtMasters(ctx, &f); err != nil {
+			return f, err
+		}
+	}
+	if f.node, err = drain.Find(ctx, s.api, s.Machine); err != nil {
+		return f, err
+	}
+	switch {
+	case f.node != nil:
+	case f.role != status.AsWorker:
+		return f, nil
+	case configured:
+		return f, exitcode.Errorf(exitcode.Usage, "%s is no node", s.Machine).WithHint("the same command without --node-only")
+	default:
+		return f, s.unknownMachine()
+	}
+	if f.nodes, err = drain.Nodes(ctx, s.api); err != nil {
+		return f, fmt.Errorf("list the nodes: %w", err)
+	}
+	if f.pods, err = drain.Pods(ctx, s.api, s.Machine); err != nil {
+		return f, fmt.Errorf("list the pods of %s: %w", s.Machine, err)
+	}
+	return f, nil
+}
+
+func (s *session) lookAtMasters(ctx context.Context, f *facts) (err error) {
+	if f.report, err = s.report(ctx); err != nil {
+		return err
+	}
+	f.role = status.AsMaster
+	if e := f.report.Etcd; e.Membership == status.Yes && !slices.ContainsFunc(e.Members, func(m status.Member) bool { return m.Name == s.Machine || m.Name == "" }) {
+		f.role = status.AsSpare
+	}
+	u, err := upgrade.Store{Client: s.etcd}.Read(ctx)
+	if errors.Is(err, upgrade.ErrNone) {
+		return nil
+	}
+	f.upgrading = u.UnderWay() && (u.Doing != nil || u.Paused == nil && u.Failed == nil)
+	return err
+}

@@ -1,0 +1,102 @@
+package maintenance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/hactl/hactl/internal/kube/drain"
+)
+
+// drain cordons the node, evicts its pods, and waits until they are gone.
+func (s *session) drain(ctx context.Context, f facts) (string, error) {
+	if f.node == nil {
+		return "", nil
+	}
+	evicted, staying := map[string]bool{}, 0
+	var first []drain.Pod // those that were there after the cordon
+	err := s.until(ctx, s.continueOrEnd(), func(ctx context.Context) (string, error) {
+		node, err := s.cordon(ctx)
+		if err != nil || node == nil {
+			return "", err
+		}
+		pods, err := drain.Pods(ctx, s.api, s.Machine)
+		if err != nil {
+			return "", fmt.Errorf("list the pods of %s: %w", s.Machine, err)
+		}
+		if first == nil {
+			first = pods
+		}
+		var blocked []string
+		var left []drain.Pod
+		staying = 0
+		for _, p := range pods {
+			known := slices.ContainsFunc(first, func(o drain.Pod) bool { return o.Metadata.UID == p.Metadata.UID })
+			switch {
+			case !p.Moves(), !known && p.IgnoresCordon(): // such a pod would come back for ever
+			case p.Leaving() && !node.Ready(): // no kubelet will confirm its end
+			case p.Leaving():
+				left = append(left, p)
+			case s.stays(f, p):
+				staying++
+			case f.wouldBeLost(p):
+				blocked = append(blocked, "no controller would replace "+p.String())
+			default:
+				if err := p.Evict(ctx, s.api, false); err != nil {
+					blocked = append(blocked, fmt.Sprintf("%s cannot be evicted (%v)", p, err))
+					continue
+				}
+				left, evicted[p.Metadata.UID], s.result.Changed = append(left, p), true, true
+			}
+		}
+		switch {
+		case len(blocked) > 0:
+			return some(blocked), nil
+		case len(left) > 0:
+			return "still there: " + some(left), nil
+		}
+		return "", nil
+	})
+	note := fmt.Sprintf("the node is cordoned, and %d pods were evicted", len(evicted))
+	if staying > 0 {
+		note += fmt.Sprintf("; %d cannot move, and stay", staying)
+	}
+	return note, err
+}
+
+// stays reports whether a pod that cannot move is left where it is.
+func (s *session) stays(f facts, p drain.Pod) bool {
+	return s.Force && (f.wouldBeLost(p) || f.homeless(p))
+}
+
+// cordon cordons the node unless it is, and returns it; nil: it was deleted.
+func (s *session) cordon(ctx context.Context) (*drain.Node, error) {
+	node, err := drain.Find(ctx, s.api, s.Machine)
+	if err != nil {
+		return nil, err
+	}
+	all, r, err := s.own(ctx)
+	if err != nil || node == nil || node.Spec.Unschedulable {
+		return node, err
+	}
+	if !r.Cordoned { // first, so that end knows of it whenever this command is killed
+		r.Cordoned = true
+		if err := s.put(ctx, all, r); err != nil {
+			return nil, err
+		}
+	}
+	if err := drain.Cordon(ctx, s.api, s.Machine, true); err != nil {
+		return nil, fmt.Errorf("cordon node %s: %w", s.Machine, err)
+	}
+	s.result.Changed = true
+	return node, nil
+}
+
+func readyDaemonSets(pods []drain.Pod) (names []string) {
+	for _, p := range pods {
+		if p.DaemonSet() != "" && p.Ready() {
+			names = append(names, p.DaemonSet())
+		}
+	}
+	return names
+}

@@ -1,0 +1,122 @@
+// Package downtime keeps the records of machines in maintenance, in etcd. They are on no lease, so that they
+// outlast the command that wrote them and a reboot.
+package downtime
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// timeout limits each call to etcd.
+const timeout = 5 * time.Second
+
+// Record is a machine in maintenance, with what its end has to know.
+type Record struct {
+	status.Maintenance
+	Cordoned   bool     `json:"cordoned,omitempty"`   // its node took pods before
+	BootID     string   `json:"bootID,omitempty"`     // as its node reported it before
+	DaemonSets []string `json:"daemonSets,omitempty"` // those whose pod was ready there before, as NAMESPACE/NAME
+	// Cluster is etcd's cluster ID. A record with another one has come out of a backup.
+	Cluster uint64 `json:"cluster,string"`
+
+	revision int64 // of its last change; 0: it is new
+}
+
+// Roster is all records at one moment.
+type Roster struct {
+	Records []Record // by name
+
+	revision int64
+	cluster  uint64
+}
+
+// Read returns the roster. A record that is unreadable or comes from a backup has the state Ending: it keeps
+// no unit stopped, and waits for an administrator.
+func Read(ctx context.Context, kv clientv3.KV, opts ...clientv3.OpOption) (Roster, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	got, err := kv.Get(ctx, layout.KeyMaintenance, append(opts, clientv3.WithPrefix())...)
+	if err != nil {
+		return Roster{}, fmt.Errorf("ask etcd who is in maintenance: %w", err)
+	}
+	all := Roster{revision: got.Header.GetRevision(), cluster: got.Header.GetClusterId()}
+	for _, item := range got.Kvs {
+		var r Record
+		if json.Unmarshal(item.Value, &r) != nil {
+			r = Record{Maintenance: status.Maintenance{Role: status.AsMaster, Reason: "its record is unreadable"}}
+		}
+		if r.Cluster != all.cluster {
+			r.State = status.Ending
+		}
+		r.Machine, r.revision = strings.TrimPrefix(string(item.Key), layout.KeyMaintenance), item.ModRevision
+		all.Records = append(all.Records, r)
+	}
+	return all, nil
+}
+
+// Of returns a machine's record, if it has one.
+func (all Roster) Of(machine string) (Record, bool) {
+	for _, r := range all.Records {
+		if r.Machine == machine {
+			return r, true
+		}
+	}
+	return Record{}, false
+}
+
+// Master returns the master that is in maintenance; empty: none is.
+func (all Roster) Master() string {
+	return (&status.Report{Maintenance: all.Machines()}).MasterInMaintenance()
+}
+
+// Machines returns what users see of the records.
+func (all Roster) Machines() (machines []status.Maintenance) {
+	for _, r := range all.Records {
+		machines = append(machines, r.Maintenance)
+	}
+	return machines
+}
+
+// Put writes a record of this roster, or a new one. It returns false if that record has changed since the
+// roster was read or, for a new one, if any other was added: a decision that rests on the roster is void then.
+func (all Roster) Put(ctx context.Context, kv clientv3.KV, r Record) (bool, error) {
+	r.Cluster = all.cluster
+	text, err := json.Marshal(r)
+	if err != nil {
+		return false, err
+	}
+	unchanged := r.unchanged()
+	if r.revision == 0 {
+		unchanged = clientv3.Compare(clientv3.CreateRevision(layout.KeyMaintenance).WithPrefix(), "<", all.revision+1)
+	}
+	return r.commit(ctx, kv, unchanged, clientv3.OpPut(r.key(), string(text)))
+}
+
+// Remove deletes the record. It returns false if that has changed since it was read.
+func (r Record) Remove(ctx context.Context, kv clientv3.KV) (bool, error) {
+	return r.commit(ctx, kv, r.unchanged(), clientv3.OpDelete(r.key()))
+}
+
+func (r Record) key() string { return layout.KeyMaintenance + r.Machine }
+
+func (r Record) unchanged() clientv3.Cmp {
+	return clientv3.Compare(clientv3.ModRevision(r.key()), "=", r.revision)
+}
+
+func (r Record) commit(ctx context.Context, kv clientv3.KV, condition clientv3.Cmp, op clientv3.Op) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	done, err := kv.Txn(ctx).If(condition).Then(op).Commit()
+	if err != nil {
+		return false, fmt.Errorf("write the maintenance of %s to etcd: %w", r.Machine, err)
+	}
+	return done.Succeeded, nil
+}
