@@ -15,7 +15,7 @@ frontDoor:
   port: 6443
   sans: [k8s.internal.example.com, 192.0.2.10]
 kubernetes:
-  version: v1.36.3
+  version: v1.37.3
   binDir: /opt/hactl/kube
   serviceCIDR: 10.96.0.0/16
   clusterCIDR: 10.244.0.0/16

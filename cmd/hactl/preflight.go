@@ -113,7 +113,10 @@ func printFirewall(e *env, cfg preflight.Config, asJSON bool) error {
 // loadCluster reads the configuration as bootstrap would, or the machine's own if file is empty.
 func loadCluster(file string, l layout.Layout) (*config.Cluster, error) {
 	if file == "" {
-		return config.Load(l)
+		if _, err := config.Load(l); err != nil { // its hints are about this machine
+			return nil, err
+		}
+		file = l.ConfigFile()
 	}
 	return bootstrap.LoadConfig(file, l)
 }

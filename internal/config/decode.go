@@ -35,7 +35,7 @@ type yamlField struct {
 func yamlFields(t reflect.Type) []yamlField {
 	var all []yamlField
 	for _, f := range reflect.VisibleFields(t) {
-		if !f.Anonymous {
+		if !f.Anonymous && f.Tag.Get("yaml") != "-" {
 			key, option, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 			all = append(all, yamlField{f, key, option})
 		}

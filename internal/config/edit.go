@@ -17,12 +17,12 @@ import (
 // SetKubernetesVersion changes kubernetes.version in the file of the machine's configuration in
 // which it takes effect. Everything else in that file stays, including comments.
 func SetKubernetesVersion(l layout.Layout, version string) error {
-	c, err := Load(l)
-	if err != nil || c.Kubernetes.Version == version {
-		return err
-	}
 	files, err := filesOf(l)
 	if err != nil {
+		return err
+	}
+	c, err := loadFiles(os.ReadFile, files, l.RootFlag())
+	if err != nil || c.Kubernetes.Version == version {
 		return err
 	}
 	for _, file := range slices.Backward(files) { // the last file with a value takes precedence

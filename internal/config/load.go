@@ -15,13 +15,16 @@ import (
 )
 
 // Load reads a master's cluster.yaml, and merges its drop-ins over it in the order of their
-// names; see LoadFiles.
+// names; see LoadOn.
 func Load(l layout.Layout) (*Cluster, error) {
 	files, err := filesOf(l)
 	if err != nil {
 		return nil, err
 	}
 	c, err := loadFiles(os.ReadFile, files, l.RootFlag())
+	if err == nil {
+		c.Kubernetes.addMachine(l, files)
+	}
 	if err != nil && l.Root != "" && errors.Is(err, fs.ErrNotExist) {
 		// The directory of several masters is easily taken for that of one.
 		below := layout.Layout{Root: filepath.Join(l.Root, "*")}

@@ -50,6 +50,7 @@ func differences(c *Cluster) []KeptDefault {
 		enabled(AddonMetrics, "true runs metrics-server, for kubectl top and autoscaling; remove your own first"),
 		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs only through nodes on which this release has run hactl join --worker"},
 		{"kubernetes.schedulerStandby", standby, "auto runs kube-scheduler on every master, which takes its memory there, so that it fails over faster"},
+		{"kubernetes.version", c.Kubernetes.Version, "leave it, hactl upgrade changes a running cluster's version"},
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},
 		{"kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "leave it, a running cluster cannot change its range"},
 		{"apiServer.podAccess", c.PodAccess(), "balancer leads pods through their node's balancer, with an nftables table on every node"},
@@ -77,6 +78,10 @@ func Migrate(l layout.Layout, files ...string) (*Migration, error) {
 	m := &Migration{File: files[0], Text: sources[0].data, Current: before.APIVersion == V1}
 	if m.Current {
 		return m, nil
+	}
+	if files[0] == l.ConfigFile() {
+		before.Kubernetes.addMachine(l, files)
+		before.Kubernetes.Emulation = Emulation{}
 	}
 	if err := m.convert(before, sources[1:]); err != nil {
 		return nil, exitcode.Errorf(exitcode.Refused, "migrate %s: %w", m.File, err).

@@ -93,7 +93,7 @@ type FrontDoor struct {
 
 // Kubernetes is the version of Kubernetes, the path of its binaries, and the cluster's networks.
 type Kubernetes struct {
-	Version string `yaml:"version"` // default v1.36.3
+	Version string `yaml:"version"` // default: the machine's (see LoadOn), else v1.37.3, or v1.36.3 with V1Alpha1
 	BinDir  string `yaml:"binDir"`  // default /opt/hactl/kube
 	// With dual stack, ServiceCIDR and ClusterCIDR have two ranges each, with a comma between them.
 	ServiceCIDR   string `yaml:"serviceCIDR"`               // default 10.96.0.0/16
@@ -101,6 +101,8 @@ type Kubernetes struct {
 	ClusterDomain string `yaml:"clusterDomain,omitdefault"` // default cluster.local
 	// SchedulerStandby is what the masters do that wait for the scheduler's lease; default StandbyAuto.
 	SchedulerStandby string `yaml:"schedulerStandby,omitdefault"`
+
+	Emulation Emulation `yaml:"-"` // the machine's; no file sets it
 }
 
 // OldKubelets is how many minor releases a kubelet may be older than the API servers.

@@ -51,12 +51,12 @@ func Node(root string) (Set, error) {
 	return kubernetes(filepath.Join(root, "kube"), "node", "kubelet")
 }
 
-// Before is Kube and Node for the previous release. Only the lab's upgrade tests need it.
+// Before is Kube and Node for the oldest minor release that is tested. Only the lab's upgrade tests need it.
 func Before(root string) (Set, error) {
 	return kubernetes(filepath.Join(root, "test", "before"), "before", append(binaries.Names(), "kubelet")...)
 }
 
-// Between is Kube for an older patch release. Only the lab's upgrade tests need it.
+// Between is Kube for the minor release between that and Kube's. Only the lab's upgrade tests need it.
 func Between(root string) (Set, error) {
 	return kubernetes(filepath.Join(root, "test", "between"), "between", binaries.Names()...)
 }

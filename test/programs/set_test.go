@@ -54,7 +54,7 @@ func TestPinnedVersionIsTheDefault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := config.Default().Kubernetes.Version; set.Version != want {
+	if want := config.DefaultV1().Kubernetes.Version; set.Version != want {
 		t.Errorf("kube/go.mod pins %s, the configuration defaults to %s", set.Version, want)
 	}
 }

@@ -3,16 +3,17 @@ package layout
 // Names in the State directory. Released versions have written them, so none may be renamed. The
 // package that writes a file defines its format.
 const (
-	BootstrapJournalName = "bootstrap.json" // the finished steps of bootstrap, restore, leave or reset
-	CommandLockName      = "bootstrap.lock" // held by the command that changes this machine's role
-	WorkerJournalName    = "worker.json"    // the finished steps of a worker
-	RecoverJournalName   = "recover.json"   // the finished steps of a recovery
-	RecoverScratchName   = "recover"        // a directory
-	RestoreChangeName    = "restore.json"   // what a restore is replacing
-	CheckpointsName      = "checkpoints"    // a directory
-	UpgradeLockName      = "upgrade.lock"   // held by the process that upgrades this master
-	NetworksName         = "networks.json"  // the address ranges and the domain that the cluster runs with
-	RebootName           = "reboot.json"    // this machine has had its turn in an unfinished hactl reboot
+	BootstrapJournalName = "bootstrap.json"  // the finished steps of bootstrap, restore, leave or reset
+	CommandLockName      = "bootstrap.lock"  // held by the command that changes this machine's role
+	WorkerJournalName    = "worker.json"     // the finished steps of a worker
+	RecoverJournalName   = "recover.json"    // the finished steps of a recovery
+	RecoverScratchName   = "recover"         // a directory
+	RestoreChangeName    = "restore.json"    // what a restore is replacing
+	CheckpointsName      = "checkpoints"     // a directory
+	UpgradeLockName      = "upgrade.lock"    // held by the process that upgrades this master
+	NetworksName         = "networks.json"   // the address ranges and the domain that the cluster runs with
+	RebootName           = "reboot.json"     // this machine has had its turn in an unfinished hactl reboot
+	KubernetesName       = "kubernetes.json" // the version that this master runs, and the one that it emulates
 	MachineIDName        = "machine"
 	KubeFilesName        = "kube-files.json" // the Kubernetes files that hactl wrote
 

@@ -30,6 +30,13 @@ func (r *run) pinKubernetes(ctx context.Context) error {
 	if !managed {
 		return nil
 	}
+	if err := r.takeKubernetes(ctx, bin, source); err != nil {
+		return err
+	}
+	return config.RecordKubernetesVersion(r.cfg.Layout, r.cluster.Kubernetes.Version)
+}
+
+func (r *run) takeKubernetes(ctx context.Context, bin binaries.Bin, source string) error {
 	version := r.cluster.Kubernetes.Version
 	pinned, err := bin.Pin(ctx)
 	if errors.Is(err, binaries.ErrNotOurs) && source == bin.Dir {

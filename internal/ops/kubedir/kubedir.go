@@ -103,7 +103,8 @@ func (m Machine) List(ctx context.Context, hactl string) ([]Entry, error) {
 // them: the directory kube beside hactl, then the user's own, then the masters'.
 func Dev(hactl string, getenv func(string) string) string {
 	masters := config.Default().Kubernetes
-	dirs := []string{bundled(hactl), own(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version)}
+	dirs := []string{bundled(hactl), own(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version),
+		binaries.Kept(masters.BinDir, config.DefaultV1().Kubernetes.Version)}
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
 			return dir
