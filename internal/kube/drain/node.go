@@ -22,8 +22,12 @@ type Node struct {
 	Status struct {
 		Conditions []Condition
 		NodeInfo   struct{ BootID string }
+		Addresses  []Address
 	}
 }
+
+// Address is one of a node.
+type Address struct{ Address string }
 
 // Taint keeps pods away from a node.
 type Taint struct{ Key, Value, Effect string }

@@ -46,7 +46,7 @@ func (s *session) look(ctx context.Context) (f facts, err error) {
 		return f, err
 	}
 	own, begun := f.roster.Of(s.Machine)
-	_, configured := s.cluster.MasterByName(s.Machine)
+	master, configured := s.cluster.MasterByName(s.Machine)
 	if configured && (!s.NodeOnly || begun && own.Role != status.AsWorker) {
 		if err := s.lookAtMasters(ctx, &f); err != nil {
 			return f, err
@@ -58,7 +58,8 @@ func (s *session) look(ctx context.Context) (f facts, err error) {
 	switch {
 	case f.node != nil:
 	case f.role != status.AsWorker:
-		return f, nil
+		f.alias, err = s.nodeAt(ctx, master.Address)
+		return f, err
 	case configured:
 		return f, exitcode.Errorf(exitcode.Usage, "%s is no node", s.Machine).WithHint("the same command without --node-only")
 	default:
@@ -71,6 +72,20 @@ func (s *session) look(ctx context.Context) (f facts, err error) {
 		return f, fmt.Errorf("list the pods of %s: %w", s.Machine, err)
 	}
 	return f, nil
+}
+
+// nodeAt returns the name of the node that has an address; empty: none has.
+func (s *session) nodeAt(ctx context.Context, address string) (string, error) {
+	nodes, err := drain.Nodes(ctx, s.api)
+	if err != nil {
+		return "", fmt.Errorf("list the nodes: %w", err)
+	}
+	for _, n := range nodes {
+		if slices.Contains(n.Status.Addresses, drain.Address{Address: address}) {
+			return n.Metadata.Name, nil
+		}
+	}
+	return "", nil
 }
 
 func (s *session) lookAtMasters(ctx context.Context, f *facts) (err error) {

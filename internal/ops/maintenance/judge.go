@@ -28,6 +28,7 @@ type facts struct {
 	node  *drain.Node  // nil: the machine is none
 	nodes []drain.Node // nil: unknown, as on a worker
 	pods  []drain.Pod  // on node
+	alias string       // the node of a master that has joined under another name
 }
 
 // conflicts lists the obstacles that not even force overcomes.
@@ -68,6 +69,9 @@ func (f facts) controlPlane() (why []string) {
 
 // workloads lists why the machine's pods cannot leave it.
 func (f facts) workloads() (why []string) {
+	if r, _ := f.roster.Of(f.alias); f.alias != "" && r.State != status.ReadyToGo {
+		why = append(why, "it is also the node "+f.alias+", whose maintenance must begin first")
+	}
 	var unmanaged, homeless []drain.Pod
 	for _, p := range f.pods {
 		switch {

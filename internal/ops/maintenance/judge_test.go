@@ -29,6 +29,7 @@ var situations = map[string]struct {
 	"a master is away":    {away("m3", status.AsMaster, status.Draining), "m3 is in maintenance"},
 	"it is not back yet":  {away("m3", status.AsMaster, status.Ending), "m3 is in maintenance"},
 	"a member is down":    {func(f *facts) { f.report.Etcd.Members[2].Reachable = false }, "quorum"},
+	"another node name":   {func(f *facts) { f.alias = "host1" }, "also the node host1"},
 	"an upgrade":          {func(f *facts) { f.upgrading = true }, "upgrade"},
 	"an old agent":        {func(f *facts) { f.report.Masters[1].Agent.Version = "0.2.0" }, "knows no maintenance"},
 	"w1 is about to go":   {away("w1", status.AsWorker, status.Draining), "would take pod web"},
