@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/kubeconfig"
 	"github.com/hactl/hactl/internal/master/access"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -25,6 +26,14 @@ func kubeconfigCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "user", Value: "admin", EnvVars: []string{"HACTL_USER"}, Usage: strings.Join(append(pki.KubeconfigNames(), access.DashboardUser), ", ")},
 		},
 		Action: func(c *cli.Context) error { return kubeconfigPrint(c, e) },
+	}
+}
+
+// kubeconfigPluginCommand is what kubectl runs, for a kubeconfig that hactl has written on the desk.
+func kubeconfigPluginCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: kubeconfig.Command, Hidden: true, SkipFlagParsing: true,
+		Action: func(c *cli.Context) error { return kubeconfig.Run(c.Context, c.Args().Slice(), e.getenv, e.stdout) },
 	}
 }
 

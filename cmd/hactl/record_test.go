@@ -30,7 +30,7 @@ func TestEveryCommandIsClassified(t *testing.T) {
 			return
 		}
 		found = append(found, name)
-		if c.Name != "__complete" && slices.Contains(changing, name) == slices.Contains(looking, name) {
+		if !strings.HasPrefix(c.Name, "__") && slices.Contains(changing, name) == slices.Contains(looking, name) {
 			t.Errorf("%q: changing or looking?", name)
 		}
 	})
