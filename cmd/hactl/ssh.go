@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/hactl/hactl/internal/base/bounded"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
+	"github.com/hactl/hactl/internal/desk/remote"
+)
+
+// sshFlags are those of commands that log in to other machines.
+func sshFlags() []cli.Flag {
+	return []cli.Flag{&cli.StringFlag{
+		Name: "sudo-password-file", EnvVars: []string{"HACTL_SUDO_PASSWORD_FILE"}, TakesFile: true,
+		Usage: "`FILE` whose first line is sudo's password; empty: ask if it is needed",
+	}}
+}
+
+// openSSH returns a session that asks on the terminal, if there is one. The caller must close it.
+func openSSH(c *cli.Context, e *env) (*remote.Session, error) {
+	return remote.Open(sshConfig(c, e))
+}
+
+func sshConfig(c *cli.Context, e *env) remote.Config {
+	cfg := remote.Config{Batch: !e.onTerminal()}
+	if file := c.String("sudo-password-file"); file != "" {
+		cfg.Password = func() (string, error) { return readPassword(file) }
+	} else if in, ok := e.stdin.(*os.File); ok && e.onTerminal() {
+		cfg.Password = func() (string, error) { return askPassword(c.Context, e, int(in.Fd())) }
+	}
+	return cfg
+}
+
+func readPassword(file string) (string, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: %w", err)
+	}
+	line, _, _ := strings.Cut(lenient.Text(data), "\n")
+	return strings.TrimSuffix(line, "\r"), nil
+}
+
+func askPassword(ctx context.Context, e *env, terminal int) (string, error) {
+	state, err := term.GetState(terminal)
+	if err != nil {
+		return "", err
+	}
+	fmt.Fprint(e.stderr, "sudo's password on the machines: ")
+	password, err := bounded.Call(ctx, func(context.Context) ([]byte, error) { return term.ReadPassword(terminal) })
+	_ = term.Restore(terminal, state) // after Ctrl-C, echo is still off
+	fmt.Fprintln(e.stderr)
+	return string(password), err
+}

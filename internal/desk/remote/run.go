@@ -1,0 +1,106 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+// Command is a program to run as root.
+type Command struct {
+	Args []string
+	// Stdin is its input. Without it, the command gets Secret, and SIGTERM when the connection or ctx ends.
+	Stdin          io.Reader
+	Secret         string    // one line
+	Stdout, Stderr io.Writer // nil: discarded
+}
+
+// Run runs c. It returns an *ExitError if c fails, and otherwise an error that wraps ErrUnreachable
+// or ErrLogin. After ErrUnreachable, c may or may not have run.
+func (h *Host) Run(ctx context.Context, c Command) error {
+	conn, err := h.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if strings.Contains(c.Secret, "\n") {
+		return errors.New("a secret must be one line")
+	}
+	script, input := direct, io.MultiReader(strings.NewReader(conn.input+mark+"\n"), c.Stdin)
+	if c.Stdin == nil {
+		script, input = tethered, strings.NewReader(conn.input+mark+"\n"+c.Secret+"\n")
+	}
+	cmd := h.ssh(ctx, false, shared, commandLine(slices.Concat(conn.sudo, []string{"sh", "-c", script, "sh"}, c.Args)...))
+	var stderr tail
+	stdout := &afterMark{w: orDiscard(c.Stdout)}
+	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(&stderr, orDiscard(c.Stderr))
+	stdin, err := cmd.StdinPipe() // Wait would wait for a Stdin that is a terminal
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return fmt.Errorf("start ssh: %w", err)
+	}
+	go func() {
+		if _, _ = io.Copy(stdin, input); c.Stdin != nil {
+			_ = stdin.Close()
+		}
+	}()
+	err = cmd.Wait()
+	var exit *exec.ExitError
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case !errors.As(err, &exit):
+		return err
+	case (exit.ExitCode() == sshFailed || exit.ExitCode() < 0) && stdout.seen: // stderr is the command's
+		return h.explain("")
+	case exit.ExitCode() == sshFailed || exit.ExitCode() < 0:
+		return h.explain(stderr.String())
+	case !stdout.seen:
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, lastLine(stderr.String()))
+	}
+	return &ExitError{Code: exit.ExitCode(), Stderr: stderr.String()}
+}
+
+func orDiscard(w io.Writer) io.Writer {
+	if w == nil {
+		return io.Discard
+	}
+	return w
+}
+
+// Output runs a command, and returns what it has printed, also if it fails.
+func (h *Host) Output(ctx context.Context, args ...string) ([]byte, error) {
+	var out bytes.Buffer
+	err := h.Run(ctx, Command{Args: args, Stdout: &out})
+	return out.Bytes(), err
+}
+
+// Forward passes connections from the address local to the address remote, as the machine sees it, until
+// ctx or the connection ends.
+func (h *Host) Forward(ctx context.Context, local, remote string) error {
+	conn, err := h.connect(ctx)
+	if err != nil {
+		return err
+	}
+	control := func(ctx context.Context, order string) ([]byte, error) {
+		return h.ssh(ctx, false, []string{"-O", order, "-L", local + ":" + remote}).CombinedOutput()
+	}
+	if out, err := control(ctx, "forward"); err != nil {
+		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), lastLine(string(out)), err)
+	}
+	select {
+	case <-ctx.Done():
+		_, _ = control(context.WithoutCancel(ctx), "cancel") // it also ends with the connection
+		return nil
+	case <-conn.ended:
+		return h.explain("")
+	}
+}

@@ -1,0 +1,82 @@
+package remote
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// mark separates what belongs to a command from what precedes it: on its input, a password that sudo
+// did not read; on its output, whatever the login shell printed.
+const mark = "hactl-begins"
+
+const (
+	// greeting reports how to become root, and then holds the connection open.
+	greeting = `echo ` + mark + `; if [ "$(id -u)" = 0 ]; then echo root; elif ! command -v sudo >/dev/null; then echo none; ` +
+		`elif sudo -k -n sh -c : </dev/null >/dev/null 2>&1; then echo free; else echo password; fi; exec cat >/dev/null`
+
+	prologue = `while IFS= read -r l || exit 1; [ "$l" != ` + mark + ` ]; do :; done; echo ` + mark + `; ` +
+		`export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
+	// direct gives the command the rest of the input.
+	direct = prologue + `exec "$@"`
+	// tethered gives it one line, and ends it when the input ends.
+	tethered = prologue + `IFS= read -r l; exec 3<&0; { [ -z "$l" ] || printf '%s\n' "$l"; } | "$@" 3<&- & p=$!; ` +
+		`{ read -r l <&3; kill $p; } >/dev/null 2>&1 & w=$!; wait $p; c=$?; kill $w 2>/dev/null; exit $c`
+)
+
+// quoter keeps backslashes outside the quotes, where fish reads them as sh does.
+var quoter = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
+
+// commandLine returns the text that a login shell splits into args.
+func commandLine(args ...string) string {
+	words := make([]string, len(args))
+	for i, a := range args {
+		words[i] = "'" + quoter.Replace(a) + "'"
+	}
+	return strings.Join(words, " ")
+}
+
+// afterMark passes on what follows the mark's line.
+type afterMark struct {
+	w      io.Writer
+	seen   bool
+	before []byte
+}
+
+func (a *afterMark) Write(p []byte) (int, error) {
+	rest := p
+	if !a.seen {
+		all := slices.Concat(a.before, p)
+		if _, rest, a.seen = bytes.Cut(all, []byte(mark+"\n")); !a.seen {
+			a.before = all[max(0, len(all)-len(mark)):]
+		}
+	}
+	if len(rest) > 0 {
+		if _, err := a.w.Write(rest); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
+
+// tail keeps the end of what is written to it.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, p...)
+	t.text = t.text[max(0, len(t.text)-16<<10):]
+	return len(p), nil
+}
+
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return string(t.text)
+}
