@@ -45,7 +45,7 @@ func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		files = append(files, from[name])
 	}
-	return config.LoadFiles(file, files...)
+	return loadFor(l, file, files...)
 }
 
 // installConfig copies the configuration to the place where every part reads it.

@@ -45,7 +45,7 @@ func TestAFileWithoutAVersionTakesTheInstalledOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := loadFor(l, l.ConfigFile()); err != nil || got.Kubernetes.Version != c.want {
+		if got, err := LoadConfig(l.ConfigFile(), l); err != nil || got.Kubernetes.Version != c.want {
 			t.Errorf("%s: %+v, %v; want %s", name, got, err, c.want)
 		}
 	}
