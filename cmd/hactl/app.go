@@ -28,7 +28,7 @@ type env struct {
 func commandGroups(e *env) []group {
 	return []group{
 		{"Set up", []*cli.Command{
-			configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), completionCommand(e),
+			configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), contextCommand(e), completionCommand(e),
 		}},
 		{"Observe", []*cli.Command{
 			statusCommand(e), dashboardCommand(e),
