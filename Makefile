@@ -222,7 +222,7 @@ bench-masters: build kube ## how long bootstrap, join, restore and recover take 
 	$(GO) run ./bench/masters $(BENCH)
 
 .PHONY: bench-large
-bench-large: build kube ## failover, maintenance and memory with up to 2,000 nodes and 75,000 pods, extrapolated against the default time limits (20 GB; resumable); rewrites docs/production.md's table
+bench-large: build kube ## failover, maintenance and memory with up to 2,000 nodes and 75,000 pods, extrapolated against the default time limits (20 GB; resumable); rewrites a table in docs/benchmarks.md
 	$(GO) run ./bench/large $(or $(BENCH),-write)
 
 .PHONY: bench-idle

@@ -60,10 +60,13 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 	)
 	for table, wants := range map[string][]string{
 		summary(all): {
-			"Recorded at `abc`", "| person | 0.06 / 0.30 / n/a |", "| person | 0.70 / ≥8.00 + / 0.30 **−** | 0.00 / 0.00 = / 0.00 = | 0.00 / 0.00 = / 0.00 = | 0 / 0 = / 0 = |",
+			"Recorded at `abc`", "| 0.06 / 0.30 / n/a |  |\n", "| 0.70 / ≥8.00 + / 0.30 **−** |  |\n",
 			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
 		},
-		wholeTable(all): {"| person | hactl | 20 | 0.70 / 0.78 / 0.79 | 0.00 / 0.00 / 0.00 |", "| new pod | stock | 1 | 17 / 17 / 17 |  |  |  |"},
+		wholeTable(all): {
+			"| person | 0.06 / 0.30 / n/a |", "| person | 0.70 / ≥8.00 + / 0.30 **−** | 0.00 / 0.00 = / 0.00 = | 0.00 / 0.00 = / 0.00 = | 0 / 0 = / 0 = |",
+			"| person | hactl | 20 | 0.70 / 0.78 / 0.79 | 0.00 / 0.00 / 0.00 |", "| new pod | stock | 1 | 17 / 17 / 17 |  |  |  |",
+		},
 	} {
 		for _, want := range wants {
 			if !strings.Contains(table, want) {

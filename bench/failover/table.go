@@ -50,10 +50,29 @@ func (all samples) measured() (names []string) {
 // The figures of a client, as in metricsOf.
 var figures = []string{"pause, s", "slowest request, s", "informer, s", "failed requests"}
 
-// wholeTable returns the table for bench/failover/README.md.
+// medianTable returns every median with its verdicts.
+func medianTable(all samples) string {
+	head := append([]string{"failure", "client"}, figures...)
+	t := "Medians: hactl / stock / tuned. Against the figure before the mark, hactl wins (+), ties (=) or loses (**−**).\n\n" + tableHead(head...)
+	for _, name := range all.measured() {
+		failure := name
+		for _, r := range all.rows(name) {
+			cells := []string{failure, r.name}
+			for _, m := range r.metrics {
+				cell, _ := m.cell(all, name)
+				cells = append(cells, cell)
+			}
+			t += tableLine(len(head), cells...)
+			failure = ""
+		}
+	}
+	return t
+}
+
+// wholeTable returns the tables for bench/failover/README.md.
 func wholeTable(all samples) string {
 	head := append([]string{"failure", "client", "stack", "times"}, figures...)
-	t := "Median / 90th percentile / worst.\n\n" + tableHead(head...)
+	t := medianTable(all) + "\nMedian / 90th percentile / worst.\n\n" + tableHead(head...)
 	for _, name := range all.measured() {
 		failure := name
 		for _, r := range all.rows(name) {
@@ -79,30 +98,30 @@ func wholeTable(all samples) string {
 // The marks behind another stack's figure.
 var marks = map[verdict]string{win: " +", tie: " =", loss: " **−**"}
 
-// summary returns the section for docs/benchmarks.md: the goals, all medians with their verdicts, and how
-// many of each there are.
+// summary returns the section for docs/benchmarks.md: the goals, each client's pause with its verdicts, and
+// how many wins, ties and losses there are in all figures.
 func summary(all samples) string {
 	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\nCells are medians: hactl / stock / tuned. Against the figure before the mark, hactl wins (+), ties (=) or "+
 		"loses (**−**).\n≥: not over when the measurement ended.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
-	head := append([]string{"failure", "client"}, figures...)
+	head := slices.Concat(figures[:1], kinds(), []string{"new pod"})
 	t += goalTable(all) + "\n" + tableHead(head...)
 	tally := map[string]map[verdict]int{guide: {}, tuned: {}}
 	for _, name := range all.measured() {
-		failure := name
+		cells := []string{name}
 		for _, r := range all.rows(name) {
-			cells := []string{failure, r.name}
-			for _, m := range r.metrics {
+			for i, m := range r.metrics {
 				cell, verdicts := m.cell(all, name)
 				for stack, v := range verdicts {
 					tally[stack][v]++
 				}
-				cells = append(cells, cell)
+				if i == 0 {
+					cells = append(cells, cell)
+				}
 			}
-			t += tableLine(len(head), cells...)
-			failure = ""
 		}
+		t += tableLine(len(head), cells...)
 	}
-	t += "\n" + tableHead("hactl against", "wins", "ties", "losses")
+	t += "\n" + tableHead("in all figures, hactl against", "wins", "ties", "losses")
 	for _, stack := range []string{guide, tuned} {
 		n := tally[stack]
 		t += tableLine(4, stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))

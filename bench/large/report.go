@@ -11,7 +11,7 @@ import (
 
 // The pages that -write changes, and the lines around their tables.
 const (
-	sizingPage = "docs/production.md"
+	sizingPage = "docs/benchmarks.md"
 	limitsPage = "bench/large/README.md"
 
 	tableBegins = "<!-- make bench-large -->\n"
