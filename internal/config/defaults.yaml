@@ -35,9 +35,9 @@ masters:
   #- - name: m4
   #-   address: 10.245.1.14
   #-   spare: true                # in addition to the 1, 3 or 5: replaces one that is lost
-# Instead of listing the masters, let them find each other by gossip:
+# Instead of listing all masters, name some, and let hactl bootstrap find the others:
 #- discovery:
-#-   seeds: [10.245.1.11, "10.245.1.12:7946"]
+#-   seeds: [10.245.1.11, m2.example.com]
 #-   expect: 3
 
 # Machines that only run pods. They can also join without being listed.

@@ -135,6 +135,7 @@ type source struct {
 // decodeAll merges the files over their defaults. With V1 those depend on what all files together
 // say, so the files are read twice.
 func decodeAll(files []source) (*decoder, *Cluster) {
+	files = placeDiscovered(files)
 	d, c := decodeOver(Default, files)
 	if c.APIVersion == V1 {
 		d, c = decodeOver(c.defaults, files)

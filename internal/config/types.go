@@ -70,12 +70,6 @@ func (c *Cluster) Seats() int {
 // HasSpares reports whether there are more masters than etcd members.
 func (c *Cluster) HasSpares() bool { return c.Seats() < len(c.Masters) }
 
-// Discovery finds the masters by gossip instead of a list.
-type Discovery struct {
-	Seeds  []string `yaml:"seeds"`  // host or host:port of some masters
-	Expect int      `yaml:"expect"` // how many masters there will be
-}
-
 // FrontDoor is the address that clients use, which leads to a load balancer.
 type FrontDoor struct {
 	Host string   `yaml:"host"` // empty: each master's own balancer

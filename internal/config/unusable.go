@@ -35,6 +35,9 @@ func (c *Cluster) Unusable() []*FieldError {
 			k.bad(fmt.Sprintf("etcd.backup.recipients[%d]", i), r, "its checksum is wrong, so no backup could be made: copy it again from age-keygen -y")
 		}
 	}
+	if d := c.Discovery; d != nil && len(d.Seeds) > d.Expect {
+		k.bad("discovery.seeds", len(d.Seeds), "each seed becomes a master, but discovery.expect is %d", d.Expect)
+	}
 	return k.faults
 }
 

@@ -45,6 +45,8 @@ type Card struct {
 	Without string `json:"without,omitempty"`
 	// Restores names the backup that the machine restores; empty: none.
 	Restores string `json:"restores,omitempty"`
+	// Discovering means that the machine's configuration does not list the masters yet.
+	Discovering bool `json:"discovering,omitempty"`
 	// Clock is the machine's own time when it sent the card. The Node sets it.
 	Clock time.Time `json:"clock"`
 }

@@ -29,6 +29,7 @@ func (r *run) agree(ctx context.Context) (Next, error) {
 		if err != nil {
 			return Next{}, err
 		}
+		seen = slices.DeleteFunc(seen, func(s rendezvous.Seen) bool { return s.Discovering }) // they come back with the list of masters
 		s := r.situation(seen)
 		s.Others = append(s.Others, r.restoredOthers(ctx)...)
 		n := Decide(s)

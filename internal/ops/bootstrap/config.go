@@ -63,6 +63,9 @@ type Config struct {
 	// local reports whether an address is this machine's; nil: look at its interfaces. Tests use
 	// it to simulate a copied disk.
 	local func(netip.Addr) bool
+	// address is this machine's during discovery; zero: the one that reaches the seeds. Tests that
+	// share a machine set it.
+	address netip.Addr
 
 	Progress io.Writer    // gets a line for each step and each reason to wait; nil: none
 	Logger   *slog.Logger // nil: nothing is logged

@@ -16,6 +16,9 @@
 //	serve      wait until clients are served                         serve.go
 //	node       become a node, as mastersAsNodes says                 node.go
 //
+// If the configuration has discovery instead of masters, discover.go first gets their list, which
+// one machine chooses (choose.go).
+//
 // Two steps wait for the other machines. While they do, agree (agree.go) looks at who takes part
 // in the rendezvous until Decide (decide.go) says what this machine may do. Package restore runs
 // these steps between its own, through a Session (session.go); leave.go and reset.go are separate commands.

@@ -74,6 +74,9 @@ func newRun(cfg Config) *run {
 // Run makes this machine a master, or returns the reason why it cannot. It runs every step each
 // time; a step whose work is done already notices that. ctx limits the time.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
+	if planned, err := discover(ctx, cfg); planned != nil || err != nil {
+		return planned, err
+	}
 	r := newRun(cfg)
 	if err := r.identify(); err != nil {
 		return nil, err

@@ -109,18 +109,16 @@ func (r *run) identify() error {
 		return err
 	}
 	if r.cluster.Discovery != nil {
-		return exitcode.Errorf(exitcode.Usage, "the configuration names no masters, and bootstrap needs all of them").WithHint("use masters: instead of discovery: in %s", r.cfg.File)
+		return exitcode.Errorf(exitcode.Usage, "the configuration names no masters, and a restore needs all of them").WithHint("use masters: instead of discovery: in %s", r.cfg.File)
 	}
-	if !r.cfg.AllowEven {
-		if err := r.cluster.CheckMasterCount(); err != nil {
-			return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use an odd number of masters, or --allow-even")
-		}
+	if err := r.checkCount(); err != nil {
+		return err
 	}
 	if r.text, err = config.Marshal(r.cluster); err != nil {
 		return err
 	}
 	if r.self, err = WhoAmI(r.cluster, r.cfg.Name); err != nil {
-		return err
+		return r.whyUnlisted(err)
 	}
 	if err := r.checkInPlaceOf(); err != nil {
 		return err
@@ -129,6 +127,14 @@ func (r *run) identify() error {
 		return err
 	}
 	return r.checkAddress()
+}
+
+// checkCount refuses an even number of masters, unless the user insists.
+func (r *run) checkCount() error {
+	if err := r.cluster.CheckMasterCount(); err != nil && !r.cfg.AllowEven {
+		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use an odd number of masters, or --allow-even")
+	}
+	return nil
 }
 
 // checkWithout refuses --without for a master that does not exist, or is this one.
