@@ -52,6 +52,13 @@ func TestClientsNoticeNoDefragmentation(t *testing.T) {
 		if err != nil || len(got.Kvs) != 1 || got.Kvs[0].ModRevision != put.Header.Revision {
 			t.Errorf("read through %s: %v, %v", m.Cfg.Name, got, err)
 		}
+		stream, err := cl.GetStream(ctx, "/registry/pods/", clientv3.WithPrefix())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if all, err := clientv3.GetStreamToGetResponse(stream); err != nil || len(all.Kvs) != 1 || all.Kvs[0].ModRevision != put.Header.Revision {
+			t.Errorf("stream a list through %s: %v, %v", m.Cfg.Name, all, err)
+		}
 		if _, err := cl.KeepAliveOnce(ctx, lease.ID); err != nil {
 			t.Errorf("keep a lease alive through %s: %v", m.Cfg.Name, err)
 		}

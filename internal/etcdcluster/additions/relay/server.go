@@ -11,7 +11,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/internal/base/sleep"
 )
@@ -57,7 +59,7 @@ func NewServer(creds credentials.TransportCredentials, newGRPC func(...grpc.Serv
 		g := &group{conns: make(chan net.Conn), closed: make(chan struct{})}
 		g.streams, g.endStreams = context.WithCancel(context.Background())
 		g.handshakes, g.endHandshakes = context.WithCancel(context.Background())
-		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.ChainStreamInterceptor(g.endEndless))
+		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.ChainStreamInterceptor(refuseRangeStream, g.endEndless))
 		s.groups = append(s.groups, g)
 		go func() { _ = g.server.Serve(g) }()
 	}
@@ -183,6 +185,16 @@ func (g *group) leave() {
 	case <-time.After(callTime):
 		go g.server.Stop() // it, too, may wait for calls that do not end
 	}
+}
+
+// refuseRangeStream makes an API server (from 1.37 on) read its lists page by page, as it does with etcd 3.6.
+// etcd's client repeats such a read after a change of leader or a lost member, but never a stream: its
+// error would reach the API server's own client.
+func refuseRangeStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if info.FullMethod == etcdserverpb.KV_RangeStream_FullMethodName {
+		return status.Error(codes.Unimplemented, "hactl: RangeStream is off at the API server's port, because clients do not repeat it")
+	}
+	return handler(srv, ss)
 }
 
 // endEndless ends streams that do not end by themselves: watches, and leases that are kept alive.

@@ -49,6 +49,14 @@ func TestAnotherMemberStandsIn(t *testing.T) {
 			}
 			return nil
 		})
+		stream, err := cl.GetStream(ctx, "/registry/", clientv3.WithPrefix())
+		if err == nil {
+			first := <-stream
+			err = first.Err()
+		}
+		if status.Code(err) != codes.Unimplemented { // with which an API server falls back to pages
+			t.Errorf("%s streams a list, which no client would repeat: %v", who, err)
+		}
 	}
 	seen := cl.Watch(clientv3.WithRequireLeader(ctx), "/registry/a", clientv3.WithCreatedNotify())
 	<-seen
