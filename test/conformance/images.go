@@ -41,21 +41,21 @@ func testImages() ([]images.Image, error) {
 			Files: map[string]string{"/etc/nginx/nginx.conf": nginxConf}, Dirs: []string{"/var/lib/nginx", "/var/log/nginx"},
 		}
 	}
-	dns := shell("glibc-dns-testing:2.0.0")
+	dns := shell("glibc-dns-testing:2.1.1")
 	dns.Debian = debian("/usr/bin/dig", "/usr/bin/getent")
 	// Debian's busybox, unlike the original, hides variables with names such as data-1 from its commands.
-	busybox := shell("busybox:1.37.0-1")
+	busybox := shell("busybox:1.37.0-2")
 	busybox.Debian, busybox.Links = debian("/bin/bash"), map[string]string{"/bin/sh": "bash"}
 	nonroot := shell("nonroot:1.5")
 	nonroot.User = "1234"
 	return []images.Image{
-		agnhost("agnhost:2.63.0", pair, "pause"), agnhost("agnhost:2.55", pair, "pause"),
+		agnhost("agnhost:2.66.1", pair, "pause"), agnhost("agnhost:2.55", pair, "pause"),
 		agnhost("nautilus:1.8", map[string]string{"/data.json": `{"image": "nautilus.jpg"}`}, "test-webserver"),
 		agnhost("kitten:1.8", map[string]string{"/data.json": `{"image": "kitten.jpg"}`}, "test-webserver"),
-		busybox, dns, nonroot, nginx("nginx:1.15-4"), nginx("nginx:1.27-0"),
+		busybox, dns, nonroot, nginx("nginx:1.27.0-2"), nginx("nginx:1.28.0-2"),
 		{Name: registry + "nonewprivs:1.4", Programs: built("/usr/local/bin/nnp", "nnp"), Setuid: true, Cmd: []string{"nnp"}},
 		{Name: registry + "sample-apiserver:1.29.2", Programs: built("/sample-apiserver", "sample-apiserver"), Entrypoint: []string{"/sample-apiserver"}},
-		{Name: "registry.k8s.io/etcd:3.6.8-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},
+		{Name: "registry.k8s.io/etcd:3.7.0-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},
 	}, nil
 }
 

@@ -21,8 +21,13 @@ func EquipMachines(cfg *hosts.Config) {
 // EquipPackage lets the hosts see the programs of hactl-node, as if it was installed. It builds
 // those that are not in the cache.
 func EquipPackage(ctx context.Context, cfg *hosts.Config) error {
+	return EquipPackageWith(ctx, cfg, programs.Node)
+}
+
+// EquipPackageWith is EquipPackage with the kubelet of another set.
+func EquipPackageWith(ctx context.Context, cfg *hosts.Config, set func(root string) (programs.Set, error)) error {
 	const installed = "/usr/libexec/hactl/node/"
-	kubelet, _, err := programs.Find(ctx, programs.Node)
+	kubelet, _, err := programs.Find(ctx, set)
 	if err != nil {
 		return err
 	}

@@ -61,6 +61,11 @@ func Between(root string) (Set, error) {
 	return kubernetes(filepath.Join(root, "test", "between"), "between", binaries.Names()...)
 }
 
+// BetweenNode is the kubelet of Between's release.
+func BetweenNode(root string) (Set, error) {
+	return kubernetes(filepath.Join(root, "test", "between"), "betweennode", "kubelet")
+}
+
 // kubernetes returns a set of programs of the release that a module pins.
 func kubernetes(module, name string, programs ...string) (Set, error) {
 	version, err := required(module, "k8s.io/kubernetes")

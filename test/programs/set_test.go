@@ -22,6 +22,7 @@ func TestTheRepositorysSets(t *testing.T) {
 		{Node, "kubelet"},
 		{Before, "kube-apiserver kube-scheduler kube-controller-manager kubectl kubelet"},
 		{Between, "kube-apiserver kube-scheduler kube-controller-manager kubectl"},
+		{BetweenNode, "kubelet"},
 		{Addons, "kube-proxy flanneld netpol coredns metrics-server"},
 		{KWOK, "kwok kwok-stages informer"},
 		{Peers, "etcd etcdctl etcdutl"},

@@ -31,6 +31,8 @@ type Options struct {
 	DualStack bool
 	// Kubernetes has more fields for that section of cluster.yaml: "clusterDomain: example.test".
 	Kubernetes []string
+	// Kubelet is the set with the nodes' kubelet; nil: programs.Node.
+	Kubelet func(root string) (programs.Set, error)
 	// Config has more top-level sections, such as addons.
 	Config string
 	// NoMirror leaves images.mirror out, so that nodes only have what is imported.
@@ -71,7 +73,10 @@ func Prepare(ctx context.Context, o Options) (*Cluster, error) {
 	cfg := o.Lab
 	cfg.Names = slices.Concat(numbered("m", cmp.Or(o.Masters, 3)), numbered("w", o.Workers), numbered("s", o.Spares))
 	node.EquipMachines(&cfg)
-	if err := node.EquipPackage(ctx, &cfg); err != nil {
+	if o.Kubelet == nil {
+		o.Kubelet = programs.Node
+	}
+	if err := node.EquipPackageWith(ctx, &cfg, o.Kubelet); err != nil {
 		return nil, err
 	}
 	lab, err := hostcluster.Up(ctx, filepath.Join(root, "bin"), cfg)

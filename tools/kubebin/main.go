@@ -33,7 +33,7 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
-the release before), between (those of an older patch release), addons,
+the oldest tested release), between (those of the release before), addons,
 collector and victorialogs (the programs in the lab's images), conformance
 (Kubernetes' suite), kwok (simulated nodes), peers (stock etcd) or s3 (an S3
 server). It is built from source once and kept in the cache.
