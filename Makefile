@@ -72,7 +72,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
-	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^Test(Upgrade|RecordIsTrue|WarmScheduler)$$' ./test/e2e
+	$(GO) test -tags e2e,upgrade -count=1 -timeout 60m -run '^Test(Upgrade|Emulation|RecordIsTrue|WarmScheduler)$$' ./test/e2e
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
 
 .PHONY: rotate

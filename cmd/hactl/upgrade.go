@@ -20,7 +20,8 @@ func upgradeCommand(e *env) *cli.Command {
 		Usage: "upgrade the whole control plane to another version of Kubernetes or of hactl",
 		Description: "Runs on any master. The masters' agents do the work, one after the other, even if this command ends.\n\n" +
 			"    hactl upgrade plan --from kubernetes/server/bin\n" +
-			"    hactl upgrade apply --from kubernetes/server/bin",
+			"    hactl upgrade apply --from kubernetes/server/bin\n" +
+			"    hactl upgrade finalize",
 		Subcommands: []*cli.Command{
 			{
 				Name:  "plan",
@@ -39,15 +40,23 @@ func upgradeCommand(e *env) *cli.Command {
 				Description: "The other masters fetch the binaries from this one. First all API servers are upgraded, then kube-controller-manager and\n" +
 					"kube-scheduler. The first master is the canary: the others wait for --canary. Each one must serve and accept a write\n" +
 					"before the next one starts. If one does not, it is rolled back, and no other master starts.\n\n" +
+					"With two --steps, a new minor release emulates the old one until hactl upgrade finalize.\n\n" +
 					"The command shows the progress. Ctrl-C only ends the command, not the upgrade: see hactl upgrade status.\n\n" +
 					"Exit code 0: all masters run the new version; 1: a master failed; 3: the upgrade was paused, or another one is in\n" +
 					"progress; 4: the upgrade is not possible.",
-				Flags: append(planFlags(),
-					&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "how long the other masters wait after the first"},
-					&cli.DurationFlag{Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, Usage: "how long each master waits after the previous one"},
-					&cli.StringFlag{Name: "window", EnvVars: []string{"HACTL_WINDOW"}, Usage: "`WHEN` a master may start, in UTC: \"Sat 02:00-05:00\", \"Mon-Fri 22:00-04:00\""},
-					dryRunFlag(), followFlag()),
+				Flags:  append(planFlags(), paceFlags()...),
 				Action: upgradeAction(e, proceedUnattended, control.Apply),
+			},
+			{
+				Name:  "finalize",
+				Usage: "end the emulation of the previous minor release, and with it the safe rollback",
+				Description: "The second step of a minor upgrade. It runs the same checks as the first, and restarts the API servers, then\n" +
+					"kube-controller-manager and kube-scheduler, one master after the other. Afterwards kube-proxy follows, and\n" +
+					"kubelets can be upgraded. Run it again to continue after a pause or a failure. -o json prints the plan.\n\n" +
+					"Exit code 0: nothing is emulated any more; 1: a master failed; 3: it was paused, or an upgrade is in progress;\n" +
+					"4: a check prevents it.",
+				Flags:  append(paceFlags(), yesFlag(), ignoreCheckFlag(), jsonFlag("table"), nameFlag(), rootFlag()),
+				Action: func(c *cli.Context) error { return upgradeFinalize(c, e) },
 			},
 			{
 				Name:        "status",
@@ -67,8 +76,8 @@ func upgradeCommand(e *env) *cli.Command {
 				Name:  "rollback",
 				Usage: "undo the last upgrade, or the part of it that was done",
 				Description: "Each master has kept its old binaries. First kube-controller-manager and kube-scheduler are rolled back, then the API\n" +
-					"servers. Kubernetes does not promise that an older minor release can read everything that a newer one wrote.\n\n" +
-					"Exit code 4: a kubelet is newer than the old API servers; --ignore Kubelets rolls back anyway.",
+					"servers. Across a minor release this is safe until hactl upgrade finalize, if the upgrade took two steps.\n\n" +
+					"Exit code 4: the upgrade was finalized, or a kubelet is newer than the old API servers; --ignore rolls back anyway.",
 				Flags:  []cli.Flag{yesFlag(), ignoreCheckFlag(), dryRunFlag(), followFlag(), rootFlag()},
 				Action: upgradeAction(e, refuseUnattended, control.Rollback),
 			},
@@ -80,6 +89,16 @@ func upgradeCommand(e *env) *cli.Command {
 				Action: func(c *cli.Context) error { return upgradeWork(c, e) },
 			},
 		},
+	}
+}
+
+// paceFlags are those of the commands that begin a rollout.
+func paceFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "how long the other masters wait after the first"},
+		&cli.DurationFlag{Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, Usage: "how long each master waits after the previous one"},
+		&cli.StringFlag{Name: "window", EnvVars: []string{"HACTL_WINDOW"}, Usage: "`WHEN` a master may start, in UTC: \"Sat 02:00-05:00\", \"Mon-Fri 22:00-04:00\""},
+		dryRunFlag(), followFlag(),
 	}
 }
 
@@ -98,6 +117,10 @@ func planFlags() []cli.Flag {
 			Name: "package", EnvVars: []string{"HACTL_PACKAGE"}, TakesFile: true,
 			Usage: "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too",
 		},
+		&cli.IntFlag{
+			Name: "steps", EnvVars: []string{"HACTL_STEPS"},
+			Usage: "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback; 0: 2, but 1 with hactl/v1alpha1",
+		},
 		ignoreCheckFlag(), nameFlag(), rootFlag(),
 	}
 }
@@ -110,7 +133,7 @@ func ignoreCheckFlag() cli.Flag {
 func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	o = control.Options{
 		Layout: layoutOf(c), Name: c.String("name"), Elsewhere: !systemdRuns(layoutOf(c)),
-		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"),
+		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"), Steps: c.Int("steps"),
 		Canary: c.Duration("canary"), Between: c.Duration("pause-between"), Follow: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), By: by(), Progress: e.stderr,
 	}
@@ -122,6 +145,9 @@ func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	}
 	if o.Window, err = upgrade.ParseWindow(c.String("window")); err != nil {
 		return o, exitcode.Errorf(exitcode.Usage, "--window: %w", err).WithHint("hactl upgrade apply --help")
+	}
+	if o.Steps < 0 || o.Steps > 2 {
+		return o, exitcode.Errorf(exitcode.Usage, "--steps is %d: want 1 or 2", o.Steps).WithHint("hactl upgrade apply --help")
 	}
 	if o.Canary < 0 || o.Between < 0 {
 		return o, exitcode.Errorf(exitcode.Usage, "--canary and --pause-between cannot be less than 0").WithHint("hactl upgrade apply --help")
@@ -162,6 +188,20 @@ func upgradePlan(c *cli.Context, e *env) error {
 		return cmp.Or(writeJSON(e.stdout, p), p.Err())
 	}
 	return cmp.Or(p.Table(e.stdout), p.Err())
+}
+
+func upgradeFinalize(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "table")
+	if err != nil {
+		return err
+	}
+	return upgradeAction(e, refuseUnattended, func(ctx context.Context, o control.Options) error {
+		p, err := control.Finalize(ctx, o)
+		if p != nil && asJSON {
+			return cmp.Or(writeJSON(e.stdout, p), err)
+		}
+		return err
+	})(c)
 }
 
 func upgradeStatus(c *cli.Context, e *env) error {

@@ -81,7 +81,7 @@ func (a *Agent) endpoints() health.Endpoints {
 // last week, and its part of `hactl support`.
 func (a *Agent) handlers() map[string]http.Handler {
 	c, l := a.cfg.Cluster, a.cfg.Layout
-	all := artifacts.Handlers(c.Kubernetes.BinDir, artifacts.HactlStoreIn(c.Kubernetes.BinDir))
+	all := artifacts.Handlers(l, c.Kubernetes.BinDir, artifacts.HactlStoreIn(c.Kubernetes.BinDir))
 	maps.Copy(all, job.Handlers(c, l))
 	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.parts.drills, a.parts.drills
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })

@@ -217,7 +217,7 @@ func (a *Agent) wireJobs() error {
 		p.standby.Register(a.registry)
 	}
 	p.upgrade = &upgrades.Follower{
-		Name: a.self.Name, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
+		Name: a.self.Name, Kubernetes: c.Kubernetes, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
 		Start: func(ctx context.Context) error { return upgrades.Start(ctx, underSystemd, l, a.self.Name) }, Logger: log,
 	}
 	p.drills = a.newDrills()

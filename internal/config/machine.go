@@ -21,15 +21,23 @@ type Emulation struct {
 	Controllers string `json:"controllers,omitempty"`
 }
 
+// Emulating returns the Emulation in which all components run as version.
+func Emulating(version string) Emulation { return Emulation{APIServer: version, Controllers: version} }
+
 // Version returns the version that any of the components emulates; empty: none.
 func (e Emulation) Version() string { return cmp.Or(e.Controllers, e.APIServer) }
 
 // Effective returns the version whose APIs and stored formats the master has.
 func (k Kubernetes) Effective() string { return cmp.Or(k.Emulation.Version(), k.Version) }
 
+// Served returns the same for its API server alone, which a finalization changes first.
+func (k Kubernetes) Served() Kubernetes {
+	return Kubernetes{Version: cmp.Or(k.Emulation.APIServer, k.Version)}
+}
+
 // onMachine is what a master has recorded of its Kubernetes.
 type onMachine struct {
-	Version   string    `json:"version,omitempty"` // at the last bootstrap
+	Version   string    `json:"version,omitempty"` // at the last bootstrap or upgrade
 	Emulation Emulation `json:"emulation,omitzero"`
 }
 

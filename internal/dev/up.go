@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -19,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -235,6 +238,10 @@ func openOrCreate(cfg Config) (_ *Directory, _ func(), err error) {
 		return f, unlock, f.save()
 	}
 	f, err := openSame(cfg, want)
+	if err == nil && want.Kube != "" && want.Kube != f.Info.Kube {
+		f.Info.Kube = want.Kube
+		err = f.save()
+	}
 	return f, unlock, err
 }
 
@@ -284,7 +291,10 @@ func (f *Directory) sameAs(want Info) error {
 	differs("--masters", strconv.Itoa(f.Info.Masters), masters)
 	differs("--network", f.Info.Network, want.Network)
 	differs("--front-door", f.Info.FrontDoor, want.FrontDoor)
-	differs("Kubernetes", f.Info.Kube, want.Kube)
+	// The repository pins the version, so a directory must be able to follow it.
+	if semver.Compare(want.Kube, f.Info.Kube) < 0 || upgrade.CheckStep(f.Info.Kube, want.Kube) != nil {
+		differs("Kubernetes", f.Info.Kube, want.Kube)
+	}
 	if len(errs) == 0 {
 		return nil
 	}

@@ -59,3 +59,12 @@ func TestUsable(t *testing.T) {
 		t.Errorf("a folder that is not there: %v", err)
 	}
 }
+
+func TestADirectoryFollowsKubernetesOneReleaseUp(t *testing.T) {
+	f := &Directory{Info: Info{Kube: "v1.36.3"}}
+	for version, follows := range map[string]bool{"v1.36.3": true, "v1.36.4": true, "v1.37.3": true, "v1.38.0": false, "v1.35.4": false} {
+		if err := f.sameAs(Info{Kube: version}); (err == nil) != follows {
+			t.Errorf("%s: %v", version, err)
+		}
+	}
+}

@@ -51,6 +51,7 @@ func APIServer(l layout.Layout, c *config.Cluster, master string) ([]string, err
 	h.outgoing(&f)
 	h.audit(&f)
 	h.stopping(&f)
+	f.emulate(c.Kubernetes.Emulation.APIServer)
 	f.override(c.APIServer.ExtraArgs)
 	return f.argv(h.program("kube-apiserver")), nil
 }
@@ -167,7 +168,7 @@ func (h host) outgoing(f *flags) {
 	}
 	// While masters are upgraded, API servers forward requests for resources that only another
 	// version knows.
-	if a, err := netip.ParseAddr(h.master.Address); err == nil && !a.IsLoopback() && len(h.cluster.Masters) > 1 && h.cluster.Kubernetes.Minor() >= forwards {
+	if a, err := netip.ParseAddr(h.master.Address); err == nil && !a.IsLoopback() && len(h.cluster.Masters) > 1 && h.cluster.Kubernetes.Served().Minor() >= forwards {
 		f.set("peer-ca-file", h.pki("ca.crt"))
 	}
 }

@@ -144,7 +144,7 @@ func authenticationConfig(c *config.Cluster) ([]byte, error) {
 		return ownAuthentication(file)
 	}
 	f := authenticationFile{APIVersion: "apiserver.config.k8s.io/v1", Kind: "AuthenticationConfiguration"}
-	if c.Kubernetes.Minor() < 34 {
+	if c.Kubernetes.Served().Minor() < 34 {
 		f.APIVersion = "apiserver.config.k8s.io/v1beta1" // v1 exists since 1.34
 	}
 	f.Anonymous = onlyHealth()

@@ -70,6 +70,16 @@ func (f *flags) tls() {
 	f.bool("profiling", false)
 }
 
+// emulate makes a component keep to the APIs, features and stored formats of an older version; empty: its own.
+func (f *flags) emulate(version string) {
+	if version != "" {
+		f.set(EmulateFlag, fmt.Sprintf("1.%d", config.Kubernetes{Version: version}.Minor()))
+	}
+}
+
+// EmulateFlag is the flag for that.
+const EmulateFlag = "emulated-version"
+
 // host is one master's view of the cluster.
 type host struct {
 	layout.Layout

@@ -133,3 +133,17 @@ func TestEveryPathIsUnderRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestEmulation(t *testing.T) {
+	c := three()
+	c.Kubernetes.Version, c.Kubernetes.Emulation = "v1.36.3", config.Emulating("v1.35.4")
+	for _, flags := range []map[string]string{apiServer(t, c), scheduler(t, c), controllerManager(t, c)} {
+		if flags[EmulateFlag] != "1.35" || flags["peer-ca-file"] != "" { // whose feature is off in 1.35
+			t.Errorf("%v", flags)
+		}
+	}
+	c.Kubernetes.Emulation.APIServer = ""
+	if api := apiServer(t, c); api[EmulateFlag] != "" || api["peer-ca-file"] == "" || scheduler(t, c)[EmulateFlag] != "1.35" {
+		t.Errorf("in the middle of a finalization: %v", api)
+	}
+}

@@ -86,6 +86,7 @@ func (h host) singleton(f *flags, who string, port int) {
 	f.set("bind-address", h.master.MetricsAddress())
 	f.int("secure-port", port)
 	f.tls()
+	f.emulate(h.cluster.Kubernetes.Emulation.Controllers)
 }
 
 func extraArgs(c *config.Cluster, name string) map[string]string {

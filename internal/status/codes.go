@@ -71,6 +71,7 @@ const (
 	CodeCertificateOverdue  = "certificate-overdue"    // due, but cannot be reissued
 	CodeKeyChange           = "key-change"             // a key rotation was started a day ago or earlier, and not finished
 	CodeUpgrade             = "upgrade"                // an upgrade to another version is in progress, or has stopped
+	CodeUpgradeNotFinal     = "upgrade-not-finalized"  // the control plane emulates the previous minor release
 	CodeMaintenance         = "maintenance"            // a machine is in maintenance; replaces the reasons for a master's stopped units
 
 	CodeRestoreUnfinished = "restore-unfinished" // a restore, or the undoing of one, has not finished on a master

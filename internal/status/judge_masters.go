@@ -234,6 +234,11 @@ func (j *judge) watchdog(m *Master) {
 		case CodeUpgrade: // the same for all masters
 			j.add(Warning, n.Code, n.Name, j.hint.anywhere("upgrade status"), "%s", n.Text)
 			continue
+		case CodeUpgradeNotFinal:
+			if !slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+				j.add(Warning, n.Code, n.Name, j.hint.anywhere("upgrade finalize"), "%s", n.Text)
+			}
+			continue
 		case CodeEtcdGrowing, CodeEtcdUsage: // the same for all members
 			j.add(Warning, n.Code, "etcd", j.hint.anywhere("etcd usage"), "%s", n.Text)
 			continue

@@ -280,6 +280,11 @@ var rules = []struct {
 	{"an upgrade that has stopped", 3, func(r *Report) {
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubernetes", Code: CodeUpgrade, Text: "m3 failed"}}}
 	}, Healthy, []string{"upgrade kubernetes"}},
+	{"an upgrade that awaits its second step", 3, func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubernetes", Code: CodeUpgradeNotFinal, Text: "it emulates v1.36.3"}}}
+		}
+	}, Healthy, []string{"upgrade-not-finalized kubernetes"}},
 	{"watchdog held", 3, func(r *Report) { r.Masters[0].Watchdog.Targets[0].Held = true }, Degraded, []string{"watchdog-held m1/kube-apiserver"}},
 
 	{"certificate 31 days", 3, func(r *Report) { expire(r, 31*24*time.Hour) }, Healthy, nil},

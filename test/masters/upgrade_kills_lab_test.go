@@ -35,7 +35,7 @@ func upgradeEntries(part upgrade.Part) []string {
 // The work of an upgrade is killed after each thing that it writes: in each part, on each master after
 // a third of them. It continues by itself, and no write is lost.
 func TestUpgradeKilledAtEachStep(t *testing.T) {
-	m, _, version := upgradable(t, false)
+	m, before, version := upgradable(t, false)
 	w := m.writer(t, three...)
 
 	at := map[string][]string{}
@@ -56,6 +56,7 @@ func TestUpgradeKilledAtEachStep(t *testing.T) {
 	killers.Wait()
 
 	m.runs(t, version, three...)
+	m.emulates(t, before)
 	m.healthy(t, three...)
 	w.progress(t, "after the upgrade")
 	w.lost(t)

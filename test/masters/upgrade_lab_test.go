@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,17 +24,21 @@ import (
 
 const kubeDir = "/srv/kube" // kubernetes.binDir
 
-// One command upgrades three masters to the next minor release while clients read, write and watch,
-// and none of their requests fails. Another one upgrades them to a later patch release, although its
-// work is killed again and again, and although one master loses its power. A third one takes them
-// back. A node with a real kubelet notices nothing.
+// Two commands upgrade three masters to the next minor release while clients read, write and watch,
+// and none of their requests fails. Another one takes the first step to the next release,
+// although its work is killed again and again, and although one master loses its power. A third one takes
+// them back. A node with a real kubelet notices nothing.
 func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 	m, before, between := upgradable(t, true)
 	pod := m.pod(t)
 	users := m.clients(t, "m2")
 	m.upgrade(t, between, "/opt/hactl/between")()
+	m.emulates(t, before)
+	m.must(t, "m3", "upgrade", "finalize", "--yes", "--canary", "0s", "--ignore", "Backup")
 	users.unharmed(t, "from "+before+" to "+between)
 	m.runs(t, between, three...)
+	m.emulates(t, "")
+	m.refused(t, "m1", 4, "should not be rolled back", "upgrade", "rollback", "--yes")
 	m.healthy(t, three...)
 
 	young := m.apiServerIn(t, "/opt/hactl/kube")
@@ -42,11 +47,13 @@ func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 	m.cutUpgrade(t)
 	end()
 	m.runs(t, young, three...)
+	m.emulates(t, between)
 	m.healthy(t, three...)
 	w.progress(t, "after the upgrade to "+young)
 
 	m.rollBack(t, young)
 	m.runs(t, between, three...)
+	m.emulates(t, "")
 	m.healthy(t, three...)
 	w.progress(t, "after the way back")
 	w.lost(t)
@@ -117,7 +124,7 @@ func (m *masters) upgrade(t *testing.T, version, from string) (end func()) {
 	skew := m.watchSkew(t, version, three)
 	began, done := time.Now(), make(chan outcome, 1)
 	go func() {
-		done <- m.run(t.Context(), "m1", "upgrade", "apply", "--from", from, "--canary", "5s", "--ignore", "Backup")
+		done <- m.run(t.Context(), "m1", "upgrade", "apply", "--from", from, "--steps", "2", "--canary", "5s", "--ignore", "Backup")
 	}()
 	return func() {
 		t.Helper()
@@ -203,6 +210,31 @@ func (m *masters) runs(t *testing.T, version string, names ...string) {
 		}
 		if text := m.shell(t, n, "cat /etc/hactl/cluster.yaml").stdout; !strings.Contains(text, "kubernetes: {version: "+version+", binDir: "+kubeDir+"} # ours\n") {
 			t.Errorf("the configuration of %s:\n%s", n, text)
+		}
+	}
+}
+
+// emulates checks that status and all running components agree on the emulated version; empty: none.
+func (m *masters) emulates(t *testing.T, version string) {
+	t.Helper()
+	want := ""
+	if version != "" {
+		want = fmt.Sprintf("--emulated-version=1.%d", upgrade.Minor(version))
+	}
+	for _, n := range three {
+		var report struct {
+			EmulatedVersion string
+			AwaitsFinalize  bool
+		}
+		o := m.run(t.Context(), n, "upgrade", "status", "-o", "json")
+		if err := json.Unmarshal([]byte(o.stdout), &report); err != nil || report.EmulatedVersion != version || report.AwaitsFinalize != (version != "") {
+			t.Errorf("%s should emulate %q: %v: %v", n, version, err, o)
+		}
+		lines := m.shell(t, n, `for i in $(pidof kube-apiserver kube-scheduler kube-controller-manager); do tr '\0' ' ' </proc/$i/cmdline; echo; done`).stdout
+		for line := range strings.Lines(lines) {
+			if strings.Contains(line, "--secure-port") && regexp.MustCompile(`--emulated-version=\S*`).FindString(line) != want {
+				t.Errorf("%s should emulate %q: %s", n, version, line)
+			}
 		}
 	}
 }

@@ -21,7 +21,7 @@ const patchedProxy = `addons:
         patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
 `
 
-// kube-proxy gets a new version after the last API server, keeps its patch, and goes back with a rollback.
+// kube-proxy gets a new version after the last API server is finalized, keeps its patch, and goes back with a rollback.
 func TestAddonsFollowAnUpgrade(t *testing.T) {
 	const proxy = "registry.k8s.io/kube-proxy:"
 	dir, old, err := programs.Find(t.Context(), programs.Between)
@@ -31,7 +31,7 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 	next, err := images.Upstream(proxy + young)
 	site{t: t}.ok(err)
 	s := prepared(t, Options{
-		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Config: patchedProxy, Images: next,
+		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Config: patchedProxy, Images: next, Kubelet: programs.BetweenNode,
 		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
 	})
 	for _, m := range s.Masters {
@@ -53,6 +53,8 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 	runs(old)
 
 	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	runs(old)
+	s.hactl("m1", "upgrade", "finalize", "--yes", "--canary", "0s", "--ignore", "Backup")
 	runs(young)
 	changed, err := time.Parse(time.RFC3339, s.kubectl("get", "-n", "kube-system", "controllerrevisions", "-l", "k8s-app=kube-proxy",
 		"-o", "jsonpath={.items[?(@.revision==2)].metadata.creationTimestamp}"))
@@ -65,7 +67,7 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 		}
 	}
 
-	s.hactl("m2", "upgrade", "rollback", "--yes")
+	s.hactl("m2", "upgrade", "rollback", "--yes", "--ignore", "Emulation")
 	runs(old)
 	s.says("restarts: 0", "get", "pod", "client", "-o", "jsonpath=restarts: {.status.containerStatuses[0].restartCount}")
 }

@@ -40,7 +40,7 @@ type Settings struct {
 
 // New returns the Settings of a master. It sends no request.
 func New(cfg Config) *Settings {
-	s := &Settings{Config: cfg, own: versions{Hactl: version.Build().ID(), Kubernetes: cfg.Cluster.Kubernetes.Version}}
+	s := &Settings{Config: cfg, own: versions{Hactl: version.Build().ID(), Kubernetes: cfg.Cluster.Kubernetes.Effective()}}
 	s.members = s.etcdMembers
 	return s
 }

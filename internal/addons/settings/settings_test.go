@@ -251,3 +251,11 @@ func TestSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) { run(newCluster(t, client)) })
 	}
 }
+
+func TestAddonsFollowTheEmulatedVersion(t *testing.T) {
+	c := config.DefaultV1()
+	c.Kubernetes.Emulation = config.Emulating("v1.36.3")
+	if got := New(Config{Cluster: c}).own.Kubernetes; got != "v1.36.3" {
+		t.Errorf("kube-proxy would be %s", got)
+	}
+}

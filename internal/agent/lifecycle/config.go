@@ -45,12 +45,12 @@ func (w *ConfigWatch) Run(ctx context.Context) error {
 		if !sleep.For(ctx, beat.Pause(configEvery)) {
 			return nil
 		}
-		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns(), networks.File(w.Layout))
+		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns(), networks.File(w.Layout), config.KubernetesFile(w.Layout))
 		if now == stamp {
 			continue
 		}
 		stamp = now
-		if changed(first, w.Layout, w.Self) {
+		if changed(first, w.Cluster.Kubernetes.Effective(), w.Layout, w.Self) {
 			w.Logger.Info("the configuration has changed: restarting the agent")
 			// systemd counts a process that ends by itself as a failure, and status warns of several.
 			// This call ends the process, unless the supervisor does not answer.
@@ -62,8 +62,9 @@ func (w *ConfigWatch) Run(ctx context.Context) error {
 	}
 }
 
-// changed reports whether there is a valid configuration that differs from text.
-func changed(text []byte, l layout.Layout, self config.Master) bool {
+// changed reports whether there is a valid configuration that differs from text, or in its effective version
+// of Kubernetes.
+func changed(text []byte, effective string, l layout.Layout, self config.Master) bool {
 	now, err := networks.Load(l)
 	if err != nil {
 		return false // incomplete or invalid: see hactl config validate
@@ -72,5 +73,5 @@ func changed(text []byte, l layout.Layout, self config.Master) bool {
 		return false
 	}
 	latest, err := config.Marshal(now)
-	return err == nil && !bytes.Equal(latest, text)
+	return err == nil && (!bytes.Equal(latest, text) || now.Kubernetes.Effective() != effective)
 }

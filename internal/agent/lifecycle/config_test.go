@@ -51,9 +51,12 @@ func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
 		{"with one more", m1 + m2, true},
 	} {
 		write(s.masters)
-		if got := changed(text, l, self); got != s.want {
+		if got := changed(text, c.Kubernetes.Version, l, self); got != s.want {
 			t.Errorf("%s: changed = %v, want %v", s.what, got, s.want)
 		}
+	}
+	if write(m1); !changed(text, "v1.35.4", l, self) {
+		t.Error("the end of an emulation is no change")
 	}
 }
 

@@ -281,7 +281,7 @@ func (m *Rendezvous) ConfigHash() string { return m.card().Config }
 func (m *Rendezvous) card() rendezvous.Card {
 	keys := m.Layout.PKI()
 	stamp := atomicfile.Stamp(m.Layout.ConfigFile(), m.Layout.ConfigDropIns(), keys, filepath.Join(keys, "etcd"), filepath.Join(keys, "hactl"),
-		m.Layout.Kubernetes(), etcddata.IntentFile(m.Layout.State()))
+		m.Layout.Kubernetes(), etcddata.IntentFile(m.Layout.State()), config.KubernetesFile(m.Layout))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if stamp != m.stamp {
@@ -293,7 +293,8 @@ func (m *Rendezvous) card() rendezvous.Card {
 func (m *Rendezvous) readCard() rendezvous.Card {
 	c := rendezvous.Card{
 		Name: m.Self.Name, Address: m.Self.Address, Machine: m.Machine, Release: version.Release,
-		Kubernetes: m.Cluster.Kubernetes.Version, Phase: rendezvous.Member, Serving: true,
+		Kubernetes: m.Cluster.Kubernetes.Version, Emulates: config.ReadEmulation(m.Layout).Version(),
+		Phase: rendezvous.Member, Serving: true,
 	}
 	if now, err := config.Load(m.Layout); err == nil {
 		c.Kubernetes = now.Kubernetes.Version

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
@@ -28,6 +29,8 @@ type Follower struct {
 	Read   func(context.Context) (upgrade.Record, error)
 	Start  func(context.Context) error // returns when the command has ended
 	Logger *slog.Logger
+
+	Kubernetes config.Kubernetes // of this master
 
 	Changes *etcdconn.Changes // about the record; nil: it is read at every check
 
@@ -90,12 +93,16 @@ func (u *Follower) check(ctx context.Context) error {
 }
 
 // Notices returns a notice about an upgrade that has not ended. Only the upgrade's first master
-// does this.
+// does this. Each master reports one that is not finalized.
 func (u *Follower) Notices() []status.WatchNotice {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r := u.known
+	if emulated := u.Kubernetes.Emulation.Version(); emulated != "" && !r.UnderWay() {
+		text := fmt.Sprintf("Kubernetes %s emulates %s: the upgrade can be rolled back until it is finalized, and kubelets must wait", u.Kubernetes.Version, emulated)
+		return []status.WatchNotice{{Name: "kubernetes", Code: status.CodeUpgradeNotFinal, Since: r.Ended, Text: text}}
+	}
 	if u.err != nil || !r.UnderWay() || len(r.Masters) == 0 || r.Masters[0].Name != u.Name {
 		return nil
 	}

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // Only the master whose turn it is starts its part.
@@ -110,5 +112,16 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 		if _, missing := os.Stat(called); err == nil || missing == nil {
 			t.Errorf("root %q: %v; systemd was asked: %v", l.Root, err, missing == nil)
 		}
+	}
+}
+
+func TestAnEmulationIsReportedBetweenTheSteps(t *testing.T) {
+	u := &Follower{Name: "m2", Kubernetes: config.Kubernetes{Version: "v1.37.3", Emulation: config.Emulating("v1.36.3")}}
+	if got := u.Notices(); len(got) != 1 || got[0].Code != status.CodeUpgradeNotFinal {
+		t.Errorf("%+v", got)
+	}
+	u.known = upgrade.Record{Format: 3, Masters: []upgrade.Master{{Name: "m1"}}}
+	if got := u.Notices(); len(got) > 0 {
+		t.Errorf("during a step: %+v", got)
 	}
 }

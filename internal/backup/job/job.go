@@ -102,7 +102,7 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 	m := backup.Manifest{
 		Cluster: j.cfg.Cluster.Name, ID: id, EtcdID: source.ClusterID, Made: time.Now(), MadeBy: j.cfg.Master, Source: source.Name,
 		Revision: source.Revision, Keys: keys, Members: []backup.Member{},
-		Versions: backup.Versions{Hactl: version.Release, Etcd: source.Version, Kubernetes: j.cfg.Cluster.Kubernetes.Version},
+		Versions: backup.Versions{Hactl: version.Release, Etcd: source.Version, Kubernetes: j.writtenBy()},
 	}
 	for _, e := range members {
 		if e.IDText != "" {
@@ -311,4 +311,11 @@ func (j *Job) SaveFile(ctx context.Context, path string) (backup.Manifest, error
 		return m, fmt.Errorf("save a backup: %w", err)
 	}
 	return m, atomicfile.RenameNoReplace(f.Name(), path)
+}
+
+// writtenBy returns the version of Kubernetes whose formats the data has now.
+func (j *Job) writtenBy() string {
+	k := j.cfg.Cluster.Kubernetes
+	k.Emulation = config.ReadEmulation(j.cfg.Layout)
+	return k.Served().Version
 }

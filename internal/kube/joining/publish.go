@@ -25,7 +25,7 @@ const (
 	KeyCluster    = "cluster.yaml" // the part of the configuration that a node's balancer needs
 	KeyCA         = "ca.crt"       // the CA of the API servers; two of them while it is being replaced
 	KeySigner     = "signer.crt"   // the CA that currently signs nodes' certificates
-	KeyVersion    = "version"      // of Kubernetes
+	KeyVersion    = "version"      // of Kubernetes; the emulated one until an upgrade is finalized
 	KubeletConfig = "kubelet-config"
 	KeyKubelet    = "kubelet" // the KubeletConfiguration for all nodes
 )
@@ -83,7 +83,7 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 	if err != nil {
 		return err
 	}
-	follow := map[string]string{KeyCluster: string(forNodes), KeyCA: string(ca.Trusted), KeySigner: string(ca.Signer), KeyVersion: c.Kubernetes.Version}
+	follow := map[string]string{KeyCluster: string(forNodes), KeyCA: string(ca.Trusted), KeySigner: string(ca.Signer), KeyVersion: c.Kubernetes.Effective()}
 	if s := SettingsOf(c); s != nil {
 		text, err := json.Marshal(s)
 		if err != nil {
@@ -204,7 +204,7 @@ func kubeletConfiguration(k config.Kubernetes) object {
 func kubeadmConfiguration(c *config.Cluster) object {
 	o := object{
 		"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "ClusterConfiguration",
-		"clusterName": c.Name, "kubernetesVersion": c.Kubernetes.Version, "certificatesDir": "/etc/kubernetes/pki",
+		"clusterName": c.Name, "kubernetesVersion": c.Kubernetes.Effective(), "certificatesDir": "/etc/kubernetes/pki",
 		"networking": object{"dnsDomain": c.Kubernetes.ClusterDomain, "serviceSubnet": c.Kubernetes.ServiceCIDR, "podSubnet": c.Kubernetes.ClusterCIDR},
 	}
 	if c.FrontDoor.Endpoint() != "" {

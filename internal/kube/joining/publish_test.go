@@ -133,6 +133,10 @@ func TestPublish(t *testing.T) {
 	if want := []string{"PUT " + ConfigMap}; !slices.Equal(s.writes, want) || s.data(t, ConfigMap)[KeyVersion] != "v1.37.0" {
 		t.Errorf("it wrote %v, want %v", s.writes, want)
 	}
+	c.Kubernetes.Emulation = config.Emulating("v1.36.3")
+	if publish(); s.data(t, ConfigMap)[KeyVersion] != "v1.36.3" {
+		t.Error("a kubelet that is newer than the emulated version could join")
+	}
 	// Nobody can keep nodes from following by making the ConfigMap their own.
 	s.objects[configMaps+"/"+ConfigMap] = map[string]any{"metadata": map[string]any{"name": ConfigMap}, "immutable": true}
 	publish()

@@ -47,6 +47,8 @@ type Card struct {
 	Restores string `json:"restores,omitempty"`
 	// Discovering means that the machine's configuration does not list the masters yet.
 	Discovering bool `json:"discovering,omitempty"`
+	// Emulates is the older version of Kubernetes as which a member runs; empty: none.
+	Emulates string `json:"emulates,omitempty"`
 	// Clock is the machine's own time when it sent the card. The Node sets it.
 	Clock time.Time `json:"clock"`
 }
@@ -106,6 +108,7 @@ func (c Card) check() error {
 	for _, f := range []struct{ name, value string }{
 		{"name", c.Name}, {"address", c.Address}, {"machine", c.Machine}, {"release", c.Release},
 		{"Kubernetes version", c.Kubernetes}, {"configuration's hash", c.Config}, {"cluster id", c.Cluster}, {"CA's fingerprint", c.CA}, {"without", c.Without}, {"backup", c.Restores},
+		{"emulated version", c.Emulates},
 	} {
 		if len(f.value) > maxField || !printable(f.value) {
 			errs = append(errs, fmt.Errorf("%s: not printable, or longer than %d bytes", f.name, maxField))

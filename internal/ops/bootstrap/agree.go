@@ -40,7 +40,10 @@ func (r *run) agree(ctx context.Context) (Next, error) {
 			if err := r.checkExcluded(ctx, n); err != nil {
 				return n, err
 			}
-			return n, r.check(ctx, seen)
+			if err := r.check(ctx, seen); err != nil {
+				return n, err
+			}
+			return n, r.adoptEmulation(ctx, n, seen)
 		}
 		// Problems that only show in comparison, such as different clocks, are reported on every
 		// machine immediately, not only on the one that would create the cluster.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -69,7 +70,7 @@ func (r *run) openRendezvous(ctx context.Context) (string, error) {
 		Name: r.self.Name, Cluster: r.cluster.Name, Bind: r.cluster.RendezvousAddress(r.self), Key: key,
 		Card: func() rendezvous.Card {
 			c := card
-			c.Phase, c.CA = r.card.phase(), r.card.fingerprint()
+			c.Phase, c.CA, c.Emulates = r.card.phase(), r.card.fingerprint(), config.ReadEmulation(r.cfg.Layout).Version()
 			return c
 		},
 		Config:  func() ([]byte, error) { return r.text, nil },

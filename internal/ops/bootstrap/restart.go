@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -18,10 +19,35 @@ import (
 
 // Restart restarts units of this master whose binaries were replaced, each in its turn, and
 // returns when this master serves. It first waits for any other command that changes this machine.
-// Then it rewrites Kubernetes' own files and the API server's unit, because an older program may not
+// Then it rewrites Kubernetes' own files and those units' files, because an older program may not
 // know a newer one's flags. If it is interrupted, it can be run again.
 func Restart(ctx context.Context, cfg Config, units ...string) error {
 	r := newRun(cfg)
+	return r.onMaster(ctx, []steps.Step{
+		{Name: StepFiles, Do: r.files},
+		{Name: StepUnits, Do: func(ctx context.Context) (string, error) {
+			if slices.Contains(units, apiServerUnit) {
+				return "", r.renderAPIServer(ctx, units)
+			}
+			return "", r.render(ctx, units)
+		}},
+		{Name: StepStart, Do: r.start},
+		{Name: StepServe, Do: r.serve},
+	})
+}
+
+// Render only rewrites the files, so that the units have their new flags whenever they start next.
+func Render(ctx context.Context, cfg Config, units ...string) error {
+	r := newRun(cfg)
+	return r.onMaster(ctx, []steps.Step{
+		{Name: StepFiles, Do: r.files},
+		{Name: StepUnits, Do: func(ctx context.Context) (string, error) { return "", r.render(ctx, units) }},
+	})
+}
+
+// onMaster runs steps on a machine that is a master, once no other command changes it.
+func (r *run) onMaster(ctx context.Context, all []steps.Step) error {
+	cfg := r.cfg
 	if err := r.awaitJournal(ctx); err != nil {
 		return err
 	}
@@ -37,18 +63,7 @@ func Restart(ctx context.Context, cfg Config, units ...string) error {
 	if r.host, err = master.New(r.cluster, r.self.Name, cfg.Layout, r.programs()); err != nil {
 		return err
 	}
-	err = r.runSteps(ctx, []steps.Step{
-		{Name: StepFiles, Do: r.files},
-		{Name: StepUnits, Do: func(ctx context.Context) (string, error) {
-			if slices.Contains(units, apiServerUnit) {
-				return "", r.renderAPIServer(ctx, units)
-			}
-			return "", r.restartLater(units)
-		}},
-		{Name: StepStart, Do: r.start},
-		{Name: StepServe, Do: r.serve},
-	})
-	if err != nil {
+	if err := r.runSteps(ctx, all); err != nil {
 		return err
 	}
 	return r.journal.finish()
@@ -119,6 +134,19 @@ func (r *run) renderAPIServer(ctx context.Context, units []string) error {
 		return err
 	}
 	return r.cfg.Host.Enable(ctx, egressUnits...)
+}
+
+// render updates the files of units, and records that they must be restarted.
+func (r *run) render(ctx context.Context, units []string) error {
+	all, _, err := r.unitFiles(ctx)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(all, func(name string, _ []byte) bool { return !slices.Contains(units, name) })
+	if err := r.restartLater(units); err != nil {
+		return err
+	}
+	return r.cfg.Host.Install(ctx, all)
 }
 
 // restartLater records that the units must be restarted.

@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
@@ -49,4 +50,28 @@ func installedVersion(ctx context.Context, bin binaries.Bin, preferred string) s
 		version = p.Version
 	}
 	return version
+}
+
+// adoptEmulation makes a new master emulate what the members do, if they await the second step of an
+// upgrade. Otherwise it would write what a rollback cannot read.
+func (r *run) adoptEmulation(ctx context.Context, n Next, seen []rendezvous.Seen) error {
+	known, version := n.Do == MakeSecrets, "" // a new cluster emulates nothing
+	for _, c := range seen {
+		if c.Phase == rendezvous.Member && c.Alive {
+			known = true
+			if config.Supported(c.Emulates) {
+				version = c.Emulates
+			}
+		}
+	}
+	want := config.Emulating(version)
+	if !known || want == r.cluster.Kubernetes.Emulation {
+		return nil
+	}
+	r.cluster.Kubernetes.Emulation = want
+	if err := config.RecordEmulation(r.cfg.Layout, want); err != nil || r.order == nil {
+		return err
+	}
+	_, err := r.units(ctx) // they were written without it
+	return err
 }

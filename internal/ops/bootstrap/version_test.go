@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 )
 
 func TestAFileWithoutAVersionTakesTheInstalledOne(t *testing.T) {
@@ -47,6 +48,32 @@ func TestAFileWithoutAVersionTakesTheInstalledOne(t *testing.T) {
 		}
 		if got, err := LoadConfig(l.ConfigFile(), l); err != nil || got.Kubernetes.Version != c.want {
 			t.Errorf("%s: %+v, %v; want %s", name, got, err, c.want)
+		}
+	}
+}
+
+func TestANewMasterEmulatesWhatTheMembersDo(t *testing.T) {
+	const old = "v1.36.3"
+	card := func(phase rendezvous.Phase, emulates string) rendezvous.Seen {
+		return rendezvous.Seen{Card: rendezvous.Card{Phase: phase, Emulates: emulates}, Alive: true}
+	}
+	for name, c := range map[string]struct {
+		next      Next
+		seen      []rendezvous.Seen
+		had, want string
+	}{
+		"they await the second step": {Next{Do: FetchSecrets}, []rendezvous.Seen{card(rendezvous.Member, old), card(rendezvous.Member, "")}, "", old},
+		"they have taken it since":   {Next{Do: Join}, []rendezvous.Seen{card(rendezvous.Member, ""), card(rendezvous.Fresh, old)}, old, ""},
+		"a new cluster":              {Next{Do: MakeSecrets}, nil, old, ""},
+		"a restore in place":         {Next{Do: Create}, nil, old, old},
+	} {
+		l := layout.Layout{Root: t.TempDir()}
+		r := newRun(Config{Layout: l})
+		r.cluster = config.DefaultV1()
+		r.cluster.Kubernetes.Emulation = config.Emulating(c.had)
+		err := errors.Join(config.RecordEmulation(l, config.Emulating(c.had)), r.adoptEmulation(t.Context(), c.next, c.seen))
+		if want := config.Emulating(c.want); err != nil || config.ReadEmulation(l) != want || r.cluster.Kubernetes.Emulation != want {
+			t.Errorf("%s: %v, %+v", name, err, config.ReadEmulation(l))
 		}
 	}
 }

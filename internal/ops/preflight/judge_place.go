@@ -301,9 +301,13 @@ func judgeKubernetes(f *Facts, v *verdict) {
 		v.Add(Error, fmt.Sprintf("first upgrade all masters to v1.%d", now+step),
 			"kube-apiserver %s runs here, but kubernetes.version is %s: Kubernetes can only be upgraded one minor release at a time", f.Serving, want)
 	}
+	effective := f.Cluster.Kubernetes.Effective()
+	if next > minor(effective)+1 {
+		v.Add(Error, "hactl upgrade finalize, before you change kubernetes.version", "this master still emulates %s, and kubernetes.version is %s", effective, want)
+	}
 	switch {
-	case newerMinor(f.Kubelet, want):
-		v.Add(Warning, "upgrade the API servers before kubelet", "kubelet is %s: newer than the API server %s, which Kubernetes does not support", f.Kubelet, want)
+	case newerMinor(f.Kubelet, effective):
+		v.Add(Warning, "upgrade the API servers before kubelet", "kubelet is %s: newer than the API server %s, which Kubernetes does not support", f.Kubelet, effective)
 	case minor(f.Kubelet) > 0 && minor(f.Kubelet)+config.OldKubelets < next:
 		v.Add(Warning, "upgrade kubelet before the API servers", "kubelet is %s: more than %d minor releases older than the API server %s, which Kubernetes does not support", f.Kubelet, config.OldKubelets, want)
 	}

@@ -174,8 +174,8 @@ func (w worker) judgeKubelet(_ *Facts, v *verdict) {
 		v.Add(Error, "install the package hactl-node or Kubernetes' package kubelet, or put the binary into /usr/local/bin", "there is no kubelet on this machine")
 	case w.kubelet.Err != nil:
 		v.Add(Error, "install it again", "%v", w.kubelet.Err)
-	case w.cfg.Master != nil && newerMinor(w.kubelet.Version, w.cfg.Master.Kubernetes.Version):
-		v.Add(Error, "install an older hactl-node, or upgrade the masters first", "kubelet is %s, newer than the cluster's Kubernetes %s", w.kubelet.Version, w.cfg.Master.Kubernetes.Version)
+	case w.cfg.Master != nil && newerMinor(w.kubelet.Version, w.cfg.Master.Kubernetes.Effective()):
+		v.Add(Error, "install an older hactl-node, or upgrade the masters first, including hactl upgrade finalize", "kubelet is %s, newer than the cluster's Kubernetes %s", w.kubelet.Version, w.cfg.Master.Kubernetes.Effective())
 	}
 }
 

@@ -75,9 +75,9 @@ func beginEncryption(r *session) (rotation.Order, error) {
 			return rotation.Order{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
 		}
 	}
-	if r.cluster.Kubernetes.Minor() < kube.ReportsEncryption {
+	if r.cluster.Kubernetes.Served().Minor() < kube.ReportsEncryption {
 		return rotation.Order{}, exitcode.Errorf(exitcode.Refused, "API servers before v1.%d do not report which key they use, and these are %s",
-			kube.ReportsEncryption, r.cluster.Kubernetes.Version).WithHint("upgrade Kubernetes first: hactl upgrade plan --from DIR%s", r.Layout.RootFlag())
+			kube.ReportsEncryption, r.cluster.Kubernetes.Served().Version).WithHint("upgrade Kubernetes first: hactl upgrade plan --from DIR%s", r.Layout.RootFlag())
 	}
 	if file := r.cluster.APIServer.ExtraArgs["encryption-provider-config"]; file != "" {
 		return rotation.Order{}, exitcode.Errorf(exitcode.Refused, "the API servers use your own encryption file, %s", file).

@@ -12,12 +12,14 @@
 //   - No kube-scheduler or kube-controller-manager is ever newer than an API server that it can
 //     reach. In an upgrade all API servers come first, in a downgrade last.
 //   - The components of a cluster are never more than one minor version apart.
+//   - In an upgrade of two steps, no binary of the new minor release starts without emulating the old one,
+//     until a finalization begins, which is a record of its own (ADR 37).
 //   - If a part fails, the upgrade stops until a user decides how to continue.
 //
 // This package has the record and Decide, a pure function. The rest is in its subpackages:
 //
 //	plan        the pre-upgrade checks
-//	control     what a user does: start, pause, continue, roll back, show the progress
+//	control     what a user does: start, pause, continue, finalize, roll back, show the progress
 //	rollout     what each master does
 //	artifacts   the binaries and packages, and how they reach each master
 package upgrade

@@ -31,7 +31,7 @@ func Decide(r Record, now time.Time) Next {
 	next := r.first()
 	switch {
 	case !r.Ended.IsZero() || next.Do == Nothing:
-		return Next{Do: Nothing, Why: "all masters run " + r.To}
+		return Next{Do: Nothing, Why: r.result()}
 	case r.Doing != nil: // even if it was interrupted, and even if the upgrade is paused
 		return Next{Do: Work, Master: r.Doing.Master, Part: r.Doing.Part, Why: "it has begun"}
 	case r.Failed != nil:
@@ -55,6 +55,9 @@ func Decide(r Record, now time.Time) Next {
 func (r Record) parts() []Part {
 	if r.Program == ProgramHactl {
 		return []Part{Programs, Hactl}
+	}
+	if r.Final {
+		return []Part{APIServer, Controllers}
 	}
 	if r.Down() {
 		return []Part{Programs, Controllers, APIServer}

@@ -30,7 +30,7 @@ const ProgramHactl = "hactl"
 
 // Record is the state of an upgrade, in etcd and in the output of `hactl upgrade status -o json`.
 type Record struct {
-	Format  int       `json:"format"`            // 1 for Kubernetes, 2 for hactl, which agents that cannot upgrade hactl reject
+	Format  int       `json:"format"`            // 1, 2 or 3: agents reject what they could not carry out
 	Program string    `json:"program,omitempty"` // hactl; empty: Kubernetes
 	From    string    `json:"from"`              // the old version
 	To      string    `json:"to"`
@@ -52,6 +52,11 @@ type Record struct {
 	// OneWay means that there is no rollback once all masters have changed, because etcd then
 	// converts its data.
 	OneWay bool `json:"oneWay,omitempty"`
+	// Emulates is the version as which the binaries of a later minor release run; empty: as their own.
+	Emulates string `json:"emulates,omitempty"`
+	// Final marks a finalization, which ends that. It changes no binaries: From and the masters' versions are
+	// those as which they run.
+	Final bool `json:"final,omitempty"`
 
 	Doing  *Doing   `json:"doing,omitempty"`  // nil: no part is in progress
 	Paused *Pause   `json:"paused,omitempty"` // nil: it is not paused
@@ -60,8 +65,9 @@ type Record struct {
 
 // The values of Record.Format.
 const (
-	format      = 1
-	formatHactl = 2
+	format          = 1
+	formatHactl     = 2
+	formatEmulation = 3 // only while it is in progress, so that an older hactl can begin the next one
 )
 
 // Master is the progress of one master.
@@ -146,14 +152,18 @@ func (r Record) Back(by string, now time.Time, down ...string) (Record, error) {
 		return r, ErrAtWork
 	}
 	back := Record{Format: r.Format, Program: r.Program, From: r.To, To: r.From, By: by, Began: now, WayBack: !r.WayBack, Masters: slices.Clone(r.Masters)}
+	back.Emulate(r.Emulates)
+	if r.Final { // all have the new binaries
+		for i, m := range back.Masters {
+			back.Masters[i] = Master{Name: m.Name, Ready: r.To, APIServer: r.To, Controllers: r.To}
+		}
+	}
 	slices.Reverse(back.Masters)
 	first := back.Broken(down)
 	slices.SortStableFunc(back.Masters, func(a, b Master) int {
 		return cmp.Compare(slices.Index(first, b.Name), slices.Index(first, a.Name))
 	})
-	if back.first().Do == Nothing {
-		back.Ended = now
-	}
+	back.endIfDone(now)
 	return back, nil
 }
 
@@ -176,8 +186,22 @@ func (r *Record) Resume(masters []string, now time.Time) {
 	if r.Doing != nil && !slices.Contains(masters, r.Doing.Master) {
 		r.Doing = nil
 	}
-	if r.first().Do == Nothing {
-		r.Ended = now
+	r.endIfDone(now)
+}
+
+func (r *Record) endIfDone(now time.Time) {
+	if r.first().Do != Nothing {
+		return
+	}
+	if r.Ended = now; r.Format == formatEmulation {
+		r.Format = format
+	}
+}
+
+// Include adds a master that has the new version of Kubernetes, unless the record has it.
+func (r *Record) Include(master string) {
+	if !slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == master }) {
+		r.Masters = append(r.Masters, Master{Name: master, Ready: r.To, APIServer: r.To, Controllers: r.To})
 	}
 }
 
@@ -221,9 +245,7 @@ func (r *Record) Finish(now time.Time) {
 	}
 	r.set(r.Doing.Master, r.Doing.Part, r.To, now)
 	r.Doing = nil
-	if r.first().Do == Nothing {
-		r.Ended = now
-	}
+	r.endIfDone(now)
 }
 
 // set records the version that a part of a master has.

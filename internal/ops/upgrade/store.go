@@ -65,8 +65,8 @@ func (s Store) read(ctx context.Context, opts ...clientv3.OpOption) (Record, int
 	if err := json.Unmarshal(resp.Kvs[0].Value, &r); err != nil {
 		return r, 0, fmt.Errorf("read the upgrade from etcd: %w", err)
 	}
-	if r.Format != format && r.Format != formatHactl {
-		return r, 0, fmt.Errorf("read the upgrade from etcd: it has format %d, and this hactl knows %d and %d", r.Format, format, formatHactl)
+	if r.Format < format || r.Format > formatEmulation {
+		return r, 0, fmt.Errorf("read the upgrade from etcd: it has format %d, and this hactl knows %d to %d", r.Format, format, formatEmulation)
 	}
 	return r, resp.Kvs[0].ModRevision, nil
 }

@@ -37,7 +37,7 @@ func TestStore(t *testing.T) {
 	if r, err := s.Peek(t.Context()); err != nil || r.Canary != In(canary)+8 || len(r.Masters) != 2 || r.To != young {
 		t.Errorf("%v, %+v", err, r)
 	}
-	if _, err := etcd.Client().Put(t.Context(), Key, `{"format": 3}`); err != nil {
+	if _, err := etcd.Client().Put(t.Context(), Key, `{"format": 4}`); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Read(t.Context()); err == nil || errors.Is(err, ErrNone) {

@@ -44,7 +44,7 @@ func checkSkew(kubelet, cluster string) error {
 	case have <= 0 || want <= 0: // unknown
 	case have > want:
 		return exitcode.Errorf(exitcode.Refused, "kubelet is %s, newer than the cluster's Kubernetes %s", kubelet, cluster).
-			WithHint("install kubelet v1.%d, or upgrade the masters first", want)
+			WithHint("install kubelet v1.%d, or upgrade the masters first, including hactl upgrade finalize", want)
 	case have < want-maxSkew:
 		return exitcode.Errorf(exitcode.Refused, "kubelet is %s, more than %d minor releases older than the cluster's Kubernetes %s", kubelet, maxSkew, cluster).
 			WithHint("install kubelet v1.%d, or at least v1.%d", want, want-maxSkew)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
@@ -37,7 +38,7 @@ func kubeStore(t *testing.T, others map[string]string) KubeStore {
 	l.Store = binaries.New(binaries.Config{})
 	for name, dir := range others {
 		mux := http.NewServeMux()
-		for pattern, h := range Handlers(dir, HactlStore{}) {
+		for pattern, h := range Handlers(layout.Layout{Root: dir}, dir, HactlStore{}) {
 			mux.Handle(pattern, h)
 		}
 		s := httptest.NewServer(mux)
@@ -126,7 +127,7 @@ func TestOnlyProgramsAreServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	for pattern, h := range Handlers(dir, HactlStore{}) {
+	for pattern, h := range Handlers(layout.Layout{Root: dir}, dir, HactlStore{}) {
 		mux.Handle(pattern, h)
 	}
 	s := httptest.NewServer(mux)

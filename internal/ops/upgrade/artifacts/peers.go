@@ -27,10 +27,12 @@ func PeersOf(l layout.Layout, cluster *config.Cluster, self string) Peers {
 	return peers
 }
 
-// CheckAgent returns an error if m's agent is unreachable, or too old to take part in an upgrade of
-// Kubernetes.
-func CheckAgent(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master) error {
-	return get(ctx, api.Opener(l, cluster, m), PathKubernetes, &kept{}, "take part in upgrades")
+// AgentEmulation returns what m emulates; nil: its agent is too old for that. It returns an error if the
+// agent is unreachable, or too old to take part in an upgrade of Kubernetes.
+func AgentEmulation(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master) (*config.Emulation, error) {
+	var k kept
+	err := get(ctx, api.Opener(l, cluster, m), PathKubernetes, &k, "take part in upgrades")
+	return k.Emulation, err
 }
 
 // AgentVersion returns the version of hactl that m's agent runs.

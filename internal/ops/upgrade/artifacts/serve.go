@@ -11,6 +11,8 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
@@ -33,11 +35,13 @@ type hactlInfo struct {
 // kept has the versions of which a master keeps all binaries: the answer to GET PathKubernetes.
 type kept struct {
 	Versions []string `json:"versions"`
+	// Emulation is the master's; nil from a release that cannot emulate.
+	Emulation *config.Emulation `json:"emulation"`
 }
 
 // Handlers returns handlers by their patterns. They serve the binaries of Kubernetes that dir
 // keeps, and those of hactl in the store.
-func Handlers(dir string, own HactlStore) map[string]http.Handler {
+func Handlers(l layout.Layout, dir string, own HactlStore) map[string]http.Handler {
 	return map[string]http.Handler{
 		"GET " + PathHactl: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
@@ -53,7 +57,8 @@ func Handlers(dir string, own HactlStore) map[string]http.Handler {
 		}),
 		"GET " + PathKubernetes: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(kept{binaries.Versions(dir)}) // the client may be gone
+			emulation := config.ReadEmulation(l)
+			_ = json.NewEncoder(w).Encode(kept{binaries.Versions(dir), &emulation}) // the client may be gone
 		}),
 		"GET " + PathKubernetes + "/{version}/{name}": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			serveKubernetes(w, r, dir)

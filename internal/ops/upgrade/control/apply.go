@@ -31,7 +31,9 @@ func Apply(ctx context.Context, o Options) error {
 		if err := s.resume(ctx, now); err != nil {
 			return err
 		}
-		return s.follow(ctx)
+		if err := s.follow(ctx); err != nil || !now.Final || o.From == "" { // else that only came first
+			return err
+		}
 	}
 	if o.Hactl {
 		err = s.run(ctx, s.beginHactl)
@@ -69,7 +71,7 @@ func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
 		return false, err
 	}
 	defer done()
-	p, err := s.planKubernetes(ctx, dir)
+	p, err := s.planKubernetes(ctx, dir, s.wish())
 	if err != nil {
 		return false, err
 	}
@@ -83,6 +85,11 @@ func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
 	store := artifacts.NewKubeStore(s.cluster.Kubernetes.BinDir, nil, s.Progress)
 	if r.Sums, err = store.Keep(ctx, r.To, dir); err != nil {
 		return false, err
+	}
+	if p.First != nil {
+		if err := s.run(ctx, func(ctx context.Context) (bool, error) { return true, s.write(ctx, *p.First) }); err != nil {
+			return false, err
+		}
 	}
 	return true, s.write(ctx, r)
 }
@@ -129,7 +136,11 @@ func (s *session) show(p *plan.Plan) (proceed bool, err error) {
 }
 
 func (s *session) confirm(r upgrade.Record) error {
-	yes, err := s.Confirm(fmt.Sprintf("Upgrade %s to %s on all masters?", r.Of(), r.To))
+	question := fmt.Sprintf("Upgrade %s to %s on all masters?", r.Of(), r.To)
+	if r.Final {
+		question = fmt.Sprintf("Finalize Kubernetes %s, and give up the rollback to %s?", r.To, r.From)
+	}
+	yes, err := s.Confirm(question)
 	if err == nil && !yes {
 		return errDeclined
 	}
@@ -157,7 +168,7 @@ func (s *session) resume(ctx context.Context, now upgrade.Record) error {
 		return exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).
 			WithHint("hactl upgrade apply without arguments continues it; hactl upgrade rollback undoes it")
 	}
-	if s.From != "" && !ofHactl {
+	if s.From != "" && !ofHactl && !now.Final {
 		dir, done, err := s.openBinaries(ctx)
 		if err != nil {
 			return err

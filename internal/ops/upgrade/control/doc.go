@@ -1,4 +1,4 @@
-// Package control is what a user does with an upgrade: Plan, Apply, Pause, Rollback and Status.
+// Package control is what a user does with an upgrade: Plan, Apply, Pause, Finalize, Rollback and Status.
 //
 //	Plan ──▶ store the new binaries on this master ──▶ write the record to etcd ──▶ follow it
 //

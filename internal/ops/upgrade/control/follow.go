@@ -60,7 +60,7 @@ func sayNext(r upgrade.Record, now time.Time) string {
 	next := upgrade.Decide(r, now)
 	switch next.Do {
 	case upgrade.Work:
-		return fmt.Sprintf("%s: %s; %d of %d parts are left", next.Master, partInWords(next.Part, r.To), len(r.Steps()), r.Parts())
+		return fmt.Sprintf("%s: %s; %d of %d parts are left", next.Master, partInWords(next.Part, r), len(r.Steps()), r.Parts())
 	case upgrade.Wait:
 		return fmt.Sprintf("%s waits until %s: %s", next.Master, next.Until.UTC().Format("Mon 15:04:05 UTC"), next.Why)
 	default:
@@ -68,7 +68,11 @@ func sayNext(r upgrade.Record, now time.Time) string {
 	}
 }
 
-func partInWords(part upgrade.Part, to string) string {
+func partInWords(part upgrade.Part, r upgrade.Record) string {
+	to := r.To
+	if r.Final {
+		return "restarts " + string(part) + " without the emulation of " + r.From
+	}
 	switch part {
 	case upgrade.Programs:
 		return "fetches the binaries of " + to
@@ -84,7 +88,7 @@ func partInWords(part upgrade.Part, to string) string {
 // outcome reports whether an upgrade has ended or stopped, and how.
 func outcome(r upgrade.Record) (done bool, err error) {
 	onward := "once the cause is gone, hactl upgrade apply continues"
-	if !r.WayBack {
+	if !r.WayBack && !r.Final {
 		onward += "; hactl upgrade rollback undoes everything"
 	}
 	switch f := r.Failed; {

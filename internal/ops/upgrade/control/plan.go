@@ -43,7 +43,7 @@ func Plan(ctx context.Context, o Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	defer done()
-	return s.planKubernetes(ctx, dir)
+	return s.planKubernetes(ctx, dir, s.wish())
 }
 
 // openBinaries returns the directory with Kubernetes' new binaries. An archive is unpacked into a
@@ -70,8 +70,12 @@ func (s *session) openBinaries(ctx context.Context) (dir string, done func(), er
 	return binaries.Open(ctx, from, scratch)
 }
 
+func (s *session) wish() plan.Wish {
+	return plan.Wish{TwoSteps: s.Steps == 2 || s.Steps == 0 && s.cluster.APIVersion != config.V1Alpha1}
+}
+
 // planKubernetes checks the upgrade to the binaries in dir.
-func (s *session) planKubernetes(ctx context.Context, dir string) (*plan.Plan, error) {
+func (s *session) planKubernetes(ctx context.Context, dir string, wish plan.Wish) (*plan.Plan, error) {
 	if err := plan.CheckIgnore(s.Ignore); err != nil {
 		return nil, badIgnore(err, "plan")
 	}
@@ -80,9 +84,9 @@ func (s *session) planKubernetes(ctx context.Context, dir string) (*plan.Plan, e
 		return nil, err
 	}
 	facts, err := plan.Gather(ctx, plan.Config{
-		Cluster: s.cluster, Layout: s.Layout, Master: self.Name, From: dir, Report: s.report,
-		Agent: func(ctx context.Context, m config.Master) error {
-			return artifacts.CheckAgent(ctx, s.Layout, s.cluster, m)
+		Cluster: s.cluster, Layout: s.Layout, Master: self.Name, From: dir, Report: s.report, Wish: wish,
+		Agent: func(ctx context.Context, m config.Master) (*config.Emulation, error) {
+			return artifacts.AgentEmulation(ctx, s.Layout, s.cluster, m)
 		},
 	})
 	if err != nil {

@@ -34,7 +34,7 @@ func Rollback(ctx context.Context, o Options) error {
 	if yes, err := o.Confirm("Roll all masters back to " + now.From + "?"); err != nil || !yes {
 		return err
 	}
-	if err := s.reverse(ctx); err != nil {
+	if err := s.reverse(ctx, now); err != nil {
 		return err
 	}
 	return s.follow(ctx)
@@ -64,7 +64,7 @@ func (s *session) checkRollback(ctx context.Context, r upgrade.Record) error {
 	if r.Program == upgrade.ProgramHactl {
 		return nil
 	}
-	found := plan.Rollback(ctx, s.Layout, r.From, s.Ignore)
+	found := plan.Rollback(ctx, s.Layout, r, s.Ignore)
 	fmt.Fprint(s.Progress, found.String())
 	if failed := found.Errors(); len(failed) > 0 {
 		return exitcode.Errorf(exitcode.Unhealthy, "%s should not be rolled back now", s.cluster.Name).
@@ -74,19 +74,16 @@ func (s *session) checkRollback(ctx context.Context, r upgrade.Record) error {
 }
 
 // reverse pauses the upgrade, waits until no master is in the middle of a part, and replaces the record
-// with that of the rollback.
-func (s *session) reverse(ctx context.Context) error {
+// with that of the rollback. It refuses if that is not the upgrade that was checked.
+func (s *session) reverse(ctx context.Context, checked upgrade.Record) error {
 	report, err := s.report(ctx)
 	if err != nil {
 		return err
 	}
 	waiting := ""
 	for {
-		r, err := s.store.Change(ctx, func(r *upgrade.Record) (err error) {
-			if s.pause(r); r.Doing == nil {
-				*r, err = r.Back(s.By, time.Now().UTC(), rollout.Down(report)...)
-			}
-			return err
+		r, err := s.store.Change(ctx, func(r *upgrade.Record) error {
+			return s.turn(r, checked, rollout.Down(report))
 		})
 		if err != nil || r.Doing == nil {
 			return err
@@ -99,4 +96,20 @@ func (s *session) reverse(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// turn pauses r, and replaces it with its rollback unless a master is at work.
+func (s *session) turn(r *upgrade.Record, checked upgrade.Record, down []string) (err error) {
+	if !r.Began.Equal(checked.Began) {
+		return exitcode.Errorf(exitcode.Refused, "%s started another step, to %s, in the meantime", r.By, r.To).WithHint("hactl upgrade status")
+	}
+	if !r.UnderWay() && r.Program == "" { // masters may have joined while it awaited its finalization
+		for _, m := range s.cluster.Masters {
+			r.Include(m.Name)
+		}
+	}
+	if s.pause(r); r.Doing == nil {
+		*r, err = r.Back(s.By, time.Now().UTC(), down...)
+	}
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -15,6 +16,10 @@ type Report struct {
 	Cluster string          `json:"cluster"`
 	Upgrade *upgrade.Record `json:"upgrade"` // null: there was none
 	Next    *upgrade.Next   `json:"next"`
+	// EmulatedVersion is set from the beginning of an upgrade's first step to the end of its second. No kubelet
+	// may have a later minor release.
+	EmulatedVersion string `json:"emulatedVersion,omitempty"`
+	AwaitsFinalize  bool   `json:"awaitsFinalize"` // Finalize is the next command
 }
 
 // Status returns how far the last upgrade has got.
@@ -24,13 +29,26 @@ func Status(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	defer s.store.Close()
-	report := Report{Cluster: s.cluster.Name}
 	r, err := s.current(ctx)
-	if err == nil && r.Format != 0 {
+	if err != nil {
+		return Report{}, err
+	}
+	return reportOf(s.cluster, r), nil
+}
+
+// reportOf takes the emulation from this master unless it is changing: an upgrade of hactl or a restore
+// may have replaced the record.
+func reportOf(c *config.Cluster, r upgrade.Record) Report {
+	report := Report{Cluster: c.Name, EmulatedVersion: c.Kubernetes.Emulation.Version()}
+	if r.UnderWay() && r.Emulates != "" {
+		report.EmulatedVersion = r.Emulates
+	}
+	report.AwaitsFinalize = report.EmulatedVersion != "" && (r.Final || !r.UnderWay())
+	if r.Format != 0 {
 		next := upgrade.Decide(r, time.Now())
 		report.Upgrade, report.Next = &r, &next
 	}
-	return report, err
+	return report
 }
 
 // Stopped reports whether the upgrade was paused or has failed, and waits for a user.
@@ -44,6 +62,9 @@ func (report Report) Stopped() bool {
 
 // Table writes the report for people.
 func (report Report) Table(w io.Writer) error {
+	if report.AwaitsFinalize {
+		fmt.Fprintf(w, "%s emulates Kubernetes %s until hactl upgrade finalize\n", plain.Text(report.Cluster), plain.Text(report.EmulatedVersion))
+	}
 	r := report.Upgrade
 	if r == nil {
 		fmt.Fprintf(w, "%s: there was no upgrade\n", plain.Text(report.Cluster))
@@ -52,6 +73,9 @@ func (report Report) Table(w io.Writer) error {
 	what := "upgrade"
 	if r.WayBack {
 		what = "rollback"
+	}
+	if r.Final {
+		what = "finalization"
 	}
 	fmt.Fprintf(w, "%s: %s from %s %s to %s, started %s by %s\n", plain.Text(report.Cluster), what, r.Of(), plain.Text(r.From), plain.Text(r.To),
 		r.Began.UTC().Format("2006-01-02 15:04 UTC"), plain.Text(r.By))

@@ -22,6 +22,8 @@ type Facts struct {
 	Refusals    []kube.Refusal
 	RefusalsErr error
 
+	Wish
+
 	Hactl Hactl // only for an upgrade of hactl itself
 
 	Servers     []Server // one for each master, in the order of the configuration
@@ -33,6 +35,12 @@ type Facts struct {
 	Obstacle *apiclient.Obstacle
 }
 
+// Wish is the kind of upgrade that a user asks for.
+type Wish struct {
+	TwoSteps bool // a new minor release is to emulate the old one
+	Final    bool // the second step: Programs are those in use
+}
+
 // Server is a master's API server.
 type Server struct {
 	Master     string
@@ -40,7 +48,8 @@ type Server struct {
 	Deprecated []Deprecated // the ones that clients have used since it started
 	Err        error
 	// AgentErr is why the master's agent cannot take part in an upgrade.
-	AgentErr error
+	AgentErr  error
+	Emulation *config.Emulation // the master's; nil: its agent cannot emulate
 }
 
 // Deprecated is a version of an API that Kubernetes removes.

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -29,14 +30,15 @@ type Config struct {
 	Master  string        // the master for whose flags the new binaries are tested
 	From    string        // the directory of the new binaries
 	Report  func(context.Context) (*status.Report, error)
-	// Agent returns an error if a master's agent cannot take part in an upgrade.
-	Agent func(context.Context, config.Master) error
+	// Agent returns a Server's Emulation and AgentErr.
+	Agent func(context.Context, config.Master) (*config.Emulation, error)
+	Wish  Wish
 }
 
 // Gather collects the facts: first the report, whose probes would time out on a small machine under the
 // load of the rest, then all others at the same time.
 func Gather(ctx context.Context, cfg Config) (Facts, error) {
-	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Servers: make([]Server, len(cfg.Cluster.Masters))}
+	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Wish: cfg.Wish, Servers: make([]Server, len(cfg.Cluster.Masters))}
 	admin, err := pki.ReadKubeconfig(cfg.Layout.Kubeconfig("admin"))
 	if err != nil {
 		return f, err
@@ -46,16 +48,12 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 	var all sync.WaitGroup
 	all.Go(func() {
 		f.Programs = binaries.Look(ctx, cfg.From)
-		if version := f.Programs.Version(); version != "" {
-			future := *cfg.Cluster
-			future.Kubernetes.Version, future.Kubernetes.BinDir = version, cfg.From
-			f.Refusals, f.RefusalsErr = kube.Ask(ctx, &future, cfg.Master)
-		}
+		f.askFlags(ctx, cfg, "")
 	})
 	for i, m := range cfg.Cluster.Masters {
 		all.Go(func() {
 			f.Servers[i] = serverOf(ctx, cfg.Cluster, m, admin)
-			f.Servers[i].AgentErr = cfg.Agent(ctx, m)
+			f.Servers[i].Emulation, f.Servers[i].AgentErr = cfg.Agent(ctx, m)
 		})
 	}
 	all.Go(func() {
@@ -69,7 +67,19 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 		})
 	})
 	all.Wait()
+	if emulates, _ := f.emulates(); emulates != "" && upgrade.Minor(emulates) < upgrade.Minor(f.to()) && len(f.Refusals) == 0 && f.RefusalsErr == nil {
+		f.askFlags(ctx, cfg, emulates)
+	}
 	return f, reportErr
+}
+
+// askFlags tries the flags with the new binaries, while they emulate a version; empty: none.
+func (f *Facts) askFlags(ctx context.Context, cfg Config, emulates string) {
+	if f.to() != "" {
+		future := *cfg.Cluster
+		future.Kubernetes.Version, future.Kubernetes.BinDir, future.Kubernetes.Emulation = f.to(), cfg.From, config.Emulating(emulates)
+		f.Refusals, f.RefusalsErr = kube.Ask(ctx, &future, cfg.Master)
+	}
 }
 
 func ask(k pki.Kubeconfig, what func(*apiclient.Client) error) error {

@@ -109,11 +109,11 @@ func TestGather(t *testing.T) {
 	f, err := Gather(t.Context(), Config{
 		Cluster: c, Layout: l, Master: "m1", From: t.TempDir(),
 		Report: func(context.Context) (*status.Report, error) { return report, nil },
-		Agent: func(_ context.Context, m config.Master) error {
+		Agent: func(_ context.Context, m config.Master) (*config.Emulation, error) {
 			if m.Name == "m2" {
-				return errors.New("nobody is there")
+				return nil, errors.New("nobody is there")
 			}
-			return nil
+			return nil, nil
 		},
 	})
 	if err != nil || f.NodesErr != nil || f.WebhooksErr != nil || f.Report != report || len(f.Programs.Missing) != 4 {
@@ -139,7 +139,7 @@ func TestGather(t *testing.T) {
 		t.Errorf("findings: %s", text)
 	}
 	_, err = Gather(t.Context(), Config{
-		Cluster: c, Layout: l, Report: func(context.Context) (*status.Report, error) { return nil, errors.New("no") }, Agent: func(context.Context, config.Master) error { return nil },
+		Cluster: c, Layout: l, Report: func(context.Context) (*status.Report, error) { return nil, errors.New("no") }, Agent: func(context.Context, config.Master) (*config.Emulation, error) { return nil, nil },
 	})
 	if err == nil {
 		t.Error("without a report there is no error")

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ import (
 const (
 	CheckPrograms   = "Programs"
 	CheckVersion    = "Version"
+	CheckEmulation  = "Emulation"
 	CheckAPIServers = "APIServers"
 	CheckAgents     = "Agents"
 	CheckKubelets   = "Kubelets"
@@ -47,6 +49,7 @@ type check struct {
 var checks = []check{
 	{CheckPrograms, judgePrograms},
 	{CheckVersion, judgeVersion},
+	{CheckEmulation, judgeEmulation},
 	{CheckAPIServers, judgeServers},
 	{CheckAgents, judgeAgents},
 	{CheckKubelets, judgeKubelets},
@@ -105,7 +108,7 @@ func judgeVersion(f *Facts, v *verdict) {
 			v.Add(Error, "first take the cluster to "+skip.Via, "%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
 		case err != nil:
 			v.Add(Error, "binaries of an official release", "%s: %v", s.Master, err)
-		case upgrade.Minor(to) < upgrade.Minor(s.Version):
+		case upgrade.Minor(to) < upgrade.Minor(cmp.Or(f.emulated(), s.Version)):
 			v.Add(Warning, "hactl backup save; restore it if the old version cannot read what the new one wrote",
 				"%s is older than %s: Kubernetes does not promise that an older minor release reads everything", to, s.Version)
 		}

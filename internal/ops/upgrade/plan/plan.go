@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/mod/semver"
-
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/ops/finding"
@@ -28,9 +26,14 @@ type Plan struct {
 	Steps    []Step       `json:"steps"`
 	Findings finding.List `json:"findings"`
 	Passed   []string     `json:"passed"` // checks that found nothing
+	// Emulates is the version as which the new one runs until it is finalized; empty: as itself.
+	Emulates string `json:"emulates,omitempty"`
+	Final    bool   `json:"final,omitempty"` // this is the finalization, and From the emulated version
 
 	// Record is the upgrade, ready to begin; nil if it is impossible.
 	Record *upgrade.Record `json:"-"`
+	// First is a finalization that must come before it; nil: none.
+	First *upgrade.Record `json:"-"`
 }
 
 // Step is one part of the upgrade on one master.
@@ -49,14 +52,14 @@ var partTime = map[upgrade.Part]time.Duration{
 // New judges the facts. Errors of the checks named in ignore become warnings; CheckIgnore checks
 // these names.
 func New(f Facts, ignore []string) *Plan {
-	p := &Plan{Cluster: f.Cluster.Name, To: f.to(), Steps: []Step{}}
+	if f.Final {
+		return newFinal(&f, ignore)
+	}
+	p := &Plan{Cluster: f.Cluster.Name, From: f.from(), To: f.to(), Steps: []Step{}}
 	p.runChecks(&f, checks, ignore)
 	versions := map[string]string{}
 	for _, s := range f.Servers {
 		versions[s.Master] = s.Version
-		if s.Version != "" && (p.From == "" || semver.Compare(s.Version, p.From) < 0) {
-			p.From = s.Version
-		}
 	}
 	record, err := upgrade.New(p.From, p.To, Order(f.Report))
 	if err != nil {
@@ -67,6 +70,16 @@ func New(f Facts, ignore []string) *Plan {
 			m.APIServer = p.To // a user changed it, or an interrupted upgrade
 		}
 	}
+	if f.finalizesFirst() {
+		first, err := upgrade.NewFinal(f.emulated(), p.From, Order(f.Report))
+		if err != nil {
+			return p
+		}
+		p.First = &first
+	}
+	emulates, _ := f.emulates()
+	record.Emulate(emulates)
+	_, p.Emulates = record.Setup(p.To)
 	p.setRecord(record)
 	return p
 }
@@ -155,6 +168,12 @@ func (p *Plan) Table(w io.Writer) error {
 	}
 	for i, s := range p.Steps {
 		fmt.Fprintf(&b, "%3d  %s %s\n", i+1, plain.Text(s.Master), describe(s, p.To))
+	}
+	if p.Emulates != "" {
+		fmt.Fprintf(&b, "\nThe masters then emulate %s, and can be rolled back, until hactl upgrade finalize.\n", plain.Text(p.Emulates))
+	}
+	if p.Final && len(p.Steps) > 0 {
+		fmt.Fprintf(&b, "\nThe masters then no longer emulate %s, and a rollback is not safe any more.\n", plain.Text(p.From))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -173,7 +173,7 @@ warning  Webhooks  webhook check.example [2J rejects every request: no pod of it
 warning  Backup    the newest backup is 30 hours old (an error, ignored)
                    try: hactl backup save
 
-passed   Programs, Version, APIServers, Agents, Kubelets, DeprecatedAPIs, Flags, Cluster
+passed   Programs, Version, Emulation, APIServers, Agents, Kubelets, DeprecatedAPIs, Flags, Cluster
 
 In this order, about 2m30s in all:
   1  m3 gets the binaries of v1.36.1, and checks that they accept its flags

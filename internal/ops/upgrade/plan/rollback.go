@@ -3,15 +3,17 @@ package plan
 import (
 	"context"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/ops/finding"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// Rollback returns what speaks against going back to a version of Kubernetes. Errors of the checks
+// Rollback returns what speaks against undoing an upgrade of Kubernetes. Errors of the checks
 // named in ignore become warnings.
-func Rollback(ctx context.Context, l layout.Layout, to string, ignore []string) finding.List {
+func Rollback(ctx context.Context, l layout.Layout, r upgrade.Record, ignore []string) finding.List {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	var found []Node
@@ -19,7 +21,22 @@ func Rollback(ctx context.Context, l layout.Layout, to string, ignore []string) 
 	if err == nil {
 		err = ask(admin, func(c *apiclient.Client) (err error) { found, err = nodes(ctx, c); return err })
 	}
-	return judgeRollback(found, err, to, ignore)
+	return append(judgeWayBack(r, config.ReadEmulation(l), ignore), judgeRollback(found, err, r.From, ignore)...)
+}
+
+// judgeWayBack checks that the old version can read the data. now is this master's emulation, which a
+// restore may have ended.
+func judgeWayBack(r upgrade.Record, now config.Emulation, ignore []string) finding.List {
+	const problem, fix = "%s, and Kubernetes does not promise that %s reads everything that %s wrote", "restore a backup from before that, with the old version"
+	v := verdict{Check: CheckEmulation}
+	switch {
+	case upgrade.Minor(r.From) >= upgrade.Minor(r.To):
+	case r.Emulates == "":
+		v.Add(Warning, fix, problem, "the upgrade took one step", r.From, r.To)
+	case r.Final || !r.UnderWay() && now.Version() == "":
+		v.Add(Error, fix, problem, "the upgrade was finalized", r.From, r.To)
+	}
+	return finding.NewList(v.Findings, ignore)
 }
 
 // judgeRollback only warns if the nodes are unknown: a broken API is the usual reason for a rollback.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
@@ -51,7 +52,7 @@ func newHactlHost(t *testing.T) (*hactlHost, runner) {
 	m1 := artifacts.HactlStore{Dir: t.TempDir()}
 	ownPrograms(t, m1.Path(youngHactl), youngHactl)
 	mux := http.NewServeMux()
-	for pattern, h := range artifacts.Handlers(t.TempDir(), m1) {
+	for pattern, h := range artifacts.Handlers(layout.Layout{Root: t.TempDir()}, t.TempDir(), m1) {
 		mux.Handle(pattern, h)
 	}
 	server := httptest.NewServer(mux)

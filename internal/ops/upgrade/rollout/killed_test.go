@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -15,9 +16,15 @@ type death struct{}
 
 // mortal is a process that is killed at one of its steps. There is a step before and after each thing
 // that it does.
-type mortal struct{ steps, last int }
+type mortal struct {
+	steps, last int
+	each        func() // called at each step; nil: nothing
+}
 
 func (m *mortal) step() {
+	if m.each != nil {
+		m.each()
+	}
 	if m.steps++; m.steps == m.last {
 		panic(death{})
 	}
@@ -65,6 +72,10 @@ func (m *mortal) as(h runner) runner {
 			return m.do(func() error { return w.Fetch(ctx, version, sums) })
 		}
 		k.SetVersion = func(version string) error { return m.do(func() error { return w.SetVersion(version) }) }
+		k.SetEmulation = func(e config.Emulation) error { return m.do(func() error { return w.SetEmulation(e) }) }
+		k.Prepare = func(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
+			return m.do(func() error { return w.Prepare(ctx, r, part) })
+		}
 		k.Restart = func(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
 			return m.do(func() error { return w.Restart(ctx, r, part) })
 		}

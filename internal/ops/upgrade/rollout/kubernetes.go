@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
@@ -31,10 +33,16 @@ type kubernetesWork struct {
 	// Fetch puts the binaries of a version into the directory where Dir keeps them. sums are
 	// their SHA-256, by name; nil: unknown.
 	Fetch func(ctx context.Context, version string, sums map[string]string) error
-	// Ask returns an error if the binaries in dir, of that version, reject this master's flags.
-	Ask func(ctx context.Context, version, dir string) error
+	// Ask returns an error if the binaries in dir, of that version, reject this master's flags while they
+	// emulate another; empty: none.
+	Ask func(ctx context.Context, version, emulates, dir string) error
 	// SetVersion writes the version into the configuration.
 	SetVersion func(version string) error
+	// Emulation and SetEmulation read and write what the units are rendered to emulate.
+	Emulation    func() config.Emulation
+	SetEmulation func(config.Emulation) error
+	// Prepare makes sure that the part's binaries get their present flags whenever they start next.
+	Prepare func(context.Context, upgrade.Record, upgrade.Part) error
 	// Restart restarts the units that run the part's binaries, and returns when they serve.
 	Restart func(context.Context, upgrade.Record, upgrade.Part) error
 	// Prove returns an error if the part does not work.
@@ -43,10 +51,14 @@ type kubernetesWork struct {
 
 func (m *host) kubernetes() work {
 	store := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
-	return kubernetesWork{Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Restart: m.restart, Prove: m.prove}
+	return kubernetesWork{
+		Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Prepare: m.prepare, Restart: m.restart, Prove: m.prove,
+		Emulation:    func() config.Emulation { return config.ReadEmulation(m.Layout) },
+		SetEmulation: func(e config.Emulation) error { return config.RecordEmulation(m.Layout, e) },
+	}
 }
 
-// Gather implements work. It also deletes binaries that are older than both versions.
+// Gather implements work. It also deletes binaries that are older than both versions, and the emulated one.
 func (k kubernetesWork) Gather(ctx context.Context, r upgrade.Record) error {
 	if err := k.Fetch(ctx, r.From, nil); err != nil {
 		return fmt.Errorf("keep the binaries of %s: %w", r.From, err)
@@ -54,37 +66,76 @@ func (k kubernetesWork) Gather(ctx context.Context, r upgrade.Record) error {
 	if err := k.Fetch(ctx, r.To, r.Sums); err != nil {
 		return fmt.Errorf("get the binaries of %s: %w", r.To, err)
 	}
-	if err := k.Ask(ctx, r.To, binaries.Kept(k.Dir, r.To)); err != nil {
+	_, emulates := r.Setup(r.To)
+	if err := k.Ask(ctx, r.To, emulates, binaries.Kept(k.Dir, r.To)); err != nil {
 		return err
 	}
 	oldest := r.From
 	if r.Down() {
 		oldest = r.To
 	}
+	if r.Emulates != "" && semver.Compare(r.Emulates, oldest) < 0 {
+		oldest = r.Emulates
+	}
 	return binaries.Forget(k.Dir, oldest)
 }
 
 // Begun implements work.
 func (k kubernetesWork) Begun(r upgrade.Record, part upgrade.Part) bool {
+	if r.Final {
+		e := k.Emulation()
+		return *ofPart(&e, part) == ""
+	}
 	return binaries.Uses(k.Dir, r.To, namesOf(part)...)
 }
 
 // Change implements work.
 func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error {
-	if err := binaries.Use(k.Dir, version, namesOf(part)...); err != nil {
-		return err
-	}
-	// The configuration names the version that all of a master's binaries have, so it
-	// changes with the last part.
-	if part == r.Last() {
-		if err := k.SetVersion(version); err != nil {
+	version, emulates := r.Setup(version)
+	if !r.Final {
+		if err := k.switchTo(ctx, r, part, version, emulates); err != nil {
 			return err
 		}
+	}
+	if err := k.emulate(part, emulates); err != nil {
+		return err
 	}
 	if err := k.Restart(ctx, r, part); err != nil {
 		return err
 	}
 	return k.Prove(ctx, r, part)
+}
+
+// switchTo replaces a part's binaries. A crash, a reboot or a failover may start them at any moment, so
+// an emulation begins with the old ones, which can emulate their own version.
+func (k kubernetesWork) switchTo(ctx context.Context, r upgrade.Record, part upgrade.Part, version, emulates string) error {
+	if emulates != "" && !binaries.Uses(k.Dir, version, namesOf(part)...) {
+		if err := k.emulate(part, emulates); err != nil {
+			return err
+		}
+		if err := k.Prepare(ctx, r, part); err != nil {
+			return err
+		}
+	}
+	// The configuration names the version that all of a master's binaries have, so it
+	// changes with the last part.
+	if err := binaries.Use(k.Dir, version, namesOf(part)...); err != nil || part != r.Last() {
+		return err
+	}
+	return k.SetVersion(version)
+}
+
+func (k kubernetesWork) emulate(part upgrade.Part, version string) error {
+	e := k.Emulation()
+	*ofPart(&e, part) = version
+	return k.SetEmulation(e)
+}
+
+func ofPart(e *config.Emulation, part upgrade.Part) *string {
+	if part == upgrade.APIServer {
+		return &e.APIServer
+	}
+	return &e.Controllers
 }
 
 func namesOf(part upgrade.Part) []string {
@@ -95,9 +146,9 @@ func namesOf(part upgrade.Part) []string {
 }
 
 // checkFlags tries this master's flags with the binaries in dir.
-func (m *host) checkFlags(ctx context.Context, version, dir string) error {
+func (m *host) checkFlags(ctx context.Context, version, emulates, dir string) error {
 	future := *m.cluster
-	future.Kubernetes.Version, future.Kubernetes.BinDir = version, dir
+	future.Kubernetes.Version, future.Kubernetes.BinDir, future.Kubernetes.Emulation = version, dir, config.Emulating(emulates)
 	refusals, err := kube.Ask(ctx, &future, m.self.Name)
 	errs := []error{err}
 	for _, r := range refusals {
@@ -109,7 +160,16 @@ func (m *host) checkFlags(ctx context.Context, version, dir string) error {
 func (m *host) setVersion(version string) error {
 	m.Journaled("version", steps.Begun)
 	defer m.Journaled("version", steps.Done)
-	return config.SetKubernetesVersion(m.Layout, version)
+	// A file that names no version stays so if this is its default. The agent then notices the record.
+	return errors.Join(config.SetKubernetesVersion(m.Layout, version), config.RecordKubernetesVersion(m.Layout, version))
+}
+
+// prepare rewrites the API server's unit. A podmaster has its program's flags in memory, and must be restarted.
+func (m *host) prepare(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
+	if part == upgrade.Controllers || m.spare {
+		return m.restart(ctx, r, part)
+	}
+	return bootstrap.Render(ctx, m.bootstrapConfig(nil), m.unitsOf(part)...)
 }
 
 // restart restarts the units of a part, under the cluster's restart lock.
@@ -125,6 +185,9 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 	}
 	units := m.unitsOf(part)
 	if part == upgrade.Controllers && slices.Contains(r.Broken(Down(report)), m.self.Name) {
+		if err := bootstrap.Render(ctx, m.bootstrapConfig(nil), units...); err != nil {
+			return err
+		}
 		for _, unit := range units { // no waiting: this master serves again only after the next part
 			if err := m.units.Restart(ctx, unit, false); err != nil {
 				return err
@@ -132,14 +195,18 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 		}
 		return nil
 	}
-	return bootstrap.Restart(ctx, bootstrap.Config{
+	return bootstrap.Restart(ctx, m.bootstrapConfig(journaled), units...)
+}
+
+func (m *host) bootstrapConfig(journaled func(step, state string)) bootstrap.Config {
+	return bootstrap.Config{
 		Hactl: m.Hactl, Podmaster: filepath.Join(filepath.Dir(m.Hactl), "podmaster"),
 		Layout: m.Layout, Name: m.self.Name, AllowEven: true, Host: m.units,
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
 			return api.ClusterReport(ctx, cluster, m.Layout)
 		},
 		Journaled: journaled, Progress: m.Progress, Logger: logging.Discard(),
-	}, units...)
+	}
 }
 
 func (m *host) unitsOf(part upgrade.Part) (units []string) {

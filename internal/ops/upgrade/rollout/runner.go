@@ -77,6 +77,9 @@ func (h runner) Run(ctx context.Context) error {
 			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "next in the rollout order", Detail: r.From + " to " + r.To,
 			Result: "ok", Took: time.Since(began).Seconds(),
 		}
+		if r.Final {
+			e.Detail = "finalized " + r.To
+		}
 		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }
 		if failed != nil {
 			h.Say("%s: failed: %v", h.Name, failed)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status/event"
@@ -35,17 +36,19 @@ func (m *memory) Change(_ context.Context, change func(*upgrade.Record) error) (
 // machine is a master on which only the binaries are real files. What runs has the version that its
 // program had at the last restart.
 type machine struct {
-	t        *testing.T
-	dir      string
-	runs     map[upgrade.Part]string
-	config   string // kubernetes.version
-	broken   string // a version whose kube-apiserver does not start
-	ill      error  // what Healthy returns
-	refuses  error  // what Ask returns
-	unproven error  // what Prove returns
-	cut      func() // at the next restart
-	calls    []string
-	results  []string // of the events
+	t         *testing.T
+	dir       string
+	runs      map[upgrade.Part]string
+	config    string           // kubernetes.version
+	broken    string           // a version whose kube-apiserver does not start
+	ill       error            // what Healthy returns
+	refuses   error            // what Ask returns
+	unproven  error            // what Prove returns
+	cut       func()           // at the next restart
+	emulation config.Emulation // as recorded
+	flags     config.Emulation // in the units, with which a crash would start the binaries
+	calls     []string
+	results   []string // of the events
 }
 
 func newMachine(t *testing.T) *machine {
@@ -74,8 +77,14 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 			m.install(binaries.Kept(m.dir, version), version)
 			return nil
 		},
-		Ask:        func(context.Context, string, string) error { return m.refuses },
-		SetVersion: func(v string) error { m.config = v; return nil },
+		Ask:          func(context.Context, string, string, string) error { return m.refuses },
+		SetVersion:   func(v string) error { m.config = v; return nil },
+		Emulation:    func() config.Emulation { return m.emulation },
+		SetEmulation: func(e config.Emulation) error { m.emulation = e; return nil },
+		Prepare: func(_ context.Context, _ upgrade.Record, part upgrade.Part) error {
+			*ofPart(&m.flags, part) = *ofPart(&m.emulation, part)
+			return nil
+		},
 		Restart: func(ctx context.Context, _ upgrade.Record, part upgrade.Part) error {
 			if m.cut != nil {
 				m.cut()
@@ -87,6 +96,10 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 					return err
 				}
 				m.runs[part] = string(text)
+			}
+			*ofPart(&m.flags, part) = *ofPart(&m.emulation, part)
+			if as := *ofPart(&m.flags, part); as != "" {
+				m.runs[part] += " as " + as
 			}
 			m.calls = append(m.calls, fmt.Sprintf("%s %s", part, m.runs[part]))
 			if part == upgrade.APIServer && m.runs[part] == m.broken {

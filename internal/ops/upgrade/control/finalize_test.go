@@ -1,0 +1,90 @@
+package control
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+)
+
+const old, young = "v1.36.3", "v1.37.3"
+
+func TestScriptsForTheOldFormatGetOneStep(t *testing.T) {
+	for _, c := range []struct {
+		cluster *config.Cluster
+		steps   int
+		two     bool
+	}{{config.Default(), 0, false}, {config.Default(), 2, true}, {config.DefaultV1(), 0, true}, {config.DefaultV1(), 1, false}} {
+		if got := (&session{Options: Options{Steps: c.steps}, cluster: c.cluster}).wish(); got.TwoSteps != c.two {
+			t.Errorf("%s, --steps %d: %+v", c.cluster.APIVersion, c.steps, got)
+		}
+	}
+}
+
+func TestStatusSaysWhatIsEmulated(t *testing.T) {
+	ended := time.Unix(1, 0)
+	for name, c := range map[string]struct {
+		r          upgrade.Record
+		here, want string
+		awaits     bool
+	}{
+		"no upgrade":                   {upgrade.Record{}, "", "", false},
+		"another master has begun":     {upgrade.Record{Format: 3, Emulates: old}, "", old, false},
+		"after the first step":         {upgrade.Record{Format: 1, Emulates: old, Ended: ended}, old, old, true},
+		"hactl was upgraded since":     {upgrade.Record{Format: 2, Ended: ended}, old, old, true},
+		"only this master is finished": {upgrade.Record{Format: 3, Emulates: old, Final: true}, "", old, true},
+		"all are":                      {upgrade.Record{Format: 1, Emulates: old, Final: true, Ended: ended}, "", "", false},
+	} {
+		cluster := config.DefaultV1()
+		cluster.Kubernetes.Emulation = config.Emulating(c.here)
+		if got := reportOf(cluster, c.r); got.EmulatedVersion != c.want || got.AwaitsFinalize != c.awaits {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestFinalizeContinuesOnlyAFinalization(t *testing.T) {
+	ctx := t.Context()
+	s := &session{
+		Options: Options{Progress: io.Discard},
+		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
+		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
+	}
+	r, err := upgrade.NewFinal(old, young, []string{"m1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Paused = &upgrade.Pause{}
+	for _, c := range []struct {
+		final, dry, begun bool
+		code              int
+	}{{false, false, false, exitcode.Refused}, {true, true, false, exitcode.OK}, {true, false, true, exitcode.OK}} {
+		r.Final, s.DryRun = c.final, c.dry
+		if _, err := s.store.Change(ctx, func(now *upgrade.Record) error { *now = r; return nil }); err != nil {
+			t.Fatal(err)
+		}
+		p, begun, err := s.beginFinal(ctx)
+		now, readErr := s.current(ctx)
+		if readErr != nil || exitcode.Of(err) != c.code || begun != c.begun || (now.Paused == nil) != c.begun || err == nil && len(p.Steps) != 2 {
+			t.Errorf("%+v: %+v, %v, %v: %+v", c, p, err, readErr, now)
+		}
+	}
+}
+
+func TestARollbackTakesNewMastersAndNoOtherRecord(t *testing.T) {
+	s := &session{cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}, {Name: "new"}}}}
+	checked := upgrade.Record{Format: 1, From: old, To: young, Emulates: old, Began: time.Unix(1, 0), Ended: time.Unix(2, 0)}
+	checked.Include("m1")
+	final := upgrade.Record{Format: 3, From: old, To: young, Emulates: old, Final: true, Began: time.Unix(3, 0)}
+	if err := s.turn(&final, checked, nil); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("a finalization that began after the check: %v", err)
+	}
+	r := checked
+	if err := s.turn(&r, checked, nil); err != nil || len(r.Steps()) != 6 {
+		t.Errorf("%v, %+v", err, r.Steps())
+	}
+}
