@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
@@ -115,6 +116,13 @@ func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 	defer cancel()
 	stays := func(i int) { all.Go(func() { _, _ = ms[i].run(ctx, cfgs[i], "") }) } // it waits for m3 until the test ends
 	stays(1)
+	testwait.For(t, "m2 at the rendezvous", time.Minute, func() error {
+		j, err := ReadJournal(ms[1].Layout)
+		if err == nil && j.InterruptedAt() != StepSecrets {
+			err = errors.New("it is at the step " + j.InterruptedAt())
+		}
+		return err
+	})
 	for _, i := range []int{3, 4} {
 		wg.Go(func() {
 			if _, err := ms[i].run(ctx, cfgs[i], ""); exitcode.Of(err) != exitcode.Refused {

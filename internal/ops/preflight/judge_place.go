@@ -58,6 +58,10 @@ func judgeConfig(f *Facts, v *verdict) {
 }
 
 func judgeName(f *Facts, v *verdict) {
+	if f.Cluster.Discovery != nil {
+		v.Add(Warning, "hactl bootstrap checks the rest once it has found them", "the masters are not discovered yet, so this machine's name and address are not checked")
+		return
+	}
 	self, err := Self(f.Cluster, f.Wanted, f.Hostname, f.Addresses)
 	if err != nil {
 		v.Add(Error, "--name M, or correct masters in the configuration", "%v", err)

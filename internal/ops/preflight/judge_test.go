@@ -106,6 +106,9 @@ var faults = []fault{
 	{"nobody's machine", func(f *Facts) {
 		f.Hostname, f.Addresses, f.Master = "pc", []netip.Addr{netip.MustParseAddr("10.0.0.9")}, config.Master{}
 	}, CheckName, Error, "this machine, pc with 10.0.0.9, has neither the name nor an address of a master", "--name"},
+	{"not discovered yet", func(f *Facts) {
+		f.Cluster.Masters, f.Cluster.Discovery, f.Master, f.Peers = nil, &config.Discovery{Seeds: []string{"10.245.1.11"}, Expect: 3}, config.Master{}, nil
+	}, CheckName, Warning, "not discovered yet", "hactl bootstrap"},
 	{"another's hostname", func(f *Facts) { f.Hostname = "m2" }, CheckName, Warning, "called m2, which is another master, but should be m1", "hostnamectl set-hostname m1"},
 	{"two of one name", func(f *Facts) {
 		f.Peers = append(f.Peers, Peer{Name: "m1", Address: "10.245.1.99", Machine: "z"})
