@@ -1,9 +1,12 @@
 package bootstrap
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"testing"
 
@@ -19,6 +22,7 @@ type installer struct {
 	recorder
 	outdated  []string
 	installed []string
+	files     map[string][]byte
 }
 
 func (i *installer) Render(_ context.Context, p units.Plan) ([]units.File, error) {
@@ -30,7 +34,7 @@ func (i *installer) Outdated(want map[string][]byte) ([]string, error) {
 }
 
 func (i *installer) Install(_ context.Context, want map[string][]byte) error {
-	i.installed = slices.Sorted(maps.Keys(want))
+	i.installed, i.files = slices.Sorted(maps.Keys(want)), want
 	return nil
 }
 
@@ -84,5 +88,27 @@ func TestTheMemberRestartsBeforeTheAPIServer(t *testing.T) {
 		}
 		_ = other.Close()
 		j.close()
+	}
+}
+
+func TestAnUpgradeRendersOnlyItsUnitsWithTheEmulation(t *testing.T) {
+	l, sd := layout.Layout{Root: t.TempDir()}, &installer{}
+	c := config.DefaultV1()
+	c.Name, c.Masters = "prod", []config.Master{{Name: m1, Address: "127.0.9.1"}}
+	text, err := config.Marshal(c)
+	if err = errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600), config.RecordEmulation(l, config.Emulating("v1.36.3"))); err != nil {
+		t.Fatal(err)
+	}
+	r := newRun(Config{Layout: l, Name: m1, Host: sd, Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"})
+	r.journal, _ = open(t, l, CommandBootstrap)
+	defer r.journal.close()
+	want := []string{apiServerUnit, "podmaster@kube-controller-manager.service", "podmaster@kube-scheduler.service"}
+	if err := errors.Join(r.identify(), r.render(t.Context(), want)); err != nil || !slices.Equal(sd.installed, want) || !slices.Equal(r.journal.Restart, want) {
+		t.Fatalf("%v: installed %v, to be restarted %v", err, sd.installed, r.journal.Restart)
+	}
+	for name, unit := range sd.files {
+		if !bytes.Contains(unit, []byte("--emulated-version=1.36")) {
+			t.Errorf("%s:\n%s", name, unit)
+		}
 	}
 }
