@@ -19,6 +19,7 @@ type env struct {
 	stdout, stderr io.Writer
 	getenv         func(string) string
 	machine        layout.Layout // where a real master or worker has its files
+	errorsAsJSON   bool          // as exitcode.FormatEnv asks
 
 	foundDev bool     // --root was set to a master of the dev cluster
 	declined bool     // a confirmation was not given
@@ -55,6 +56,7 @@ func newApp(e *env) *cli.App {
 		recorded(e, path, c)
 		fallBackToDev(e, path, c)
 		present(path, c)
+		relayFromDesk(e, path, c)
 		refuseWithoutLinux(runtime.GOOS, path, c)
 		strict(c)
 	})

@@ -58,7 +58,7 @@ func overrides(c *cli.Context, e *env, flag string) bool {
 
 func (e *env) onTerminal() bool {
 	f, ok := e.stdin.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
+	return ok && term.IsTerminal(int(f.Fd())) || strings.Contains(os.Getenv(terminalEnv), "stdin")
 }
 
 // confirm asks on the terminal, and refuses if there is none.

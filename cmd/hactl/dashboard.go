@@ -29,7 +29,7 @@ func dashboardCommand(e *env) *cli.Command {
 		Name:  "dashboard",
 		Usage: "serve the status as a web page on this machine: the masters, and what happened on them",
 		Description: "Prints the page's address and serves it until Ctrl-C. It shows what `hactl status` and `hactl events` do, asks only while\n" +
-			"somebody has the page open, and changes nothing. On a machine that is not a master, it needs one file, which a master makes:\n" +
+			"somebody has the page open, and changes nothing. Elsewhere than on a master, it needs a context, or one file, which a master makes:\n" +
 			"    ssh root@MASTER hactl kubeconfig --user dashboard > dashboard.conf\n" +
 			"    hactl dashboard --kubeconfig dashboard.conf",
 		Flags: []cli.Flag{rootFlag(), dashboardListenFlag(), &cli.StringFlag{
@@ -72,9 +72,8 @@ func runDashboard(c *cli.Context, e *env, o statusOptions) error {
 // servePage serves the page until the command is interrupted, usually with Ctrl-C.
 func servePage(c *cli.Context, e *env, page http.Handler) error {
 	address := c.String("listen")
-	if a, err := netip.ParseAddrPort(address); err != nil || !a.Addr().IsLoopback() {
-		return exitcode.Errorf(exitcode.Usage, "--listen %q: want a loopback address and a port: anybody who can reach the page can read the cluster's status", address).
-			WithHint("--listen 127.0.0.1:9447; from elsewhere: ssh -L 9447:127.0.0.1:9447 HOST")
+	if err := checkListen(c); err != nil {
+		return err
 	}
 	listener, err := (&net.ListenConfig{}).Listen(c.Context, "tcp", address)
 	if err != nil {
@@ -87,6 +86,15 @@ func servePage(c *cli.Context, e *env, page http.Handler) error {
 	fmt.Fprintln(e.stderr, "serving until Ctrl-C")
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve the page: %w", err)
+	}
+	return nil
+}
+
+func checkListen(c *cli.Context) error {
+	address := c.String("listen")
+	if a, err := netip.ParseAddrPort(address); err != nil || !a.Addr().IsLoopback() {
+		return exitcode.Errorf(exitcode.Usage, "--listen %q: want a loopback address and a port: anybody who can reach the page can read the cluster's status", address).
+			WithHint("--listen 127.0.0.1:9447; from elsewhere: ssh -L 9447:127.0.0.1:9447 HOST")
 	}
 	return nil
 }

@@ -2,12 +2,17 @@ package main
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/contexts"
+	"github.com/hactl/hactl/internal/desk/relay"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/dev"
 )
 
 const contextEnv = "HACTL_CONTEXT"
@@ -40,4 +45,55 @@ func checkContextFlag(c *cli.Context) error {
 		return exitcode.Errorf(exitcode.Usage, "--context is empty").WithHint("hactl context ls")
 	}
 	return nil
+}
+
+// onDesk reports whether a command acts over SSH: if a context is named, or if one is the current one and
+// the command can mean no other cluster.
+func onDesk(c *cli.Context, e *env) (bool, error) {
+	target := slices.IndexFunc(targetFlags, c.IsSet)
+	switch {
+	case target >= 0 && c.IsSet("context"):
+		return false, exitcode.Errorf(exitcode.Usage, "--context cannot be used with --%s, which names something on this machine", targetFlags[target])
+	case target >= 0:
+		return false, nil
+	case c.IsSet("context") || contextName(c, e) != "":
+		return true, checkContextFlag(c)
+	case dev.IsReal(e.machine), dev.Find(e.machine, cmp.Or(e.getenv("HACTL_DEV_DIR"), defaultDevDir(e))) != nil:
+		return false, nil
+	}
+	all, err := contexts.List(e.getenv) // if none of them is the current one, the user is told to choose
+	return len(all) > 0, err
+}
+
+// onMaster calls do with the machine that --via or --name selects, or else with a master that responds:
+// preferably not the one called last.
+func onMaster(c *cli.Context, e *env, last string, do func(*config.Cluster, *remote.Session, *remote.Host) error) error {
+	selected, err := contexts.Get(e.getenv, contextName(c, e))
+	if err = cmp.Or(checkContextFlag(c), err); err != nil {
+		return err
+	}
+	cluster, err := selected.Cluster()
+	if err != nil {
+		return err
+	}
+	s, err := openSSH(c, e)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var h *remote.Host
+	if via, all := cmp.Or(c.String("via"), c.String("name")), cluster.Machines(); via != "" {
+		i := slices.IndexFunc(all, func(m config.Machine) bool { return m.Name == via })
+		if i < 0 {
+			return exitcode.Errorf(exitcode.Usage, "%s lists no machine %q", selected.File, via)
+		}
+		h = s.Host(all[i])
+		if err = h.Login(c.Context); err != nil {
+			return fmt.Errorf("%s: %w", via, err)
+		}
+	} else if h, err = relay.Pick(c.Context, s, relay.Masters(cluster, last)); err != nil {
+		return fmt.Errorf("context %s: %w", selected.Name, err)
+	}
+	fmt.Fprintf(e.stderr, "using %s of context %s\n", h.Name(), selected.Name)
+	return do(cluster, s, h)
 }

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/signal"
 	"syscall"
@@ -15,11 +16,11 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: plain.Messages(os.Stderr), getenv: os.Getenv}
-	asJSON := os.Getenv(exitcode.FormatEnv) == "json"
+	e.errorsAsJSON = os.Getenv(exitcode.FormatEnv) == "json"
 	_ = os.Unsetenv(exitcode.FormatEnv) // the errors of child processes become part of messages
 	app := newApp(e)
 	err := suggestDev(ctx, e, os.Args, app.RunContext(ctx, flagsFirst(app, os.Args)))
-	if asJSON {
+	if e.errorsAsJSON && !errors.Is(err, errRelayed) {
 		exitcode.PrintJSON(e.stderr, err)
 	} else {
 		exitcode.Print(e.stderr, "hactl", err)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -59,13 +60,16 @@ func statusCommand(e *env) *cli.Command {
 		Description: "Asks every part of the cluster directly, within 3 seconds; it needs neither the local agent nor a quorum of etcd.\n" +
 			"On a worker it reports on that node.\n" +
 			"Exit code 0: healthy; 4: degraded or down; 5: nothing is reachable.",
-		Flags: append(statusFlags(), rootFlag(), &cli.StringFlag{
+		Flags: append(append(statusFlags(), fleetFlags()...), rootFlag(), &cli.StringFlag{
 			Name: "front-door", EnvVars: []string{"HACTL_FRONT_DOOR"},
 			Usage: "the control-plane endpoint, as `HOST:PORT`; empty: the one in the configuration",
 		}),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return exitcode.Errorf(exitcode.Usage, "status takes no arguments, but got %q", c.Args().First()).WithHint("hactl status --help")
+			}
+			if c.Bool("all") {
+				return statusAll(c, e)
 			}
 			opts, err := statusOptionsOf(c)
 			if err != nil {
@@ -181,5 +185,5 @@ func (errQuiet) Error() string { return "" }
 
 func isTerminal(e *env) bool {
 	f, ok := e.stdout.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
+	return ok && term.IsTerminal(int(f.Fd())) || strings.Contains(os.Getenv(terminalEnv), "stdout")
 }

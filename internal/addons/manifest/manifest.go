@@ -46,6 +46,13 @@ func (o Object) Fault(path, message string) Fault {
 type Set struct {
 	Objects  []Object // in the order of the input
 	Warnings []Fault
+	Sources  []Source // those with objects, in the order of the input
+}
+
+// A Source is a file or stream that was read.
+type Source struct {
+	Name string
+	Text []byte
 }
 
 // Unstructured returns the objects without their places.

@@ -115,7 +115,10 @@ func (r *reader) stream(name string, in io.Reader) {
 		r.unreadable(name, err)
 		return
 	}
-	r.text(name, text)
+	objects := len(r.set.Objects)
+	if r.text(name, text); len(r.set.Objects) > objects {
+		r.set.Sources = append(r.set.Sources, Source{name, text})
+	}
 }
 
 func (r *reader) unreadable(name string, err error) {

@@ -42,6 +42,12 @@ type connection struct {
 // Name returns the machine's name in cluster.yaml.
 func (h *Host) Name() string { return h.machine.Name }
 
+// Login logs in, unless that has been done, and runs nothing.
+func (h *Host) Login(ctx context.Context) error {
+	_, err := h.connect(ctx)
+	return err
+}
+
 // Disconnect ends the connection, and what runs over it. The next command logs in again.
 func (h *Host) Disconnect() {
 	h.mu.Lock()

@@ -1,0 +1,11 @@
+// Package relay runs hactl's commands on a master, for an administrator who is on another machine.
+//
+// pick.go finds a master that responds, job.go runs one command there, files.go carries its files, page.go
+// forwards the dashboard, and fleet.go asks many clusters for their status.
+//
+// Invariants:
+//
+//   - A master is chosen before a command starts. After that, a Job never runs anywhere else.
+//   - A command ends when its connection does.
+//   - A master needs nothing but sh, the core utilities and its own hactl, of any release.
+package relay
