@@ -38,7 +38,7 @@ func commandGroups(e *env) []group {
 		}},
 		{"Maintain", []*cli.Command{
 			addonCommand(e), upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
-			maintenanceCommand(e), leaveCommand(e), resetCommand(e),
+			maintenanceCommand(e), rebootCommand(e), leaveCommand(e), resetCommand(e),
 		}},
 		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},
 		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptionsAt(c, e) })}},

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/reboot"
+)
+
+func rebootCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "reboot", Usage: "patch and reboot machines in turn, over SSH", ArgsUsage: "--all | MACHINE...",
+		Description: "For each master, then each worker: begins a maintenance, runs the command, reboots, and ends the maintenance.\n" +
+			"It stops at the first machine that does not come back healthy. For 24 hours, the same command continues there.\n" +
+			"    hactl reboot --all --run 'apt-get update && apt-get -y upgrade'",
+		// What is rebooted, and what runs there, never comes from the environment.
+		Flags: append(append(deskFlags(), sshFlags()...),
+			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, instead of a context"},
+			&cli.BoolFlag{Name: "all", Usage: "all masters and workers of the configuration"},
+			&cli.StringFlag{Name: "run", Usage: "a shell `COMMAND` to run as root before each reboot"},
+			&cli.IntFlag{Name: "batch", Value: 1, Usage: "reboot `N` workers together"},
+			&cli.BoolFlag{Name: "again", Usage: "also reboot the machines that an unfinished run has rebooted"},
+			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long a machine may take for each of: leaving service, booting, becoming healthy"},
+			&cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: "accept an outage, and leave the pods that cannot move"},
+			deleteUnmanagedFlag(), dryRunFlag(), jsonFlag("text"),
+		),
+		Action: func(c *cli.Context) error { return runReboot(c, e) },
+	}
+}
+
+func runReboot(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "text")
+	switch {
+	case err != nil:
+		return err
+	case c.Bool("all") == c.Args().Present():
+		return exitcode.Errorf(exitcode.Usage, "want either --all or the names of machines").WithHint("hactl reboot --all --dry-run")
+	case c.Int("batch") < 1:
+		return exitcode.Errorf(exitcode.Usage, "--batch %d: want at least 1", c.Int("batch"))
+	case c.Duration("timeout") <= 0:
+		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", c.Duration("timeout"))
+	case c.IsSet("config") && c.IsSet("context"):
+		return exitcode.Errorf(exitcode.Usage, "both -f and --context name a cluster: want one of them")
+	}
+	cluster, err := rebootCluster(c, e)
+	if err != nil {
+		return err
+	}
+	ssh, err := openSSH(c, e)
+	if err != nil {
+		return err
+	}
+	defer ssh.Close()
+	r, err := reboot.Run(c.Context, reboot.Options{
+		Cluster: cluster, Host: func(m config.Machine) reboot.Host { return ssh.Host(m) },
+		Machines: c.Args().Slice(), Command: c.String("run"), Batch: c.Int("batch"), Again: c.Bool("again"),
+		Force: overrides(c, e, "force"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"), Reason: c.String("reason"), Timeout: c.Duration("timeout"),
+		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
+	})
+	switch {
+	case r != nil && asJSON:
+		return cmp.Or(err, writeJSON(e.stdout, r))
+	case err == nil && !r.DryRun && !e.declined:
+		fmt.Fprintln(e.stderr, "every machine has had its turn, and is back in service")
+	}
+	return err
+}
+
+func rebootCluster(c *cli.Context, e *env) (*config.Cluster, error) {
+	if !c.IsSet("config") {
+		return deskCluster(c, e)
+	}
+	return config.LoadFiles(c.String("config"))
+}

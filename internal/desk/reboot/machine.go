@@ -1,0 +1,112 @@
+package reboot
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/remote"
+)
+
+const (
+	bootFile = "/proc/sys/kernel/random/boot_id"
+	markFile = "/var/lib/hactl/" + layout.RebootName
+	// lockFile is held while the user's command runs, which may outlive the run that started it.
+	lockFile = "/run/hactl-reboot.lock"
+
+	markLasts = 24 * time.Hour  // longer, and an abandoned run would make a later one skip machines
+	callLimit = 2 * time.Minute // for a short command, whose login may ask the user
+)
+
+// The scripts take all else as arguments, so that it stays text.
+const (
+	lookScript = `cat "$1" && if [ -e "$2" ]; then cat "$2"; fi`
+	// When the desk goes away, the second cat takes over: SIGPIPE must not interrupt a package manager.
+	runScript = `exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
+	// In another boot, its maintenance may be over, and that of the next master have begun.
+	rebootScript = `[ "$(cat "$1")" = "$2" ] || exit 0; printf '%s\n' "$4" >"$3" && sync "$3" && systemctl reboot`
+)
+
+// machine is a master or worker, and what is known of it.
+type machine struct {
+	config.Machine
+	host    Host
+	begun   bool   // an earlier run has left it in maintenance
+	boot    string // its boot ID at the last look
+	marked  string // the boot ID in its mark, if it had one that counts
+	outcome Outcome
+}
+
+// mark says that the command has succeeded on a machine, and that it was then told to reboot.
+type mark struct {
+	Boot    string    `json:"bootID"`
+	Command string    `json:"commandSHA256"`
+	Time    time.Time `json:"time"`
+}
+
+func digest(command string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(command))) }
+
+func (m *machine) rebooted() bool { return m.marked != "" && m.marked != m.boot }
+
+// look reads the boot ID and the mark. A mark that is damaged, old or for another command counts as none.
+func (m *machine) look(ctx context.Context, command string) error {
+	var out bytes.Buffer
+	if err := m.call(ctx, &out, "sh", "-c", lookScript, "sh", bootFile, markFile); err != nil {
+		return err
+	}
+	boot, text, _ := strings.Cut(out.String(), "\n")
+	if boot == "" {
+		return fmt.Errorf("%s is empty", bootFile)
+	}
+	m.boot, m.marked = boot, ""
+	var k mark
+	if json.Unmarshal([]byte(text), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
+		m.marked = k.Boot
+	}
+	return nil
+}
+
+// execute runs the user's command, for as long as it takes. With a Stdin, it outlives its connection.
+func (m *machine) execute(ctx context.Context, command string, out io.Writer) error {
+	args := []string{"flock", "-o", lockFile, "sh", "-c", runScript, "sh", command}
+	return m.host.Run(ctx, remote.Command{Args: args, Stdin: strings.NewReader(""), Stdout: out})
+}
+
+// reboot marks the machine, and tells it to reboot. It does not wait for the lock: the permission to go down would age.
+func (m *machine) reboot(ctx context.Context, command string) error {
+	const busy = 75
+	text, err := json.Marshal(mark{Boot: m.boot, Command: digest(command), Time: time.Now().UTC()})
+	if err != nil {
+		return err
+	}
+	err = m.call(ctx, nil, "flock", "-o", "-n", "-E", fmt.Sprint(busy), lockFile, "sh", "-c", rebootScript, "sh", bootFile, m.boot, markFile, string(text))
+	m.host.Disconnect()
+	switch exit, ran := errors.AsType[*remote.ExitError](err); {
+	case ran && exit.Code == busy:
+		return errors.New("the command of another hactl reboot is still running there")
+	case ran && exit.Code < 128, errors.Is(err, remote.ErrLogin):
+		return err
+	}
+	return context.Cause(ctx) // the shutdown may have killed the command or its connection: the boot ID will tell
+}
+
+func (m *machine) unmark(ctx context.Context) error { return m.call(ctx, nil, "rm", "-f", markFile) }
+
+// call runs a short command.
+func (m *machine) call(ctx context.Context, stdout io.Writer, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	err := m.host.Run(ctx, remote.Command{Args: args, Stdout: stdout})
+	if err != nil {
+		m.host.Disconnect() // the shared connection may be to an earlier boot
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package reboot
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// ownReason begins the reason of each maintenance that this package begins.
+const ownReason = "hactl reboot"
+
+// list returns all masters and nodes of the cluster, each with its maintenance, if it is in one.
+func (r *run) list(ctx context.Context) ([]status.Maintenance, error) {
+	out, err := r.ask(ctx, "", callLimit, "ls", "--all", "-o", "json")
+	if err != nil {
+		return nil, err
+	}
+	var l struct {
+		Cluster  string
+		Machines []status.Maintenance
+	}
+	if err := json.Unmarshal(out, &l); err != nil {
+		return nil, fmt.Errorf("read what hactl maintenance ls has printed: %w", err)
+	}
+	if l.Cluster != r.Cluster.Name {
+		return nil, exitcode.Errorf(exitcode.Refused, "these are the masters of cluster %q, not of %s", l.Cluster, r.Cluster.Name).WithHint("correct the addresses in cluster.yaml")
+	}
+	return l.Machines, nil
+}
+
+// maintenance begins or ends that of m. While no master reaches the cluster, as after the reboot of the only
+// one, it tries again.
+func (r *run) maintenance(ctx context.Context, m *machine, verb string) error {
+	args := []string{verb, "--timeout=" + r.Timeout.String(), "--reason=" + strings.TrimSuffix(ownReason+": "+r.Reason, ": "), "-o", "json"}
+	if verb == "begin" && r.Force {
+		args = append(args, "--force")
+	}
+	if verb == "begin" && r.DeleteUnmanaged {
+		args = append(args, "--delete-unmanaged")
+	}
+	for deadline := time.Now().Add(r.Timeout); ; {
+		_, err := r.ask(ctx, m.Name, r.Timeout+callLimit, append(args, m.Name)...)
+		if exitcode.Of(err) != exitcode.Unreachable || time.Now().After(deadline) || !sleep.For(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// ask runs hactl maintenance on the first master that reaches the cluster, and returns its output. Any master can
+// continue what another has left half done. The machine that it is about is asked last.
+func (r *run) ask(ctx context.Context, about string, limit time.Duration, args ...string) ([]byte, error) {
+	masters := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool { return !m.Master })
+	if i := slices.IndexFunc(masters, func(m config.Machine) bool { return m.Name == about }); i >= 0 {
+		masters = slices.Concat(masters[i+1:], masters[:i+1])
+	}
+	var failures []error
+	for _, m := range masters {
+		var out bytes.Buffer
+		switch err := hactl(ctx, r.Host(m), limit, args, &out, r.lines(about)); {
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case errors.Is(err, context.DeadlineExceeded), exitcode.Of(err) == exitcode.Unreachable: // by ssh, or from there
+			failures = append(failures, fmt.Errorf("%s: %w", m.Name, err))
+		case err != nil:
+			return nil, fmt.Errorf("hactl maintenance %s, on %s: %w", args[0], m.Name, err)
+		default:
+			return out.Bytes(), nil
+		}
+	}
+	return nil, exitcode.Errorf(exitcode.Unreachable, "no master reaches the cluster:\n%w", errors.Join(failures...)).WithHint("hactl status")
+}
+
+// hactl returns the error of hactl maintenance with its code and hint, as if it had run here.
+func hactl(ctx context.Context, host Host, limit time.Duration, args []string, stdout io.Writer, progress *lines) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var stderr bytes.Buffer
+	progress.except = `{"error":`
+	err := host.Run(ctx, remote.Command{
+		Args: append([]string{"env", exitcode.FormatEnv + "=json", "hactl", "maintenance"}, args...), Stdout: stdout, Stderr: io.MultiWriter(&stderr, progress),
+	})
+	if exit, ran := errors.AsType[*remote.ExitError](err); ran {
+		return exitcode.Parse(exit.Code, stderr.Bytes())
+	}
+	return err
+}
