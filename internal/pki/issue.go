@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
@@ -160,8 +161,13 @@ func plain(err error) string {
 	return "unreadable: " + err.Error()
 }
 
-// sign signs a certificate for key, which is valid for no longer than its CA.
+// sign signs a certificate for key, with the usual lifetime.
 func (s *Store) sign(ca *authority, want leaf, key crypto.Signer) ([]byte, error) {
+	return s.signFor(leafLifetime, ca, want, key)
+}
+
+// signFor signs a certificate for key, which is valid for no longer than its CA.
+func (s *Store) signFor(lifetime time.Duration, ca *authority, want leaf, key crypto.Signer) ([]byte, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return nil, err
@@ -172,7 +178,7 @@ func (s *Store) sign(ca *authority, want leaf, key crypto.Signer) ([]byte, error
 		SerialNumber:          serial,
 		Subject:               s.subject(want),
 		NotBefore:             now.Add(-backdate),
-		NotAfter:              now.Add(leafLifetime),
+		NotAfter:              now.Add(lifetime),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           want.usages,
 		BasicConstraintsValid: true,

@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto/x509/pkix"
 	"fmt"
+	"time"
 )
 
 // Pair is a certificate and its key, in PEM, for a program that does not run on a master.
@@ -32,6 +33,11 @@ func (s *Store) renew(want leaf, have Pair) (Pair, error) {
 	if s.lasts(want, have) {
 		return have, nil
 	}
+	return s.newPair(want, leafLifetime)
+}
+
+// newPair creates a key and its certificate, and stores neither.
+func (s *Store) newPair(want leaf, lifetime time.Duration) (Pair, error) {
 	ca, err := s.authority(want.ca)
 	if err == nil && ca.key == nil {
 		err = fmt.Errorf("%s.key: %w", want.ca, errElsewhere)
@@ -43,7 +49,7 @@ func (s *Store) renew(want leaf, have Pair) (Pair, error) {
 	if err != nil {
 		return Pair{}, err
 	}
-	der, err := s.sign(ca, want, signer)
+	der, err := s.signFor(lifetime, ca, want, signer)
 	if err != nil {
 		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
 	}

@@ -25,6 +25,7 @@ type Options struct {
 	Cluster     *config.Cluster
 	ClusterFile string              // a relative ssh.key is looked for beside it, then in the working directory
 	Admin       []byte              // what hactl kubeconfig prints on a master, for any user but the dashboard
+	Renew       bool                // take Admin's certificate even if the file's lasts
 	Hactl       string              // this binary; default: os.Executable
 	Getenv      func(string) string // default: os.Getenv
 }
@@ -60,7 +61,7 @@ func Write(o Options) (changed bool, err error) {
 		return false, fmt.Errorf("read %s: %w", o.Path, err)
 	}
 	have := old.credentials(f)
-	if lasts(have, fresh, time.Now()) {
+	if !o.Renew && lasts(have, fresh, time.Now()) {
 		fresh.Cert, fresh.Key = have.Cert, have.Key
 	}
 	after, err := update(f, old, o, fresh)

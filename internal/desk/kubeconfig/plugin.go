@@ -65,7 +65,7 @@ func credential(ctx context.Context, path string, getenv func(string) string, st
 		err = fmt.Errorf("it expired at %s", pair.Leaf.NotAfter.Format(time.RFC3339))
 	}
 	if err != nil {
-		return exitcode.Errorf(exitcode.Failed, "the client certificate in %s: %w", path, err).WithHint("hactl apply, or hactl kubeconfig --file %s", plain.Word(path))
+		return exitcode.Errorf(exitcode.Failed, "the client certificate in %s: %w", path, err).WithHint("hactl apply; or hactl kubeconfig --write %s, with your --user and --group if you have them", plain.Word(path))
 	}
 	server := forwarderURL(f, s)
 	var asked clientauth.ExecCredential // the client may have a copy of the file, or --server

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -51,7 +51,7 @@ func settingsOf(o Options, user string) settings {
 }
 
 // login returns ssh's arguments for s, which are valid in any working directory.
-func login(s config.SSH, clusterFile string) (args []string) {
+func login(s config.SSH, clusterFile string) []string {
 	if s.Key != "" && !filepath.IsAbs(s.Key) && !strings.HasPrefix(s.Key, "~") {
 		if beside := filepath.Join(filepath.Dir(clusterFile), s.Key); isRegular(beside) {
 			s.Key = beside
@@ -60,15 +60,7 @@ func login(s config.SSH, clusterFile string) (args []string) {
 			s.Key = abs
 		}
 	}
-	for _, option := range [][]string{{"-l", s.User}, {"-i", s.Key}, {"-J", s.Jump}} {
-		if option[1] != "" {
-			args = append(args, option...)
-		}
-	}
-	if s.Port != 0 {
-		args = append(args, "-p", strconv.Itoa(s.Port))
-	}
-	return append(args, "--", s.Host)
+	return remote.SSHArgs(s)
 }
 
 // The names of the entries. A cluster and its context have the same one.

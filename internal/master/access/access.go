@@ -22,6 +22,36 @@ const DashboardUser = "dashboard"
 // Kubeconfig returns the master's kubeconfig of user. server is the API's URL; empty: the control-plane
 // endpoint, or else the master's own load balancer.
 func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byte, error) {
+	return kubeconfig(l, server, warnings, func() (pki.Kubeconfig, error) { return read(l, user) })
+}
+
+// PersonKubeconfig is like Kubeconfig, with a new key and certificate for p, of which the master keeps no copy.
+func PersonKubeconfig(l layout.Layout, p pki.Person, server string, warnings io.Writer) ([]byte, error) {
+	return kubeconfig(l, server, warnings, func() (pki.Kubeconfig, error) {
+		k, err := read(l, "admin")
+		if err != nil {
+			return k, err
+		}
+		store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: k.Cluster})
+		if err != nil {
+			return k, err
+		}
+		pair, err := store.IssuePerson(p)
+		k.User, k.Cert, k.Key = p.Name, pair.Cert, pair.Key
+		return k, err
+	})
+}
+
+func read(l layout.Layout, user string) (pki.Kubeconfig, error) {
+	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
+	if err != nil {
+		return k, fmt.Errorf("read the kubeconfig: %w", err)
+	}
+	return k, nil
+}
+
+// kubeconfig returns the file with the credentials, for server.
+func kubeconfig(l layout.Layout, server string, warnings io.Writer, credentials func() (pki.Kubeconfig, error)) ([]byte, error) {
 	var alone *config.Cluster // the cluster, if the file is for this master's balancer
 	if server == "" {
 		switch cluster, err := config.Load(l); {
@@ -33,9 +63,9 @@ func Kubeconfig(l layout.Layout, user, server string, warnings io.Writer) ([]byt
 			return nil, err
 		}
 	}
-	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
+	k, err := credentials()
 	if err != nil {
-		return nil, pki.WithHint(fmt.Errorf("read the kubeconfig: %w", err))
+		return nil, pki.WithHint(err)
 	}
 	if alone != nil {
 		warnOfOneMaster(l, warnings, alone)
