@@ -1,0 +1,125 @@
+package kubeconfig
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+func write(t *testing.T, o Options, wantChanged bool) *api.Config {
+	t.Helper()
+	if changed, err := Write(o); err != nil || changed != wantChanged {
+		t.Fatalf("changed %v, %v; want changed %v", changed, err, wantChanged)
+	}
+	f := must(clientcmd.LoadFromFile(o.Path))
+	if err := clientcmd.Validate(*f); err != nil || must(os.Stat(o.Path)).Mode() != 0o600 {
+		t.Fatalf("%v, mode %v", err, must(os.Stat(o.Path)).Mode())
+	}
+	return f
+}
+
+func TestTheServer(t *testing.T) {
+	k := newKeys(t)
+	for name, c := range map[string]struct {
+		change         func(*config.Cluster)
+		server, viaSSH string
+	}{
+		"no endpoint":            {func(*config.Cluster) {}, "https://127.0.0.1:2", ""},
+		"one master":             {func(c *config.Cluster) { c.Masters = c.Masters[:1] }, "https://127.203.39.1:6443", ""},
+		"one behind a jump host": {func(c *config.Cluster) { c.Masters, c.SSH.Jump = c.Masters[:1], "gate" }, "https://127.0.0.1:2", ""},
+		"an endpoint":            {func(c *config.Cluster) { c.FrontDoor.Host = "k8s.test" }, "https://k8s.test:6443", ""},
+		"both":                   {func(c *config.Cluster) { c.FrontDoor.Host, c.SSH.Jump = "k8s.test", "gate" }, "https://k8s.test:6443", "https://127.0.0.1:2"},
+	} {
+		o := k.options(t)
+		c.change(o.Cluster)
+		f := write(t, o, true)
+		if got := f.Clusters[f.CurrentContext].Server; !strings.HasPrefix(got, c.server) || !strings.HasPrefix(entry(f.Clusters, "prod-via-ssh").Server, c.viaSSH) {
+			t.Errorf("%s: %s, %+v", name, got, f.Clusters["prod-via-ssh"])
+		}
+		if printed := must(Render(o)); bytes.Contains(printed, []byte(Command)) || bytes.Contains(printed, []byte("gate")) {
+			t.Errorf("%s: a printed file needs this machine", name)
+		}
+	}
+}
+
+func TestItIsWrittenOnlyIfNeeded(t *testing.T) {
+	k := newKeys(t)
+	o := k.options(t)
+	f := write(t, o, true)
+	if changed, err := Fetch(t.Context(), func(context.Context, ...string) ([]byte, error) { return k.admin(), nil }, o); changed || err != nil {
+		t.Errorf("from another master: changed %v, %v", changed, err)
+	}
+	os.Chmod(o.Path, 0o644)
+	write(t, o, true)
+
+	// What the user has set stays, and a master that has gone goes.
+	f.Contexts["prod"].Namespace, f.Clusters["other"] = "shop", &api.Cluster{Server: "https://other.test"}
+	must(0, clientcmd.WriteToFile(*f, o.Path))
+	write(t, o, false)
+	o.Cluster.Masters[2].Name = "m4"
+	g := write(t, o, true)
+	if g.Contexts["prod"].Namespace != "shop" || g.Clusters["other"] == nil || g.Contexts["prod-m3"] != nil || g.Contexts["prod-m4"] == nil ||
+		g.Clusters["prod"].Server != f.Clusters["prod"].Server {
+		t.Errorf("contexts %v, clusters %v", g.Contexts, g.Clusters)
+	}
+	o.Admin, o.Renew = k.admin(), true
+	write(t, o, true)
+}
+
+func TestACertificateIsReplacedNearItsEnd(t *testing.T) {
+	k := newKeys(t)
+	issue := func(name string, days time.Duration) pki.Kubeconfig {
+		p := must(k.IssuePerson(pki.Person{Name: name, TTL: days * 24 * time.Hour}))
+		return pki.Kubeconfig{Cert: p.Cert, Key: p.Key}
+	}
+	got := []bool{
+		lasts(issue("a", 90), issue("a", 365), time.Now()), lasts(issue("a", 30), issue("a", 20), time.Now()),
+		lasts(issue("a", 30), issue("a", 365), time.Now()), lasts(issue("a", 90), issue("b", 365), time.Now()),
+	}
+	if !slices.Equal(got, []bool{true, true, false, false}) {
+		t.Error(got)
+	}
+}
+
+func TestNoKeyIsLost(t *testing.T) {
+	k := newKeys(t)
+	o := k.options(t)
+	write(t, o, true)
+	own := must(os.ReadFile(o.Path))
+	for name, text := range map[string][]byte{
+		"a master's": k.admin(), "no kubeconfig": []byte("SECRET: [\n"), "another cluster's": bytes.ReplaceAll(own, []byte("prod"), []byte("test")),
+	} {
+		must(0, os.WriteFile(o.Path, text, 0o600))
+		_, err := Write(o)
+		if exitcode.Of(err) != exitcode.Refused || Check(o.Path, "prod") == nil || strings.Contains(err.Error(), "SECRET") || !bytes.Equal(must(os.ReadFile(o.Path)), text) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	must(0, os.WriteFile(o.Path, own, 0o600))
+	o.Admin = []byte("Welcome!")
+	if _, err := Write(o); err == nil || !bytes.Equal(must(os.ReadFile(o.Path)), own) {
+		t.Errorf("from a master that prints nonsense: %v", err)
+	}
+
+	// A new cluster with the same name, written through a link.
+	target := o.Path
+	o.Admin, o.Path = newKeys(t).admin(), filepath.Join(t.TempDir(), "link")
+	must(0, os.Symlink(target, o.Path))
+	write(t, o, true)
+	copies := must(filepath.Glob(target + "?*"))
+	if len(copies) != 1 || !bytes.Equal(must(os.ReadFile(copies[0])), own) || must(os.Readlink(o.Path)) != target {
+		t.Errorf("copies: %v", copies)
+	}
+}
