@@ -1,0 +1,87 @@
+//go:build lab
+
+package masters
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/reboot"
+	"github.com/hactl/hactl/internal/desk/remote"
+)
+
+// The holder of the virtual IP goes into maintenance, then all masters are patched and rebooted, and no write fails.
+func TestMaintenanceAndReboot(t *testing.T) {
+	m := up(t, 3)
+	text := m.configText(t, three...) + withVIP
+	for _, n := range three {
+		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
+	}
+	m.bootstrap(t, three, "--ignore-preflight", "DiskFsync")
+	m.healthy(t, three...)
+
+	t.Run("one master", func(t *testing.T) {
+		holder := m.vipHolder(t, three)
+		others, end := except(holder), m.writeAtVIP(t)
+		m.must(t, holder, "maintenance", "check")
+		m.must(t, others[0], "maintenance", "begin", holder, "--reason=new disk", "--timeout=2m")
+		if state := m.shell(t, holder, "systemctl show -P ActiveState kube-apiserver").stdout; state != "inactive\n" || m.hasVIP(t, holder) {
+			t.Errorf("its API server is %q; it has the address: %v", state, m.hasVIP(t, holder))
+		}
+		m.must(t, holder, "maintenance", "check")
+		m.refused(t, others[0], exitcode.Refused, "new disk", "maintenance", "check")
+		m.refused(t, others[0], exitcode.Refused, "only one master", "maintenance", "begin", "--force", others[1])
+		m.must(t, others[1], "maintenance", "end", holder, "--timeout=2m")
+		end()
+		m.healthy(t, three...)
+	})
+
+	t.Run("all in turn", func(t *testing.T) {
+		cluster, err := config.LoadFrom(func(string) ([]byte, error) { return []byte(text), nil }, []string{"cluster.yaml"})
+		succeeds(t, err)
+		boots := map[string]int{}
+		for _, n := range three {
+			boots[n] = m.boots(t, n)
+		}
+		end := m.writeAtVIP(t)
+		_, err = reboot.Run(t.Context(), reboot.Options{
+			Cluster: cluster, Host: func(c config.Machine) reboot.Host { return console{m, c.Name} },
+			Command: "systemctl show -P ActiveState kube-apiserver >>/var/lib/patched", Timeout: patience, Progress: t.Output(),
+		})
+		succeeds(t, err)
+		end()
+		for _, n := range three {
+			if got := m.shell(t, n, "test ! -e /var/lib/hactl/reboot.json && cat /var/lib/patched").stdout; got != "inactive\n" || m.boots(t, n) != boots[n]+1 {
+				t.Errorf("%s: the command saw %q; %d reboots", n, got, m.boots(t, n)-boots[n])
+			}
+		}
+		m.healthy(t, three...)
+	})
+}
+
+// console takes the place of ssh.
+type console struct {
+	*masters
+	host string
+}
+
+func (console) Disconnect() {}
+
+func (c console) Run(ctx context.Context, cmd remote.Command) error {
+	o := c.command(ctx, c.host, append([]string{"env", "PATH=" + path.Dir(hactl) + ":/usr/sbin:/usr/bin:/sbin:/bin"}, cmd.Args...)...)
+	io.WriteString(cmp.Or(cmd.Stdout, io.Discard), o.stdout)
+	io.WriteString(cmp.Or(cmd.Stderr, io.Discard), o.stderr)
+	switch {
+	case o.code < 0:
+		return exitcode.Errorf(exitcode.Unreachable, "%w: %s", remote.ErrUnreachable, strings.TrimSpace(o.stderr))
+	case o.code > 0:
+		return &remote.ExitError{Code: o.code, Stderr: o.stderr}
+	}
+	return nil
+}
