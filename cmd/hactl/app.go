@@ -29,7 +29,7 @@ type env struct {
 func commandGroups(e *env) []group {
 	return []group{
 		{"Set up", []*cli.Command{
-			configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), contextCommand(e), completionCommand(e),
+			applyCommand(e), configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), contextCommand(e), completionCommand(e),
 		}},
 		{"Observe", []*cli.Command{
 			statusCommand(e), dashboardCommand(e),
@@ -64,7 +64,7 @@ func newApp(e *env) *cli.App {
 		Name:      "hactl",
 		Usage:     "a highly available Kubernetes control plane on plain Linux machines",
 		UsageText: "hactl COMMAND [options]\nhactl COMMAND --help",
-		Description: "Try it on one machine: hactl dev up. On real machines, begin with hactl bootstrap --help.\n" +
+		Description: "Try it on one machine: hactl dev up. On real machines, begin with hactl apply --help.\n" +
 			"A master is a control-plane node. Commands that change a cluster take --dry-run, --yes and --reason; on a terminal,\n" +
 			"those that destroy something ask first. On a machine whose only cluster is a dev cluster, commands use that one.",
 		CustomAppHelpTemplate: groupedHelp(groups),

@@ -19,7 +19,7 @@ import (
 // changing are the commands with which people change a cluster. Each takes --reason, --dry-run and
 // --yes, and is recorded as an event on the master where it was typed.
 var changing = []string{
-	"addon apply", "addon disable", "addon enable", "addon rm",
+	"apply", "addon apply", "addon disable", "addon enable", "addon rm",
 	"backup prune", "backup save", "bootstrap", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
 	"dev down", "dev drill run", "dev kill", "dev pause", "dev recover", "dev resume", "dev start", "dev stop", "dev up", "drill run",
 	"etcd alarm disarm", "etcd alarm repair", "etcd defrag", "etcd member add", "etcd member promote", "etcd member remove",

@@ -159,3 +159,14 @@ func scalarNode(tag, value string) *yaml.Node {
 	n.Tag = tag
 	return n
 }
+
+// BriefWithVersion is Brief, with kubernetes.version even if that is the default: without it, a machine
+// would keep the version that it has.
+func BriefWithVersion(c *Cluster) ([]byte, error) {
+	brief, err := Brief(c)
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := withVersion(string(brief), c.Kubernetes.Version)
+	return []byte(text), err
+}

@@ -26,16 +26,68 @@ type journey struct {
 	masters []*hosts.Host
 	worker  *hosts.Host
 
-	began               time.Time // of the bootstrap
+	began               time.Time // of the first command
 	backup, recoveryKey []byte
 	firstPod            string // its process on the worker
 }
 
-// TestJourney is the life of a cluster as its owner knows it, from the packages to a restore after
+// TestJourney is the life of a cluster as its owner knows it, from bare machines to a restore after
 // the loss of all masters. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
+	j, s := setOut(t)
+	s.walk([]step{
+		{"images", j.registry},
+		{"a desk", j.desk},
+		{"mistakes change nothing", j.mistakes},
+		{"a cluster", j.apply},
+		{"an application", j.application},
+		{"a worker", j.applyWorker},
+		{"from the desk", j.fromTheDesk},
+		{"a network policy", j.policy},
+		{"a webhook", j.webhook},
+		{"kubectl top", j.top},
+		{"a master loses power", j.powerCut},
+		{"a backup", j.save},
+		{"all masters are lost", j.totalLoss},
+		{"restore", j.applyRestore},
+		{"all is back", j.allIsBack},
+	})
+}
+
+// TestByHand is the same without SSH: every command is typed on its machine.
+func TestByHand(t *testing.T) {
+	j, s := setOut(t)
+	s.walk([]step{
+		{"images", j.registry},
+		{"packages", func(s site) { j.install(s, j.masters, j.manual.installMaster) }},
+		{"a cluster", j.bootstrap},
+		{"an application", j.application},
+		{"a worker", j.firstWorker},
+		{"a backup", j.save},
+		{"all masters are lost", j.totalLoss},
+		{"restore", j.restore},
+		{"all is back", j.allIsBack},
+	})
+}
+
+type step struct {
+	name string
+	do   func(site)
+}
+
+// walk runs the steps until one fails.
+func (s site) walk(steps []step) {
+	for _, step := range steps {
+		if !s.t.Run(step.name, s.in(step.do)) {
+			return
+		}
+	}
+}
+
+// setOut boots machines that have nothing of hactl.
+func setOut(t *testing.T) (*journey, site) {
 	cfg := hosts.Config{
-		Names: []string{"m1", "m2", "m3", "w1"},
+		Names: []string{"m1", "m2", "m3", "w1", "desk"}, Packages: []string{"openssh-client", "openssh-server", "sudo"},
 		Binds: []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube,hactl-node"), Target: "/srv/now"}},
 	}
 	node.EquipMachines(&cfg)
@@ -52,29 +104,7 @@ func TestJourney(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	j := &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4)}
-
-	for _, step := range []struct {
-		name string
-		do   func(site)
-	}{
-		{"images", j.registry},
-		{"packages", func(s site) { j.install(s, s.Hosts()[:3], j.manual.installMaster) }},
-		{"a cluster", j.bootstrap},
-		{"an application", j.application},
-		{"a worker", j.firstWorker},
-		{"a network policy", j.policy},
-		{"a webhook", j.webhook},
-		{"kubectl top", j.top},
-		{"a master loses power", j.powerCut},
-		{"a backup", j.save},
-		{"all masters are lost", j.totalLoss},
-		{"restore", j.restore},
-	} {
-		if !t.Run(step.name, site{Lab: lab}.in(step.do)) {
-			return
-		}
-	}
+	return &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4)}, site{lab, t}
 }
 
 // typed returns a block of the manual as a script, run in the directory of the packages. All hosts
@@ -108,7 +138,7 @@ func (j *journey) bootstrap(s site) {
 		configure = strings.ReplaceAll(configure, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
 	}
 	s.must("m1", typed(strings.Replace(configure, "\nEND\n", fmt.Sprintf("\nimages: {mirror: %q}\nEND\n", images.Mirror), 1)))
-	for _, name := range []string{"/etc/hactl/cluster.yaml", "/etc/hactl/token"} { // the hosts have no SSH
+	for _, name := range []string{"/etc/hactl/cluster.yaml", "/etc/hactl/token"} {
 		s.write(j.masters[1:], name, s.read(j.masters[0], name), 0o600)
 	}
 	j.began = time.Now()
@@ -122,7 +152,7 @@ func (j *journey) application(s site) {
 	start, request := strings.Join(all[:len(all)-1], "\n"), all[len(all)-1]
 	s.must("m1", typed(j.manual.useKubectl+start))
 	s.says("m1", typed(j.manual.useKubectl+request), "this is web") // kube-proxy hears of the pod a moment after kubectl
-	s.t.Logf("measure: from bootstrap to a pod that reaches a Service by its name: %.1fs", time.Since(j.began).Seconds())
+	s.t.Logf("measure: from the first command to a pod that reaches a Service by its name: %.1fs", time.Since(j.began).Seconds())
 	s.healthy("m1")
 	s.must("m1", kubectl+"create secret generic word --from-literal=word=kept")
 }
@@ -132,6 +162,10 @@ func (j *journey) firstWorker(s site) {
 	j.install(s, []*hosts.Host{j.worker}, j.manual.installWorker)
 	token := s.must("m1", "exec 2>/dev/null\n"+typed(j.manual.workerToken))
 	s.must("w1", typed(strings.ReplaceAll(j.manual.join, "TOKEN", token)))
+	j.useWorker(s)
+}
+
+func (j *journey) useWorker(s site) {
 	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/w1")
 	s.deploy("m1", "first")
 	s.answers("m1", "first")
@@ -190,8 +224,10 @@ func (j *journey) restore(s site) {
 			s.must("m1", typed(command))
 		}
 	}
-	s.healthy("m2")
+}
 
+func (j *journey) allIsBack(s site) {
+	s.healthy("m2")
 	if got := s.must("m3", kubectl+"get secret word -o jsonpath={.data.word} | base64 -d"); got != "kept" {
 		s.t.Errorf("the Secret has %q", got)
 	}

@@ -14,11 +14,15 @@ type manual struct {
 	installMaster, configure, bootstrap, useKubectl string
 	installWorker, workerToken, join, deploy        string
 	save, verify, restore, afterRestore             string
+	file, apply, applyRestore                       string
 }
 
 func readManual(t *testing.T) manual {
 	t.Helper()
 	return manual{
+		file:          block(t, "docs/apply.md", "cat > cluster.yaml"),
+		apply:         block(t, "docs/apply.md", "hactl apply"),
+		applyRestore:  block(t, "docs/disaster.md", "hactl apply"),
 		installMaster: block(t, "docs/install.md", "hactl-kube_*.deb"),
 		configure:     block(t, "docs/install.md", "hactl config validate"),
 		bootstrap:     block(t, "docs/install.md", "hactl bootstrap"),
@@ -29,7 +33,7 @@ func readManual(t *testing.T) manual {
 		deploy:        block(t, "docs/install.md", "deployment web --image=nginx"),
 		save:          block(t, "docs/backup.md", "hactl backup save"),
 		verify:        block(t, "docs/backup.md", "hactl backup verify"),
-		restore:       block(t, "docs/disaster.md", "hactl restore"),
+		restore:       block(t, "docs/disaster.md", "hactl restore --yes"),
 		afterRestore:  block(t, "docs/disaster.md", "hactl token rotate"),
 	}
 }
@@ -65,10 +69,10 @@ func commands(block string) (lines []string) {
 // This also tells an editor of the pages, without a lab, that the journey no longer finds a block.
 func TestTheJourneyRunsTheREADME(t *testing.T) {
 	m := readManual(t)
-	run := commands(m.installMaster + m.configure + m.bootstrap + m.workerToken + m.join)
-	for _, line := range commands(block(t, "README.md", "hactl bootstrap")) {
+	run := commands(m.apply + m.applyRestore)
+	for _, line := range commands(block(t, "README.md", "hactl apply")) {
 		if !slices.Contains(run, line) {
-			t.Errorf("README.md has %q, which is not among the commands of docs/install.md that the journey runs", line)
+			t.Errorf("README.md has %q, which is not among the commands that the journey runs", line)
 		}
 	}
 }

@@ -35,9 +35,15 @@ type Context struct {
 	Current bool   `json:"current"`
 }
 
+// DropIns lists the files in FILE.d, which are merged over the file as on a master.
+func (c Context) DropIns() []string {
+	files, _ := filepath.Glob(filepath.Join(c.File+".d", "*.yaml")) // fails only for an odd name, which then has none
+	return files
+}
+
 // Cluster reads the context's cluster.yaml.
 func (c Context) Cluster() (*config.Cluster, error) {
-	cluster, err := config.LoadFiles(c.File)
+	cluster, err := config.LoadFiles(c.File, c.DropIns()...)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, exitcode.Errorf(exitcode.Usage, "context %s: %s does not exist", c.Name, c.File).

@@ -1,0 +1,237 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/contexts"
+	"github.com/hactl/hactl/internal/desk/kubeconfig"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// overSSH are the flags of apply that make no sense for one master alone.
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "prune", "finalize", "refresh", "batch", "kubeconfig", "sudo-password-file"}
+
+func applyCommand(e *env) *cli.Command {
+	text := func(name, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, EnvVars: []string{flagEnv(name)}, TakesFile: true, Usage: usage}
+	}
+	list := func(name, usage string) cli.Flag {
+		return &cli.StringSliceFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage + " (repeatable)"}
+	}
+	yes := func(name, usage string) cli.Flag {
+		return &cli.BoolFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage}
+	}
+	return &cli.Command{
+		Name:  "apply",
+		Usage: "make the machines what cluster.yaml says, over SSH",
+		Description: "Creates the cluster, rolls out a changed file, adds and replaces machines, and upgrades. It checks all machines\n" +
+			"before it changes one, and writes a kubeconfig. If it is interrupted, run it again. See docs/apply.md\n" +
+			"On a master, with a file that has no ssh section, it is hactl bootstrap, for that master alone.\n\n" +
+			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, or the rest is done and a worker was skipped;\n" +
+			"5 a master does not answer.\n\n" +
+			"    hactl apply -f cluster.yaml --packages dist\n" +
+			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key",
+		Flags: slices.Concat([]cli.Flag{
+			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`; empty: ./cluster.yaml, or on a master its own"},
+			text("packages", "`DIR` with the .deb or .rpm files to install; empty: the machines have them"),
+			list("images", "import the archive `FILE` on every node; see hactl image bundle"),
+			text("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
+			text("identity", "with --restore: the key `FILE` that opens the backup"),
+			yes("again", "with --restore: also if the cluster already comes from that backup"),
+			yes("prune", "remove the machines that the file no longer has"),
+			yes("finalize", "end a minor upgrade, after which there is no rollback, and upgrade the kubelets"),
+			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
+			list("without", "leave master `NAME` alone, for example because it is down"),
+			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
+			deleteUnmanagedFlag(),
+			yes("force", "upgrade a node even if some of its pods cannot move"),
+			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
+			ignorePreflightFlag(),
+			yes("allow-even", "accept an even number of masters"),
+			text("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
+			yes("ssh", "on a master: act on all machines, although the file has no ssh section"),
+			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap may take on a master"},
+			dryRunFlag(), jsonFlag("text"), warningsFlag(),
+		}, sshFlags()),
+		Action: func(c *cli.Context) error { return runApply(c, e) },
+	}
+}
+
+func runApply(c *cli.Context, e *env) error {
+	asJSON, err := wantsJSON(c, "text")
+	if err = cmp.Or(err, noArguments(c)); err != nil {
+		return err
+	}
+	file, onMaster := cmp.Or(c.String("config"), "cluster.yaml"), etcddata.MayHaveIntent(e.machine.State()) && exists(e.machine.ConfigFile())
+	if onMaster && !c.IsSet("config") {
+		file = e.machine.ConfigFile()
+	}
+	if file, err = filepath.Abs(file); err != nil {
+		return err
+	}
+	if !exists(file) {
+		return exitcode.Errorf(exitcode.Usage, "%s does not exist", file).WithHint("hactl apply -f FILE; docs/apply.md has an example")
+	}
+	source := contexts.Context{File: file}
+	cluster, err := source.Cluster()
+	if err != nil {
+		return err
+	}
+	logsIn := slices.ContainsFunc(cluster.Machines(), func(m config.Machine) bool { return m.SSH != config.SSH{Host: m.Address} })
+	if onMaster && !logsIn && !slices.ContainsFunc(overSSH, c.IsSet) {
+		if !asJSON {
+			_ = c.Set("output", "table") // bootstrap's word for it
+		}
+		return runBootstrap(c, e, false)
+	}
+	cfg, err := applyConfig(c, e, cluster)
+	if err != nil {
+		return err
+	}
+	cfg.NamesVersion = config.NamesVersion(append([]string{file}, source.DropIns()...)...)
+	if c.IsSet("restore") {
+		dir, err := os.MkdirTemp("", "hactl-restore-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		if cfg.Backup, cfg.Identity, err = apply.ReadBackup(c.Context, c.String("restore"), c.String("identity"), file, dir); err != nil {
+			return err
+		}
+	}
+	return applyOverSSH(c, e, cfg, file, asJSON)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Config, err error) {
+	usage := func(format string, args ...any) *exitcode.Error {
+		return exitcode.Errorf(exitcode.Usage, format, args...)
+	}
+	without := c.StringSlice("without")
+	switch unknown := slices.IndexFunc(without, func(name string) bool { _, ok := cluster.MasterByName(name); return !ok }); {
+	case len(cluster.Masters) == 0:
+		return cfg, usage("the file lists no masters").WithHint("use masters: instead of discovery:")
+	case unknown >= 0:
+		return cfg, usage("--without %s: the file has no such master", plain.Word(without[unknown]))
+	case !slices.ContainsFunc(cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(without, m.Name) }):
+		return cfg, usage("--without leaves no master")
+	case c.IsSet("restore") != c.IsSet("identity"), c.Bool("again") && !c.IsSet("restore"):
+		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
+	case c.Int("batch") < 0:
+		return cfg, usage("--batch %d: want at least 1", c.Int("batch"))
+	}
+	if err := cluster.CheckMasterCount(); err != nil && !c.Bool("allow-even") {
+		return cfg, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use an odd number of masters, or --allow-even")
+	}
+	if err := preflight.CheckIgnore(c.StringSlice("ignore-preflight")); err != nil {
+		return cfg, usage("--ignore-preflight: %w", err)
+	}
+	pass := func(names ...string) (args []string) {
+		for _, name := range names {
+			switch flagOf(c.Command.Flags, "--"+name).(type) {
+			case *cli.StringSliceFlag:
+				for _, v := range c.StringSlice(name) {
+					args = append(args, "--"+name+"="+v)
+				}
+			default:
+				if c.IsSet(name) {
+					args = append(args, fmt.Sprintf("--%s=%v", name, c.Value(name)))
+				}
+			}
+		}
+		return args
+	}
+	cfg = apply.Config{
+		Wish: plan.Wish{
+			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
+		},
+		DryRun: c.Bool("dry-run"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
+		Flags: apply.Flags{
+			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
+			Upgrade: pass("ignore", "reason"), Drain: pass("delete-unmanaged", "force"),
+		},
+	}
+	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {
+		cfg.Images, err = apply.ReadImages(c.StringSlice("images"))
+	}
+	return cfg, err
+}
+
+func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON bool) error {
+	access := kubeconfig.Options{
+		Cluster: cfg.Cluster, ClusterFile: file, Getenv: e.getenv, Path: cmp.Or(c.String("kubeconfig"), kubeconfig.DefaultPath(e.getenv, cfg.Cluster.Name)),
+	}
+	if err := kubeconfig.Check(access.Path, cfg.Cluster.Name); err != nil {
+		return err
+	}
+	session, err := openSSH(c, e)
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	cfg.Host = func(m config.Machine) apply.Host { return session.Host(m) }
+	r, err := apply.Run(c.Context, cfg)
+	if err == nil && !cfg.DryRun {
+		err = keepAccess(c.Context, session, r, access)
+	}
+	if asJSON {
+		err = cmp.Or(err, writeJSON(e.stdout, r))
+	} else if err == nil {
+		printApplied(e, r)
+	}
+	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
+		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
+	}
+	return err
+}
+
+// keepAccess writes the kubeconfig and the context.
+func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubeconfig.Options) error {
+	machines := o.Cluster.Machines()
+	lead := machines[slices.IndexFunc(machines, func(m config.Machine) bool { return m.Name == r.Lead })]
+	if _, err := kubeconfig.Fetch(ctx, s.Host(lead).Output, o); err != nil {
+		return err
+	}
+	r.Kubeconfig = o.Path
+	if _, err := contexts.Remember(o.Getenv, o.Cluster.Name, o.ClusterFile); err != nil {
+		r.Notes = append(r.Notes, "no context was added: "+err.Error())
+	}
+	return nil
+}
+
+func printApplied(e *env, r *apply.Result) {
+	for _, note := range r.Notes {
+		fmt.Fprintln(e.stderr, "note:", note)
+	}
+	switch {
+	case len(r.Tasks) == 0:
+		fmt.Fprintf(e.stdout, "%s: nothing to do\n", r.Cluster)
+	case r.DryRun:
+		fmt.Fprintln(e.stdout, "dry run: nothing was changed")
+	}
+	if r.Health != "" {
+		fmt.Fprintf(e.stdout, "%s is %s\n", r.Cluster, r.Health)
+	}
+	if r.Kubeconfig != "" {
+		fmt.Fprintf(e.stdout, "export KUBECONFIG=%s\n", plain.Word(r.Kubeconfig))
+	}
+}

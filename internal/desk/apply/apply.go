@@ -1,0 +1,221 @@
+package apply
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/ops/upgrade/control"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// Config is what Run needs.
+type Config struct {
+	plan.Wish
+	Host     func(config.Machine) Host
+	Identity []byte // the key of Wish.Backup
+	DryRun   bool
+	By       string // the user, for others who find the machines locked
+	Flags    Flags
+	Confirm  func(question string) (bool, error)
+	Progress io.Writer
+}
+
+// Flags are passed to the commands on the machines.
+type Flags struct {
+	Preflight, Bootstrap, Restore, Upgrade, Drain []string
+}
+
+// atOnce is how many machines are worked on together.
+const atOnce = 32
+
+// run is Run in progress.
+type run struct {
+	Config
+	machines map[string]machine
+	world    plan.World
+	plan     *plan.Plan
+	board    *board
+	result   *Result
+
+	masterToken func() ([]byte, error)
+	workerToken workerToken
+}
+
+// Run applies the file. The Result is also valid with an error.
+func Run(ctx context.Context, cfg Config) (*Result, error) {
+	r := &run{
+		Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish, Machines: map[string]plan.Facts{}},
+		board: newBoard(cfg.Progress, cfg.Cluster), result: newResult(cfg),
+	}
+	return r.result, r.result.fail(r.apply(ctx))
+}
+
+func (r *run) apply(ctx context.Context) (err error) {
+	listed := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool { return slices.Contains(r.Without, m.Name) })
+	if !r.DryRun {
+		var unlock func()
+		if ctx, unlock, err = r.lock(ctx, listed); err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	if err := r.look(ctx, listed); err != nil {
+		return err
+	}
+	if r.plan, err = plan.Make(r.world); err != nil {
+		return err
+	}
+	r.result.planned(r.plan)
+	r.board.show(r.plan)
+	r.result.see(r.world.Lead(), r.world.Status)
+	if !r.DryRun && len(r.plan.Stages) > 0 {
+		err = r.change(ctx)
+	}
+	return err
+}
+
+// look fills the World.
+func (r *run) look(ctx context.Context, listed []config.Machine) error {
+	if err := r.survey(ctx, listed); err != nil {
+		return err
+	}
+	if r.Prune { // at an address that the file has, there is another machine now
+		departed := slices.DeleteFunc(r.world.Departed(), func(old config.Machine) bool {
+			return slices.ContainsFunc(r.Cluster.Machines(), func(m config.Machine) bool { return m.Address == old.Address })
+		})
+		if err := r.survey(ctx, departed); err != nil {
+			return err
+		}
+	}
+	if r.world.Lead() == "" || r.Backup != nil {
+		return nil
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { r.world.Status = r.status(ctx) })
+	var upgrades control.Report
+	if out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json"); json.Unmarshal(out, &upgrades) == nil { // etcd may be what is to be repaired
+		r.world.Upgrade, r.world.AwaitsFinalize = upgrades.Upgrade, upgrades.AwaitsFinalize
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}
+
+func (r *run) add(machines []config.Machine) {
+	for _, m := range machines {
+		if _, known := r.machines[m.Name]; !known {
+			r.machines[m.Name] = machine{r.Host(m), r.board.of(m.Name)}
+		}
+	}
+}
+
+func (r *run) survey(ctx context.Context, machines []config.Machine) error {
+	r.add(machines)
+	var mu sync.Mutex
+	return each(machines, func(m config.Machine) error {
+		f, err := r.machines[m.Name].survey(ctx, r.Cluster)
+		if errors.Is(err, remote.ErrUnreachable) {
+			r.machines[m.Name].say("%v", err)
+			f, err = plan.Facts{Down: true}, nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		r.world.Machines[m.Name] = f
+		return fault(m.Name, err)
+	})
+}
+
+// leadName names the master that runs commands for the cluster.
+func (r *run) leadName() string {
+	if name := r.world.Lead(); name != "" {
+		return name
+	}
+	i := slices.IndexFunc(r.Cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(r.Without, m.Name) })
+	return r.Cluster.Masters[i].Name
+}
+
+func (r *run) lead() machine { return r.machines[r.leadName()] }
+
+// status returns nil if there is none.
+func (r *run) status(ctx context.Context) (report *status.Report) {
+	if out, _ := r.lead().quiet().hactl(ctx, "", "status", "-o", "json"); json.Unmarshal(out, &report) != nil { // it fails unless all is healthy
+		return nil
+	}
+	return report
+}
+
+func (r *run) change(ctx context.Context) error {
+	if q := r.plan.Question; q != "" {
+		if yes, err := r.Confirm(q); err != nil {
+			return err
+		} else if !yes {
+			return exitcode.Errorf(exitcode.Refused, "it was not confirmed")
+		}
+	}
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	r.masterToken = sync.OnceValues(func() ([]byte, error) { return r.newMasterToken(ctx) })
+	defer r.workerToken.revoke(ctx, r.lead())
+	var failed []error
+	for _, s := range r.plan.Stages {
+		err := r.runStage(ctx, s)
+		if failed = append(failed, err); err != nil && !s.Optional {
+			return errors.Join(failed...)
+		}
+	}
+	r.tidy(ctx)
+	r.result.see(r.leadName(), r.status(ctx))
+	return errors.Join(failed...)
+}
+
+// errOthersFailed ends the tasks that would wait for one that has failed.
+var errOthersFailed = errors.New("stopped, because another master has failed")
+
+func (r *run) runStage(ctx context.Context, s plan.Stage) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	err := each(s.Tasks, func(t plan.Task) error {
+		finish := r.result.begin(t)
+		r.machines[t.Machine].say("%s", t.About)
+		err := r.do(ctx, t)
+		if finish(err); errors.Is(err, errOthersFailed) {
+			return nil
+		} else if err != nil && s.Together {
+			cancel(errOthersFailed)
+		}
+		return fault(t.Machine, err)
+	})
+	if err == nil && len(s.Tasks) > 0 && s.Tasks[0].Action == plan.Restore { // the backup has an old join token
+		err = fault(r.leadName(), r.lead().quiet().do(ctx, "token", "rotate", "--yes"))
+	}
+	return err
+}
+
+// each calls do for all items, side by side, and joins the errors in their order.
+func each[T any](items []T, do func(T) error) error {
+	errs := make([]error, len(items))
+	var g errgroup.Group
+	g.SetLimit(atOnce)
+	for i, item := range items {
+		g.Go(func() error { errs[i] = do(item); return nil })
+	}
+	_ = g.Wait()
+	return errors.Join(errs...)
+}
+
+func fault(machine string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &plan.Fault{Machine: machine, Err: err}
+}

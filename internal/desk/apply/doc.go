@@ -1,0 +1,14 @@
+// Package apply makes machines what cluster.yaml says, by running hactl's own commands on them.
+//
+//	lock the masters ─▶ survey all ─▶ plan.Make ─▶ upload, and check all ─▶ the stages ─▶ status
+//	     lock.go          survey.go                    prepare.go             tasks.go
+//
+// apply.go has that order, machine.go and machine.sh what runs on a machine, and inputs.go reads local files.
+//
+// Invariants:
+//
+//   - Until all machines have passed their checks, none gets more than uploads.
+//   - Nothing is remembered between runs, and every task can be run again.
+//   - A run that loses the lock of a master stops.
+//   - Tokens and keys travel on standard input.
+package apply

@@ -1,0 +1,97 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/ops/backups"
+)
+
+// ReadPackages lists the packages in a directory; empty: there are none.
+func ReadPackages(dir string) (c plan.Catalog, err error) {
+	if dir == "" {
+		return nil, nil
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(path); err == nil {
+			if p, ok := plan.PackageOf(plan.File{Path: path, Size: info.Size()}); ok {
+				c = append(c, p)
+			}
+		}
+	}
+	if err == nil && len(c) == 0 {
+		err = errors.New(dir + " has no .deb or .rpm of hactl")
+	}
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "--packages: %w", err).WithHint("make packages writes them to dist")
+	}
+	return c, nil
+}
+
+// ReadImages returns archives of images with their checksums.
+func ReadImages(paths []string) (files []plan.File, err error) {
+	names := map[string]bool{}
+	for _, path := range paths {
+		f, err := withChecksum(plan.File{Path: path})
+		if err != nil {
+			return nil, err
+		}
+		if names[uploaded(f)] {
+			return nil, exitcode.Errorf(exitcode.Usage, "--images: two files are called %s", filepath.Base(path)).WithHint("rename one")
+		}
+		names[uploaded(f)], files = true, append(files, f)
+	}
+	return files, nil
+}
+
+// ReadBackup copies a backup from a file or a URL into dir, so that all masters get the same one, and
+// checks that the key opens it. It also returns the key.
+func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string) (*plan.Backup, []byte, error) {
+	key, err := os.ReadFile(identity)
+	if err != nil {
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "--identity: %w", err).WithHint("--identity FILE, as hactl backup key printed it")
+	}
+	ids, err := backup.ParseIdentities(key)
+	if err != nil {
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "--identity %s: %w", identity, err)
+	}
+	name, content, err := backups.Finder{Layout: layout.Layout{Root: dir}, ConfigFile: clusterFile, Stdin: os.Stdin}.Open(ctx, from)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer content.Close()
+	kept, err := os.Create(filepath.Join(dir, "backup.age"))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer kept.Close()
+	if _, err := io.Copy(kept, content); err != nil {
+		return nil, nil, backups.Explain(name, err)
+	}
+	f, err := withChecksum(plan.File{Path: kept.Name()})
+	if err != nil {
+		return nil, nil, err
+	}
+	r, err := backup.NewReader(io.NewSectionReader(kept, 0, f.Size), ids...)
+	if err != nil {
+		return nil, nil, backups.Explain(name, err)
+	}
+	defer r.Close()
+	if err := r.Snapshot(io.Discard); err != nil {
+		return nil, nil, backups.Explain(name, err)
+	}
+	m := r.Manifest
+	return &plan.Backup{
+		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes, CA: r.Files["etc/kubernetes/pki/ca.crt"],
+	}, key, nil
+}

@@ -1,0 +1,82 @@
+package apply
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/remote"
+)
+
+// heartbeat is well below the minute after which a machine takes a silent administrator for gone.
+const heartbeat = 10 * time.Second
+
+// lock takes the lock of each master, in order, so that one of two administrators gets all. The returned
+// context ends if one is lost.
+func (r *run) lock(ctx context.Context, listed []config.Machine) (locked context.Context, unlock func(), err error) {
+	masters := slices.DeleteFunc(slices.Clone(listed), func(m config.Machine) bool { return !m.Master })
+	r.add(masters)
+	if err := each(masters, func(m config.Machine) error { // all at once, and to report all that refuse
+		_, err := r.machines[m.Name].output(ctx, "true")
+		if errors.Is(err, remote.ErrUnreachable) {
+			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("start it, or go on without it: --without %s", m.Name)
+		}
+		return fault(m.Name, err)
+	}); err != nil {
+		return nil, nil, err
+	}
+	locked, cancel := context.WithCancelCause(ctx)
+	var holders sync.WaitGroup
+	unlock = func() { cancel(nil); holders.Wait() }
+	for _, m := range masters {
+		got := make(chan error, 1)
+		holders.Go(func() { cancel(fault(m.Name, r.machines[m.Name].hold(locked, r.By, got))) })
+		if err := <-got; err != nil {
+			unlock()
+			return nil, nil, fault(m.Name, err)
+		}
+	}
+	return locked, unlock, nil
+}
+
+// hold takes the lock, sends the outcome to got, and keeps the lock until ctx ends or it is lost.
+func (m machine) hold(ctx context.Context, by string, got chan<- error) error {
+	input, beats := io.Pipe()
+	defer input.Close()
+	go func() {
+		defer beats.Close()
+		for sleep.For(ctx, heartbeat) {
+			_, _ = io.WriteString(beats, ".\n")
+		}
+	}()
+	output, w := io.Pipe()
+	ended := make(chan error, 1)
+	go func() {
+		who := by + " since " + time.Now().UTC().Format(time.RFC3339)
+		ended <- m.host.Run(ctx, remote.Command{Args: shell("lock", who), Stdin: input, Stdout: w})
+		_ = w.Close()
+	}()
+	line, _ := bufio.NewReader(output).ReadString('\n')
+	_ = output.Close()
+	if line == "locked\n" {
+		got <- nil
+		<-ended
+		return exitcode.Errorf(exitcode.Unreachable, "its lock was lost with the connection").WithHint("the same command continues")
+	}
+	err := <-ended
+	if exit := (*remote.ExitError)(nil); err == nil || errors.As(err, &exit) && exit.Code == exitcode.Refused {
+		err = exitcode.Errorf(exitcode.Refused, "another hactl apply is at work: %s", plain.Text(strings.TrimSpace(line))).
+			WithHint("wait for it; a lock ends at most a minute after its connection")
+	}
+	got <- err
+	return err
+}

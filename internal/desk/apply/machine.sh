@@ -1,0 +1,120 @@
+# What hactl apply runs on a machine, as root: this paragraph, and one of the others.
+set -eu
+state=/var/lib/hactl cache=/var/cache/hactl scratch=/run/hactl-apply
+has() { command -v "$1" >/dev/null; }
+fail() { echo "$*" >&2; exit 1; }
+
+# survey BINDIR prints lines of KEY VALUE, and changes nothing.
+survey() {
+	set +e
+	file() { [ ! -f "$2" ] || echo "$1 $(base64 <"$2" | tr -d '\n')"; }
+	echo "boot $(cat /proc/sys/kernel/random/boot_id)"
+	echo "arch $(uname -m)"
+	[ ! -d /run/systemd/system ] || echo systemd
+	echo "free $(df -Pk /var/cache /usr | awk 'NR > 1 { print $4 }' | sort -n | head -n 1)"
+	if has apt-get; then
+		echo format deb
+		dpkg-query -W -f '${db:Status-Status} package-${Package} ${Version}\n' hactl hactl-kube hactl-node 2>/dev/null | sed -n 's/^installed //p'
+	elif has dnf; then
+		echo format rpm
+		rpm -q --qf 'package-%{NAME} %{VERSION}\n' hactl hactl-kube hactl-node | grep '^package-'
+	fi
+	! has hactl || echo hactl
+	if has kubelet || [ -x /usr/libexec/hactl/node/kubelet ]; then echo kubelet; fi
+	case $(readlink "/proc/$(systemctl show -p MainPID --value kubelet)/exe") in *' (deleted)') echo old-kubelet ;; esac
+	echo "imported $(ls $cache/imported 2>/dev/null | tr '\n' ' ')"
+	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done
+	file ca /etc/kubernetes/pki/ca.crt
+	case $(readlink "$1/kube-apiserver") in
+	v*/*) echo "kubernetes $(dirname "$(readlink "$1/kube-apiserver")")" ;;
+	*) [ ! -x "$1/kube-apiserver" ] || echo "kubernetes $("$1/kube-apiserver" --version | cut -d' ' -f2)" ;;
+	esac
+	changed() { [ -z "$(find -L "$@" 2>/dev/null)" ] || echo changed; }
+	if [ -f $state/bootstrap.json ] || [ -f $state/etcd-intent.json ]; then
+		file config /etc/hactl/cluster.yaml
+		changed /etc/hactl/cluster.yaml "$(command -v hactl)" -cnewer $state/bootstrap.json
+		! ls /etc/hactl/cluster.yaml.d/*.yaml >/dev/null 2>&1 || echo drop-ins
+		! systemctl -q is-active hactl-agent || echo running
+	elif [ -f $state/worker.json ]; then
+		changed "$(command -v hactl)" -cnewer $state/worker.json
+		! hactl status >/dev/null 2>&1 || echo healthy
+	fi
+	echo end
+}
+
+# lock WHO keeps other administrators out until its input ends, or has been silent for a minute. The scratch
+# directory, which is in memory and may have secrets, lasts as long.
+lock() {
+	umask 077
+	exec 9>>$scratch.lock
+	flock -w 5 9 || { cat $scratch.lock; exit 3; }
+	echo "$1" >$scratch.lock
+	trap 'rm -rf $scratch' EXIT
+	trap exit HUP PIPE TERM
+	rm -rf $scratch
+	mkdir $scratch
+	echo locked
+	while [ -n "$(timeout 60 head -n 1 9>&-)" ]; do :; done
+}
+
+# put FILE MODE SIZE replaces a file by the input, if that is complete.
+put() {
+	mkdir -p "$(dirname "$1")"
+	umask 077
+	cat >"$1.part" && [ "$(wc -c <"$1.part")" -eq "$3" ] || { rm -f "$1.part"; fail "write $1: the disk is full, or the connection was lost"; }
+	chmod "$2" "$1.part"
+	sync "$1.part"
+	mv -f "$1.part" "$1"
+}
+
+# holds FILE SHA256 succeeds if the file has that checksum.
+holds() { [ -f "$1" ] && [ "$(sha256sum <"$1" | cut -d' ' -f1)" = "$2" ]; }
+
+# check PACKAGE ARGUMENT… runs hactl preflight: that of the package, without installing it, or the machine's own.
+check() {
+	package=$1 hactl=hactl
+	shift
+	if [ "$package" ]; then
+		dir=$(mktemp -d /usr/lib/hactl-check.XXXXXX) # /var and /tmp may be noexec
+		trap 'rm -rf "$dir"' EXIT
+		trap 'exit 1' HUP PIPE TERM
+		case $package in
+		*.deb) dpkg-deb -x "$package" "$dir" ;;
+		*) rpm2archive - <"$package" | tar -xzC "$dir" ;;
+		esac
+		hactl=$dir/usr/libexec/hactl/hactl
+	fi
+	"$hactl" preflight -o json "$@"
+}
+
+# install PACKAGE… writes to a log, so that it finishes even if the connection ends.
+install() {
+	trap '' HUP PIPE
+	log=$cache/install.log
+	case $1 in
+	*.deb)
+		export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
+		set -- -y --no-install-recommends --allow-downgrades -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@"
+		apt-get install "$@" || { apt-get update; dpkg --configure -a; apt-get install "$@"; }
+		;;
+	*) dnf install -y --setopt=install_weak_deps=False "$@" ;;
+	esac </dev/null >$log 2>&1 || fail "the installation failed ($log): $(tail -n 5 $log | tr '\n' ' ')"
+}
+
+# import ARCHIVE SHA256 loads images into containerd.
+import() {
+	systemctl start containerd
+	hactl image import --yes "$1"
+	mkdir -p $cache/imported
+	touch "$cache/imported/$2"
+}
+
+# forget_node KUBECTL NAME deletes the node of a machine that is gone.
+forget_node() {
+	export KUBECONFIG=/etc/kubernetes/admin.conf
+	ready=$("$1" get node --ignore-not-found -o 'jsonpath={.status.conditions[?(@.type=="Ready")].status}' -- "$2")
+	[ "$ready" != True ] || fail "its node is ready, but ssh does not lead to it: run hactl leave --drain on it, or wait until it is not ready"
+	"$1" delete node --ignore-not-found -- "$2"
+}
+
+tidy() { rm -rf $cache/uploads; }

@@ -1,0 +1,262 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config"
+)
+
+// Action is what a Task does. The words are part of the JSON.
+type Action string
+
+// The actions.
+const (
+	Install           Action = "install"            // packages, which starts nothing
+	Import            Action = "import"             // archives of images
+	Bootstrap         Action = "bootstrap"          // create the cluster
+	Restore           Action = "restore"            // create it from a backup
+	JoinMaster        Action = "join-master"        // also as a spare
+	Reconfigure       Action = "reconfigure"        // bootstrap on a master
+	UpgradeHactl      Action = "upgrade-hactl"      // on all masters
+	UpgradeKubernetes Action = "upgrade-kubernetes" // on all masters
+	Finalize          Action = "finalize"           // the second step of a minor upgrade
+	JoinWorker        Action = "join-worker"        // also again
+	UpgradeNode       Action = "upgrade-node"       // drain, install, restart the kubelet
+	Remove            Action = "remove"             // drain, leave, reset
+	Forget            Action = "forget"             // remove the member and the node of a machine that is gone
+)
+
+// Task is an action on one machine.
+type Task struct {
+	Machine string
+	Action  Action
+	About   string // for people
+
+	Packages   []Package       // to install first
+	Images     []File          // for Import
+	Config     *config.Cluster // for the actions that install cluster.yaml
+	Kubernetes string          // the version that the machine must have afterwards; empty: no matter
+}
+
+// Stage has tasks that run side by side. If one fails, no later stage begins.
+type Stage struct {
+	Tasks []Task
+	// Together means that they wait for each other, so that all end if one fails.
+	Together bool
+	// Optional means that later stages do begin.
+	Optional bool
+}
+
+// Plan is what makes the machines what the file says.
+type Plan struct {
+	Stages []Stage
+	// Check is the configuration that masters are checked with before any upgrade.
+	Check   *config.Cluster
+	Skipped map[string]string // why a machine is left as it is
+	Notes   []string
+	// Question must be answered with yes first; empty: nothing is destroyed.
+	Question string
+}
+
+// Tasks returns all tasks in order.
+func (p *Plan) Tasks() (all []Task) {
+	for _, s := range p.Stages {
+		all = append(all, s.Tasks...)
+	}
+	return all
+}
+
+func (p *Plan) add(s Stage) {
+	if len(s.Tasks) > 0 {
+		p.Stages = append(p.Stages, s)
+	}
+}
+
+// inTurn adds stages of n tasks.
+func (p *Plan) inTurn(n int, tasks ...Task) {
+	for batch := range slices.Chunk(tasks, n) {
+		p.add(Stage{Tasks: batch})
+	}
+}
+
+func (p *Plan) note(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+// planner is a plan being made.
+type planner struct {
+	World
+	*Plan
+	lead     string
+	machines []config.Machine // those of the file that take part
+	running  string           // Kubernetes' version now; in a new cluster, the wanted one
+	wanted   string
+	served   string // the version of the API when the masters are done, which limits the kubelets
+	faults   []error
+}
+
+// Make returns the plan, or an error that joins a *Fault for each reason why there is none.
+func Make(w World) (*Plan, error) {
+	p := &planner{World: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead()}
+	p.chooseMachines()
+	p.chooseVersions()
+	if p.refuseStrangers(); len(p.faults) > 0 {
+		return nil, p.err()
+	}
+	first, last := p.removals()
+	final := p.config(p.wanted, nil)
+	interim := p.config(p.wanted, p.kept(first))
+	p.Check = p.config(p.running, nil)
+
+	p.install()
+	p.inTurn(1, first...)
+	p.masters(interim)
+	p.joinWorkers()
+	p.upgradeNodes()
+	p.inTurn(1, last...)
+	if len(last) > 0 { // only now, so that an interrupted run still finds them
+		p.inTurn(1, p.reconfigureAll(final)...)
+	}
+	p.refuseFullDisks()
+	if len(p.faults) > 0 {
+		return nil, p.err()
+	}
+	return p.Plan, nil
+}
+
+// chooseMachines leaves out those that cannot take part, and need not.
+func (p *planner) chooseMachines() {
+	for _, m := range p.Cluster.Machines() {
+		_, busy := p.maintenance(m.Name)
+		switch down := p.Machines[m.Name].Down; {
+		case slices.Contains(p.Without, m.Name):
+			p.Skipped[m.Name] = "--without names it"
+		case down && !m.Master:
+			p.Skipped[m.Name] = "it does not answer"
+		case down:
+			p.refuse(m.Name, "start it, or go on without it: --without "+m.Name, "this master does not answer")
+		case busy && !m.Master:
+			p.Skipped[m.Name] = "it is in maintenance"
+		default:
+			p.machines = append(p.machines, m)
+		}
+	}
+}
+
+func (p *planner) chooseVersions() {
+	p.wanted = p.Cluster.Kubernetes.Version
+	emulated := ""
+	if p.Backup != nil {
+		p.running = p.Backup.Kubernetes
+	} else {
+		for _, m := range p.machines {
+			if f := p.Machines[m.Name]; f.Role == Master && !f.Left && f.Kubernetes != "" {
+				if p.running == "" || older(f.Kubernetes, p.running) {
+					p.running = f.Kubernetes
+				}
+				emulated = cmp.Or(emulated, f.Emulated)
+			}
+		}
+	}
+	if !p.NamesVersion {
+		p.wanted = cmp.Or(p.running, p.versionAtHand(), p.wanted)
+	}
+	if p.running == "" || p.Backup != nil {
+		p.running = p.wanted
+	}
+	switch {
+	case p.Finalize:
+		p.served = p.wanted
+	case !sameMinor(p.running, p.wanted) && p.Cluster.APIVersion == config.V1:
+		p.served = p.running
+	case sameMinor(p.running, p.wanted):
+		p.served = cmp.Or(emulated, p.wanted)
+	default:
+		p.served = p.wanted
+	}
+}
+
+// versionAtHand returns the newest Kubernetes that the first master can get from a package.
+func (p *planner) versionAtHand() string {
+	if len(p.machines) == 0 {
+		return ""
+	}
+	f := p.Machines[p.machines[0].Name]
+	if pkg, found := p.Packages.newest(Kube, f, ""); found {
+		return pkg.Version
+	}
+	return cmp.Or(f.Installed[Kube], f.Kubernetes)
+}
+
+// config returns cluster.yaml for the machines, with further workers.
+func (p *planner) config(version string, more []config.Worker) *config.Cluster {
+	c := p.Cluster.WithoutSSH()
+	c.Kubernetes.Version, c.Workers = version, append(c.Workers, more...)
+	return c
+}
+
+// install gives new machines their packages, and all nodes the images.
+func (p *planner) install() {
+	var installs, imports Stage
+	for _, m := range p.machines {
+		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: Install}
+		isNode, isNew := !m.Master || p.Cluster.MastersAreNodes(), f.Role == None || m.Master && p.Backup != nil
+		if isNew {
+			t.Packages = p.need(m, Hactl, f.Hactl, "")
+		}
+		if isNew && m.Master {
+			t.Packages = append(t.Packages, p.Packages.kube(f, p.wanted)...)
+			if !slices.ContainsFunc(t.Packages, func(pkg Package) bool { return pkg.Name == Kube }) && f.Installed[Kube] != p.wanted && f.Kubernetes != p.wanted {
+				t.Kubernetes = p.wanted
+			}
+		}
+		if isNode && (isNew || !f.Kubelet) {
+			t.Packages = append(t.Packages, p.need(m, Node, f.Kubelet, p.served)...)
+		}
+		if t.About = describe(t.Packages); t.Kubernetes != "" {
+			t.About = strings.TrimPrefix(t.About+"; download Kubernetes "+t.Kubernetes, "; ")
+		}
+		if t.About != "" {
+			installs.Tasks = append(installs.Tasks, t)
+		}
+		missing := slices.DeleteFunc(slices.Clone(p.Images), func(i File) bool { return slices.Contains(f.Imported, i.SHA256) })
+		if isNode && len(missing) > 0 {
+			imports.Tasks = append(imports.Tasks, Task{Machine: m.Name, Action: Import, Images: missing, About: "import the images"})
+		}
+	}
+	p.add(installs)
+	p.add(imports)
+}
+
+// need returns the package that a new machine must install; has says that it has the programs.
+func (p *planner) need(m config.Machine, name string, has bool, limit string) []Package {
+	f := p.Machines[m.Name]
+	if has {
+		return p.Packages.update(name, f, limit)
+	}
+	pkg, found := p.Packages.newest(name, f, limit)
+	switch {
+	case f.Format == "":
+		p.refuse(m.Name, "unpack the .tar.gz there (docs/install.md)", "it lacks %s, and has neither apt nor dnf", name)
+	case !found:
+		p.refuse(m.Name, "--packages DIR with that file, as make packages writes it; or install it there",
+			"it lacks %s, and there is no .%s of it for %s to upload", strings.TrimSuffix(name+" up to "+limit, " up to "), f.Format, f.Arch)
+	default:
+		return []Package{pkg}
+	}
+	return nil
+}
+
+func describe(packages []Package) string {
+	var words []string
+	for _, pkg := range packages {
+		words = append(words, pkg.Name+" "+pkg.Version)
+	}
+	if len(words) == 0 {
+		return ""
+	}
+	return "install " + strings.Join(words, ", ")
+}

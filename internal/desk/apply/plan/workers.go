@@ -1,0 +1,149 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// joinWorkers joins new workers, and again those that do not work, or have a new hactl.
+func (p *planner) joinWorkers() {
+	s := Stage{Optional: true}
+	for _, m := range p.machines {
+		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: JoinWorker}
+		switch {
+		case m.Master:
+			continue
+		case f.Role == None || f.Left:
+			t.About = "join as a worker"
+		case p.Backup != nil:
+			t.About = "connect to the restored cluster"
+		case p.needsUpgrade(m) || p.Packages.update(Hactl, f, "") != nil:
+			continue
+		case !f.Current || p.Refresh:
+			t.About = "join again"
+		default:
+			continue
+		}
+		s.Tasks = append(s.Tasks, t)
+	}
+	p.add(s)
+}
+
+// needsUpgrade reports whether a node gets another kubelet, or was interrupted at that.
+func (p *planner) needsUpgrade(m config.Machine) bool {
+	f := p.Machines[m.Name]
+	own, _ := p.maintenance(m.Name)
+	fits := f.Installed[Node] != "" && !older(p.served, f.Installed[Node])
+	return own || f.OldKubelet && fits || p.Packages.update(Node, f, p.served) != nil
+}
+
+// upgradeNodes takes the masters one at a time, then the workers in batches. Those that an earlier run left
+// drained come first.
+func (p *planner) upgradeNodes() {
+	var drained, masters, workers []Task
+	var behind []string
+	for _, m := range p.machines {
+		f := p.Machines[m.Name]
+		if p.Backup != nil || f.Role == None || f.Left || m.Master && (f.Role == Spare || !p.Cluster.MastersAreNodes()) {
+			continue
+		}
+		t := Task{Machine: m.Name, Action: UpgradeNode, Packages: p.Packages.update(Node, f, p.served)}
+		if has := f.Installed[Node]; has != "" && older(has, p.served) && t.Packages == nil {
+			behind = append(behind, m.Name)
+		}
+		if !m.Master {
+			t.Packages = append(p.Packages.update(Hactl, f, ""), t.Packages...)
+		}
+		t.About = "drain, " + strings.TrimPrefix(describe(t.Packages)+", ", ", ") + "restart the kubelet"
+		switch own, _ := p.maintenance(m.Name); {
+		case own:
+			drained = append(drained, t)
+		case p.needsUpgrade(m) && m.Master:
+			masters = append(masters, t)
+		case p.needsUpgrade(m):
+			workers = append(workers, t)
+		case t.Packages != nil: // only hactl, which pods do not notice
+			t.Action, t.About = JoinWorker, describe(t.Packages)+", join again"
+			workers = append(workers, t)
+		}
+	}
+	batch := cmp.Or(p.Batch, max(1, len(p.Cluster.Workers)/10))
+	p.inTurn(batch, drained...)
+	p.inTurn(1, masters...)
+	p.inTurn(batch, workers...)
+	if len(behind) > 0 {
+		p.note("the kubelet of %s stays older than %s: --packages has no newer %s for it", some(behind), p.served, Node)
+	}
+}
+
+// some lists the first names.
+func some(names []string) string {
+	if len(names) > 5 {
+		return strings.Join(names[:5], ", ") + " and others"
+	}
+	return strings.Join(names, ", ")
+}
+
+// removals returns the tasks for the departed machines: those that must precede the new configuration,
+// and those that wait until new workers can take their pods.
+func (p *planner) removals() (first, last []Task) {
+	taken := map[string]bool{}
+	for _, m := range p.Cluster.Machines() {
+		taken[m.Address] = true
+	}
+	var names, staying []string
+	for _, m := range p.Departed() {
+		inTheWay := m.Master || taken[m.Address]
+		switch {
+		case !p.Prune && inTheWay:
+			p.refuse(m.Name, "--prune removes it; or put it back into the file", "it is in the cluster, and not in the file")
+		case !p.Prune:
+			staying = append(staying, m.Name)
+		case inTheWay:
+			first, names = append(first, p.removal(m)), append(names, m.Name)
+		default:
+			last, names = append(last, p.removal(m)), append(names, m.Name)
+		}
+	}
+	if len(staying) > 0 {
+		p.note("not in the file, but kept in the cluster: %s; --prune removes them", some(staying))
+	}
+	if len(names) > 0 {
+		p.Question = "Remove " + strings.Join(names, ", ") + " from cluster " + p.Cluster.Name + ", and erase their data?"
+	}
+	return first, last
+}
+
+func (p *planner) removal(m config.Machine) Task {
+	f := p.Machines[m.Name]
+	if f.Name == m.Name && f.Cluster == p.Cluster.Name && related(f.CA, p.Machines[p.lead].CA) {
+		return Task{Machine: m.Name, Action: Remove, About: "drain, leave the cluster, reset"}
+	}
+	if p.Status != nil && slices.ContainsFunc(p.Status.Etcd.Members, func(e status.Member) bool { return e.Name == m.Name && e.Reachable }) {
+		p.refuse(m.Name, "hactl leave on it; then the same command", "its etcd member runs, but ssh does not lead to it")
+	}
+	return Task{Machine: m.Name, Action: Forget, About: "remove what the cluster knows of it; the machine is not touched"}
+}
+
+// kept returns the departed workers that stay in the masters' cluster.yaml when the tasks have run. That is
+// how a later run with Prune finds them.
+func (p *planner) kept(removed []Task) (workers []config.Worker) {
+	for _, m := range p.Departed() {
+		if m.Master || slices.ContainsFunc(removed, func(t Task) bool { return t.Machine == m.Name }) {
+			continue
+		}
+		for _, master := range p.Cluster.Masters {
+			if c := p.Machines[master.Name].Config; c != nil {
+				if w, found := c.WithoutSSH().WorkerByName(m.Name); found {
+					workers = append(workers, w)
+					break
+				}
+			}
+		}
+	}
+	return workers
+}

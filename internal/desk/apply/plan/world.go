@@ -1,0 +1,152 @@
+package plan
+
+import (
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// World is everything on which a plan depends.
+type World struct {
+	Wish
+	// Machines are those of the file and the Departed, by name.
+	Machines map[string]Facts
+	Status   *status.Report  // nil: there is no cluster, or it did not answer
+	Upgrade  *upgrade.Record // the last one; nil: none is known
+	// AwaitsFinalize means that hactl upgrade finalize is the next command.
+	AwaitsFinalize bool
+}
+
+// Wish is what the user has asked for.
+type Wish struct {
+	Cluster      *config.Cluster
+	NamesVersion bool // the file has kubernetes.version
+	Packages     Catalog
+	Images       []File
+	Backup       *Backup  // to restore; nil: none
+	Without      []string // masters that are left alone
+	Prune        bool
+	Finalize     bool // end a minor upgrade
+	Refresh      bool // bootstrap and join also where nothing seems to have changed
+	Batch        int  // workers that are upgraded together; 0: a tenth
+}
+
+// File is one on the administrator's machine.
+type File struct {
+	Path   string
+	Size   int64
+	SHA256 string // of a package: empty until it is needed
+}
+
+// Backup is one to restore.
+type Backup struct {
+	File
+	ID, Cluster string
+	Kubernetes  string // the version that made it; may be empty
+	CA          []byte
+}
+
+// Role is what a machine is in a cluster.
+type Role string
+
+// The roles. A machine that has left keeps its role until it is reset.
+const (
+	None   Role = ""
+	Master Role = "master"
+	Spare  Role = "spare"
+	Worker Role = "worker"
+)
+
+// Facts are what a machine has said about itself.
+type Facts struct {
+	Down bool // it has not answered, so all else is zero
+
+	BootID    string
+	Arch      string            // as Go names it
+	Format    string            // of packages: deb, rpm, or empty
+	Systemd   bool              // is running
+	Free      int64             // bytes, on the fuller of the disks for uploads and for programs
+	Installed map[string]string // the versions of hactl's packages
+	Hactl     bool              // it has one, from a package or not
+	Kubelet   bool              // the same
+	Imported  []string          // the checksums of archives of images
+
+	Role          Role
+	Cluster, Name string
+	CA            []byte
+	Left          bool   // hactl leave has run
+	Node          bool   // it runs pods
+	Unfinished    string // the command that was interrupted: bootstrap, restore, leave or reset
+	// Current means that its services run, and that neither hactl nor cluster.yaml is newer than they are.
+	Current    bool
+	Running    bool // a master's units are active
+	OldKubelet bool // the one that runs is no longer the installed one
+
+	Config     *config.Cluster // a master's cluster.yaml; nil: none that can be read
+	DropIns    bool
+	Kubernetes string // the version in a master's binDir
+	Emulated   string // the version that it emulates
+}
+
+// inControlPlane reports whether the machine is a master or a spare.
+func (f Facts) inControlPlane() bool { return (f.Role == Master || f.Role == Spare) && !f.Left }
+
+// Lead returns the master that is asked about the cluster, and runs commands for it; empty: there is none yet.
+func (w World) Lead() (name string) {
+	best := 0
+	for _, m := range w.Cluster.Masters {
+		f, rank := w.Machines[m.Name], 1
+		if f.Running {
+			rank += 2
+		}
+		if f.Unfinished == "" {
+			rank++
+		}
+		if f.Role == Master && !f.Left && rank > best {
+			name, best = m.Name, rank
+		}
+	}
+	return name
+}
+
+// Departed returns the machines that a master's cluster.yaml has, and the file does not.
+func (w World) Departed() (departed []config.Machine) {
+	if w.Backup != nil {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, m := range w.Cluster.Machines() {
+		seen[m.Name] = true
+	}
+	for _, m := range w.Cluster.Masters {
+		f := w.Machines[m.Name]
+		if !f.inControlPlane() || f.Config == nil || f.Cluster != w.Cluster.Name {
+			continue
+		}
+		installed := *f.Config.WithoutSSH() // the file's own says how to log in
+		installed.SSH = w.Cluster.SSH
+		for _, old := range installed.Machines() {
+			if !seen[old.Name] {
+				seen[old.Name], departed = true, append(departed, old)
+			}
+		}
+	}
+	return departed
+}
+
+func (w World) hasQuorum() bool { return w.Status != nil && w.Status.Etcd.Quorum == status.Yes }
+
+// Reason marks the maintenance that apply has begun.
+const Reason = "hactl apply upgrades this node"
+
+// maintenance reports whether a machine is in apply's own maintenance, or in somebody else's.
+func (w World) maintenance(name string) (own, other bool) {
+	if w.Status != nil {
+		for _, m := range w.Status.Maintenance {
+			if m.Machine == name {
+				return m.Reason == Reason, m.Reason != Reason
+			}
+		}
+	}
+	return false, false
+}

@@ -1,0 +1,120 @@
+package apply
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// Result is what hactl apply prints as JSON: a contract, see docs/apply.md.
+type Result struct {
+	Cluster    string            `json:"cluster"`
+	DryRun     bool              `json:"dryRun"`
+	Changed    bool              `json:"changed"` // in a dry run: would be
+	Tasks      []Outcome         `json:"tasks"`
+	Skipped    map[string]string `json:"skipped"`
+	Errors     []Failure         `json:"errors"`
+	Notes      []string          `json:"notes"`
+	Health     status.Verdict    `json:"health,omitempty"`
+	Kubeconfig string            `json:"kubeconfig,omitempty"`
+
+	Lead string `json:"-"` // a master that runs; empty: none is known
+
+	mu sync.Mutex
+}
+
+// Outcome is that of a task.
+type Outcome struct {
+	Machine string      `json:"machine"`
+	Action  plan.Action `json:"action"`
+	About   string      `json:"about"`
+	State   string      `json:"state"` // pending, done or failed
+	Seconds float64     `json:"seconds"`
+}
+
+// Failure is an error on a machine.
+type Failure struct {
+	Machine string `json:"machine"`
+	Message string `json:"message"`
+	Hint    string `json:"hint,omitempty"`
+}
+
+const pending = "pending"
+
+func newResult(cfg Config) *Result {
+	return &Result{Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
+}
+
+func (r *Result) planned(p *plan.Plan) {
+	for _, t := range p.Tasks() {
+		r.Tasks = append(r.Tasks, Outcome{Machine: t.Machine, Action: t.Action, About: t.About, State: pending})
+	}
+	r.Skipped, r.Notes, r.Changed = p.Skipped, append(r.Notes, p.Notes...), r.DryRun && len(r.Tasks) > 0
+}
+
+func (r *Result) see(lead string, report *status.Report) {
+	if r.Lead, r.Health = lead, ""; report != nil {
+		r.Health = report.Verdict
+	}
+}
+
+// begin returns the function that records a task's end.
+func (r *Result) begin(t plan.Task) (finish func(error)) {
+	began := time.Now()
+	return func(err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		o := &r.Tasks[slices.IndexFunc(r.Tasks, func(o Outcome) bool { return o.Machine == t.Machine && o.Action == t.Action && o.State == pending })]
+		r.Changed, o.State, o.Seconds = true, "done", time.Since(began).Seconds()
+		if err != nil {
+			o.State = "failed"
+		}
+	}
+}
+
+// fail records the faults in err, and returns one error with a paragraph for each, and the exit code of the first.
+func (r *Result) fail(err error) error {
+	if r.collect("", err); len(r.Errors) == 0 {
+		return err
+	}
+	text := "nothing was changed"
+	if r.Changed {
+		text = "not all is done; the same command continues"
+	}
+	var lines []string
+	for _, f := range r.Errors {
+		if lines = append(lines, f.Machine+": "+f.Message); f.Hint != "" {
+			lines = append(lines, "    try: "+f.Hint)
+		}
+	}
+	return exitcode.Errorf(exitcode.Of(err), "%s\n%s", text, strings.Join(lines, "\n"))
+}
+
+func (r *Result) collect(machine string, err error) {
+	switch e := err.(type) { //nolint:errorlint // walks the tree itself
+	case nil:
+	case *plan.Fault:
+		r.collect(e.Machine, e.Err)
+	case interface{ Unwrap() []error }:
+		for _, part := range e.Unwrap() {
+			r.collect(machine, part)
+		}
+	default:
+		if machine == "" {
+			return
+		}
+		f := Failure{Machine: machine, Message: strings.TrimPrefix(err.Error(), machine+": ")}
+		if coded := (*exitcode.Error)(nil); errors.As(err, &coded) {
+			f.Hint = coded.Hint
+		}
+		if !slices.Contains(r.Errors, f) {
+			r.Errors = append(r.Errors, f)
+		}
+	}
+}

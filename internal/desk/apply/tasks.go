@@ -1,0 +1,174 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// do carries out a task.
+func (r *run) do(ctx context.Context, t plan.Task) error {
+	m := r.machines[t.Machine]
+	if t.Action != plan.UpgradeNode { // which drains first
+		if err := m.install(ctx, t.Packages); err != nil {
+			return err
+		}
+	}
+	switch t.Action {
+	case plan.Install:
+		if t.Kubernetes == "" {
+			return nil
+		}
+		return m.do(ctx, "kube", "get", "--yes", t.Kubernetes)
+	case plan.Import:
+		return m.importImages(ctx, t.Images)
+	case plan.Bootstrap, plan.JoinMaster, plan.Reconfigure, plan.Restore:
+		return r.bootstrap(ctx, m, t)
+	case plan.UpgradeHactl:
+		args := []string{"upgrade", "apply", "--yes", "--hactl"}
+		if len(t.Packages) > 0 {
+			args = append(args, "--package", uploaded(t.Packages[0].File))
+		}
+		return m.do(ctx, append(args, r.Flags.Upgrade...)...)
+	case plan.UpgradeKubernetes:
+		return r.upgradeKubernetes(ctx, m, t)
+	case plan.Finalize:
+		return m.do(ctx, append([]string{"upgrade", "finalize", "--yes"}, r.Flags.Upgrade...)...)
+	case plan.JoinWorker:
+		return r.joinWorker(ctx, m, t.Machine)
+	case plan.UpgradeNode:
+		return r.upgradeNode(ctx, m, t)
+	case plan.Remove:
+		return m.remove(ctx, r.world.Machines[t.Machine])
+	case plan.Forget:
+		return r.forget(ctx, t.Machine)
+	}
+	return fmt.Errorf("unknown action %s", t.Action)
+}
+
+func (m machine) importImages(ctx context.Context, archives []plan.File) error {
+	for _, f := range archives {
+		if _, err := m.call(ctx, nil, "import", uploaded(f), f.SHA256); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bootstrap runs the command that makes a master, or changes one.
+func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
+	err := m.putConfig(ctx, stagedConfig, t.Config)
+	if err == nil && (t.Action == plan.Bootstrap || t.Action == plan.JoinMaster) {
+		var token []byte
+		if token, err = r.masterToken(); err == nil {
+			err = m.put(ctx, r.Cluster.Token.File, "600", token)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	args := slices.Concat([]string{"-f", stagedConfig, "--name", t.Machine}, r.Flags.Preflight, r.Flags.Bootstrap)
+	if t.Action == plan.Bootstrap || t.Action == plan.Restore {
+		for _, name := range r.Without {
+			args = append(args, "--without", name)
+		}
+	}
+	switch t.Action {
+	case plan.JoinMaster:
+		return m.do(ctx, append([]string{"join"}, args...)...)
+	case plan.Restore:
+		const key = scratch + "recovery.key"
+		if err := m.put(ctx, key, "600", r.Identity); err != nil {
+			return err
+		}
+		return m.do(ctx, slices.Concat([]string{"restore", "--yes", "--identity", key}, args, r.Flags.Restore, []string{uploaded(r.Backup.File)})...)
+	default:
+		return m.do(ctx, append([]string{"bootstrap"}, args...)...)
+	}
+}
+
+// shareConfig gives the running masters the file with which new ones join: their agents compare it.
+func (r *run) shareConfig(ctx context.Context) error {
+	all := r.plan.Tasks()
+	joining := all[slices.IndexFunc(all, func(t plan.Task) bool { return t.Action == plan.JoinMaster })]
+	return each(all, func(t plan.Task) error {
+		first := slices.IndexFunc(all, func(u plan.Task) bool { return u.Machine == t.Machine && u.Action == plan.Reconfigure })
+		if t.Action != plan.Reconfigure || t.Config != all[first].Config || r.world.Machines[t.Machine].Role == plan.None {
+			return nil
+		}
+		return fault(t.Machine, r.machines[t.Machine].putConfig(ctx, layout.Layout{}.ConfigFile(), joining.Config))
+	})
+}
+
+func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) error {
+	from := "/usr/libexec/hactl/kube"
+	if len(t.Packages) == 0 && r.world.Machines[t.Machine].Installed[plan.Kube] != t.Kubernetes {
+		dir, err := m.hactl(ctx, "", "kube", "get", "--yes", t.Kubernetes)
+		if err != nil {
+			return err
+		}
+		from = strings.TrimSpace(string(dir))
+	}
+	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--from", from}, r.Flags.Upgrade...)...)
+}
+
+// joinTime keeps a broken worker from holding up the others for long.
+const joinTime = "10m"
+
+func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
+	token, err := r.workerToken.get(ctx, r.lead())
+	if err != nil {
+		return err
+	}
+	args := []string{"join", "--worker", "--token-file", "-", "--name", name, "--timeout", joinTime}
+	_, err = m.hactl(ctx, token, append(args, r.Flags.Preflight...)...)
+	return err
+}
+
+// upgradeNode leaves the node in maintenance if it fails, which is how the next run finds it.
+func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
+	lead := machine{r.lead().host, m.progress}
+	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, []string{t.Machine})
+	if err := lead.do(ctx, begin...); err != nil {
+		return err
+	}
+	if err := m.install(ctx, t.Packages); err != nil {
+		return err
+	}
+	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
+		return err
+	}
+	if err := m.do(ctx, append([]string{"join", "--worker", "--timeout", joinTime}, r.Flags.Preflight...)...); err != nil {
+		return err
+	}
+	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)
+}
+
+func (m machine) remove(ctx context.Context, f plan.Facts) error {
+	if f.Role != plan.Spare && !f.Left && f.Unfinished != "reset" {
+		args := []string{"leave", "--yes"}
+		if f.Node {
+			args = append(args, "--drain")
+		}
+		if err := m.do(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return m.do(ctx, "reset", "--yes")
+}
+
+func (r *run) forget(ctx context.Context, name string) error {
+	if _, err := r.lead().call(ctx, nil, "forget_node", path.Join(r.Cluster.Kubernetes.BinDir, "kubectl"), name); err != nil {
+		return err
+	}
+	if s := r.world.Status; s == nil || !slices.ContainsFunc(s.Etcd.Members, func(m status.Member) bool { return m.Name == name }) {
+		return nil
+	}
+	return r.lead().do(ctx, "etcd", "member", "remove", "--yes", name)
+}

@@ -1,0 +1,109 @@
+//go:build lab
+
+package packages
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/node"
+)
+
+const password = `it's a $ecret`
+
+// atDesk returns a script for the administrator's machine.
+func atDesk(script string) string {
+	return "set -e; cd /root; export HOME=/root HACTL_IGNORE_PREFLIGHT=DiskFsync HACTL_SUDO_PASSWORD_FILE=/root/password\n" + script
+}
+
+// admit gives machines a user who logs in with the desk's key, and needs a password for sudo.
+func (s site) admit(machines []*hosts.Host) {
+	s.write(machines, "/run/key.pub", s.read(s.Host(5), "/root/.ssh/id_ed25519.pub"), 0o644)
+	s.write(machines, "/run/password", []byte("admin:"+password+"\n"), 0o600)
+	s.on(machines, `set -e; useradd -m -G sudo admin; chpasswd </run/password; rm -f /run/nologin
+		install -D -o admin -m 600 /run/key.pub /home/admin/.ssh/authorized_keys; systemctl start ssh`)
+	for _, h := range machines {
+		if h.Name() != "desk" {
+			s.ok(node.Adapt(s.t.Context(), h))
+		}
+	}
+}
+
+// desk prepares the administrator's machine, which is also the jump host.
+func (j *journey) desk(s site) {
+	s.must("desk", typed("apt install --no-install-recommends ./hactl_*.deb; ln -s /srv/now /root/dist; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519"))
+	s.admit(s.Hosts())
+	s.write(s.Hosts()[4:], "/root/password", []byte(password+"\r\n"), 0o600)
+	file := strings.Replace(j.manual.file, "bastion.example.com", "admin@"+s.Host(5).Address().String(), 1)
+	for i, h := range j.masters {
+		file = strings.ReplaceAll(file, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
+	}
+	s.must("desk", atDesk(strings.Replace(file, "\nEND\n", fmt.Sprintf("\nmastersAsNodes: schedulable\nimages: {mirror: %q}\nEND\n", images.Mirror), 1)))
+}
+
+func (j *journey) mistakes(s site) {
+	refused := func(script string, words ...string) {
+		s.t.Helper()
+		out, err := s.sh("desk", atDesk(script))
+		for _, want := range append(words, "nothing was changed") {
+			if err == nil || !strings.Contains(out, want) {
+				s.t.Fatalf("%s: want a failure with %q, got %v\n%s", script, want, err, out)
+			}
+		}
+		s.t.Log(out)
+	}
+	refused(j.manual.apply, "m1: cannot log in: its host key", "m3: cannot log in")
+	for _, h := range s.Hosts() {
+		s.must("desk", fmt.Sprintf("ssh-keyscan %s >>/root/.ssh/known_hosts", h.Address()))
+	}
+	refused("echo wrong >wrong; hactl apply --sudo-password-file wrong", "m2: cannot log in: sudo refuses")
+	s.must("m3", "mount -t tmpfs -o size=8M tmpfs /var/cache")
+	refused(j.manual.apply, "m3: its disk has")
+	s.must("m3", "umount /var/cache")
+	s.must("m2", "systemd-run --unit rival flock /run/hactl-apply.lock sleep infinity")
+	s.says("m2", "flock -n /run/hactl-apply.lock true || echo held", "held")
+	refused(j.manual.apply, "m2: another hactl apply")
+	s.must("m2", "systemctl stop rival")
+	s.says("desk", atDesk("hactl apply --packages dist --dry-run -o json"), `"changed": true`)
+	s.on(j.masters, "! ls -d /usr/bin/hactl /etc/hactl/cluster.yaml /var/lib/hactl /var/cache/hactl 2>/dev/null | grep .")
+}
+
+func (j *journey) apply(s site) {
+	j.began = time.Now()
+	s.must("desk", atDesk(j.manual.apply))
+	s.t.Logf("measure: apply: %.1fs", time.Since(j.began).Seconds())
+	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/m1 node/m2 node/m3")
+}
+
+// A line more in the file adds a worker. Then there is nothing to do.
+func (j *journey) applyWorker(s site) {
+	s.must("desk", atDesk(fmt.Sprintf("echo 'workers: [{name: w1, address: %s}]' >>cluster.yaml\n", j.worker.Address())+j.manual.apply))
+	j.useWorker(s)
+	before, began := s.units("m2"), time.Now()
+	out := s.must("desk", atDesk("hactl apply --packages dist -o json"))
+	s.t.Logf("measure: an unchanged run: %.1fs", time.Since(began).Seconds())
+	if !strings.Contains(out, `"changed": false`) || s.units("m2") != before {
+		s.t.Error("it has changed something")
+	}
+}
+
+func (j *journey) fromTheDesk(s site) {
+	s.says("desk", atDesk("hactl status"), "prod is healthy")
+	s.says("desk", atDesk("hactl events"), "bootstrap")
+	s.must("desk", "dpkg-deb -x /srv/now/hactl-kube_*.deb /root/kube")
+	s.says("desk", atDesk("kube/usr/libexec/hactl/kube/kubectl --kubeconfig .kube/prod.yaml get nodes"), "w1")
+}
+
+// Empty machines become the masters, by one command.
+func (j *journey) applyRestore(s site) {
+	s.admit(j.masters)
+	s.write(s.Hosts()[4:], "/root/prod.age", j.backup, 0o600)
+	s.write(s.Hosts()[4:], "/root/recovery.key", j.recoveryKey, 0o600)
+	if out, err := s.sh("desk", atDesk(j.manual.apply)); err == nil || !strings.Contains(out, "--restore") {
+		s.t.Fatalf("a new cluster must be refused while a worker has the old one: %v\n%s", err, out)
+	}
+	s.must("desk", atDesk(j.manual.applyRestore))
+}
