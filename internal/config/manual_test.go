@@ -94,7 +94,7 @@ func TestTheManualsFieldsExist(t *testing.T) {
 			}
 		}
 		for _, m := range yamlBlock.FindAllSubmatch(page, -1) {
-			if filepath.Base(path) == "podmaster.md" { // has a file of its own
+			if page := filepath.Base(path); page == "podmaster.md" || page == "fleet.md" { // they show other files
 				break
 			}
 			var value any

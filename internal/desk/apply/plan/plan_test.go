@@ -1,0 +1,182 @@
+package plan
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/internal/status"
+)
+
+const file = `{apiVersion: hactl/v1, kind: Cluster, name: prod, kubernetes: {version: v1.36.3}, mastersAsNodes: none,
+masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}, {name: m3, address: 10.0.0.13}],
+workers: [{name: w1, address: 10.0.0.21}, {name: w2, address: 10.0.0.22}]}`
+
+func parse(t *testing.T) *config.Cluster {
+	c, err := config.Parse("cluster.yaml", []byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func newCA(t *testing.T) []byte {
+	public, key, _ := ed25519.GenerateKey(nil)
+	ca := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, ca, ca, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
+
+// running returns a cluster that is what its file says.
+func running(t *testing.T) *World {
+	w := &World{Wish: Wish{Cluster: parse(t), NamesVersion: true}, Machines: map[string]Facts{}, Status: &status.Report{Etcd: status.Etcd{Quorum: status.Yes}}}
+	w.offer("hactl_0.3.0_amd64.deb", "hactl-kube_1.36.3_amd64.deb", "hactl-node_1.36.3_amd64.deb", "hactl-9.0.0-1.x86_64.rpm")
+	ca := newCA(t)
+	for _, m := range w.Cluster.Machines() {
+		f := bare(m.Name)
+		f.Role, f.Cluster, f.Name, f.CA, f.Current, f.Hactl = Worker, "prod", m.Name, ca, true, true
+		if f.Installed = map[string]string{Hactl: "v0.3.0"}; m.Master {
+			f.Role, f.Running, f.Config, f.Kubernetes, f.Installed[Kube] = Master, true, parse(t), "v1.36.3", "v1.36.3"
+		} else {
+			f.Kubelet, f.Installed[Node] = true, "v1.36.3"
+		}
+		w.Machines[m.Name] = f
+	}
+	return w
+}
+
+func bare(name string) Facts {
+	return Facts{BootID: name, Arch: "amd64", Format: "deb", Systemd: true, Free: 1 << 30}
+}
+
+func (w *World) offer(names ...string) {
+	for _, name := range names {
+		p, _ := PackageOf(File{Path: name, Size: 1 << 20})
+		w.Packages = append(w.Packages, p)
+	}
+}
+
+func (w *World) erase(names ...string) {
+	for _, name := range names {
+		w.Machines[name] = bare(name)
+	}
+}
+
+func (w *World) change(do func(*Facts), names ...string) {
+	for _, name := range names {
+		f := w.Machines[name]
+		do(&f)
+		w.Machines[name] = f
+	}
+}
+
+func (w *World) wantNext() {
+	w.Cluster.Kubernetes.Version = "v1.37.3"
+	w.offer("hactl-kube_1.37.3_amd64.deb", "hactl-node_1.37.3_amd64.deb")
+}
+
+func TestPlans(t *testing.T) {
+	const inTurn = "reconfigure m1; reconfigure m2; reconfigure m3"
+	for name, c := range map[string]struct {
+		change func(*World)
+		want   string
+	}{
+		"unchanged":                        {func(*World) {}, ""},
+		"no version means the running one": {func(w *World) { w.wantNext(); w.NamesVersion = false }, ""},
+		"bare machines": {
+			func(w *World) { w.erase("m1", "m2", "m3", "w1", "w2") },
+			"install m1 m2 m3 w1 w2; bootstrap m1 m2 m3; join-worker w1 w2",
+		},
+		"a setting":                      {func(w *World) { w.Cluster.Etcd.Quota *= 2 }, inTurn},
+		"a setting without a quorum":     {func(w *World) { w.Cluster.Etcd.Quota *= 2; w.Status = nil }, "reconfigure m1 m2 m3"},
+		"an interrupted master":          {func(w *World) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
+		"the first master lost its disk": {func(w *World) { w.erase("m1") }, "install m1; join-master m1"},
+		"a worker is down":               {func(w *World) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
+		"a worker less":                  {func(w *World) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
+		"pruned":                         {func(w *World) { w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true }, "remove w2; " + inTurn},
+		"pruned, and the machine is another cluster's now": {func(w *World) {
+			w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
+			w.change(func(f *Facts) { f.CA = newCA(t) }, "w2")
+		}, "forget w2; " + inTurn},
+		"a new hactl":                {func(w *World) { w.offer("hactl_0.4.0~git1.gabc_amd64.deb") }, "upgrade-hactl m1; join-worker w1; join-worker w2"},
+		"an older hactl":             {func(w *World) { w.Packages = nil; w.offer("hactl_0.3.0~git1.gabc_amd64.deb") }, ""},
+		"kubelets wait for finalize": {(*World).wantNext, "upgrade-kubernetes m1; " + inTurn},
+		"also in the next run": {func(w *World) {
+			w.wantNext()
+			w.change(func(f *Facts) { f.Kubernetes, f.Emulated, f.Config = "v1.37.3", "v1.36.3", w.Cluster }, "m1", "m2", "m3")
+		}, ""},
+		"finalized": {
+			func(w *World) { w.wantNext(); w.Finalize, w.Batch = true, 2 },
+			"upgrade-kubernetes m1; finalize m1; " + inTurn + "; upgrade-node w1 w2",
+		},
+		"a drained node comes first": {func(w *World) {
+			w.change(func(f *Facts) { f.OldKubelet = true }, "w1")
+			w.Status.Maintenance = []status.Maintenance{{Machine: "w2", Reason: Reason}}
+		}, "upgrade-node w2; upgrade-node w1"},
+		"restore": {
+			func(w *World) {
+				w.Backup = &Backup{Cluster: "prod", CA: w.Machines["w1"].CA}
+				w.erase("m1", "m2", "m3")
+			},
+			"install m1 m2 m3; restore m1 m2 m3; join-worker w1 w2",
+		},
+	} {
+		w := running(t)
+		c.change(w)
+		p, err := Make(*w)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		var stages []string
+		for _, s := range p.Stages {
+			text := string(s.Tasks[0].Action)
+			for _, task := range s.Tasks {
+				text += " " + task.Machine
+			}
+			stages = append(stages, text)
+		}
+		if got := strings.Join(stages, "; "); got != c.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
+		}
+		if destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget }); destroys != (p.Question != "") {
+			t.Errorf("%s: the question is %q", name, p.Question)
+		}
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	on := func(name string, do func(*Facts)) func(*World) { return func(w *World) { w.change(do, name) } }
+	for want, falsify := range map[string]func(*World){
+		"w1: it is a worker of another cluster":         on("w1", func(f *Facts) { f.Cluster = "test" }),
+		"m2: it has other keys than m1":                 on("m2", func(f *Facts) { f.CA = newCA(t) }),
+		"w2: it is the cluster's worker w9":             on("w2", func(f *Facts) { f.Name = "w9" }),
+		"m3: ssh leads to the same machine":             on("m3", func(f *Facts) { f.BootID = "m1" }),
+		"m3: this master does not answer":               on("m3", func(f *Facts) { *f = Facts{Down: true} }),
+		"m1: a restore was interrupted":                 on("m1", func(f *Facts) { f.Unfinished = "restore" }),
+		"w1: its disk has":                              on("w1", func(f *Facts) { *f = bare("w1"); f.Free = 0 }),
+		"none of the masters in the file":               func(w *World) { w.erase("m1", "m2", "m3") },
+		"m3: it is in the cluster, and not in the file": func(w *World) { w.Cluster.Masters[2].Name = "m4"; w.erase("m4") },
+		"the file names the older":                      func(w *World) { w.Cluster.Kubernetes.Version = "v1.35.4" },
+		"no quorum":                                     func(w *World) { w.erase("m2", "m3"); w.Status = nil },
+		"other keys than the backup":                    func(w *World) { w.Backup = &Backup{Cluster: "prod", CA: newCA(t)} },
+		"on their way to v1.36.9":                       func(w *World) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
+	} {
+		w := running(t)
+		falsify(w)
+		if _, err := Make(*w); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("want %q, got %v", want, err)
+		}
+	}
+}
