@@ -36,15 +36,17 @@ func libraryLogger(l *slog.Logger, trouble func(), quiet bool) *log.Logger {
 	}, "", 0)
 }
 
-// silencer ends memberlist's log with its transport: Shutdown does not wait for a probe under way,
+// silencer ends memberlist's log and events with its transport: Shutdown does not wait for a probe under way,
 // which would then complain of the closed socket.
 type silencer struct {
 	memberlist.NodeAwareTransport
-	log *log.Logger
+	log    *log.Logger
+	events *events
 }
 
 func (s silencer) Shutdown() error {
 	s.log.SetOutput(io.Discard)
+	s.events.end()
 	return s.NodeAwareTransport.Shutdown()
 }
 

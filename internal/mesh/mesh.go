@@ -45,6 +45,8 @@ type Config struct {
 	// 1.
 	Slower int
 
+	Events memberlist.EventDelegate // is not called after the shutdown; may be nil
+
 	Logger  *slog.Logger
 	Trouble func() // called for each warning and error that memberlist logs
 	// Quiet logs those at the level debug. It is for commands, which report failures themselves:
@@ -74,7 +76,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Library returns a configuration for memberlist.Create, without delegates. c must be valid.
+// Library returns a configuration for memberlist.Create, without other delegates. c must be valid.
 // The listeners are open already, and memberlist.Create takes them over.
 func (c Config) Library() (*memberlist.Config, error) {
 	addr := netip.MustParseAddrPort(c.Bind)
@@ -100,7 +102,9 @@ func (c Config) Library() (*memberlist.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	limited := newLimiter(silencer{t, m.Logger}, c.Peers)
+	gate := &events{to: c.Events}
+	m.Events = gate
+	limited := newLimiter(silencer{t, m.Logger, gate}, c.Peers)
 	if m.Transport = limited; c.Wrap != nil {
 		m.Transport = c.Wrap(limited)
 	}

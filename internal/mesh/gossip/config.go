@@ -102,12 +102,13 @@ func (c Config) mesh(n *Node) mesh.Config {
 
 // library returns the configuration for memberlist.
 func (c Config) library(n *Node) (*memberlist.Config, error) {
-	m, err := c.mesh(n).Library()
+	d, base := delegate{n}, c.mesh(n)
+	base.Events = d
+	m, err := base.Library()
 	if err != nil {
 		return nil, err
 	}
 	m.DeadNodeReclaimTime = ReclaimAfter
-	d := delegate{n}
-	m.Delegate, m.Events, m.Conflict, m.Ping = d, d, d, d
+	m.Delegate, m.Conflict, m.Ping = d, d, d
 	return m, nil
 }

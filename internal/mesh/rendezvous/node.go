@@ -139,11 +139,13 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) join() (*memberlist.Memberlist, error) {
-	c, err := n.cfg.mesh(n.self.String(), n.metrics.troubles.Inc).Library()
+	base := n.cfg.mesh(n.self.String(), n.metrics.troubles.Inc)
+	base.Events = delegate{n}
+	c, err := base.Library()
 	if err != nil {
 		return nil, err
 	}
-	c.Delegate, c.Events = delegate{n}, delegate{n}
+	c.Delegate = delegate{n}
 	lib, err := memberlist.Create(c)
 	if err != nil {
 		return nil, err
