@@ -59,7 +59,7 @@ func applyCommand(e *env) *cli.Command {
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
 			deleteUnmanagedFlag(),
-			yes("force", "upgrade a node even if some of its pods cannot move"),
+			yes("force", "upgrade or remove a node even if some of its pods cannot move"),
 			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
 			ignorePreflightFlag(),
 			yes("allow-even", "accept an even number of masters"),
@@ -167,7 +167,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		DryRun: c.Bool("dry-run"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
-			Upgrade: pass("ignore", "reason"), Drain: pass("delete-unmanaged", "force"),
+			Upgrade: pass("reason"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"),
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {

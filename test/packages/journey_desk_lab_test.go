@@ -5,6 +5,7 @@ package packages
 import (
 	"fmt"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
@@ -56,9 +57,7 @@ func (j *journey) mistakes(s site) {
 		s.t.Log(out)
 	}
 	refused(j.manual.apply, "m1: cannot log in: its host key", "m3: cannot log in")
-	for _, h := range s.Hosts() {
-		s.must("desk", fmt.Sprintf("ssh-keyscan %s >>/root/.ssh/known_hosts", h.Address()))
-	}
+	s.trust()
 	refused("echo wrong >wrong; hactl apply --sudo-password-file wrong", "m2: cannot log in: sudo refuses")
 	s.must("m3", "mount -t tmpfs -o size=8M tmpfs /var/cache")
 	refused(j.manual.apply, "m3: its disk has")
@@ -95,6 +94,52 @@ func (j *journey) fromTheDesk(s site) {
 	s.says("desk", atDesk("hactl events"), "bootstrap")
 	s.must("desk", "dpkg-deb -x /srv/now/hactl-kube_*.deb /root/kube")
 	s.says("desk", atDesk("kube/usr/libexec/hactl/kube/kubectl --kubeconfig .kube/prod.yaml get nodes"), "w1")
+}
+
+// TestLaterDays changes a running cluster from the desk.
+func TestLaterDays(t *testing.T) {
+	j, s := setOut(t)
+	applies := func(edit, flags, check string) func(site) {
+		return func(s site) {
+			s.must("desk", atDesk(edit+"\nhactl apply --packages dist "+flags))
+			s.healthy("m1")
+			s.must("m1", check)
+			s.says("desk", atDesk("hactl apply --packages dist --dry-run"), "nothing to do")
+		}
+	}
+	addWorker := fmt.Sprintf("echo 'workers: [{name: w1, address: %s}]' >>cluster.yaml", j.worker.Address())
+	s.walk([]step{
+		{"images", j.registry},
+		{"a desk", func(s site) { j.desk(s); s.trust() }},
+		{"a cluster", applies(addWorker, "", kubectl+"get node w1")},
+		{"a kubelet is replaced", func(s site) {
+			s.must("w1", "cd /usr/libexec/hactl/node; cp kubelet new; mv new kubelet")
+			before := s.must("w1", "systemctl show -p MainPID kubelet")
+			applies("", "", kubectl+"get node w1 | grep -v SchedulingDisabled | grep Ready")(s)
+			if s.must("w1", "systemctl show -p MainPID kubelet") == before {
+				s.t.Error("the old kubelet still runs")
+			}
+		}},
+		{"a worker is pruned", applies("sed -i /^workers:/d cluster.yaml", "--prune --yes", "! "+kubectl+"get node w1")},
+		{"a master loses its disk", func(s site) {
+			s.ok(j.masters[1].Erase(s.t.Context()))
+			s.ok(j.masters[1].PowerOn(s.t.Context()))
+			s.admit(j.masters[1:2])
+			applies("", "", "hactl etcd member list | grep m2")(s)
+		}},
+		{"a reboot", func(s site) {
+			s.must("desk", atDesk("hactl reboot --yes m3 --run 'touch /root/patched'"))
+			s.must("m3", "ls /root/patched")
+			s.healthy("m1")
+		}},
+	})
+}
+
+// trust makes the hosts' keys known at the desk.
+func (s site) trust() {
+	for _, h := range s.Hosts() {
+		s.must("desk", fmt.Sprintf("ssh-keyscan %s >>/root/.ssh/known_hosts 2>/dev/null", h.Address()))
+	}
 }
 
 // Empty machines become the masters, by one command.

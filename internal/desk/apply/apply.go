@@ -33,6 +33,7 @@ type Config struct {
 // Flags are passed to the commands on the machines.
 type Flags struct {
 	Preflight, Bootstrap, Restore, Upgrade, Drain []string
+	Ignore                                        []string // the names of pre-upgrade checks
 }
 
 // atOnce is how many machines are worked on together.

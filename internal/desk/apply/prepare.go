@@ -81,7 +81,8 @@ func (r *run) check(ctx context.Context, name string, tasks []plan.Task) error {
 			hactl = uploaded(t.Packages[i].File)
 		}
 	}
-	if !wanted {
+	oldHactl := master && hactl == "" && slices.ContainsFunc(r.plan.Tasks(), func(t plan.Task) bool { return t.Action == plan.UpgradeHactl })
+	if !wanted || oldHactl { // which may not know all of the file
 		return nil
 	}
 	m.say("checking")

@@ -82,7 +82,7 @@ func addRecords(f *plan.Facts, said map[string]string) error {
 			return exitcode.Errorf(exitcode.Refused, "%w", fmt.Errorf("/var/lib/hactl/%s is damaged: %w", name, err)).WithHint("hactl status there")
 		}
 	}
-	f.Emulated, f.Node = kube.Emulation.Version(), node.Node != "" && !node.Left
+	f.Emulated = kube.Emulation.Version()
 	refusedLeave := journal.Command == bootstrap.CommandLeave && (journal.GivenUp != "" || journal.InterruptedAt() == bootstrap.StepCheck)
 	if journal.InterruptedAt() != "" && !refusedLeave {
 		f.Unfinished = journal.Command

@@ -35,17 +35,17 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 		if len(t.Packages) > 0 {
 			args = append(args, "--package", uploaded(t.Packages[0].File))
 		}
-		return m.do(ctx, append(args, r.Flags.Upgrade...)...)
+		return m.do(ctx, append(args, r.upgradeFlags(true)...)...)
 	case plan.UpgradeKubernetes:
 		return r.upgradeKubernetes(ctx, m, t)
 	case plan.Finalize:
-		return m.do(ctx, append([]string{"upgrade", "finalize", "--yes"}, r.Flags.Upgrade...)...)
+		return m.do(ctx, append([]string{"upgrade", "finalize", "--yes"}, r.upgradeFlags(false)...)...)
 	case plan.JoinWorker:
 		return r.joinWorker(ctx, m, t.Machine)
 	case plan.UpgradeNode:
 		return r.upgradeNode(ctx, m, t)
 	case plan.Remove:
-		return m.remove(ctx, r.world.Machines[t.Machine])
+		return r.remove(ctx, m, r.world.Machines[t.Machine])
 	case plan.Forget:
 		return r.forget(ctx, t.Machine)
 	}
@@ -106,6 +106,18 @@ func (r *run) shareConfig(ctx context.Context) error {
 	})
 }
 
+// upgradeFlags leaves out the checks that only the other kind of upgrade has.
+func (r *run) upgradeFlags(ofHactl bool) []string {
+	args := slices.Clone(r.Flags.Upgrade)
+	for _, name := range r.Flags.Ignore {
+		among := func(names ...string) bool { return slices.Contains(names, strings.ToLower(name)) }
+		if among("all", "agents", "cluster", "backup") || among("etcd", "package") == ofHactl {
+			args = append(args, "--ignore", name)
+		}
+	}
+	return args
+}
+
 func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) error {
 	from := "/usr/libexec/hactl/kube"
 	if len(t.Packages) == 0 && r.world.Machines[t.Machine].Installed[plan.Kube] != t.Kubernetes {
@@ -115,7 +127,7 @@ func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) err
 		}
 		from = strings.TrimSpace(string(dir))
 	}
-	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--from", from}, r.Flags.Upgrade...)...)
+	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--from", from}, r.upgradeFlags(false)...)...)
 }
 
 // joinTime keeps a broken worker from holding up the others for long.
@@ -150,10 +162,23 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)
 }
 
-func (m machine) remove(ctx context.Context, f plan.Facts) error {
+func (r *run) kubectl() string { return path.Join(r.Cluster.Kubernetes.BinDir, "kubectl") }
+
+// drains reports whether a machine that is to leave has a node, and refuses if its pods would be lost.
+func (r *run) drains(ctx context.Context, name string) (bool, error) {
+	node, err := r.lead().output(ctx, r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "get", "node", "--ignore-not-found", "-o", "name", "--", name)
+	if err != nil || len(node) == 0 {
+		return false, err
+	}
+	return true, r.lead().quiet().do(ctx, slices.Concat([]string{"maintenance", "begin", "--dry-run", "--node-only"}, r.Flags.Drain, []string{name})...)
+}
+
+func (r *run) remove(ctx context.Context, m machine, f plan.Facts) error {
 	if f.Role != plan.Spare && !f.Left && f.Unfinished != "reset" {
 		args := []string{"leave", "--yes"}
-		if f.Node {
+		if drain, err := r.drains(ctx, f.Name); err != nil {
+			return err
+		} else if drain {
 			args = append(args, "--drain")
 		}
 		if err := m.do(ctx, args...); err != nil {
@@ -164,7 +189,7 @@ func (m machine) remove(ctx context.Context, f plan.Facts) error {
 }
 
 func (r *run) forget(ctx context.Context, name string) error {
-	if _, err := r.lead().call(ctx, nil, "forget_node", path.Join(r.Cluster.Kubernetes.BinDir, "kubectl"), name); err != nil {
+	if _, err := r.lead().call(ctx, nil, "forget_node", r.kubectl(), name); err != nil {
 		return err
 	}
 	if s := r.world.Status; s == nil || !slices.ContainsFunc(s.Etcd.Members, func(m status.Member) bool { return m.Name == name }) {

@@ -61,7 +61,7 @@ func (p *planner) changeMasters(c *config.Cluster) {
 	if len(starting)+len(serving)+len(upgrades) > 0 {
 		p.refuseBusyMasters(joins)
 	}
-	if !joins && p.running != p.wanted { // the file names the new version, and may need the new hactl
+	if !joins && (p.running != p.wanted || p.Upgrade != nil && p.Upgrade.UnderWay()) { // the file names the new version, and may need the new hactl
 		p.inTurn(1, upgrades...)
 		upgrades = nil
 	} else if !joins && len(upgrades) > 0 && upgrades[0].Action == UpgradeHactl {

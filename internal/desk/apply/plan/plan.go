@@ -114,7 +114,7 @@ func Make(w World) (*Plan, error) {
 	p.install()
 	p.inTurn(1, first...)
 	p.masters(interim)
-	p.joinWorkers()
+	p.joinWorkers(len(last) > 0)
 	p.upgradeNodes()
 	p.inTurn(1, last...)
 	if len(last) > 0 { // only now, so that an interrupted run still finds them

@@ -99,7 +99,7 @@ func TestPlans(t *testing.T) {
 			"install m1 m2 m3 w1 w2; bootstrap m1 m2 m3; join-worker w1 w2",
 		},
 		"a setting":                      {func(w *World) { w.Cluster.Etcd.Quota *= 2 }, inTurn},
-		"a setting without a quorum":     {func(w *World) { w.Cluster.Etcd.Quota *= 2; w.Status = nil }, "reconfigure m1 m2 m3"},
+		"a setting without a quorum":     {func(w *World) { w.Cluster.Etcd.Quota *= 2; w.Status.Etcd.Quorum = status.No }, "reconfigure m1 m2 m3"},
 		"an interrupted master":          {func(w *World) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
 		"the first master lost its disk": {func(w *World) { w.erase("m1") }, "install m1; join-master m1"},
 		"a worker is down":               {func(w *World) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
@@ -169,7 +169,8 @@ func TestRefusals(t *testing.T) {
 		"none of the masters in the file":               func(w *World) { w.erase("m1", "m2", "m3") },
 		"m3: it is in the cluster, and not in the file": func(w *World) { w.Cluster.Masters[2].Name = "m4"; w.erase("m4") },
 		"the file names the older":                      func(w *World) { w.Cluster.Kubernetes.Version = "v1.35.4" },
-		"no quorum":                                     func(w *World) { w.erase("m2", "m3"); w.Status = nil },
+		"no quorum":                                     func(w *World) { w.erase("m2", "m3"); w.Status.Etcd.Quorum = status.No },
+		"does not report the cluster's status":          func(w *World) { w.Refresh, w.Status = true, nil },
 		"other keys than the backup":                    func(w *World) { w.Backup = &Backup{Cluster: "prod", CA: newCA(t)} },
 		"on their way to v1.36.9":                       func(w *World) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
 	} {

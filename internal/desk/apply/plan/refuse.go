@@ -77,6 +77,10 @@ func (p *planner) refuseBusyMasters(joins bool) {
 	}
 	underWay, lead := p.Upgrade != nil && p.Upgrade.UnderWay(), p.Machines[p.lead]
 	switch {
+	case p.Status == nil && lead.Running: // one without a quorum has a status, too
+		p.refuse(p.lead, "hactl status there", "it does not report the cluster's status")
+	case underWay && p.Upgrade.Paused != nil:
+		p.refuse(p.lead, "hactl upgrade apply continues it", "%s has paused the upgrade", plain.Text(p.Upgrade.Paused.By))
 	case underWay && (p.Upgrade.WayBack || p.Upgrade.Program == "" && p.Upgrade.To != p.wanted):
 		p.refuse(p.lead, "hactl upgrade status", "the masters are on their way to %s", plain.Word(p.Upgrade.To))
 	case underWay && p.finalizing() && !p.Finalize:

@@ -10,8 +10,9 @@ import (
 )
 
 // joinWorkers joins new workers, and again those that do not work, or have a new hactl.
-func (p *planner) joinWorkers() {
-	s := Stage{Optional: true}
+// If others are to be removed, these must be there for their pods.
+func (p *planner) joinWorkers(replace bool) {
+	s := Stage{Optional: !replace}
 	for _, m := range p.machines {
 		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: JoinWorker}
 		switch {
@@ -123,7 +124,9 @@ func (p *planner) removal(m config.Machine) Task {
 	if f.Name == m.Name && f.Cluster == p.Cluster.Name && related(f.CA, p.Machines[p.lead].CA) {
 		return Task{Machine: m.Name, Action: Remove, About: "drain, leave the cluster, reset"}
 	}
-	if p.Status != nil && slices.ContainsFunc(p.Status.Etcd.Members, func(e status.Member) bool { return e.Name == m.Name && e.Reachable }) {
+	if !p.hasQuorum() {
+		p.refuse(m.Name, "hactl status; docs/disaster.md", "it cannot be removed from a cluster without a quorum")
+	} else if slices.ContainsFunc(p.Status.Etcd.Members, func(e status.Member) bool { return e.Name == m.Name && e.Reachable }) {
 		p.refuse(m.Name, "hactl leave on it; then the same command", "its etcd member runs, but ssh does not lead to it")
 	}
 	return Task{Machine: m.Name, Action: Forget, About: "remove what the cluster knows of it; the machine is not touched"}

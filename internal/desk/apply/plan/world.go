@@ -75,7 +75,6 @@ type Facts struct {
 	Cluster, Name string
 	CA            []byte
 	Left          bool   // hactl leave has run
-	Node          bool   // it runs pods
 	Unfinished    string // the command that was interrupted: bootstrap, restore, leave or reset
 	// Current means that its services run, and that neither hactl nor cluster.yaml is newer than they are.
 	Current    bool

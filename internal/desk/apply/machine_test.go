@@ -1,0 +1,51 @@
+package apply
+
+import (
+	"encoding/base64"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/remote/remotetest"
+)
+
+func TestAFileThatArrivesInPartReplacesNothing(t *testing.T) {
+	remotetest.FakeSSH(t)
+	s, err := remote.Open(remote.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	m, path := machine{s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}), io.Discard}, filepath.Join(t.TempDir(), "a dir", "it's $x")
+	if err := m.put(t.Context(), path, "600", []byte("whole")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.call(t.Context(), strings.NewReader("ha"), "put", path, "600", "4"); err == nil {
+		t.Error("no error")
+	}
+	left, _ := os.ReadDir(filepath.Dir(path))
+	if text, _ := os.ReadFile(path); string(text) != "whole" || len(left) != 1 {
+		t.Errorf("%q, %v", text, left)
+	}
+}
+
+func TestASurveyIsWholeOrAnError(t *testing.T) {
+	record := func(json string) string {
+		return "etcd-intent.json " + base64.StdEncoding.EncodeToString([]byte(json)) + "\n"
+	}
+	member := record(`{"cluster": "prod", "member": "m1"}`)
+	f, err := parseSurvey([]byte("arch aarch64\npackage-hactl 0.3.0~rc1-1\nrunning\n" + member + "end\n"))
+	if err != nil || f.Role != plan.Master || !f.Current || f.Arch != "arm64" || f.Installed[plan.Hactl] != "v0.3.0-rc1" {
+		t.Errorf("%+v, %v", f, err)
+	}
+	for _, said := range []string{"", member, record("{") + "end\n"} { // each would look like an empty machine
+		if _, err := parseSurvey([]byte(said)); err == nil {
+			t.Errorf("%q is accepted", said)
+		}
+	}
+}
