@@ -152,7 +152,7 @@ nightly: packages-lab upgrade rotate year alerts fuzz faults-mutants ## more fau
 	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
 
 .PHONY: journey
-journey: ## packages on systemd hosts, a cluster, an application, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
+journey: ## hactl apply on systemd hosts, an application, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
 	@for set in kube node cni addons; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) test -tags lab -count=1 -timeout 25m -v -run '^TestJourney$$' ./test/packages
 
@@ -235,8 +235,8 @@ packages: ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, pod
 	$(GO) run -C deploy/packages . $(PACKAGES)
 
 .PHONY: packages-lab
-packages-lab: build kube ## go install, completion in zsh and fish, and the packages on systemd hosts: install, upgrade, remove (root, Debian packages)
-	$(GO) test -tags lab -count=1 -timeout 60m ./test/packages
+packages-lab: build kube ## go install, completion in zsh and fish, the packages on systemd hosts, and hactl apply on later days (root, Debian packages)
+	$(GO) test -tags lab -count=1 -timeout 100m ./test/packages
 
 .PHONY: release
 release: ## the packages of a tag, and dist/repository for apt and dnf, after a proof that go install takes it; SIGNING_KEY=FINGERPRINT BASE_URL=https://…
