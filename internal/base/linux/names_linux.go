@@ -95,7 +95,7 @@ const (
 	V9FS_MAGIC                  = unix.V9FS_MAGIC
 )
 
-// The types of package unix.
+// CPUSet and these others are the types of package unix.
 type (
 	CPUSet            = unix.CPUSet
 	EpollEvent        = unix.EpollEvent

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -69,8 +70,7 @@ func (m machine) hold(ctx context.Context, by string, got chan<- error) error {
 	_ = output.Close()
 	if line == "locked\n" {
 		got <- nil
-		<-ended
-		return exitcode.Errorf(exitcode.Unreachable, "its lock was lost with the connection").WithHint("the same command continues")
+		return exitcode.Errorf(exitcode.Unreachable, "its lock was lost: %w", cmp.Or(<-ended, io.EOF)).WithHint("the same command continues")
 	}
 	err := <-ended
 	if exit := (*remote.ExitError)(nil); err == nil || errors.As(err, &exit) && exit.Code == exitcode.Refused {
