@@ -95,7 +95,7 @@ const (
 	V9FS_MAGIC                  = unix.V9FS_MAGIC
 )
 
-// CPUSet and these others are the types of package unix.
+//nolint:revive // the types of package unix, which documents them
 type (
 	CPUSet            = unix.CPUSet
 	EpollEvent        = unix.EpollEvent

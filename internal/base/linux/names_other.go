@@ -100,7 +100,7 @@ const (
 	V9FS_MAGIC                  = 0x1021997
 )
 
-// CPUSet and these others have only the fields that hactl uses.
+// The types have only the fields that hactl uses.
 type (
 	CPUSet     struct{}
 	EpollEvent struct {
