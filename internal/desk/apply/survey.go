@@ -7,13 +7,13 @@ import (
 	_ "embed"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"path"
 	"strconv"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -74,12 +74,14 @@ func addRecords(f *plan.Facts, said map[string]string) error {
 		node    worker.Record
 		kube    struct{ Emulation config.Emulation }
 	)
-	for name, record := range map[string]any{"etcd-intent.json": &intent, "bootstrap.json": &journal, "worker.json": &node, "kubernetes.json": &kube} {
+	for name, record := range map[string]any{
+		layout.EtcdIntentName: &intent, layout.BootstrapJournalName: &journal, layout.WorkerJournalName: &node, layout.KubernetesName: &kube,
+	} {
 		if said[name] == "" {
 			continue
 		}
 		if err := json.Unmarshal(decode(said[name]), record); err != nil {
-			return exitcode.Errorf(exitcode.Refused, "%w", fmt.Errorf("/var/lib/hactl/%s is damaged: %w", name, err)).WithHint("hactl status there")
+			return exitcode.Errorf(exitcode.Refused, "%s is damaged: %w", path.Join(layout.Layout{}.State(), name), err).WithHint("hactl status there")
 		}
 	}
 	f.Emulated = kube.Emulation.Version()
