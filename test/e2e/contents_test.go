@@ -24,6 +24,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -334,6 +335,11 @@ func (c contents) startsWithDeadWebhook(t *testing.T) {
 		return nil
 	})
 	c.must(t, "dev", "down")
+	// Before v1.37, webhooks also get the access reviews with which a start checks its role bindings.
+	const before137 = "apiServer: {extraArgs: {feature-gates: ExcludeAdmissionWebhookVirtualResources=false}}\n"
+	if err := atomicfile.MkdirWrite(filepath.Join(c.Dir, "m1/etc/hactl/cluster.yaml.d/reviews.yaml"), []byte(before137), 0o644, 0o755); err != nil {
+		t.Fatal(err)
+	}
 	if r := c.must(t, "dev", "up"); !strings.Contains(r.stdout+r.stderr, wayOut) {
 		t.Errorf("it does not say how to go on: %v", r)
 	}
