@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/detour"
@@ -105,14 +106,31 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 
 	err = m.run(ctx, plan)
-	for (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner)) && !errors.Is(err, ErrCloseTimeout) {
+	for startsAgain(err) {
 		m.cfg.Logger.Info("etcd member restarts", "member", m.cfg.Name, "why", err)
+		if errors.Is(err, errNobodyToJoin) {
+			m.askForTime()
+			m.status("waiting: %v", err)
+			if !sleep.For(ctx, joinPause) {
+				return nil
+			}
+		}
 		if plan, err = m.prepare(); err != nil {
 			return m.inUse(err)
 		}
 		err = m.run(ctx, plan)
 	}
 	return err
+}
+
+// errNobodyToJoin ends the first start of a member while the others are down, as when all machines boot at once.
+var errNobodyToJoin = errors.New("no other member responds; check that they run, and that their peer ports can be reached from here")
+
+// joinPause is the time between such starts.
+const joinPause = time.Second
+
+func startsAgain(err error) bool {
+	return (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner) || errors.Is(err, errNobodyToJoin)) && !errors.Is(err, ErrCloseTimeout)
 }
 
 // run runs the server once.
@@ -228,7 +246,7 @@ func startError(err error, cfg etcdconf.Config) error {
 	case strings.Contains(text, "address already in use"):
 		return e.WithHint("find who has the port: ss -ltnp")
 	case strings.Contains(text, "cannot fetch cluster info"):
-		return e.WithHint("no other member responds; check that they run and that their peer ports can be reached from here")
+		return errNobodyToJoin
 	}
 	return e
 }

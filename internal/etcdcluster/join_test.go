@@ -1,0 +1,35 @@
+package etcdcluster
+
+import (
+	"testing"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
+	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+)
+
+func TestANewMemberWaitsForOthersThatAreDown(t *testing.T) {
+	ms := membertest.NewMasters(t, 2)
+	old, young := ms[0], ms[1]
+	membertest.StartAll(ms[:1])
+	added, err := old.Client().MemberAddAsLearner(t.Context(), []string{young.Cfg.PeerURL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := etcddata.NewIntent(young.Cfg.Cluster, young.Cfg.Name, []etcddata.Peer{{Name: old.Cfg.Name, URL: old.Cfg.PeerURL}, {Name: young.Cfg.Name, URL: young.Cfg.PeerURL}})
+	in.Action, in.MemberID, in.ClusterID = etcddata.Join, wire.ID(added.Member.ID), wire.ID(added.Header.ClusterId)
+	if err := etcddata.WriteIntent(young.Cfg.StateDir, young.Cfg.DataDir, in); err != nil {
+		t.Fatal(err)
+	}
+	membertest.StopEach(old)
+
+	young.Start()
+	young.WaitSaid("STATUS=waiting: no other member responds")
+	if err := young.Stop(); err != nil {
+		t.Fatalf("stopped while it waits: %v", err)
+	}
+	young.Start()
+	young.WaitSaid("STATUS=waiting: no other member responds")
+	old.Start()
+	young.WaitSaid("READY=1")
+}
