@@ -33,7 +33,7 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
-the oldest tested release), between (those of the release before), addons,
+the oldest tested release), between and betweennode (the release before), addons,
 collector and victorialogs (the programs in the lab's images), conformance
 (Kubernetes' suite), kwok (simulated nodes), peers (stock etcd) or s3 (an S3
 server). It is built from source once and kept in the cache.
@@ -108,6 +108,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.Before(root)
 	case "between":
 		return programs.Between(root)
+	case "betweennode":
+		return programs.BetweenNode(root)
 	case "cni":
 		return programs.CNI(root)
 	case "addons":
@@ -125,6 +127,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, addons, collector, victorialogs, conformance, kwok, peers or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, collector, victorialogs, conformance, kwok, peers or s3")
 	}
 }
