@@ -28,7 +28,7 @@ const (
 
 // The scripts take all else as arguments, so that it stays text.
 const (
-	lookScript = `cat "$1" && if [ -e "$2" ]; then cat "$2"; fi`
+	lookScript = `cat "$1" && shift && for f; do [ ! -e "$f" ] || base64 <"$f" | tr -d '\n'; echo; done`
 	// When the desk goes away, the second cat takes over: SIGPIPE must not interrupt a package manager.
 	runScript = `exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
 	// In another boot, its maintenance may be over, and that of the next master have begun.
@@ -43,6 +43,8 @@ type machine struct {
 	boot    string // its boot ID at the last look
 	marked  string // the boot ID in its mark, if it had one that counts
 	outcome Outcome
+
+	identity identity // at the last look
 }
 
 // mark says that the command has succeeded on a machine, and that it was then told to reboot.
@@ -56,19 +58,20 @@ func digest(command string) string { return fmt.Sprintf("%x", sha256.Sum256([]by
 
 func (m *machine) rebooted() bool { return m.marked != "" && m.marked != m.boot }
 
-// look reads the boot ID and the mark. A mark that is damaged, old or for another command counts as none.
+// look reads the boot ID, the mark and the identity. A mark that is damaged, old or for another command counts as none.
 func (m *machine) look(ctx context.Context, command string) error {
 	var out bytes.Buffer
-	if err := m.call(ctx, &out, "sh", "-c", lookScript, "sh", bootFile, markFile); err != nil {
+	files := append([]string{bootFile, markFile}, identityFiles()...)
+	if err := m.call(ctx, &out, append([]string{"sh", "-c", lookScript, "sh"}, files...)...); err != nil {
 		return err
 	}
-	boot, text, _ := strings.Cut(out.String(), "\n")
-	if boot == "" {
-		return fmt.Errorf("%s is empty", bootFile)
+	said := strings.Split(out.String(), "\n")
+	if len(said) < len(files) || said[0] == "" {
+		return errors.New("its description of itself is incomplete")
 	}
-	m.boot, m.marked = boot, ""
+	m.boot, m.marked, m.identity = said[0], "", parseIdentity(said[2:])
 	var k mark
-	if json.Unmarshal([]byte(text), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
+	if json.Unmarshal(decode(said[1]), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
 		m.marked = k.Boot
 	}
 	return nil

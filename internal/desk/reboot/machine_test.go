@@ -22,7 +22,7 @@ type shell struct {
 
 func newShell(t *testing.T) (*machine, *shell) {
 	s := &shell{dir: t.TempDir(), mutate: strings.NewReplacer()}
-	for _, name := range []string{"sh", "cat", "sync", "rm", "flock", "mkfifo"} {
+	for _, name := range []string{"sh", "cat", "sync", "rm", "flock", "mkfifo", "base64", "tr"} {
 		path, err := exec.LookPath(name)
 		if err == nil {
 			err = os.Symlink(path, s.file(name))
@@ -54,7 +54,7 @@ func (*shell) Disconnect() {}
 func (s *shell) Run(_ context.Context, c remote.Command) error {
 	args := slices.Clone(c.Args)
 	for i, a := range args {
-		if args[i] = s.mutate.Replace(a); a == bootFile || a == markFile || a == lockFile {
+		if args[i] = s.mutate.Replace(a); a == bootFile || a == markFile || a == lockFile || slices.Contains(identityFiles(), a) {
 			args[i] = s.file(a)
 		}
 	}

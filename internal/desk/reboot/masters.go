@@ -68,7 +68,11 @@ func (r *run) ask(ctx context.Context, about string, limit time.Duration, args .
 	var failures []error
 	for _, m := range masters {
 		var out bytes.Buffer
-		switch err := hactl(ctx, r.Host(m), limit, args, &out, r.lines(about)); {
+		err := r.meet(ctx, m)
+		if err == nil {
+			err = hactl(ctx, r.Host(m), limit, args, &out, r.lines(about))
+		}
+		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case errors.Is(err, context.DeadlineExceeded), exitcode.Of(err) == exitcode.Unreachable: // by ssh, or from there
@@ -80,6 +84,18 @@ func (r *run) ask(ctx context.Context, about string, limit time.Duration, args .
 		}
 	}
 	return nil, exitcode.Errorf(exitcode.Unreachable, "no master reaches the cluster:\n%w", errors.Join(failures...)).WithHint("hactl status")
+}
+
+// meet keeps a master of another cluster from being asked: that one may have machines of the same names.
+func (r *run) meet(ctx context.Context, m config.Machine) error {
+	if _, known := r.known.Load(m.Name); known {
+		return nil
+	}
+	err := r.look(ctx, &machine{Machine: m, host: r.Host(m)})
+	if err == nil {
+		r.known.Store(m.Name, true)
+	}
+	return err
 }
 
 // hactl returns the error of hactl maintenance with its code and hint, as if it had run here.

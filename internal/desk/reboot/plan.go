@@ -49,10 +49,10 @@ func (r *run) survey(ctx context.Context) (machines []*machine, leftOut []string
 
 // examine looks at m, and settles its outcome if it gets no turn.
 func (r *run) examine(ctx context.Context, m *machine) error {
-	switch err := m.look(ctx, r.Command); {
+	switch err := r.look(ctx, m); {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case m.begun: // its turn waits for it
+	case m.begun && !errors.Is(err, errStranger): // its turn waits for it
 	case !m.Master && (errors.Is(err, remote.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)):
 		m.outcome.Result, m.outcome.Error = failed, err.Error()
 		r.say(m.Name, "is left out: "+err.Error())

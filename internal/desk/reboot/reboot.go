@@ -76,7 +76,10 @@ const (
 type run struct {
 	Options
 	began time.Time
-	mu    sync.Mutex // for Progress
+
+	mu      sync.Mutex // for Progress and witness
+	witness identity   // a master's
+	known   sync.Map   // the masters that have been recognized, by name
 }
 
 // Run reboots the machines, and stops at the first that does not come back healthy. A worker that is down from
@@ -185,6 +188,14 @@ func (r *run) restart(ctx context.Context, m *machine) error {
 	return r.await(ctx, m, m.boot)
 }
 
+// look looks at m, and refuses a stranger. It does so every time, because a host name or an address can move.
+func (r *run) look(ctx context.Context, m *machine) error {
+	if err := m.look(ctx, r.Command); err != nil {
+		return err
+	}
+	return r.recognize(m)
+}
+
 // await waits until m can be looked at, and has a boot ID other than former. A refused login is a reason
 // to wait, too: pam_nologin causes one while a machine stops or starts.
 func (r *run) await(ctx context.Context, m *machine, former string) error {
@@ -192,9 +203,9 @@ func (r *run) await(ctx context.Context, m *machine, former string) error {
 	defer cancel()
 	last := errors.New("it does not respond")
 	for {
-		err := m.look(limited, r.Command)
-		if err == nil && m.boot != former {
-			return nil
+		err := r.look(limited, m)
+		if err == nil && m.boot != former || errors.Is(err, errStranger) {
+			return err
 		}
 		if limited.Err() == nil {
 			last = cmp.Or(err, errors.New("it has the same boot ID as before"))

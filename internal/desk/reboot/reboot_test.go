@@ -88,7 +88,7 @@ func TestEveryMachineInTurn(t *testing.T) {
 		wantResults(t, expect(t, w, Options{Machines: []string{"w2", "m3", "w2"}}, exitcode.OK, "", "00101"), "m3=rebooted w2=rebooted")
 	})
 	story(t, "the only master, whose etcd starts late", func(t *testing.T, w *world) {
-		w.cluster.Masters, w.cluster.Workers, w.boxes = w.cluster.Masters[:1], nil, map[string]*box{"m1": {master: true}}
+		w.cluster.Masters, w.cluster.Workers, w.boxes = w.cluster.Masters[:1], nil, map[string]*box{"m1": w.boxes["m1"]}
 		late := 3
 		w.around = func(_ context.Context, _, what string, _ remote.Command, do func() error) error {
 			if what == "end m1" && late > 0 {
@@ -329,6 +329,18 @@ func TestRulesAndTheirMutants(t *testing.T) {
 				return func(host, what string, c remote.Command, do func() error) error {
 					if what == "look" && w.boxes[host].mark != "" {
 						io.WriteString(c.Stdout, "other ")
+					}
+					return do()
+				}
+			},
+		},
+		"every host is the one that the file means": {
+			func(w *world) { w.boxes["m1"].is.name = "w1" },
+			func(*world) around {
+				return func(host, what string, c remote.Command, do func() error) error {
+					if what == "look" && host == "m1" {
+						_, err := io.WriteString(c.Stdout, "boot0\n\n"+recordsOf(identity{"m1", "prod", ourCA}, true))
+						return err
 					}
 					return do()
 				}

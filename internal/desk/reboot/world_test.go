@@ -43,6 +43,7 @@ type box struct {
 	staysDown    bool // after a reboot
 	sick         bool // it does not become healthy
 	commandFails bool
+	is           identity
 }
 
 const shutdownTakes, bootTakes = 3 * time.Second, 20 * time.Second
@@ -56,7 +57,7 @@ func newWorld(masters, workers int) *world {
 		w.cluster.Workers = append(w.cluster.Workers, config.Worker{Name: fmt.Sprint("w", i+1)})
 	}
 	for _, m := range w.cluster.Machines() {
-		w.boxes[m.Name] = &box{master: m.Master}
+		w.boxes[m.Name] = &box{master: m.Master, is: identity{m.Name, "prod", ourCA}}
 	}
 	return w
 }
@@ -133,10 +134,13 @@ func (h host) do(ctx context.Context, what string, c remote.Command) error {
 	case !b.up():
 		return errLost
 	case what == "look":
-		fmt.Fprintf(c.Stdout, "boot%d\n%s", b.boots, b.mark)
+		fmt.Fprintf(c.Stdout, "boot%d\n%s\n%s", b.boots, encode(b.mark), recordsOf(b.is, b.master))
 		return nil
 	}
 	h.calls = append(h.calls, h.self+": "+what)
+	if what != "ls" && (b.is.name != h.self || b.is.cluster != "prod" || !bytes.Equal(b.is.ca, ourCA)) {
+		h.harm = append(h.harm, what+" on a stranger")
+	}
 	_, away := h.records[h.self]
 	switch what {
 	case "unmark":
