@@ -15,9 +15,14 @@ var onlyOnLinux = []string{
 	"restore", "secrets", "singleton", "support", "token ls", "token revoke", "token rotate", "vip", "watchdog",
 }
 
+// among reports whether path is one of the commands, or a subcommand of one.
+func among(commands []string, path string) bool {
+	return slices.ContainsFunc(commands, func(p string) bool { return strings.HasPrefix(path+" ", p+" ") })
+}
+
 // refuseWithoutLinux makes such a command say where to type it, if system is another GOOS. Its help stays.
 func refuseWithoutLinux(system, path string, c *cli.Command) {
-	if system == "linux" || !slices.ContainsFunc(onlyOnLinux, func(p string) bool { return strings.HasPrefix(path+" ", p+" ") }) {
+	if system == "linux" || !among(onlyOnLinux, path) {
 		return
 	}
 	if len(c.Subcommands) > 0 {

@@ -20,7 +20,7 @@ func upgradeCommand(e *env) *cli.Command {
 		Usage: "upgrade the whole control plane to another version of Kubernetes or of hactl",
 		Description: "Runs on any master. The masters' agents do the work, one after the other, even if this command ends.\n\n" +
 			"    hactl upgrade plan --from kubernetes/server/bin\n" +
-			"    hactl upgrade apply --from kubernetes/server/bin\n" +
+			"    hactl upgrade apply --from kubernetes/server/bin --steps 2\n" +
 			"    hactl upgrade finalize",
 		Subcommands: []*cli.Command{
 			{
@@ -40,7 +40,7 @@ func upgradeCommand(e *env) *cli.Command {
 				Description: "The other masters fetch the binaries from this one. First all API servers are upgraded, then kube-controller-manager and\n" +
 					"kube-scheduler. The first master is the canary: the others wait for --canary. Each one must serve and accept a write\n" +
 					"before the next one starts. If one does not, it is rolled back, and no other master starts.\n\n" +
-					"With two --steps, a new minor release emulates the old one until hactl upgrade finalize.\n\n" +
+					"With --steps 2, a new minor release emulates the old one until hactl upgrade finalize.\n\n" +
 					"The command shows the progress. Ctrl-C only ends the command, not the upgrade: see hactl upgrade status.\n\n" +
 					"Exit code 0: all masters run the new version; 1: a master failed; 3: the upgrade was paused, or another one is in\n" +
 					"progress; 4: the upgrade is not possible.",
@@ -118,8 +118,8 @@ func planFlags() []cli.Flag {
 			Usage: "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too",
 		},
 		&cli.IntFlag{
-			Name: "steps", EnvVars: []string{"HACTL_STEPS"},
-			Usage: "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback; 0: 2, but 1 with hactl/v1alpha1",
+			Name: "steps", Value: 1, EnvVars: []string{"HACTL_STEPS"},
+			Usage: "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback",
 		},
 		ignoreCheckFlag(), nameFlag(), rootFlag(),
 	}
@@ -133,7 +133,7 @@ func ignoreCheckFlag() cli.Flag {
 func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	o = control.Options{
 		Layout: layoutOf(c), Name: c.String("name"), Elsewhere: !systemdRuns(layoutOf(c)),
-		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"), Steps: c.Int("steps"),
+		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"), TwoSteps: c.Int("steps") == 2,
 		Canary: c.Duration("canary"), Between: c.Duration("pause-between"), Follow: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), By: by(), Progress: e.stderr,
 	}
@@ -146,8 +146,8 @@ func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	if o.Window, err = upgrade.ParseWindow(c.String("window")); err != nil {
 		return o, exitcode.Errorf(exitcode.Usage, "--window: %w", err).WithHint("hactl upgrade apply --help")
 	}
-	if o.Steps < 0 || o.Steps > 2 {
-		return o, exitcode.Errorf(exitcode.Usage, "--steps is %d: want 1 or 2", o.Steps).WithHint("hactl upgrade apply --help")
+	if steps := c.Int("steps"); steps < 0 || steps > 2 {
+		return o, exitcode.Errorf(exitcode.Usage, "--steps is %d: want 1 or 2", steps).WithHint("hactl upgrade apply --help")
 	}
 	if o.Canary < 0 || o.Between < 0 {
 		return o, exitcode.Errorf(exitcode.Usage, "--canary and --pause-between cannot be less than 0").WithHint("hactl upgrade apply --help")

@@ -52,7 +52,7 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 	}
 	runs(old)
 
-	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--steps", "2", "--canary", "0s", "--ignore", "Backup")
 	runs(old)
 	s.hactl("m1", "upgrade", "finalize", "--yes", "--canary", "0s", "--ignore", "Backup")
 	runs(young)

@@ -127,7 +127,7 @@ func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) err
 		}
 		from = strings.TrimSpace(string(dir))
 	}
-	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--from", from}, r.upgradeFlags(false)...)...)
+	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--steps", "2", "--from", from}, r.upgradeFlags(false)...)...)
 }
 
 // joinTime keeps a broken worker from holding up the others for long.

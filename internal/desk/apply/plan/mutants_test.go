@@ -97,6 +97,7 @@ func TestMutantsAreCaught(t *testing.T) {
 		"no master serves":                  {changes{newSetting}, onMasters(func(f *Facts) { f.Running = false }), together},
 		"the masters have the patch":        {changes{patch}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
 		"the masters have the release":      {changes{(*World).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
+		"the old format takes one step":     {changes{(*World).wantNext, func(w *World) { w.Cluster.APIVersion = config.V1Alpha1 }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
 		"nothing is emulated":               {changes{emulating}, onMasters(func(f *Facts) { f.Emulated = "" }), tooNew},
 		"a master that is down is left out": {changes{newSetting, m3Down}, func(w *World) { w.Without = []string{"m3"} }, beside},
 		"a master that is down is new":      {changes{m3Down}, func(w *World) { w.erase("m3") }, beside},

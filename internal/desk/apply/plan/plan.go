@@ -170,12 +170,10 @@ func (p *planner) chooseVersions() {
 	switch {
 	case p.Finalize:
 		p.served = p.wanted
-	case !sameMinor(p.running, p.wanted) && p.Cluster.APIVersion == config.V1:
-		p.served = p.running
 	case sameMinor(p.running, p.wanted):
 		p.served = cmp.Or(emulated, p.wanted)
 	default:
-		p.served = p.wanted
+		p.served = p.running
 	}
 }
 

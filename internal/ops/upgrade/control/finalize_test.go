@@ -13,18 +13,6 @@ import (
 
 const old, young = "v1.36.3", "v1.37.3"
 
-func TestScriptsForTheOldFormatGetOneStep(t *testing.T) {
-	for _, c := range []struct {
-		cluster *config.Cluster
-		steps   int
-		two     bool
-	}{{config.Default(), 0, false}, {config.Default(), 2, true}, {config.DefaultV1(), 0, true}, {config.DefaultV1(), 1, false}} {
-		if got := (&session{Options: Options{Steps: c.steps}, cluster: c.cluster}).wish(); got.TwoSteps != c.two {
-			t.Errorf("%s, --steps %d: %+v", c.cluster.APIVersion, c.steps, got)
-		}
-	}
-}
-
 func TestStatusSaysWhatIsEmulated(t *testing.T) {
 	ended := time.Unix(1, 0)
 	for name, c := range map[string]struct {

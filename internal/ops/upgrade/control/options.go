@@ -27,9 +27,9 @@ type Options struct {
 	Executable string   // the path of this binary; podmaster is in the same directory
 	Package    string   // the .deb or .rpm from which it was installed; empty: the others only get the binaries
 	Ignore     []string // checks whose errors count as warnings
-	// Steps is 2 if a new minor release emulates the old one until Finalize, or 1. 0: 2, but 1 with
-	// hactl/v1alpha1, whose users' scripts upgrade the kubelets right after Apply.
-	Steps int
+	// TwoSteps makes a new minor release emulate the old one until Finalize. It is not the default, because
+	// scripts upgrade the kubelets right after Apply.
+	TwoSteps bool
 
 	Canary, Between time.Duration  // see upgrade.Record
 	Window          upgrade.Window // when a master may begin; empty: at any time

@@ -43,7 +43,7 @@ func Plan(ctx context.Context, o Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	defer done()
-	return s.planKubernetes(ctx, dir, s.wish())
+	return s.planKubernetes(ctx, dir, plan.Wish{TwoSteps: s.TwoSteps})
 }
 
 // openBinaries returns the directory with Kubernetes' new binaries. An archive is unpacked into a
@@ -68,10 +68,6 @@ func (s *session) openBinaries(ctx context.Context) (dir string, done func(), er
 		scratch = os.TempDir()
 	}
 	return binaries.Open(ctx, from, scratch)
-}
-
-func (s *session) wish() plan.Wish {
-	return plan.Wish{TwoSteps: s.Steps == 2 || s.Steps == 0 && s.cluster.APIVersion != config.V1Alpha1}
 }
 
 // planKubernetes checks the upgrade to the binaries in dir.

@@ -54,6 +54,10 @@ func TestHowManySteps(t *testing.T) {
 		if p.Emulates != c.emulates || (p.First != nil) != c.first || len(p.Steps) != c.steps || (len(p.Findings) == 0) != (c.says == "") || !strings.Contains(found, c.says) {
 			t.Errorf("%s: emulates %q, first %+v, %d steps: %s", name, p.Emulates, p.First, len(p.Steps), found)
 		}
+		var table strings.Builder
+		if err := p.Table(&table); err != nil || strings.Contains(table.String(), "--steps 2") != (name == "in one step") {
+			t.Errorf("%s: %v\n%s", name, err, &table)
+		}
 		// Agents that would drop the emulation must refuse the record.
 		if r := p.Record; (r.Format == 3) != (r.Emulates != "") && c.steps > 0 {
 			t.Errorf("%s: %+v", name, r)

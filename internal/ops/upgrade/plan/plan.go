@@ -172,6 +172,9 @@ func (p *Plan) Table(w io.Writer) error {
 	if p.Emulates != "" {
 		fmt.Fprintf(&b, "\nThe masters then emulate %s, and can be rolled back, until hactl upgrade finalize.\n", plain.Text(p.Emulates))
 	}
+	if p.Emulates == "" && p.Program == "" && !p.Final && len(p.Steps) > 0 && upgrade.Minor(p.To) > upgrade.Minor(p.From) && !p.Findings.Has(CheckEmulation) {
+		b.WriteString("\nThis takes one step, without a safe rollback. --steps 2 keeps one, until hactl upgrade finalize.\n")
+	}
 	if p.Final && len(p.Steps) > 0 {
 		fmt.Fprintf(&b, "\nThe masters then no longer emulate %s, and a rollback is not safe any more.\n", plain.Text(p.From))
 	}

@@ -185,6 +185,8 @@ In this order, about 2m30s in all:
   7  m3 restarts kube-controller-manager and kube-scheduler
   8  m2 restarts kube-controller-manager and kube-scheduler
   9  m1 restarts kube-controller-manager and kube-scheduler
+
+This takes one step, without a safe rollback. --steps 2 keeps one, until hactl upgrade finalize.
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
