@@ -107,6 +107,14 @@ func width(s string) int {
 // characters that control the terminal by spaces.
 func Messages(w io.Writer) io.Writer { return messages{w} }
 
+// Raw returns the writer below Messages, for hactl's own terminal codes; any other w as it is.
+func Raw(w io.Writer) io.Writer {
+	if m, ok := w.(messages); ok {
+		return m.w
+	}
+	return w
+}
+
 type messages struct{ w io.Writer }
 
 // Write writes p, which must not end within a character.

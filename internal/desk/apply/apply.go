@@ -162,6 +162,7 @@ func (r *run) change(ctx context.Context) error {
 			return exitcode.Errorf(exitcode.Refused, "it was not confirmed")
 		}
 	}
+	defer r.board.live()() // only now: all questions have been asked
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -189,6 +190,7 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		finish := r.result.begin(t)
 		r.machines[t.Machine].say("%s", t.About)
 		err := r.do(ctx, t)
+		r.board.finished(t, err)
 		if finish(err); errors.Is(err, errOthersFailed) {
 			return nil
 		} else if err != nil && s.Together {

@@ -1,0 +1,169 @@
+package apply
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+)
+
+// terminal understands what a screen may send, and fails the test at anything else.
+type terminal struct {
+	t             *testing.T
+	columns, rows int
+
+	mu       sync.Mutex
+	lines    []string // also those that have scrolled out
+	x, y     int
+	clips    bool
+	received int
+}
+
+var token = regexp.MustCompile(`(?s)\x1b\[(A|K|J|\?7[hl])|.`)
+
+func (v *terminal) Write(p []byte) (int, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.received += len(p)
+	for _, c := range token.FindAllString(string(p), -1) {
+		if c == "\n" || v.x >= v.columns && !v.clips && c == plain.Line(c) {
+			v.x, v.y = 0, v.y+1
+		}
+		for len(v.lines) <= v.y {
+			v.lines = append(v.lines, "")
+		}
+		switch c {
+		case "\n":
+		case "\r":
+			v.x = 0
+		case "\x1b[A":
+			v.y = max(v.y-1, len(v.lines)-v.rows, 0)
+		case "\x1b[J", "\x1b[K":
+			if v.x == 0 {
+				v.lines[v.y] = ""
+			}
+			if c == "\x1b[J" {
+				v.lines = v.lines[:v.y+1]
+			}
+		case "\x1b[?7l", "\x1b[?7h":
+			v.clips = c == "\x1b[?7l"
+		default:
+			if c != plain.Line(c) {
+				v.t.Errorf("the terminal got %q", c)
+			}
+			if v.x < v.columns {
+				v.lines[v.y] += c
+			}
+			if v.x++; c == "世" {
+				v.x++
+			}
+		}
+	}
+	return len(p), nil
+}
+
+// look returns the lines after the next frame.
+func (v *terminal) look() []string {
+	time.Sleep(framePause)
+	synctest.Wait()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.clips {
+		v.t.Error("the terminal is left without wrapping")
+	}
+	return slices.Clone(v.lines[:v.y])
+}
+
+func (v *terminal) want(lines ...string) {
+	v.t.Helper()
+	if got := v.look(); !slices.Equal(got, lines) {
+		v.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(lines, "\n"))
+	}
+}
+
+func onTerminal(t *testing.T, columns, rows int) (*board, *terminal) {
+	v := &terminal{t: t, columns: columns, rows: rows}
+	return &board{w: plain.Messages(v), width: 2, screen: &screen{out: v, size: func() (int, int) { return columns, rows }}}, v
+}
+
+func TestWithoutATerminalLinesStayPlain(t *testing.T) {
+	f, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	b := newBoard(plain.Messages(f), &config.Cluster{Masters: []config.Master{{Name: "m1"}, {Name: "long"}}})
+	stop, m1 := b.live(), b.of("m1")
+	io.WriteString(m1, "one\x1b[2J\n\nt")
+	io.WriteString(m1, "wo\n{\"error\":{}}\n")
+	b.finished(plan.Task{Machine: "m1"}, nil)
+	stop()
+	if got, _ := os.ReadFile(f.Name()); string(got) != "m1    one [2J\nm1    two\n" {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestEachMachineHasALiveLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, v := onTerminal(t, 24, 10)
+		m1, m2 := b.of("m1"), b.of("m2")
+		io.WriteString(m1, "early\n") // while the user may be asked
+		stop := b.live()
+		io.WriteString(m2, "a\x1b[2J\r\u009bb\n")
+		io.WriteString(m1, strings.Repeat("世", 30)+"\n")
+		v.want("m1  early", "m1  "+strings.Repeat("世", 10), "m2  a [2J  b")
+		before := v.received
+		if v.look(); v.received != before {
+			t.Error("a frame without a change")
+		}
+
+		io.WriteString(m1, "warning: swap is on, which is long\n  try: swapoff\nnext\n")
+		stay := []string{"m1  early", "m1  warning: swap is on,", " which is long", "m1    try: swapoff"}
+		v.want(append(stay, "m1  next", "m2  a [2J  b")...)
+
+		b.finished(plan.Task{Machine: "m2", About: "install"}, nil)
+		io.WriteString(m2, "why\nit failed\n")
+		b.finished(plan.Task{Machine: "m2", About: "join"}, io.EOF)
+		b.finished(plan.Task{Machine: "m1", About: "join"}, nil)
+		stop()
+		io.WriteString(m1, "late\n")
+		v.want(append(stay, "m2  why", "m2  it failed", "m1  done: join", "m2  failed: join", "m1  late")...)
+	})
+}
+
+func TestMoreMachinesThanRows(t *testing.T) {
+	for _, rows := range []int{2, 24} {
+		synctest.Test(t, func(t *testing.T) {
+			b, v := onTerminal(t, 80, rows)
+			stop := b.live()
+			io.WriteString(b.of("m1"), "slow\n")
+			for i := 1; i < 500; i++ {
+				name := fmt.Sprint("w", i)
+				io.WriteString(b.of(name), "joining\n")
+				if i%25 == 0 {
+					if got := v.look(); len(got) >= rows || rows > 2 && (got[0] != "m1  slow" || !slices.Contains(got, name+"  joining")) {
+						t.Fatalf("%d rows: %q", rows, got)
+					}
+				}
+				b.finished(plan.Task{Machine: name, About: "join"}, nil)
+			}
+			if got, want := v.look(), fmt.Sprintf("and %d more, ", 502-rows); !strings.HasPrefix(got[len(got)-1], want) {
+				t.Errorf("%q, want %q", got, want)
+			}
+			stop()
+			if got := v.look(); len(got) != 500 || got[10] != "w10  done: join" {
+				t.Errorf("at the end: %q", got)
+			}
+		})
+	}
+}
