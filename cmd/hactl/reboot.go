@@ -3,12 +3,14 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/desk/reboot"
 )
 
@@ -62,7 +64,7 @@ func runReboot(c *cli.Context, e *env) error {
 		Force: overrides(c, e, "force"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"), Reason: c.String("reason"), Timeout: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 	})
-	switch {
+	switch err = adaptHint(deskHints(c, e), err); {
 	case r != nil && asJSON:
 		return cmp.Or(err, writeJSON(e.stdout, r))
 	case err == nil && !r.DryRun && !e.declined:
@@ -75,5 +77,12 @@ func rebootCluster(c *cli.Context, e *env) (*config.Cluster, error) {
 	if !c.IsSet("config") {
 		return deskCluster(c, e)
 	}
-	return config.LoadFiles(c.String("config"))
+	file, err := filepath.Abs(c.String("config"))
+	if err == nil && !exists(file) {
+		err = exitcode.Errorf(exitcode.Usage, "%s does not exist", file)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return contexts.Context{File: file}.Cluster() // as hactl apply reads it
 }

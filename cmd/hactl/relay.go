@@ -67,7 +67,10 @@ func relayFromDesk(e *env, path string, command *cli.Command) {
 		if top == "maintenance" {
 			affected = c.Args().First()
 		}
-		err = onMaster(c, e, affected, func(_ *config.Cluster, _ *remote.Session, h *remote.Host) error { return job.Run(c.Context, h) })
+		reports := slices.Contains([]string{"status", "upgrade", "drill"}, top) && !slices.Contains([]string{"json", "yaml"}, c.String("output"))
+		err = onMaster(c, e, affected, func(_ *config.Cluster, _ *remote.Session, h *remote.Host) error {
+			return adaptHint(deskHints(c, e), runWithHints(c.Context, e, job, h, deskHints(c, e), reports))
+		})
 		if exit, ok := errors.AsType[*remote.ExitError](err); ok {
 			return &exitcode.Error{Code: exit.Code, Err: errRelayed}
 		}

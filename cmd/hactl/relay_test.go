@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,6 +107,35 @@ func TestRelayChoosesAMaster(t *testing.T) {
 	d.want(4, "h3|status|", "status", "--context", "prod")
 	t.Setenv("REMOTE_DOWN", "h1 h2 h3")
 	d.want(exitcode.Unreachable, "", "status", "--context", "prod")
+}
+
+func TestRelayAdaptsHints(t *testing.T) {
+	d := newDesk(t, `echo 'try: hactl upgrade finalize'; echo 'try: hactl etcd member remove m3; hactl maintenance end m2' >&2; [ "$1" != addon ] || exit 255`)
+	d.want(0, "try: hactl upgrade finalize --context prod\n", "status")
+	for _, data := range [][]string{{"status", "-o", "json"}, {"logs"}, {"backup", "save", "-"}} {
+		d.want(0, "try: hactl upgrade finalize\n", data...)
+	}
+	var stderr strings.Builder
+	getenv := func(name string) string { return map[string]string{"HACTL_CONTEXTS": "contexts.yaml"}[name] }
+	run := func(args ...string) string {
+		stderr.Reset()
+		app := newApp(&env{stdout: io.Discard, stderr: &stderr, getenv: getenv, machine: layout.Layout{Root: d.dir + "/self"}})
+		exitcode.Print(&stderr, "hactl", app.RunContext(t.Context(), append([]string{"hactl"}, args...)))
+		return stderr.String()
+	}
+	said := run("addon", "ls", "--context=prod")
+	t.Setenv("REMOTE_DOWN", "h1 h2 h3 other1 other2 other3")
+	d.write("prod.yaml.d/ssh.yaml", clusterAt("other"))
+	said += run("reboot", "--all") + run("reboot", "--all", "-f", "prod.yaml")
+	for _, want := range []string{
+		"hactl etcd member remove m3; hactl maintenance end --context prod m2\nnote: type hactl etcd member remove on a machine of the cluster\n",
+		"try: hactl events --context prod and hactl status --context prod show", "try: hactl status --context prod\n",
+		"other3 port 22: Connection refused\ntry: hactl status (type hactl status on a machine of the cluster)\n", // -f reads drop-ins, too
+	} {
+		if !strings.Contains(said, want) {
+			t.Errorf("no %q in:\n%s", want, said)
+		}
+	}
 }
 
 func TestRelayNeverRepeatsACommand(t *testing.T) {

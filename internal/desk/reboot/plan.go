@@ -70,7 +70,7 @@ func choose(c *config.Cluster, wanted []string) ([]config.Machine, error) {
 	all := c.Machines()
 	for _, name := range wanted {
 		if !slices.ContainsFunc(all, func(m config.Machine) bool { return m.Name == name }) {
-			return nil, exitcode.Errorf(exitcode.Usage, "the cluster.yaml of %s names no master or worker %q", c.Name, name).WithHint("hactl reboot --all --dry-run")
+			return nil, exitcode.Errorf(exitcode.Usage, "the cluster.yaml of %s names no master or worker %q", c.Name, name).WithHint("--all --dry-run lists them")
 		}
 	}
 	return slices.DeleteFunc(all, func(m config.Machine) bool { return len(wanted) > 0 && !slices.Contains(wanted, m.Name) }), nil

@@ -223,7 +223,7 @@ func forget(ctx context.Context, machines []*machine) error {
 			return nil
 		}
 		if err := m.unmark(ctx); err != nil {
-			return exitcode.Errorf(exitcode.Failed, "%s: remove %s: %w", m.Name, markFile, err).WithHint("for the next 24 hours: hactl reboot --again")
+			return exitcode.Errorf(exitcode.Failed, "%s: remove %s: %w", m.Name, markFile, err).WithHint("for the next 24 hours, give hactl reboot the flag --again")
 		}
 		return nil
 	})

@@ -1,7 +1,7 @@
 // Package relay runs hactl's commands on a master, for an administrator who is on another machine.
 //
-// pick.go finds a master that responds, job.go runs one command there, files.go carries its files, page.go
-// forwards the dashboard, and fleet.go asks many clusters for their status.
+// pick.go finds a master that responds, job.go runs one command there, files.go carries its files, hints.go
+// adapts what it suggests, page.go forwards the dashboard, and fleet.go asks many clusters for their status.
 //
 // Invariants:
 //
