@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/urfave/cli/v2"
@@ -76,7 +77,7 @@ func contextAdd(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Usage, "want [NAME] FILE, but got %q", c.Args().Slice()).WithHint("hactl context add cluster.yaml")
 	}
 	file := c.Args().Get(c.NArg() - 1)
-	cluster, err := config.LoadFiles(file)
+	cluster, err := config.LoadFiles(file, contexts.Context{File: file}.DropIns()...)
 	if err != nil {
 		return err
 	}
@@ -113,6 +114,9 @@ func contextLs(c *cli.Context, e *env) error {
 	case len(all) == 0:
 		fmt.Fprintln(e.stderr, "there is no context\ntry: hactl context add FILE, with a cluster's cluster.yaml")
 		return nil
+	}
+	if _, err := contexts.Get(e.getenv, ""); err != nil && !errors.Is(err, contexts.ErrNone) {
+		warn(e, err.Error())
 	}
 	rows := plain.Rows{{"CURRENT", "NAME", "FILE"}}
 	for _, x := range all {

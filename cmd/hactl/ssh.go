@@ -31,20 +31,27 @@ func openSSH(c *cli.Context, e *env) (*remote.Session, error) {
 func sshConfig(c *cli.Context, e *env) remote.Config {
 	cfg := remote.Config{Batch: !e.onTerminal()}
 	if file := c.String("sudo-password-file"); file != "" {
-		cfg.Password = func() (string, error) { return readPassword(file) }
+		cfg.Password = func() (string, error) { return readPassword(e, file) }
 	} else if in, ok := e.stdin.(*os.File); ok && e.onTerminal() {
 		cfg.Password = func() (string, error) { return askPassword(c.Context, e, int(in.Fd())) }
 	}
 	return cfg
 }
 
-func readPassword(file string) (string, error) {
+// readPassword sends nothing that is certainly wrong: failed attempts can lock the account on every machine.
+func readPassword(e *env, file string) (string, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: %w", err)
 	}
 	line, _, _ := strings.Cut(lenient.Text(data), "\n")
-	return strings.TrimSuffix(line, "\r"), nil
+	switch line = strings.TrimSuffix(line, "\r"); {
+	case line == "":
+		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: the first line of %s is empty", file)
+	case line != strings.TrimSpace(line):
+		warn(e, "the password in "+file+" begins or ends with a space, which counts as a part of it")
+	}
+	return line, nil
 }
 
 func askPassword(ctx context.Context, e *env, terminal int) (string, error) {

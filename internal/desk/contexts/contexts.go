@@ -5,13 +5,12 @@
 //	current: prod
 //	contexts:
 //	  prod: /home/ada/prod/cluster.yaml
-//	  shop-17: shops/17.yaml    # relative to this file
+//	  shop-17: shops/17.yaml    # relative to this file, or to ~/
 //
 // The file holds no secrets, and nothing that a cluster needs: losing it loses only the names.
 package contexts
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -37,7 +36,10 @@ type Context struct {
 
 // DropIns lists the files in FILE.d, which are merged over the file as on a master.
 func (c Context) DropIns() []string {
-	files, _ := filepath.Glob(filepath.Join(c.File+".d", "*.yaml")) // fails only for an odd name, which then has none
+	files, _ := fs.Glob(os.DirFS(c.File+".d"), "*.yaml") // the directory's name is no pattern, so this cannot fail
+	for i, name := range files {
+		files[i] = filepath.Join(c.File+".d", name)
+	}
 	return files
 }
 
@@ -74,7 +76,7 @@ func exists(path string) bool {
 
 // List returns all contexts, by name.
 func List(getenv func(string) string) ([]Context, error) {
-	f, err := read(Path(getenv))
+	f, err := read(getenv)
 	if err != nil {
 		return nil, err
 	}
@@ -87,13 +89,17 @@ func List(getenv func(string) string) ([]Context, error) {
 
 // Get returns the context with this name; for "", the current one, or ErrNone.
 func Get(getenv func(string) string, name string) (Context, error) {
-	f, err := read(Path(getenv))
+	f, err := read(getenv)
 	if err != nil {
 		return Context{}, err
 	}
-	switch name = cmp.Or(name, f.Current); {
+	switch {
 	case name != "":
 		return f.context(name), f.has(name)
+	case f.has(f.Current) == nil:
+		return f.context(f.Current), nil
+	case f.Current != "":
+		return Context{}, exitcode.Errorf(exitcode.Usage, "%s: current is %q, but there is no such context", Path(getenv), f.Current).WithHint("hactl context use NAME")
 	case len(f.Contexts) == 0:
 		return Context{}, exitcode.Errorf(exitcode.Usage, "%w", ErrNone).WithHint("hactl context add FILE, with the cluster's cluster.yaml")
 	}
@@ -137,7 +143,7 @@ func Add(getenv func(string) string, name, clusterFile string, force bool) (chan
 	if fi, err := os.Stat(next.File); err == nil && !fi.Mode().IsRegular() {
 		return false, exitcode.Errorf(exitcode.Usage, "context %s: %s is not a regular file", name, clusterFile).WithHint("hactl context add %s FILE", name)
 	}
-	return update(Path(getenv), func(f *file) error {
+	return update(getenv, func(f *file) error {
 		old := f.context(name)
 		switch known := f.has(name) == nil; {
 		case known && old.File == next.File:
@@ -170,7 +176,7 @@ func mayReplace(old, next Context) bool {
 
 // Use makes name the current context.
 func Use(getenv func(string) string, name string) (changed bool, err error) {
-	return update(Path(getenv), func(f *file) error {
+	return update(getenv, func(f *file) error {
 		f.Current = name
 		return f.has(name)
 	})
@@ -178,7 +184,7 @@ func Use(getenv func(string) string, name string) (changed bool, err error) {
 
 // Remove forgets a context. If it was the current one, there is none afterwards.
 func Remove(getenv func(string) string, name string) error {
-	_, err := update(Path(getenv), func(f *file) error {
+	_, err := update(getenv, func(f *file) error {
 		err := f.has(name)
 		if delete(f.Contexts, name); f.Current == name {
 			f.Current = ""

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -131,5 +132,25 @@ func TestNoSimultaneousChangeIsLost(t *testing.T) {
 	wg.Wait()
 	if all, err := List(env); len(all) != 20 {
 		t.Errorf("%d contexts, %v", len(all), err)
+	}
+}
+
+func TestAFileThatAPersonWrote(t *testing.T) {
+	env := home(t)
+	file := write(t, env("HOME")+"/[prod]/cluster.yaml", "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\n")
+	write(t, file+".d/ssh.yaml", "ssh: {user: ada}\n")
+	const known = "contexts: {prod: '~/[prod]/cluster.yaml'}\n"
+	write(t, Path(env), "---\ncurrent: prod\n"+known+"---\n")
+	if c, err := Resolve(env, ""); err != nil || c.SSH.User != "ada" {
+		t.Errorf("%+v, %v", c, err)
+	}
+	for text, want := range map[string]string{
+		"current: Prod\n" + known:                 `contexts.yaml: current is "Prod"`,
+		known + "---\ncontexts: {test: a.yaml}\n": "a second document",
+	} {
+		write(t, Path(env), text)
+		if _, err := Get(env, ""); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
 	}
 }

@@ -37,12 +37,14 @@ type file struct {
 	Current  string            `yaml:"current,omitempty"`
 	Contexts map[string]string `yaml:"contexts"`
 
-	dir string // of the file
+	dir, home string // of the file, and of the user
 }
 
 func (f *file) context(name string) Context {
 	path := f.Contexts[name]
-	if !filepath.IsAbs(path) {
+	if below, ok := strings.CutPrefix(path, "~/"); ok && f.home != "" {
+		path = filepath.Join(f.home, below)
+	} else if !filepath.IsAbs(path) {
 		path = filepath.Join(f.dir, path)
 	}
 	return Context{Name: name, File: path, Current: name == f.Current}
@@ -56,18 +58,25 @@ func (f *file) has(name string) error {
 }
 
 // read needs no lock, since the file is replaced atomically. A missing file has no contexts.
-func read(path string) (*file, error) {
+func read(getenv func(string) string) (*file, error) {
+	path := Path(getenv)
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the contexts: %w", err)
 	}
-	f := &file{}
+	f := &file{home: getenv("HOME")}
 	if f.dir, err = filepath.Abs(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
 	dec := yaml.NewDecoder(strings.NewReader(lenient.Text(data)))
 	dec.KnownFields(true)
-	if err = dec.Decode(f); errors.Is(err, io.EOF) {
+	for err = dec.Decode(f); err == nil; {
+		var more any
+		if err = dec.Decode(&more); more != nil {
+			err = errors.New("it has a second document, after ---") // which a change would drop
+		}
+	}
+	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	for name, to := range f.Contexts {
@@ -86,7 +95,8 @@ func read(path string) (*file, error) {
 
 // update changes the file, unless change fails or changes nothing. It locks the directory, because the
 // file itself is replaced.
-func update(path string, change func(*file) error) (changed bool, err error) {
+func update(getenv func(string) string, change func(*file) error) (changed bool, err error) {
+	path := Path(getenv)
 	if path == "" {
 		return false, exitcode.Errorf(exitcode.Usage, "there is no directory for the contexts: HOME is not set").WithHint("HACTL_CONTEXTS=FILE")
 	}
@@ -105,7 +115,7 @@ func update(path string, change func(*file) error) (changed bool, err error) {
 	if err := flock.Lock(dir); err != nil {
 		return false, fmt.Errorf("lock %s: %w", dir.Name(), err)
 	}
-	f, err := read(path)
+	f, err := read(getenv)
 	if err != nil {
 		return false, err
 	}

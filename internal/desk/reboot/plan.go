@@ -67,6 +67,9 @@ func (r *run) examine(ctx context.Context, m *machine) error {
 
 // choose returns the machines with the names, or all, in the order of the file: masters first.
 func choose(c *config.Cluster, wanted []string) ([]config.Machine, error) {
+	if len(c.Masters) == 0 {
+		return nil, exitcode.Errorf(exitcode.Usage, "the cluster.yaml of %s lists no masters", c.Name).WithHint("use masters: instead of discovery:")
+	}
 	all := c.Machines()
 	for _, name := range wanted {
 		if !slices.ContainsFunc(all, func(m config.Machine) bool { return m.Name == name }) {

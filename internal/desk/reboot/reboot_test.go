@@ -184,6 +184,13 @@ func TestItStopsAtTheFirstThatFails(t *testing.T) {
 	})
 }
 
+func TestAFileWithDiscovery(t *testing.T) {
+	story(t, "is refused", func(t *testing.T, w *world) {
+		w.cluster.Masters = nil
+		expect(t, w, patch, exitcode.Usage, "lists no masters", "00")
+	})
+}
+
 func TestStartingOver(t *testing.T) {
 	stopAtM3 := func(t *testing.T, w *world) {
 		w.boxes["m3"].commandFails = true
