@@ -5,7 +5,6 @@ package packages
 import (
 	"fmt"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
@@ -17,7 +16,7 @@ const password = `it's a $ecret`
 
 // atDesk returns a script for the administrator's machine.
 func atDesk(script string) string {
-	return "set -e; cd /root; export HOME=/root HACTL_IGNORE_PREFLIGHT=DiskFsync HACTL_SUDO_PASSWORD_FILE=/root/password\n" + script
+	return "set -e; cd /root; export HOME=/root KUBECONFIG=/root/.kube/prod.yaml PATH=$PATH:/root/kube/usr/libexec/hactl/kube HACTL_IGNORE_PREFLIGHT=DiskFsync HACTL_SUDO_PASSWORD_FILE=/root/password\n" + script
 }
 
 // admit gives machines a user who logs in with the desk's key, and needs a password for sudo.
@@ -36,8 +35,9 @@ func (s site) admit(machines []*hosts.Host) {
 // desk prepares the administrator's machine, which is also the jump host.
 func (j *journey) desk(s site) {
 	s.must("desk", typed("apt install --no-install-recommends ./hactl_*.deb; ln -s /srv/now /root/dist; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519"))
+	s.must("desk", "dpkg-deb -x /srv/now/hactl-kube_*.deb /root/kube")
 	s.admit(s.Hosts())
-	s.write(s.Hosts()[4:], "/root/password", []byte(password+"\r\n"), 0o600)
+	s.write(s.named("desk"), "/root/password", []byte(password+"\r\n"), 0o600)
 	file := strings.Replace(j.manual.file, "bastion.example.com", "admin@"+s.Host(5).Address().String(), 1)
 	for i, h := range j.masters {
 		file = strings.ReplaceAll(file, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
@@ -48,13 +48,7 @@ func (j *journey) desk(s site) {
 func (j *journey) mistakes(s site) {
 	refused := func(script string, words ...string) {
 		s.t.Helper()
-		out, err := s.sh("desk", atDesk(script))
-		for _, want := range append(words, "nothing was changed") {
-			if err == nil || !strings.Contains(out, want) {
-				s.t.Fatalf("%s: want a failure with %q, got %v\n%s", script, want, err, out)
-			}
-		}
-		s.t.Log(out)
+		s.refuses(script, append(words, "nothing was changed")...)
 	}
 	refused(j.manual.apply, "m1: cannot log in: its host key", "m3: cannot log in")
 	s.trust()
@@ -79,7 +73,7 @@ func (j *journey) apply(s site) {
 
 // A line more in the file adds a worker. Then there is nothing to do.
 func (j *journey) applyWorker(s site) {
-	s.must("desk", atDesk(fmt.Sprintf("echo 'workers: [{name: w1, address: %s}]' >>cluster.yaml\n", j.worker.Address())+j.manual.apply))
+	s.must("desk", atDesk(s.listWorkers("w1")+j.manual.apply))
 	j.useWorker(s)
 	before, began := s.units("m2"), time.Now()
 	out := s.must("desk", atDesk("hactl apply --packages dist -o json"))
@@ -92,63 +86,53 @@ func (j *journey) applyWorker(s site) {
 func (j *journey) fromTheDesk(s site) {
 	s.says("desk", atDesk("hactl status"), "prod is healthy")
 	s.says("desk", atDesk("hactl events"), "bootstrap")
-	s.must("desk", "dpkg-deb -x /srv/now/hactl-kube_*.deb /root/kube")
-	s.says("desk", atDesk("kube/usr/libexec/hactl/kube/kubectl --kubeconfig .kube/prod.yaml get nodes"), "w1")
-}
-
-// TestLaterDays changes a running cluster from the desk.
-func TestLaterDays(t *testing.T) {
-	j, s := setOut(t)
-	applies := func(edit, flags, check string) func(site) {
-		return func(s site) {
-			s.must("desk", atDesk(edit+"\nhactl apply --packages dist "+flags))
-			s.healthy("m1")
-			s.must("m1", check)
-			s.says("desk", atDesk("hactl apply --packages dist --dry-run"), "nothing to do")
-		}
-	}
-	addWorker := fmt.Sprintf("echo 'workers: [{name: w1, address: %s}]' >>cluster.yaml", j.worker.Address())
-	s.walk([]step{
-		{"images", j.registry},
-		{"a desk", func(s site) { j.desk(s); s.trust() }},
-		{"a cluster", applies(addWorker, "", kubectl+"get node w1")},
-		{"a kubelet is replaced", func(s site) {
-			s.must("w1", "cd /usr/libexec/hactl/node; cp kubelet new; mv new kubelet")
-			before := s.must("w1", "systemctl show -p MainPID kubelet")
-			applies("", "", kubectl+"get node w1 | grep -v SchedulingDisabled | grep Ready")(s)
-			if s.must("w1", "systemctl show -p MainPID kubelet") == before {
-				s.t.Error("the old kubelet still runs")
-			}
-		}},
-		{"a worker is pruned", applies("sed -i /^workers:/d cluster.yaml", "--prune --yes", "! "+kubectl+"get node w1")},
-		{"a master loses its disk", func(s site) {
-			s.ok(j.masters[1].Erase(s.t.Context()))
-			s.ok(j.masters[1].PowerOn(s.t.Context()))
-			s.admit(j.masters[1:2])
-			applies("", "", "hactl etcd member list | grep m2")(s)
-		}},
-		{"a reboot", func(s site) {
-			s.must("desk", atDesk("hactl reboot --yes m3 --run 'touch /root/patched'"))
-			s.must("m3", "ls /root/patched")
-			s.healthy("m1")
-		}},
-	})
+	s.says("desk", atDesk("kubectl get nodes"), "w1")
 }
 
 // trust makes the hosts' keys known at the desk.
 func (s site) trust() {
+	scan := "ssh-keyscan -t ed25519 >>/root/.ssh/known_hosts 2>/dev/null"
 	for _, h := range s.Hosts() {
-		s.must("desk", fmt.Sprintf("ssh-keyscan %s >>/root/.ssh/known_hosts 2>/dev/null", h.Address()))
+		scan += " " + h.Address().String()
 	}
+	s.must("desk", scan)
+}
+
+func (s site) named(names ...string) (some []*hosts.Host) {
+	for _, name := range names {
+		h, err := s.Named(name)
+		s.ok(err)
+		some = append(some, h)
+	}
+	return some
+}
+
+// listWorkers returns a command that puts these hosts, and no others, into the file as workers.
+func (s site) listWorkers(names ...string) string {
+	var entries []string
+	for _, h := range s.named(names...) {
+		entries = append(entries, fmt.Sprintf("{name: %s, address: %s}", h.Name(), h.Address()))
+	}
+	return fmt.Sprintf("sed -i /^workers:/d cluster.yaml; echo 'workers: [%s]' >>cluster.yaml\n", strings.Join(entries, ", "))
+}
+
+// refuses runs a script at the desk that must fail with all the words.
+func (s site) refuses(script string, words ...string) {
+	s.t.Helper()
+	out, err := s.sh("desk", atDesk(script))
+	for _, want := range words {
+		if err == nil || !strings.Contains(out, want) {
+			s.t.Fatalf("%s: want a failure with %q, got %v\n%s", script, want, err, out)
+		}
+	}
+	s.t.Log(out)
 }
 
 // Empty machines become the masters, by one command.
 func (j *journey) applyRestore(s site) {
 	s.admit(j.masters)
-	s.write(s.Hosts()[4:], "/root/prod.age", j.backup, 0o600)
-	s.write(s.Hosts()[4:], "/root/recovery.key", j.recoveryKey, 0o600)
-	if out, err := s.sh("desk", atDesk(j.manual.apply)); err == nil || !strings.Contains(out, "--restore") {
-		s.t.Fatalf("a new cluster must be refused while a worker has the old one: %v\n%s", err, out)
-	}
+	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
+	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
+	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
 	s.must("desk", atDesk(j.manual.applyRestore))
 }

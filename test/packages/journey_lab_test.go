@@ -76,19 +76,35 @@ type step struct {
 }
 
 // walk runs the steps until one fails.
-func (s site) walk(steps []step) {
+func (s site) walk(steps []step) (passed bool) {
 	for _, step := range steps {
 		if !s.t.Run(step.name, s.in(step.do)) {
-			return
+			return false
 		}
+	}
+	return true
+}
+
+// try runs steps that do not depend on each other.
+func (s site) try(steps []step) {
+	for _, step := range steps {
+		s.t.Run(step.name, s.in(step.do))
 	}
 }
 
 // setOut boots machines that have nothing of hactl.
 func setOut(t *testing.T) (*journey, site) {
+	return setOutWith(t, allPackages(t), hosts.Config{})
+}
+
+func allPackages(t *testing.T) string { return packages(t, clone(t), "hactl,hactl-kube,hactl-node") }
+
+// setOutWith is setOut with the packages in dist, and with the further hosts, packages and binds of more.
+func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 	cfg := hosts.Config{
-		Names: []string{"m1", "m2", "m3", "w1", "desk"}, Packages: []string{"openssh-client", "openssh-server", "sudo"},
-		Binds: []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube,hactl-node"), Target: "/srv/now"}},
+		Names:    append([]string{"m1", "m2", "m3", "w1", "desk"}, more.Names...),
+		Packages: append([]string{"openssh-client", "openssh-server", "sudo"}, more.Packages...),
+		Binds:    append(more.Binds, hosts.Bind{Source: dist, Target: "/srv/now"}),
 	}
 	node.EquipMachines(&cfg)
 	lab, err := hosts.Up(t.Context(), cfg)
@@ -115,14 +131,24 @@ func typed(block string) string {
 }
 
 // registry serves the images of a cluster with the defaults, and those that the manual runs.
-func (j *journey) registry(s site) {
-	nginx := images.Podwork()
-	nginx.Name, nginx.Cmd = "docker.io/library/nginx:latest", []string{"serve", ":80"}
-	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]}", nginx)
-	s.ok(err)
+func (j *journey) registry(s site) { s.serve(clusterImages(s, "")...) }
+
+func (s site) serve(all ...images.Image) {
 	registry, err := images.StartRegistry(s.t.Context(), s.Lab)
 	s.ok(err)
 	s.ok(registry.Push(s.t.Context(), all...))
+}
+
+// clusterImages takes a version of Kubernetes; empty: the default.
+func clusterImages(s site, version string) []images.Image {
+	if version != "" {
+		version = ", kubernetes: {version: " + version + "}"
+	}
+	nginx := images.Podwork()
+	nginx.Name, nginx.Cmd = "docker.io/library/nginx:latest", []string{"serve", ":80"}
+	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]"+version+"}", nginx)
+	s.ok(err)
+	return all
 }
 
 func (j *journey) install(s site, machines []*hosts.Host, block string) {

@@ -66,14 +66,21 @@ func (r *run) files(tasks []plan.Task) (files []plan.File) {
 var later = []string{"Programs", "KubernetesVersion", "KubernetesFlags", "Kubelet", "Runtime", "CNIPlugins"}
 
 // check runs the preflight checks of a machine that is to become a master or a worker, or to get a new
-// configuration. A restore has its own, which know the backup.
+// configuration.
 func (r *run) check(ctx context.Context, name string, tasks []plan.Task) error {
 	m, hactl, wanted := r.machines[name], "", false
 	_, master := r.Cluster.MasterByName(name)
-	ignore := []string{"Token"}
+	ignore, empty := []string{"Token"}, r.world.Machines[name].Role == plan.None
 	for _, t := range tasks {
-		wanted = wanted || slices.Contains([]plan.Action{plan.Bootstrap, plan.JoinMaster, plan.Reconfigure}, t.Action) ||
-			t.Action == plan.JoinWorker && r.world.Machines[name].Role == plan.None
+		switch t.Action {
+		case plan.Bootstrap, plan.JoinMaster, plan.Reconfigure:
+			wanted = true
+		case plan.JoinWorker:
+			wanted = wanted || empty
+		case plan.Restore: // the backup has the files that the configuration names
+			wanted, ignore = empty, append(ignore, "Config", "KubernetesFlags")
+		default:
+		}
 		if t.Action == plan.Install || t.Action == plan.UpgradeHactl {
 			ignore = append(ignore, later...)
 		}
