@@ -112,10 +112,12 @@ func (j *journey) commands(s site) {
 	for _, c := range [][2]string{
 		{"hactl status --all", "healthy"},
 		{"hactl logs --via m2 hactl-etcd", "member=m2"},
-		{"hactl upgrade status", "v1."},
+		{"hactl upgrade status", "there was no upgrade"},
 		{"hactl addon apply --yes settings settings.yaml; hactl addon ls", "settings"},
 		{"hactl maintenance check m2; echo may", "may"},
 		{"hactl drill run --yes --for 1s --report drill.html kill-scheduler; cat drill.html", "<title>"},
+		{"unset HACTL_SUDO_PASSWORD_FILE; : >screen; (until grep -q password screen; do sleep 0.1; done; sleep 1; tr -d '\\r' <password) |\n" +
+			"script -qefc 'hactl apply --dry-run' screen; echo asked $(grep -c password screen), shown $(grep -c ecret screen)", "asked 1, shown 0"},
 		{"hactl dashboard >page 2>&1 & trap 'kill $!; cat page' EXIT\n" +
 			"until url=$(grep -o 'http://[^ ]*' page); do kill -0 $!; sleep 0.1; done; curl -sSfL -b '' $url", "<title>"},
 	} {
@@ -153,7 +155,8 @@ func (j *journey) ansible(s site) {
 
 func (j *journey) onAMaster(s site) {
 	s.must("m2", typed("echo 'singletons: [{name: kube-scheduler, extraArgs: {v: 3}}]' >>/etc/hactl/cluster.yaml; hactl apply; grep -re --v=3 /etc/systemd/system /etc/hactl"))
-	applies("", "", "true")(s)
+	s.must("desk", atDesk(`for who in ada bob; do (`+applyAll+`-o json || true) >$who 2>&1 & done; wait; cat ada bob
+		test "$(cat ada bob | grep -c '"state": "done"')" = 1`)) // two administrators at once: one changes it back
 	s.must("m2", "! grep -re --v=3 /etc/systemd/system /etc/hactl")
 }
 

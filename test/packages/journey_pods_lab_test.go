@@ -39,7 +39,7 @@ metadata: {name: client-%[1]s, labels: {on-node: %[1]s}}
 spec:
   nodeName: %[1]s
   terminationGracePeriodSeconds: 1
-  containers: [{name: busybox, image: %[2]q, command: [sleep, "86400"]}]
+  containers: [{name: busybox, image: %[2]q, imagePullPolicy: IfNotPresent, command: [sleep, "86400"]}]
 `
 
 const onlyFromM2 = `apiVersion: networking.k8s.io/v1
