@@ -35,17 +35,18 @@ func lookPorts(ctx context.Context, c *config.Cluster, m config.Master) []PortUs
 			out = append(out, PortUse{Port: p, Net: network})
 		}
 	}
-	// If no process is found for a port, it may just have been released or be restarting, like an
-	// agent that reads a new configuration, so it is tried again.
+	findHolders(ctx, out)
+	return out
+}
+
+// findHolders tries the ports. One whose process is not found may just have been released or taken by a
+// process that restarts, like an agent with a new configuration or a new kubelet, so it is tried again.
+func findHolders(ctx context.Context, ports []PortUse) {
 	for range holderTries {
-		if unknown := lookAtPorts(ctx, out); !unknown {
-			break
-		}
-		if !sleep.For(ctx, holderPause) {
-			return out
+		if unknown := lookAtPorts(ctx, ports); !unknown || !sleep.For(ctx, holderPause) {
+			return
 		}
 	}
-	return out
 }
 
 // How often, and after what pause, a taken port without a process is tried again. In total, this

@@ -84,7 +84,7 @@ func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, 
 	} {
 		f.Ports = append(f.Ports, PortUse{Port: p, Net: "tcp"})
 	}
-	lookAtPorts(ctx, f.Ports)
+	findHolders(ctx, f.Ports)
 	w := worker{cfg: cfg}
 	if cfg.Kubelet != "" {
 		w.kubelet = lookProgram(ctx, cfg.Kubelet, true)
