@@ -103,7 +103,7 @@ func (j Job) prepare(ctx context.Context, h *remote.Host) (dir string, err error
 		return "", named(h, err)
 	}
 	g, uploads := errgroup.WithContext(ctx)
-	g.SetLimit(6) // below the ten of sshd's MaxSessions
+	g.SetLimit(6)
 	for name, data := range j.Inputs {
 		g.Go(func() error {
 			return h.Run(uploads, remote.Command{

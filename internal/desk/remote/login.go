@@ -25,6 +25,7 @@ type Host struct {
 	machine config.Machine
 	socket  string
 	jump    chan struct{} // nil without a jump host
+	running chan struct{} // the commands under way
 
 	mu      sync.Mutex
 	conn    *connection

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/remote/remotetest"
@@ -35,6 +37,20 @@ func TestArgumentsStayText(t *testing.T) {
 	out, err := session(t, Config{})("m1").Output(t.Context(), append([]string{"printf", `%s\0`}, odd...)...)
 	if got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"); err != nil || !slices.Equal(got, odd) {
 		t.Fatalf("got %q, %v", got, err)
+	}
+}
+
+func TestCommandsWaitForAFreeSession(t *testing.T) {
+	host, dir := session(t, Config{})("m1"), t.TempDir()
+	var all errgroup.Group
+	for range 30 {
+		all.Go(func() error {
+			_, err := host.Output(t.Context(), "sh", "-ec", `cd "$0"; touch $$; sleep 0.3; test $(ls | wc -l) -le 10; rm $$`, dir)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		t.Errorf("more ran at once than sshd allows: %v", err)
 	}
 }
 

@@ -25,6 +25,12 @@ type Command struct {
 // Run runs c. It returns an *ExitError if c fails, and otherwise an error that wraps ErrUnreachable
 // or ErrLogin. After ErrUnreachable, c may or may not have run.
 func (h *Host) Run(ctx context.Context, c Command) error {
+	select {
+	case h.running <- struct{}{}:
+		defer func() { <-h.running }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	conn, err := h.connect(ctx)
 	if err != nil {
 		return err

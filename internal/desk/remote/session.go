@@ -68,12 +68,16 @@ func (s *Session) Host(m config.Machine) *Host {
 			s.jumps[m.SSH.Jump] = make(chan struct{}, loginsAtOnce)
 		}
 		s.hosts[m] = &Host{session: s, machine: m, jump: s.jumps[m.SSH.Jump], socket: s.dir + "/" + strconv.Itoa(len(s.hosts))}
+		s.hosts[m].running = make(chan struct{}, commandsAtOnce)
 	}
 	return s.hosts[m]
 }
 
 // loginsAtOnce is below the ten of sshd's MaxStartups, beyond which it drops connections.
 const loginsAtOnce = 8
+
+// commandsAtOnce is below the ten of sshd's MaxSessions, beyond which it refuses commands on a connection.
+const commandsAtOnce = 8
 
 // Close ends all connections.
 func (s *Session) Close() {
