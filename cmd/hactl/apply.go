@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -58,6 +59,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
+			&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "in an upgrade: how long the other masters wait after the first"},
 			deleteUnmanagedFlag(),
 			yes("force", "upgrade or remove a node even if some of its pods cannot move"),
 			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
@@ -167,7 +169,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		DryRun: c.Bool("dry-run"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
-			Upgrade: pass("reason"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"),
+			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"),
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {

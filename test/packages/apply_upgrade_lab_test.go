@@ -48,6 +48,7 @@ spec: {minAvailable: 1, selector: {matchLabels: {app: shop}}}
 
 // TestApplyUpgrades takes hactl and Kubernetes to their next releases by one file and two commands.
 func TestApplyUpgrades(t *testing.T) {
+	const quick = "--canary 1s "
 	now, next := allPackages(t), packages(t, nextRelease(t), "hactl")
 	output(t, now, nil, "sh", "-c", `cp hactl-kube_*.deb hactl-node_*.deb "$0"`, next)
 	old := repack(t, now, "hactl-kube", "kube", programs.Between)
@@ -66,14 +67,14 @@ func TestApplyUpgrades(t *testing.T) {
 		}},
 		{"the first step", func(s site) {
 			s.must("desk", atDesk("ln -sfn /srv/next dist; sed -i s/"+old+"/"+young+"/ cluster.yaml"))
-			s.interrupt(applyAll, "KILL", "m2.*kube-apiserver")
-			applies("", "", kubectl+"get --raw /version | grep -q 'emulationMinor.*"+strings.Split(old, ".")[1]+"'")(s)
+			s.interrupt(applyAll+quick, "KILL", "m2: upgrades kube-apiserver")
+			applies("", quick, kubectl+"get --raw /version | grep -q 'emulationMinor.*"+strings.Split(old, ".")[1]+"'")(s)
 			s.on(s.named("m1", "m2", "m3", "w1", "w2", "w3"), "hactl version | grep -q v99.0.0")
 			s.kubelets(old, "m1", "m2", "m3", "w1", "w2", "w3")
 		}},
 		{"the second, while a worker is down", func(s site) {
 			s.ok(s.named("w3")[0].PowerOff(s.t.Context()))
-			s.interrupt(applyAll+"--finalize", "KILL", "w1.*installing")
+			s.interrupt(applyAll+quick+"--finalize", "KILL", "w1.*installing")
 			s.refuses(applyAll+"--finalize", "w3", "a worker was skipped")
 			s.kubelets(young, "m1", "m2", "m3", "w1", "w2")
 		}},
