@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -148,19 +149,23 @@ func TestReproducible(t *testing.T) {
 	}
 }
 
-func TestEveryPageIsCopied(t *testing.T) {
-	root, dir := filepath.Join("..", ".."), t.TempDir()
-	if err := copyPages(root, dir); err != nil {
+func TestTheManualsLinksWorkInThePackage(t *testing.T) {
+	dir := t.TempDir()
+	if err := copyPages(filepath.Join("..", ".."), dir); err != nil {
 		t.Fatal(err)
 	}
-	err := fs.WalkDir(os.DirFS(root), "docs", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
+	err := filepath.WalkDir(filepath.Join(dir, "docs"), func(page string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(page) != ".md" {
 			return err
 		}
-		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) == (filepath.Ext(name) == ".go") {
-			t.Errorf("%s: want all files but Go's in the package: %v", name, err)
+		text, err := os.ReadFile(page)
+		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), m[1])); err != nil {
+				t.Errorf("%s: %v", filepath.Base(page), err)
+			}
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)

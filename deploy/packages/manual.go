@@ -5,29 +5,27 @@ import (
 	"compress/gzip"
 	"context"
 	"fmt"
-	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 )
 
-// copyPages copies the pages to which help and messages refer, and the changelog, from the
-// repository at root. They keep their paths, so that links between them work.
+// copyPages copies the manual, the pages to which it links, and the examples, from the repository at root.
+// They keep their paths, so that links between them work.
 func copyPages(root, dir string) error {
-	for _, pattern := range []string{"CHANGELOG.md", "docs/*.md", "docs/*.png", "docs/*.svg", "docs/reference/*.md"} {
-		names, err := fs.Glob(os.DirFS(root), pattern)
+	names, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md", "*.png", "*.svg", "examples").Output()
+	if err != nil {
+		return fmt.Errorf("list the pages with git: %w", err)
+	}
+	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
+		data, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			return err
 		}
-		for _, name := range names {
-			data, err := os.ReadFile(filepath.Join(root, name))
-			if err != nil {
-				return err
-			}
-			if err := write(filepath.Join(dir, name), data); err != nil {
-				return err
-			}
+		if err := write(filepath.Join(dir, name), data); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -26,9 +26,7 @@ contents:
   - {src: completion/hactl.zsh, dst: /usr/share/zsh/site-functions/_hactl, packager: rpm}
   - {src: completion/hactl.zsh, dst: /usr/share/zsh/site-functions/_hactl, packager: tar.gz}
   - {src: "man/hactl*.8.gz", dst: /usr/share/man/man8}
-  - {src: doc/CHANGELOG.md, dst: /usr/share/doc/hactl/CHANGELOG.md}
-  - {src: "doc/docs/*.*", dst: /usr/share/doc/hactl/docs}
-  - {src: "doc/docs/reference/*.md", dst: /usr/share/doc/hactl/docs/reference}
+  - {src: doc/, dst: /usr/share/doc/hactl}
   - {src: copyright/hactl, dst: /usr/share/doc/hactl/copyright}
 ---
 name: hactl-kube
