@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -50,7 +51,7 @@ type closingManager interface {
 func managerOf(c *cli.Context, l layout.Layout, cluster *config.Cluster, log *slog.Logger) (closingManager, error) {
 	switch kind := c.String("supervisor"); {
 	case kind == supervisorSystemd, kind == "" && systemdRuns(l):
-		return systemdManager(cluster, log)
+		return systemdManager(l, cluster, log)
 	case kind == supervisorChild, kind == "":
 		return childManager{child.NewClient(l.SupervisorSocket())}, nil
 	default:
@@ -61,13 +62,14 @@ func managerOf(c *cli.Context, l layout.Layout, cluster *config.Cluster, log *sl
 // localManager returns the supervisor of the units under l, which it infers from the layout.
 func localManager(l layout.Layout, cluster *config.Cluster) (closingManager, error) {
 	if systemdRuns(l) {
-		return systemdManager(cluster, logging.Discard())
+		return systemdManager(l, cluster, logging.Discard())
 	}
 	return childManager{child.NewClient(l.SupervisorSocket())}, nil
 }
 
-func systemdManager(cluster *config.Cluster, log *slog.Logger) (closingManager, error) {
-	return systemd.New(systemd.Config{Units: master.UnitNames(cluster), Logger: log})
+func systemdManager(l layout.Layout, cluster *config.Cluster, log *slog.Logger) (closingManager, error) {
+	m, err := systemd.New(systemd.Config{Units: master.UnitNames(cluster), Logger: log})
+	return staticpod.Host{Manager: m, Layout: l}, err
 }
 
 // childManager is a client, which has nothing to close.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease/singleton"
 	"github.com/hactl/hactl/internal/lease/standby"
+	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
 // stoppedArg is the argument with which the ExecStopPost= of podmaster's own unit calls it.
@@ -17,6 +18,12 @@ const stoppedArg = "__stopped"
 func hiddenMain(args []string) (err error, done bool) {
 	if len(args) > 2 && args[1] == standby.Arg {
 		return standby.Main(args[2:], os.NewFile(singleton.BeginFD, "begin")), true
+	}
+	if len(args) > 2 && args[1] == staticpod.RunArg {
+		return standIn(args), true
+	}
+	if len(args) > 2 && args[1] == staticpod.EnterArg {
+		return staticpod.Enter(args[2:]), true
 	}
 	if len(args) != 2 {
 		return nil, false

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/singleton"
 	"github.com/hactl/hactl/internal/lease/standby"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -95,6 +96,10 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 		Health: probe, Orphan: func(token int64) json.RawMessage { return o.cleanup(token, nil) }, Logger: o.log, Events: events,
 	}
 	p.child, err = singleton.NewChild(cfg)
+	if pod, other := staticpod.Parse(o.command); other == nil {
+		p.work = podWork{p.child, pod, o.log}
+		return err
+	}
 	if p.work = p.child; err != nil || !o.warm {
 		return err
 	}

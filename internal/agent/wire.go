@@ -39,7 +39,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
-	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
@@ -195,7 +195,7 @@ func (a *Agent) wireRepair() (err error) {
 // wireJobs creates the parts that run commands, and the target of drills.
 func (a *Agent) wireJobs() error {
 	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
-	_, underSystemd := a.cfg.Manager.(*systemd.Manager)
+	_, underSystemd := a.cfg.Manager.(staticpod.Host)
 	book, err := ledger.New(a.etcd.Cluster, a.key, c.Name)
 	if err != nil {
 		return err
@@ -229,7 +229,7 @@ func (a *Agent) wireKubernetes() error {
 	p.nodes = kubetasks.Nodes{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: &p.troubles, Record: a.events.Record, Logger: log}
 	a.registry.MustRegister(observe.NewAddons(a.etcd.Cluster))
 	p.cache = &kubetasks.CacheCheck{Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, Member: a.etcd.Own(), Record: a.events.Record, Logger: log}
-	_, underSystemd := a.cfg.Manager.(*systemd.Manager)
+	_, underSystemd := a.cfg.Manager.(staticpod.Host)
 	p.telemetry = &telemetry.Telemetry{Cluster: c, Self: a.self, Layout: l, Journal: underSystemd, Addons: telemetry.AddonsIn(a.etcd.Own()), Logger: log}
 	p.rotations = &keys.Rotations{
 		Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, IsSpare: a.isSpare, Etcd: a.etcd.Cluster, Key: a.key,
@@ -258,8 +258,8 @@ func (a *Agent) newDrills() *drill.Target {
 		Machine:  drill.Shared{Units: a.cfg.Manager, Own: master.Agent},
 		Record:   a.events.Record, Logger: a.cfg.Logger,
 	}
-	if m, own := a.cfg.Manager.(*systemd.Manager); own {
-		machine := &drill.Machine{Systemd: m, Dir: a.cfg.Layout.State()}
+	if m, own := a.cfg.Manager.(staticpod.Host); own {
+		machine := &drill.Machine{Systemd: m.Manager, Dir: a.cfg.Layout.State()}
 		for _, p := range a.cfg.Cluster.Ports(a.self) {
 			if p.Address == a.self.Address && p.Port != a.cfg.Cluster.Agent.Port {
 				machine.Ports = append(machine.Ports, p.Port)

@@ -66,6 +66,7 @@ func Default() *Cluster {
 		Kind:       Kind,
 		Token:      Token{File: DefaultTokenFile},
 		FrontDoor:  FrontDoor{Port: 6443},
+		Supervisor: SupervisorSystemd,
 		Kubernetes: Kubernetes{
 			Version:       "v1.36.3",
 			BinDir:        "/opt/hactl/kube",

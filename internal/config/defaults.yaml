@@ -52,6 +52,10 @@ masters:
 # listed, else schedulable.
 #- mastersAsNodes: tainted
 
+# systemd, or kubelet: kube-apiserver, kube-scheduler and kube-controller-manager are
+# static pods. Masters must then be nodes.
+#- supervisor: systemd
+
 # The built-in add-ons. With hactl/v1, the first four are on by default.
 #- addons:
 #-   network: {enabled: true}     # flannel and kube-network-policies

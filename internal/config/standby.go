@@ -12,7 +12,7 @@ const (
 // WarmScheduler reports whether kube-scheduler also runs on the masters that do not hold its lease.
 func (c *Cluster) WarmScheduler() bool {
 	mode := c.Kubernetes.SchedulerStandby
-	return mode == StandbyWarm || mode == StandbyAuto && c.APIVersion == V1 && c.several()
+	return mode == StandbyWarm || mode == StandbyAuto && c.APIVersion == V1 && c.several() && !c.StaticPods()
 }
 
 func (k *checker) schedulerStandby(mode string) {

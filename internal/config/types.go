@@ -25,17 +25,19 @@ type Cluster struct {
 	Workers   []Worker   `yaml:"workers,omitempty"`
 	// MastersAsNodes defaults to none with V1Alpha1. With V1 it defaults to tainted if there are
 	// Workers, else to schedulable.
-	MastersAsNodes MasterNodes  `yaml:"mastersAsNodes,omitdefault"`
-	Addons         Addons       `yaml:"addons,omitdefault"`
-	Images         Images       `yaml:"images,omitempty"`
-	FrontDoor      FrontDoor    `yaml:"frontDoor"`
-	Kubernetes     Kubernetes   `yaml:"kubernetes"`
-	APIServer      APIServer    `yaml:"apiServer"`
-	Singletons     []Singleton  `yaml:"singletons"`
-	Etcd           Etcd         `yaml:"etcd"`
-	LoadBalancer   LoadBalancer `yaml:"loadBalancer"`
-	Agent          Agent        `yaml:"agent"`
-	Watchdog       Watchdog     `yaml:"watchdog"`
+	MastersAsNodes MasterNodes `yaml:"mastersAsNodes,omitdefault"`
+	// Supervisor is what runs Kubernetes' components on the masters: SupervisorSystemd (the default) or SupervisorKubelet.
+	Supervisor   string       `yaml:"supervisor,omitdefault"`
+	Addons       Addons       `yaml:"addons,omitdefault"`
+	Images       Images       `yaml:"images,omitempty"`
+	FrontDoor    FrontDoor    `yaml:"frontDoor"`
+	Kubernetes   Kubernetes   `yaml:"kubernetes"`
+	APIServer    APIServer    `yaml:"apiServer"`
+	Singletons   []Singleton  `yaml:"singletons"`
+	Etcd         Etcd         `yaml:"etcd"`
+	LoadBalancer LoadBalancer `yaml:"loadBalancer"`
+	Agent        Agent        `yaml:"agent"`
+	Watchdog     Watchdog     `yaml:"watchdog"`
 }
 
 // Token is the file with the token.

@@ -58,6 +58,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.header(c)
 	k.masters(c)
 	k.nodes(c)
+	k.supervisor(c)
 	k.logins(c)
 	k.addons(c)
 	k.frontDoor(c.FrontDoor)

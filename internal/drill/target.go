@@ -149,10 +149,10 @@ func (h Host) Harm(ctx context.Context, o Order) error {
 		return h.Units.Signal(ctx, o.Unit, syscall.SIGKILL)
 	case Freeze:
 		return h.Units.Signal(ctx, o.Unit, syscall.SIGSTOP)
-	case KillProgram: // podmaster's child is the program's guard
-		return h.signalFrom(ctx, o.Unit, process.SignalGrandchildren, syscall.SIGKILL)
+	case KillProgram:
+		return h.signalProgram(ctx, o.Unit, syscall.SIGKILL)
 	case FreezeProgram:
-		return h.signalFrom(ctx, o.Unit, process.SignalGrandchildren, syscall.SIGSTOP)
+		return h.signalProgram(ctx, o.Unit, syscall.SIGSTOP)
 	case KillPodmaster:
 		return h.signalFrom(ctx, o.Unit, signalOne, syscall.SIGKILL)
 	case FreezePodmaster:
@@ -169,6 +169,16 @@ func (h Host) Harm(ctx context.Context, o Order) error {
 }
 
 func signalOne(pid int, sig syscall.Signal) (int, error) { return 1, syscall.Kill(pid, sig) }
+
+// signalProgram signals the program of a podmaster: the one in its static pod, or the child of its guard.
+func (h Host) signalProgram(ctx context.Context, unit string, sig syscall.Signal) error {
+	if pods, ok := h.Units.(interface{ Program(unit string) int }); ok {
+		if pid := pods.Program(unit); pid != 0 {
+			return syscall.Kill(pid, sig)
+		}
+	}
+	return h.signalFrom(ctx, unit, process.SignalGrandchildren, sig)
+}
 
 // signalFrom calls send for the main process of a unit. send returns how many processes got the signal.
 func (h Host) signalFrom(ctx context.Context, unit string, send func(pid int, sig syscall.Signal) (int, error), sig syscall.Signal) error {

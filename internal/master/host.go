@@ -127,7 +127,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 			args = append(args, "--health-insecure")
 		}
 	}
-	env := append(quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName))
+	env := append(h.quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName))
 	if s.Name == config.KubeScheduler && h.config.WarmScheduler() {
 		env = append(env, "PODMASTER_WARM_SCHEDULER=true") // an older podmaster ignores it, and runs the same command cold
 	}
@@ -150,9 +150,9 @@ const quickTTL = 1300 * time.Millisecond
 // quickTerms returns podmaster's settings for short leases (design/decisions/0023). A Kubernetes
 // component has them with the default TTL. It works only through requests, so it can be
 // suspended when etcd does not respond in time. These are no flags, because an older podmaster
-// would not start with an unknown flag.
-func quickTerms(s config.Singleton) []string {
-	if len(s.Command) > 0 || s.TTL != config.DefaultTTL {
+// would not start with an unknown flag. podmaster cannot suspend a pod.
+func (h *Host) quickTerms(s config.Singleton) []string {
+	if len(s.Command) > 0 || s.TTL != config.DefaultTTL || h.config.StaticPods() {
 		return nil
 	}
 	return []string{"PODMASTER_QUICK_TTL=" + quickTTL.String(), "PODMASTER_SUSPEND=true"}

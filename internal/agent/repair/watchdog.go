@@ -54,14 +54,20 @@ type Watchdog struct {
 // NewWatchdog creates the watchdog without starting it.
 func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 	w := &Watchdog{supervisor: supervisor{Manager: cfg.Manager}, policy: cfg.Cluster.Watchdog}
+	all := targets(cfg.Cluster, cfg.Self, cfg.Probes)
+	needs := map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer}
+	if host, ok := cfg.Manager.(stater); ok && cfg.Cluster.StaticPods() {
+		needs[needsRuntime] = runtimeAnswers(cfg.Layout)
+		all, w.supervisor.node = append(all, nodeTargets(needs[needsRuntime], kubeletHealth)...), host
+	}
 	var err error
 	w.Watchdog, err = watchdog.New(watchdog.Config{
 		Notices: append(disks(cfg.Layout, w.policy.Limits.DiskFree),
 			watchdog.Notice{Name: "clock", Reason: watchdog.ClockSkew, Check: cfg.Clocks},
 			watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: cfg.Certificates}),
 		Decided:      func(d watchdog.Decision) { cfg.Record(decided(d)) },
-		Targets:      targets(cfg.Cluster, cfg.Self, cfg.Probes),
-		Dependencies: map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer},
+		Targets:      all,
+		Dependencies: needs,
 		Supervisor:   &w.supervisor,
 		Policy:       watchdog.PolicyOf(w.policy),
 		Permit:       cfg.Permit,
@@ -89,6 +95,7 @@ func (w *Watchdog) Units() []watchdog.TargetStatus {
 // it does once a round.
 type supervisor struct {
 	units.Manager
+	node  stater // nil: the kubelet and its runtime are not watched
 	asked atomic.Pointer[time.Time]
 }
 
@@ -103,6 +110,9 @@ func (s *supervisor) Restart(ctx context.Context, unit string, force bool) error
 			return nil
 		}
 	}
+	if unit == runtimeUnit && force {
+		return s.restartRuntime(ctx)
+	}
 	return s.Manager.Restart(ctx, unit, force)
 }
 
@@ -114,6 +124,11 @@ func (s *supervisor) Processes(ctx context.Context) (map[string]watchdog.Process
 	if err != nil {
 		return nil, err
 	}
+	more, err := s.nodeStates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	states = append(states, more...)
 	out := make(map[string]watchdog.Process, len(states))
 	for _, st := range states {
 		pid := st.MainPID

@@ -24,6 +24,13 @@ func Try(f *os.File) error {
 	return err
 }
 
+// Held reports whether another open file holds the lock. Those who only ask do not count.
+func Held(f *os.File) bool {
+	err := flock(f, syscall.LOCK_SH|syscall.LOCK_NB)
+	_ = flock(f, syscall.LOCK_UN)
+	return errors.Is(err, syscall.EWOULDBLOCK)
+}
+
 // Lock locks f, and blocks until it can. It is for locks that are held briefly.
 func Lock(f *os.File) error { return flock(f, syscall.LOCK_EX) }
 

@@ -40,6 +40,11 @@ func GetsockoptTCPInfo(fd, level, opt int) (*TCPInfo, error) {
 	return unix.GetsockoptTCPInfo(fd, level, opt)
 }
 
+// GetsockoptUcred is unix.GetsockoptUcred.
+func GetsockoptUcred(fd, level, opt int) (*unix.Ucred, error) {
+	return unix.GetsockoptUcred(fd, level, opt)
+}
+
 // NetlinkRIB is syscall.NetlinkRIB.
 func NetlinkRIB(proto, family int) ([]byte, error) { return syscall.NetlinkRIB(proto, family) }
 

@@ -43,6 +43,9 @@ func GetsockoptTCPInfo(fd, level, opt int) (*TCPInfo, error) {
 	return nil, missing("GetsockoptTCPInfo")
 }
 
+// GetsockoptUcred fails.
+func GetsockoptUcred(fd, level, opt int) (*Ucred, error) { return nil, missing("GetsockoptUcred") }
+
 // NetlinkRIB fails.
 func NetlinkRIB(proto, family int) ([]byte, error) { return nil, missing("NetlinkRIB") }
 

@@ -30,6 +30,7 @@ const (
 	F_OFD_GETLK                 = unix.F_OFD_GETLK
 	F_OFD_SETLK                 = unix.F_OFD_SETLK
 	F_SETPIPE_SZ                = unix.F_SETPIPE_SZ
+	F_SETSIG                    = unix.F_SETSIG
 	IFA_ADDRESS                 = unix.IFA_ADDRESS
 	IFA_CACHEINFO               = unix.IFA_CACHEINFO
 	IFA_FLAGS                   = unix.IFA_FLAGS
@@ -68,6 +69,7 @@ const (
 	SOCK_NONBLOCK               = unix.SOCK_NONBLOCK
 	SO_DOMAIN                   = unix.SO_DOMAIN
 	SO_PASSCRED                 = unix.SO_PASSCRED
+	SO_PEERCRED                 = unix.SO_PEERCRED
 	SPLICE_F_MOVE               = unix.SPLICE_F_MOVE
 	SPLICE_F_NONBLOCK           = unix.SPLICE_F_NONBLOCK
 	STATX_ATTR_MOUNT_ROOT       = unix.STATX_ATTR_MOUNT_ROOT

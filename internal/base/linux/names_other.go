@@ -35,6 +35,7 @@ const (
 	F_OFD_GETLK                 = 0x24
 	F_OFD_SETLK                 = 0x25
 	F_SETPIPE_SZ                = 0x407
+	F_SETSIG                    = 0xa
 	IFA_ADDRESS                 = 0x1
 	IFA_CACHEINFO               = 0x6
 	IFA_FLAGS                   = 0x8
@@ -73,6 +74,7 @@ const (
 	SOCK_NONBLOCK               = 0x800
 	SO_DOMAIN                   = 0x27
 	SO_PASSCRED                 = 0x10
+	SO_PEERCRED                 = 0x11
 	SPLICE_F_MOVE               = 0x1
 	SPLICE_F_NONBLOCK           = 0x2
 	STATX_ATTR_MOUNT_ROOT       = 0x2000

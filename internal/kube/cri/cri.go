@@ -111,6 +111,14 @@ func Ask(ctx context.Context, socket string) (Runtime, error) {
 	return r, err
 }
 
+// Ping returns nil if the runtime at socket answers.
+func Ping(ctx context.Context, socket string) error {
+	return connect(ctx, socket, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
+		_, err := c.Version(ctx, &runtime.VersionRequest{})
+		return err
+	})
+}
+
 // connect calls f with a connection to the runtime.
 func connect(ctx context.Context, socket string, f func(context.Context, runtime.RuntimeServiceClient) error) error {
 	conn, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -147,7 +147,7 @@ func (t *Test) writeFiles(l layout.Layout) (*config.Cluster, error) {
 		return nil, err
 	}
 	c.Masters, c.Discovery = []config.Master{{Name: testMaster, Address: loopback}}, nil
-	c.Workers, c.MastersAsNodes = nil, config.MastersNone
+	c.Workers, c.MastersAsNodes, c.Supervisor = nil, config.MastersNone, config.SupervisorSystemd
 	host, err := master.New(c, testMaster, l, master.Binaries{})
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@
 //	vote       wait until it is a voter                              member.go
 //	start      start everything else                                 start.go, turn.go
 //	serve      wait until clients are served                         serve.go
-//	node       become a node, as mastersAsNodes says                 node.go
+//	node       become a node, as mastersAsNodes says                 node.go, pods.go
 //
 // If the configuration has discovery instead of masters, discover.go first gets their list, which
 // one machine chooses (choose.go).

@@ -113,6 +113,11 @@ func (r *run) node(ctx context.Context) (string, error) {
 			return "", err
 		}
 		if note != "" {
+			more, err := r.moveIntoPods(ctx)
+			if err != nil {
+				return "", err
+			}
+			note += more
 			if report, err := r.cfg.Report(ctx, r.cluster); err == nil {
 				r.awaitOthers(ctx, report) // the status from before has no node
 			}

@@ -46,7 +46,7 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 		case master.Balancer:
 			s.Socket = &units.Socket{Description: "hactl front door", Addresses: append([]string{c.BalancerAddress(self)}, c.VirtualAddresses()...)}
 		}
-		plan.Services = append(plan.Services, s)
+		plan.Services = append(plan.Services, h.Supervised(s))
 	}
 	return plan, nil
 }

@@ -54,6 +54,8 @@ type run struct {
 	order []string     // unit files in the order in which they are started
 	spare *SpareRecord // this machine was a spare before; nil: it was not
 
+	podsWork bool // the kubelet has shown that it starts static pods
+
 	mayDisable []string // essential add-ons for which that is confirmed
 
 	card            cardState
@@ -198,6 +200,9 @@ func (r *run) plan(ctx context.Context) error {
 	}
 	if r.cfg.Node != nil && r.cluster.MastersAreNodes() {
 		note(StepNode, "make this master a %s node, and give its control plane priority over pods", r.cluster.MastersAsNodes)
+	}
+	if r.cfg.Node != nil && r.cluster.StaticPods() {
+		note(StepNode, "run Kubernetes' components as static pods")
 	}
 	return nil
 }

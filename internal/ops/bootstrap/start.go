@@ -58,6 +58,9 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.dropEgress(ctx); err != nil {
 		return "", err
 	}
+	if err := r.sweepPods(); err != nil {
+		return "", err
+	}
 	if err := r.cfg.Host.Start(ctx, Target); err != nil {
 		return "", err
 	}

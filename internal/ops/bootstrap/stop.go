@@ -39,7 +39,10 @@ func (c *command) stopAll(ctx context.Context) (string, error) {
 		return "", err
 	}
 	slices.SortStableFunc(names, func(a, b string) int { return stopRank(a) - stopRank(b) })
-	return fmt.Sprintf("%d units are stopped", len(names)), c.stop(ctx, names...)
+	if err := c.stop(ctx, names...); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%d units are stopped", len(names)), c.sweepPods()
 }
 
 // stopRank orders units for stopping: the reverse of the order in Host.Units, and last the

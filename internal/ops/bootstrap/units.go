@@ -21,7 +21,11 @@ const (
 
 // unitFiles renders this master's units for its host, and returns them with their starting order.
 func (r *run) unitFiles(ctx context.Context) (map[string][]byte, []string, error) {
-	plan, err := Plan(r.cluster, r.self.Name, r.cfg.Layout, r.programs())
+	cluster, err := r.supervised()
+	if err != nil {
+		return nil, nil, err
+	}
+	plan, err := Plan(cluster, r.self.Name, r.cfg.Layout, r.programs())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
 // readProcess describes a process. If it has ended in the meantime, only its number is known.
@@ -23,6 +26,11 @@ func readProcess(pid int) Process {
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "cgroup")); err == nil {
 		p.Unit = unitOf(string(text))
+	}
+	if inPod, _ := staticpod.Process(layout.Layout{}, p.Name); inPod == pid { // its control group is the runtime's
+		if p.Unit = p.Name + ".service"; !ownUnit(p.Unit) {
+			p.Unit = ownPodmasters + p.Unit
+		}
 	}
 	return p
 }

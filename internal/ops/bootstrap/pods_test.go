@@ -1,0 +1,82 @@
+package bootstrap
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
+)
+
+func withKubelet(c *config.Cluster) {
+	c.Supervisor, c.MastersAsNodes = config.SupervisorKubelet, config.MastersTainted
+}
+
+func TestOnlyKubernetesRunsInPods(t *testing.T) {
+	own := func(c *config.Cluster) {
+		c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: config.DefaultTTL, Command: []string{"/usr/bin/own"}})
+	}
+	plain, pods := render(t, own), render(t, func(c *config.Cluster) { own(c); withKubelet(c) })
+	for name, text := range pods {
+		if !strings.Contains(name, "kube-") {
+			if text != plain[name] {
+				t.Errorf("%s would be restarted:\n%s", name, text)
+			}
+			continue
+		}
+		for _, want := range []string{"podmaster __pod --name kube-", " -- /opt/hactl/kube/kube-", "-/etc/kubernetes/manifests", "-/etc/kubernetes/admin.conf"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s lacks %q:\n%s", name, want, text)
+			}
+		}
+		if strings.Contains(text, "PODMASTER_SUSPEND") {
+			t.Errorf("%s would suspend the stand-in, while its pod works on", name)
+		}
+	}
+}
+
+// withAPIServer is a host on which the API server's unit file is installed.
+type withAPIServer struct {
+	units.Host
+	text string
+}
+
+func (h withAPIServer) Installed(string) ([]byte, error) { return []byte(h.text), nil }
+
+func TestAMasterOnlyUsesAKubeletThatWorks(t *testing.T) {
+	plain, pods := render(t, nil)[apiServerUnit], render(t, withKubelet)[apiServerUnit]
+	for what, c := range map[string]struct {
+		installed            string
+		repair, tried, wants bool
+	}{
+		"a new master":         {},
+		"before the trial":     {installed: plain},
+		"after the trial":      {installed: plain, tried: true, wants: true},
+		"an upgrade":           {installed: pods, wants: true},
+		"a repair":             {installed: pods, repair: true},
+		"a repair's last step": {installed: plain, repair: true, tried: true, wants: true},
+	} {
+		r := newRun(Config{Host: withAPIServer{text: c.installed}, Rejoin: c.repair})
+		r.cluster, r.podsWork = config.Default(), c.tried
+		withKubelet(r.cluster)
+		if got, err := r.supervised(); err != nil || got.StaticPods() != c.wants || !r.cluster.StaticPods() {
+			t.Errorf("%s: %s, %v", what, got.Supervisor, err)
+		}
+	}
+}
+
+func TestAFailedTrialChangesNoUnit(t *testing.T) {
+	r := newRun(Config{Layout: layout.Layout{Root: t.TempDir()}, Host: withAPIServer{}}) // which cannot install any
+	r.cluster = config.Default()
+	r.cluster.Masters = []config.Master{{Name: m1}}
+	withKubelet(r.cluster)
+	r.host, _ = master.New(r.cluster, m1, r.cfg.Layout, master.Binaries{})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := r.moveIntoPods(ctx); err == nil || !strings.Contains(err.Error(), "still run under systemd") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,179 @@
+package staticpod
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
+)
+
+// Config is what a stand-in needs.
+type Config struct {
+	Pod Pod
+	Env []string // of the program; it is not in the manifest
+	// Notify gets the stand-in's status and the program's notifications, in the format of sd_notify; nil:
+	// the program gets no socket for them.
+	Notify func(state string)
+	// ReplaceAfter is how long the kubelet may take to restart a container that has ended since the boot.
+	// Then the pod is replaced, because the kubelet's pauses grow to five minutes. Default 15s; its first is 10s.
+	ReplaceAfter time.Duration
+	// RenameAfter is how long the kubelet may take to start any pod. Then that gets another name, because a
+	// kubelet that has not reached an API server yet never removes the earlier one with the same. Default 45s.
+	RenameAfter time.Duration
+	Logger      *slog.Logger // nil: nothing is logged
+}
+
+// compareEvery is how often the manifest is compared with what it should be.
+const compareEvery = time.Second
+
+// removalTime is how long a stand-in waits after its predecessor has stopped. If the kubelet still has that
+// one's pod, it only looks at the new one again after 10 to 15 s.
+const removalTime = 3 * time.Second
+
+// Run is the stand-in: it has the kubelet run the program once. When ctx ends, it sends the program SIGTERM,
+// waits for it without a limit, removes the manifest and returns nil. If the program ends by itself, Run
+// returns ErrEnded, wrapped, and leaves the manifest for the next stand-in.
+func Run(ctx context.Context, cfg Config) error {
+	p := cfg.Pod
+	dir := meetingDir(p.Layout, p.Name)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	before, err := os.Stat(filepath.Join(dir, recordFile)) // a boot removes it
+	ranBefore := err == nil && before.Size() > 0
+	if err == nil && !ranBefore && !sleep.For(ctx, min(removalTime, removalTime-time.Since(before.ModTime()))) {
+		return nil
+	}
+	record, err := newRecord(dir)
+	if err != nil {
+		return err
+	}
+	defer record.Close()
+	d, err := openDoor(dir, cfg.Env, cfg.Notify)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+	s := &standIn{Config: cfg, log: cmp.Or(cfg.Logger, logging.Discard()).With("pod", p.Name), door: d, record: record}
+	if s.mounts, err = p.mounts(); err != nil {
+		return err
+	}
+	return s.run(ctx, ranBefore)
+}
+
+type standIn struct {
+	Config
+	log    *slog.Logger
+	door   *door
+	record *os.File
+	mounts []mount
+
+	manifest manifest
+	program  *program         // nil: it has not started
+	ended    <-chan error     // of the program
+	replace  <-chan time.Time // the end of ReplaceAfter
+	rename   <-chan time.Time // and of RenameAfter
+}
+
+func (s *standIn) run(ctx context.Context, ranBefore bool) (err error) {
+	var inherited bool
+	if s.manifest, inherited = s.Pod.inherit(s.mounts); !inherited {
+		err = s.newPod("")
+	} else if ranBefore {
+		s.replace = time.After(cmp.Or(s.ReplaceAfter, 15*time.Second))
+	}
+	s.rename = time.After(cmp.Or(s.RenameAfter, 45*time.Second))
+	s.status("waiting for the kubelet to start the pod")
+	tick := time.NewTicker(compareEvery)
+	defer tick.Stop()
+	for err == nil {
+		select {
+		case <-ctx.Done():
+			return s.stop()
+		case why := <-s.ended:
+			return cmp.Or(why, fmt.Errorf("%w%s", ErrEnded, lastWords(s.Pod)))
+		case e := <-s.door.entries:
+			err = s.admit(e)
+		case <-s.replace:
+			s.log.Warn("the kubelet has not restarted the container: the pod is replaced")
+			err = s.newPod("")
+		case <-s.rename:
+			s.log.Warn("the kubelet has not started the pod: it gets another name; see journalctl -u kubelet")
+			err = s.newPod("-" + strings.ToLower(rand.Text()[:4]))
+		case <-tick.C:
+			if wrote, err := s.manifest.install(); wrote {
+				s.log.Warn("the manifest was changed or removed, and is written again", "path", s.manifest.file, "err", err)
+			}
+		}
+	}
+	return err
+}
+
+func (s *standIn) newPod(suffix string) (err error) {
+	if s.manifest, err = s.Pod.newManifest(s.mounts, suffix); err != nil {
+		return err
+	}
+	if _, err := s.manifest.install(); err != nil {
+		return fmt.Errorf("install the manifest: %w", err)
+	}
+	s.log.Info("the manifest is installed", "path", s.manifest.file)
+	return nil
+}
+
+// admit lets a container start the program, if it is the first that this manifest has made.
+func (s *standIn) admit(e entry) error {
+	if s.program != nil || !e.asksFor(s.manifest.ticket, s.Pod.Command) {
+		_ = e.conn.Close()
+		return nil
+	}
+	p, err := s.door.admit(e)
+	if err != nil {
+		s.log.Warn("a container has ended before its program started", "err", err)
+		return nil
+	}
+	s.program, s.ended, s.replace, s.rename = p, p.ended, nil, nil
+	s.log.Info("the program runs; kubectl logs has its messages", "pid", p.Pid)
+	s.status("")
+	_, err = s.record.WriteString(strconv.Itoa(p.Pid))
+	return err
+}
+
+// stop signals the program itself. Removing the manifest first would depend on the kubelet, whose
+// second SIGTERM would make an API server drop its requests.
+func (s *standIn) stop() error {
+	if s.program != nil {
+		// If this fails it has ended.
+		_ = errors.Join(s.program.Signal(syscall.SIGTERM), s.program.Signal(syscall.SIGCONT))
+		<-s.ended
+	}
+	return errors.Join(remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
+}
+
+func (s *standIn) status(text string) {
+	if s.Notify != nil {
+		s.Notify("STATUS=" + text)
+	}
+}
+
+// Try returns nil if the kubelet can start the pod before ctx ends. Its program must end by itself.
+func Try(ctx context.Context, p Pod) error {
+	err := Run(ctx, Config{Pod: p})
+	switch {
+	case errors.Is(err, ErrEnded):
+		err = nil
+	case err == nil:
+		err = context.Cause(ctx)
+	}
+	return errors.Join(err, Sweep(p.Layout, p.Name))
+}

@@ -1,0 +1,398 @@
+//go:build lab
+
+package whole
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	kubeimages "github.com/hactl/hactl/internal/kube/images"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/programs"
+)
+
+const (
+	apiServer   = "kube-apiserver"
+	scheduler   = "kube-scheduler"
+	controllers = "kube-controller-manager"
+	manifests   = "/etc/kubernetes/manifests/"
+)
+
+// TestStaticPods is a cluster with supervisor: kubelet. Each subtest leaves it so, and can run alone.
+func TestStaticPods(t *testing.T) {
+	dir, old, err := programs.Find(t.Context(), programs.Between)
+	site{t: t}.ok(err)
+	s := prepared(t, Options{
+		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Kubelet: programs.BetweenNode,
+		Config: "supervisor: kubelet\naddons: {metrics: {enabled: false}, dns: {enabled: false}, kube-proxy: {enabled: false}}\n",
+		Lab:    hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
+	})
+	for _, m := range s.Masters {
+		// The kubelet pauses between restarts as long as on real machines.
+		s.sh(m, "mkdir -p /srv/kube && ln -s /opt/hactl/old/* /srv/kube; sed -i /crashLoopBackOff/d /etc/hactl/kubelet.yaml")
+	}
+	defer s.logPods()
+	s.measure("bootstrap", func() { s.ok(s.Bootstrap(t.Context(), s.Masters...)) })
+	s.awaitPods()
+	for _, sub := range []struct {
+		name string
+		run  func(site)
+	}{
+		{"pods", site.looksLikeKubeadm},
+		{"failover", func(s site) { s.failovers("kubelet") }},
+		{"node", site.nodeFaults},
+		{"fencing", site.fencedWithoutKubelet},
+		{"manifest", site.manifestFaults},
+		{"image", site.imageMissing},
+		{"power", site.allLosePower},
+		{"stale", site.stalePodWithoutAPI},
+		{"switch", site.switchSupervisor},
+		{"drill", site.drillPods},
+		{"rotation", site.rotateInPods},
+		{"restore", site.restoreInPods},
+		{"upgrade", site.upgradeInPods},
+	} {
+		t.Run(sub.name, func(t *testing.T) {
+			s := site{s.Cluster, t}
+			defer s.logPods()
+			sub.run(s)
+			s.awaitPods()
+		})
+	}
+}
+
+// logPods shows the stand-ins' messages and the ends of the pods' logs, if the test has failed.
+func (s site) logPods() {
+	if !s.t.Failed() {
+		return
+	}
+	for _, m := range s.Masters {
+		out, err := s.Exec(s.t.Context(), m, "bash", "-c", "journalctl -o short-precise -n 40 -u kube-apiserver -u 'podmaster@*'; "+
+			"journalctl -o short-precise -n 40 -u kubelet; ls -l "+manifests+"; tail -n 4 /var/log/pods/*/kube-{api,s,c}*/*.log")
+		s.t.Logf("=== %s (%v)\n%s", m, err, out)
+	}
+}
+
+func (s site) measure(what string, f func()) {
+	s.t.Helper()
+	began := time.Now()
+	f()
+	s.t.Logf("measure: %s: %.1fs", what, time.Since(began).Seconds())
+}
+
+// awaitPods waits until the cluster is healthy, and has exactly the five static pods, all ready.
+func (s site) awaitPods() {
+	s.t.Helper()
+	s.until("the static pods", func() error {
+		if _, err := s.Report(s.t.Context(), "m1"); err != nil {
+			return err
+		}
+		want := fmt.Sprintf("%[1]s-m1 true %[1]s-m2 true %[1]s-m3 true %s-%s true %s-%s true ", apiServer, controllers, s.holder(controllers), scheduler, s.holder(scheduler))
+		got, err := s.Kubectl(s.t.Context(), "get", "-n", "kube-system", "pods", "-l", "tier=control-plane",
+			"-o", "jsonpath={range .items[*]}{.metadata.name} {.status.containerStatuses[0].ready} {end}")
+		if got != want {
+			err = errors.Join(err, fmt.Errorf("%q, want %q", got, want))
+		}
+		return err
+	})
+}
+
+// holder returns the master that has a singleton's lease; empty: none.
+func (s site) holder(name string) string {
+	r, _ := s.Report(s.t.Context(), "m1") // also that of a cluster that is not healthy
+	for _, singleton := range r.Singletons {
+		if singleton.Name == name {
+			return singleton.Holder
+		}
+	}
+	return ""
+}
+
+// pid returns the process of one of Kubernetes' components on a host; empty: there is none.
+func (s site) pid(host, program string) string {
+	s.t.Helper()
+	return s.sh(host, "pgrep -f '^/srv/kube/"+program+" ' || test $? = 1")
+}
+
+func (s site) mainPID(host, unit string) string {
+	s.t.Helper()
+	return s.sh(host, "systemctl show --value -p MainPID "+unit)
+}
+
+// replaced waits until another API server than that process is ready on a host.
+func (s site) replaced(host, pid string) {
+	s.t.Helper()
+	h, err := s.Named(host)
+	s.ok(err)
+	s.until("a new API server on "+host, func() error {
+		_, err := h.Exec(s.t.Context(), "bash", "-ec", fmt.Sprintf(
+			"test ! -e /proc/%s; curl -fsS -m 1 --cacert /etc/kubernetes/pki/ca.crt https://%s:6444/readyz", pid, h.Address()))
+		return err
+	})
+}
+
+// schedules waits until a scheduler has dealt with a new pod.
+func (s site) schedules() {
+	s.t.Helper()
+	cfg, err := s.REST(s.t.Context(), "m1")
+	s.ok(err)
+	pods := kubernetes.NewForConfigOrDie(cfg).CoreV1().Pods("default")
+	pod, err := pods.Create(s.t.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{GenerateName: "nowhere-"},
+		Spec:       corev1.PodSpec{NodeSelector: map[string]string{"no": "node"}, Containers: []corev1.Container{{Name: "c", Image: kubeimages.Pause}}},
+	}, metav1.CreateOptions{})
+	s.ok(err)
+	s.until("a scheduler", func() error {
+		now, err := pods.Get(s.t.Context(), pod.Name, metav1.GetOptions{})
+		if err == nil && len(now.Status.Conditions) == 0 {
+			err = errors.New("the pod has no condition")
+		}
+		return err
+	})
+	s.ok(pods.Delete(s.t.Context(), pod.Name, metav1.DeleteOptions{}))
+}
+
+func (s site) healthy() {
+	s.t.Helper()
+	s.until("a healthy cluster", func() error {
+		_, err := s.Report(s.t.Context(), "m1")
+		return err
+	})
+}
+
+func (s site) looksLikeKubeadm() {
+	for _, name := range []string{apiServer, controllers, scheduler} {
+		s.says(".go:", "logs", "-n", "kube-system", "-l", "tier=control-plane,component="+name)
+	}
+	host := s.holder(scheduler)
+	proc := "/proc/" + s.pid(host, scheduler)
+	if got := s.sh(host, "cd "+proc+"/root/etc/kubernetes; test -s scheduler.conf; cat pki/ca.key admin.conf; grep CapEff "+proc+"/status"); got != "CapEff:\t0000000000000000" {
+		s.t.Errorf("the scheduler has keys or capabilities: %.20q", got)
+	}
+	pid := s.pid("m1", apiServer)
+	s.sh("m1", "test -s /var/log/hactl/audit.log")
+	s.hactl("m1", "bootstrap")
+	r, err := s.Report(s.t.Context(), "m1")
+	s.ok(err)
+	if got := fmt.Sprintf("%+v", r.Masters[0].Processes); !strings.Contains(got, "MainPID:"+pid+" ") {
+		s.t.Errorf("the status lacks the API server's process %s, or bootstrap has restarted it: %s", pid, got)
+	}
+}
+
+// failovers prints how long the API server and the scheduler are away. Each fault hits another container
+// than those before, whose restart the kubelet would delay.
+func (s site) failovers(supervisor string) {
+	for _, f := range []struct{ host, signal string }{{"m2", "KILL"}, {"m3", "STOP"}} {
+		pid := s.pid(f.host, apiServer)
+		s.measure(supervisor+": API server, SIG"+f.signal, func() {
+			s.sh(f.host, "kill -"+f.signal+" "+pid)
+			s.replaced(f.host, pid)
+		})
+		s.healthy()
+	}
+	const unit = "podmaster@" + scheduler
+	for _, f := range []struct{ what, script string }{
+		{"scheduler, SIGKILL", "kill -KILL $program"},
+		{"its lease handed over", "systemctl restart --no-block " + unit},
+		{"scheduler, SIGSTOP", "kill -STOP $program"},
+		{"its podmaster, SIGSTOP", "kill -STOP $podmaster"},
+	} {
+		s.schedules()
+		host := s.holder(scheduler)
+		pid := s.pid(host, scheduler)
+		script := fmt.Sprintf("program=%s podmaster=%s; %s; while test -e /proc/$program; do sleep 0.02; done", pid, s.mainPID(host, unit), f.script)
+		s.measure(supervisor+": "+f.what, func() {
+			s.sh(host, script)
+			s.schedules()
+		})
+		s.healthy()
+	}
+}
+
+func (s site) setSupervisor(host, to string) {
+	s.sh(host, "sed -i 's/^supervisor: .*/supervisor: "+to+"/' "+ConfigFile)
+}
+
+func (s site) switchSupervisor() {
+	for _, to := range []string{"systemd", "kubelet"} {
+		for _, m := range s.Masters {
+			s.setSupervisor(m, to)
+			s.measure("switch "+m+" to "+to, func() { s.hactl(m, "bootstrap") })
+			root := s.sh(m, "ls /proc/"+s.pid(m, apiServer)+"/root "+manifests)
+			if pod := to == "kubelet"; strings.Contains(root, "podmaster") != pod || strings.Contains(root, "hactl-kube") != pod {
+				s.t.Fatalf("with %s, the API server's root and the manifests on %s are:\n%s", to, m, root)
+			}
+			s.schedules()
+		}
+		if s.healthy(); to == "systemd" {
+			s.failovers(to)
+		}
+	}
+}
+
+// nodeFaults kills and freezes the kubelet and containerd, which costs no container.
+func (s site) nodeFaults() {
+	for _, f := range []struct{ host, unit, signal string }{
+		{"m1", "kubelet", "KILL"}, {"m2", "kubelet", "STOP"}, {"m1", "containerd", "KILL"}, {"m3", "containerd", "STOP"},
+	} {
+		server, pid := s.pid(f.host, apiServer), s.mainPID(f.host, f.unit)
+		s.measure(f.unit+", SIG"+f.signal, func() {
+			s.sh(f.host, "kill -"+f.signal+" "+pid)
+			s.until("a new "+f.unit, func() error {
+				if now := s.mainPID(f.host, f.unit); now == pid || now == "0" {
+					return errors.New("process " + now)
+				}
+				return nil
+			})
+		})
+		s.says(".go:", "logs", "-n", "kube-system", "--tail=5", apiServer+"-"+f.host)
+		if now := s.pid(f.host, apiServer); now != server {
+			s.t.Errorf("after SIG%s of %s, the API server is process %q instead of %s", f.signal, f.unit, now, server)
+		}
+	}
+}
+
+// fencedWithoutKubelet takes the lease from a master whose kubelet and runtime cannot stop anything.
+func (s site) fencedWithoutKubelet() {
+	host := s.holder(controllers)
+	s.sh(host, "systemctl stop kubelet containerd; kill -STOP "+s.mainPID(host, "podmaster@"+controllers))
+	defer s.sh(host, "systemctl start containerd kubelet")
+	s.until("a controller manager on another master", func() error {
+		if !slices.ContainsFunc(s.Masters, func(m string) bool { return m != host && s.pid(m, controllers) != "" }) {
+			return errors.New("there is none")
+		}
+		return nil
+	})
+	if pid := s.pid(host, controllers); pid != "" {
+		s.t.Errorf("the one on %s still runs, as process %s", host, pid)
+	}
+}
+
+// manifestFaults edits one API server's manifest and deletes another's, and lets the kubelet see that.
+func (s site) manifestFaults() {
+	const file = manifests + "hactl-" + apiServer + ".json"
+	for host, harm := range map[string]string{"m1": "sed -i s/--allow-privileged=true/--allow-privileged=false/ ", "m2": "rm "} {
+		pid, standIn := s.pid(host, apiServer), s.mainPID(host, apiServer)
+		s.measure("manifest: "+strings.Fields(harm)[0], func() {
+			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; while test -e /proc/%s; do sleep 0.1; done; kill -CONT %[1]s", standIn, harm, file, pid))
+			s.replaced(host, pid)
+		})
+		s.sh(host, "grep -q allow-privileged=true "+file+" && grep -q allow-privileged=true /proc/"+s.pid(host, apiServer)+"/cmdline")
+	}
+}
+
+// imageMissing restarts an API server whose node has lost the image, and cannot pull it for a while.
+func (s site) imageMissing() {
+	const mirrors = "/etc/containerd/certs.d"
+	pid := s.pid("m3", apiServer)
+	s.sh("m3", "mv "+mirrors+"{,.away}; ctr -n k8s.io images rm $(ctr -n k8s.io images ls -q | grep -e /pause -e ^sha256); systemctl restart --no-block "+apiServer)
+	back := "test -e " + mirrors + " || mv " + mirrors + "{.away,}"
+	defer s.sh("m3", back)
+	s.until("the status and the kubelet to say so", func() error {
+		if _, err := s.Report(s.t.Context(), "m1"); !strings.Contains(fmt.Sprint(err), "kube-apiserver of m3 is starting") {
+			return fmt.Errorf("it says: %w", err)
+		}
+		_, err := s.Exec(s.t.Context(), "m3", "sh", "-c", "journalctl -u kubelet | grep -q 'failed to pull image.*pause'")
+		return err
+	})
+	s.schedules()
+	s.sh("m3", back)
+	s.replaced("m3", pid)
+}
+
+func (s site) drillPods() {
+	for _, name := range []string{"freeze-apiserver", "freeze-program"} {
+		s.awaitPods()
+		host, program := "m1", apiServer
+		if name == "freeze-program" {
+			host, program = s.holder(scheduler), scheduler
+		}
+		pid := s.pid(host, program)
+		s.t.Log(s.hactl("m2", "drill", "run", "--yes", "--on", host, "--report", "/tmp/drill.html", name))
+		if s.pid(host, program) == pid {
+			s.t.Errorf("%s has not hit the pod, or nothing has ended it", name)
+		}
+	}
+}
+
+// allLosePower has the kubelets start the API servers without an API, with the singletons' old manifests.
+func (s site) allLosePower() {
+	s.ok(s.PowerOff(s.t.Context(), s.Masters...))
+	s.measure("all masters boot", func() {
+		s.ok(s.PowerOn(s.t.Context(), s.Masters...))
+		s.healthy()
+	})
+	s.schedules()
+}
+
+// stalePodWithoutAPI starts the only API server on a kubelet that has an older pod of that name, which it will not
+// remove before it has reached an API server.
+func (s site) stalePodWithoutAPI() {
+	const file = manifests + "hactl-" + apiServer + ".json"
+	pid := s.pid("m1", apiServer)
+	s.sh("m1", "sed s/250m/251m/ "+file+" >/root/stale.json")
+	all := func(script string) {
+		s.ok(s.Each(s.Masters, func(h *hosts.Host) error {
+			_, err := h.Exec(s.t.Context(), "bash", "-ec", script)
+			return err
+		}))
+	}
+	all("systemctl stop " + apiServer)
+	defer all("systemctl restart " + apiServer) // for the usual name
+	s.sh("m1", "systemctl stop kubelet; cp /root/stale.json "+file+"; systemctl start kubelet")
+	s.until("the older pod", func() error {
+		_, err := s.Exec(s.t.Context(), "m1", "pgrep", "-f", "^/podmaster __pod-entry .*/"+apiServer+" ")
+		return err
+	})
+	s.measure("an older pod in the way", func() {
+		s.sh("m1", "systemctl start --no-block "+apiServer)
+		s.replaced("m1", pid)
+	})
+}
+
+func (s site) rotateInPods() {
+	pid := s.pid("m2", apiServer)
+	s.hactl("m1", "cert", "rotate-sa", "--yes", "--at-once")
+	s.replaced("m2", pid)
+	s.kubectl("create", "token", "default")
+}
+
+func (s site) restoreInPods() {
+	s.kubectl("create", "configmap", "before")
+	s.sh("m1", "/opt/hactl/bin/hactl backup save /root/backup.age")
+	m1, err := s.Named("m1")
+	s.ok(err)
+	backup, err := m1.ReadFile(s.t.Context(), "/root/backup.age")
+	s.ok(err)
+	s.kubectl("create", "configmap", "after")
+	s.ok(s.Each(s.Masters, func(h *hosts.Host) error {
+		if err := h.WriteFile(s.t.Context(), "/root/backup.age", backup, 0o600); err != nil {
+			return err
+		}
+		_, err := s.Hactl(s.t.Context(), h.Name(), "restore", "--yes", "/root/backup.age")
+		return err
+	}))
+	if got := s.says("before", "get", "configmaps"); strings.Contains(got, "after") {
+		s.t.Errorf("after the restore:\n%s", got)
+	}
+}
+
+func (s site) upgradeInPods() {
+	_, young, err := programs.Find(s.t.Context(), programs.Kube)
+	s.ok(err)
+	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	s.awaitPods()
+	for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
+		if got := s.sh(host, "/proc/"+s.pid(host, program)+"/exe --version"); !strings.HasSuffix(got, young) {
+			s.t.Errorf("%s on %s is %s, want %s", program, host, got, young)
+		}
+	}
+}
