@@ -155,7 +155,9 @@ func (s *standIn) stop() error {
 	if s.program != nil {
 		// If this fails it has ended.
 		_ = errors.Join(s.program.Signal(syscall.SIGTERM), s.program.Signal(syscall.SIGCONT))
-		<-s.ended
+		if err := <-s.ended; err != nil {
+			s.log.Warn("the program had not started", "err", err)
+		}
 	}
 	return errors.Join(remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
 }
