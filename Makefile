@@ -68,7 +68,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 	@deploy/vagrant/lxc/packages prometheus
 	@$(KUBEBIN) kwok >/dev/null
 	@$(KUBEBIN) peers >/dev/null
-	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints
+	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/ops/adopt/plan
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
@@ -158,8 +158,8 @@ journey: ## hactl apply on systemd hosts, an application, a network policy, a we
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
-	@for set in peers kwok node cni addons collector victorialogs s3 before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/...
+	@for set in peers kwok node cni addons collector victorialogs s3 kubeadm before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
 .PHONY: conformance
 conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'

@@ -29,7 +29,7 @@ type env struct {
 func commandGroups(e *env) []group {
 	return []group{
 		{"Set up", []*cli.Command{
-			applyCommand(e), configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), kubeconfigCommand(e), contextCommand(e), completionCommand(e),
+			applyCommand(e), configCommand(e), kubeCommand(e), imageCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), adoptCommand(e), kubeconfigCommand(e), contextCommand(e), completionCommand(e),
 		}},
 		{"Observe", []*cli.Command{
 			statusCommand(e), dashboardCommand(e),

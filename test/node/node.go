@@ -218,6 +218,10 @@ containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 `
 
+// KubeletSettings are the lines of a KubeletConfiguration that a host needs after Install. kubeadm would
+// drop an empty list.
+const KubeletSettings = "cgroupDriver: cgroupfs\ncgroupsPerQOS: false\nenforceNodeAllocatable: [none]\n" + labConfig
+
 // ownConfig is the file whose settings hactl adds to the kubelet's configuration.
 const ownConfig = "/etc/hactl/kubelet.yaml"
 

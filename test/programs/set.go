@@ -66,6 +66,14 @@ func BetweenNode(root string) (Set, error) {
 	return kubernetes(filepath.Join(root, "test", "between"), "betweennode", "kubelet")
 }
 
+// Kubeadm is kubeadm of Kube's release. Only the tests of hactl adopt need it.
+func Kubeadm(root string) (Set, error) {
+	set, err := kubernetes(filepath.Join(root, "test", "kubeadm", "upstream"), "kubeadm")
+	set.Released = false
+	set.Programs = []Program{{Name: "kubeadm", Package: "k8s.io/kubernetes/cmd/kubeadm", VersionArgs: []string{"version", "-o", "short"}}}
+	return set, err
+}
+
 // kubernetes returns a set of programs of the release that a module pins.
 func kubernetes(module, name string, programs ...string) (Set, error) {
 	version, err := required(module, "k8s.io/kubernetes")

@@ -1,0 +1,134 @@
+package plan
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+)
+
+const removeFlag = "remove the flag from the manifests of all masters"
+
+// kept has Kubernetes' defaults of flags for which hactl's would break something that works.
+var kept = map[string]string{
+	"kubelet-certificate-authority":           "",      // kubeadm's kubelets sign their own certificates
+	"authentication-config":                   "",      // kubeadm join reads cluster-info anonymously
+	"service-account-extend-token-expiration": "true",  // some pods never read their token again
+	"allocate-node-cidrs":                     "false", // the pod network has its own ranges
+	"terminated-pod-gc-threshold":             "12500",
+}
+
+// added has the other flags that only hactl sets, by their beginnings, and what users notice of them.
+var added = map[string]string{
+	"audit-":           "The API servers write an audit log, by default to /var/log/hactl.",
+	"tls-min-version":  "",
+	"tls-cipher-":      "Kubernetes' components only accept TLS ciphers with forward secrecy and authenticated encryption.",
+	"profiling":        "Kubernetes' components no longer serve /debug/pprof.",
+	"goaway-chance":    "API servers ask one in a thousand requests to reconnect, which spreads the load.",
+	"encryption-provi": "", // it encrypts nothing before hactl secrets rotate
+
+	// These have Kubernetes' defaults, or only concern hactl's own parts.
+	"bind-address": "", "secure-port": "", "tls-cert-file": "", "tls-private-key-file": "", "client-ca-file": "", "requestheader-": "",
+	"etcd-healthcheck-": "", "etcd-readycheck-": "", "request-timeout": "", "shutdown-": "", "peer-ca-file": "", "service-account-lookup": "",
+	"flex-volume-plugin-dir": "", "cluster-cidr": "", "service-cluster-ip-range": "", "leader-elect": "", "authorization-mode": "",
+}
+
+// extraArgs returns the flags with which hactl's component behaves like m's. plain has none.
+func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[string]string {
+	var l layout.Layout
+	argv, err := kube.APIServer(l, plain, m.name())
+	if component != APIServer {
+		argv, err = kube.Singleton(l, plain, m.name(), component)
+	}
+	if err != nil {
+		p.Refuse("hactl cannot run this cluster", "%v", err)
+	}
+	ours, _ := parseFlags(argv)
+	theirs, _ := parseFlags(m[component].Argv())
+	args := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(theirs)) {
+		value := theirs[name]
+		own, set := ours[name]
+		switch {
+		case set && own == value, replaced(m, component, name, value):
+		case strings.HasPrefix(own, l.PKI()), strings.HasSuffix(own, ".conf"):
+			p.Refuse("use kubeadm's usual files", "%s: --%s is %q, and hactl needs %s", component, name, value, own)
+		case slices.Contains([]string{"config", "master", kube.EmulateFlag, "endpoint-reconciler-type", "anonymous-auth", "cert-dir"}, name):
+			p.Refuse(removeFlag, "%s: hactl cannot take over --%s=%s", component, name, value)
+		default:
+			args[name] = value
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(ours)) {
+		if _, set := theirs[name]; !set {
+			p.onlyOurs(args, component, name)
+		}
+	}
+	return args
+}
+
+// onlyOurs handles a flag that hactl sets and the cluster does not.
+func (p *Plan) onlyOurs(args map[string]string, component, name string) {
+	if name == "authentication-config" && args["oidc-issuer-url"] != "" { // hactl's file has the issuer
+		p.differs("Anonymous requests only get the health checks, so kubeadm join needs --discovery-file instead of a token alone.")
+		return
+	}
+	if value, keep := kept[name]; keep {
+		args[name] = value
+		return
+	}
+	for beginning, noticed := range added {
+		if strings.HasPrefix(name, beginning) {
+			if noticed != "" {
+				p.differs("%s", noticed)
+			}
+			return
+		}
+	}
+	p.Refuse("add the flag to the manifests of all masters", "%s runs without --%s, which hactl sets", component, name)
+}
+
+// replaced reports whether hactl's own value of a flag does the same as m's.
+func replaced(m master, component, name, value string) bool {
+	switch name {
+	case "secure-port":
+		return component == APIServer // the balancer takes it
+	case "bind-address":
+		a, _ := netip.ParseAddr(value)
+		return component == APIServer && a.IsUnspecified()
+	case "etcd-servers":
+		return slices.Contains([]string{"https://127.0.0.1:2379", "https://[::1]:2379", config.Master{Address: m.address()}.EtcdClientURL()}, value)
+	case "cluster-signing-cert-file":
+		return value == layout.Layout{}.PKI()+"/ca.crt"
+	case "anonymous-auth":
+		return value == "true"
+	case "endpoint-reconciler-type":
+		return value == "lease"
+	}
+	return strings.HasPrefix(name, electFlag)
+}
+
+const electFlag = "leader-elect"
+
+// election returns the flags with which hactl's copy of a component takes part in the election of m's.
+// podmaster alone would let it run beside theirs.
+func (p *Plan) election(m master, component string) map[string]string {
+	args, _ := parseFlags(m[component].Argv())
+	maps.DeleteFunc(args, func(name, _ string) bool { return !strings.HasPrefix(name, electFlag) })
+	if value, set := args[electFlag]; set && value != "true" {
+		p.Refuse(removeFlag, "%s has --%s=%s, so it would work at the same time as hactl's", component, electFlag, value)
+	}
+	args[electFlag] = "true"
+	return args
+}
+
+// EndElections leaves it to podmaster alone who runs c's scheduler and controller manager.
+func EndElections(c *config.Cluster) {
+	for _, s := range c.Singletons {
+		maps.DeleteFunc(s.ExtraArgs, func(name, _ string) bool { return strings.HasPrefix(name, electFlag) })
+	}
+}
