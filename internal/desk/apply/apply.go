@@ -63,9 +63,13 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 
 func (r *run) apply(ctx context.Context) (err error) {
 	listed := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool { return slices.Contains(r.Without, m.Name) })
+	masters := slices.DeleteFunc(slices.Clone(listed), func(m config.Machine) bool { return !m.Master })
+	if err := r.logIn(ctx, masters); err != nil {
+		return err
+	}
 	if !r.DryRun {
 		var unlock func()
-		if ctx, unlock, err = r.lock(ctx, listed); err != nil {
+		if ctx, unlock, err = r.lock(ctx, masters); err != nil {
 			return err
 		}
 		defer unlock()

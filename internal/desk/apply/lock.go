@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,20 +20,21 @@ import (
 // heartbeat is well below the minute after which a machine takes a silent administrator for gone.
 const heartbeat = 10 * time.Second
 
-// lock takes the lock of each master, in order, so that one of two administrators gets all. The returned
-// context ends if one is lost.
-func (r *run) lock(ctx context.Context, listed []config.Machine) (locked context.Context, unlock func(), err error) {
-	masters := slices.DeleteFunc(slices.Clone(listed), func(m config.Machine) bool { return !m.Master })
+// logIn does so on all masters at once, and reports all that fail.
+func (r *run) logIn(ctx context.Context, masters []config.Machine) error {
 	r.add(masters)
-	if err := each(masters, func(m config.Machine) error { // all at once, and to report all that refuse
+	return each(masters, func(m config.Machine) error {
 		_, err := r.machines[m.Name].output(ctx, "true")
-		if errors.Is(err, remote.ErrUnreachable) {
-			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("start it, or go on without it: --without %s", m.Name)
+		if e := (*exitcode.Error)(nil); errors.Is(err, remote.ErrUnreachable) && errors.As(err, &e) {
+			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("%s; if it is down, go on without it: --without %s", e.Hint, m.Name)
 		}
 		return fault(m.Name, err)
-	}); err != nil {
-		return nil, nil, err
-	}
+	})
+}
+
+// lock takes the lock of each master, in order, so that one of two administrators gets all. The returned
+// context ends if one is lost.
+func (r *run) lock(ctx context.Context, masters []config.Machine) (locked context.Context, unlock func(), err error) {
 	locked, cancel := context.WithCancelCause(ctx)
 	var holders sync.WaitGroup
 	unlock = func() { cancel(nil); holders.Wait() }

@@ -1,4 +1,4 @@
-// Package remotetest lets tests use package remote without a server. The tests in test/desk have a real one.
+// Package remotetest lets tests use package remote without a server. The tests in test/packages have a real one.
 package remotetest
 
 import (
