@@ -71,6 +71,9 @@ func (r *run) check(ctx context.Context, name string, tasks []plan.Task) error {
 	m, hactl, wanted := r.machines[name], "", false
 	_, master := r.Cluster.MasterByName(name)
 	ignore, empty := []string{"Token"}, r.world.Machines[name].Role == plan.None
+	if u := r.world.Upgrade; u != nil && u.UnderWay() { // the masters' versions differ, and change meanwhile
+		ignore = append(ignore, later...)
+	}
 	for _, t := range tasks {
 		switch t.Action {
 		case plan.Bootstrap, plan.JoinMaster, plan.Reconfigure:
