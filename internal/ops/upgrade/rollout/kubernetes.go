@@ -38,6 +38,8 @@ type kubernetesWork struct {
 	Ask func(ctx context.Context, version, emulates, dir string) error
 	// SetVersion writes the version into the configuration.
 	SetVersion func(version string) error
+	// RestartAgent returns when the agent runs with the present configuration.
+	RestartAgent func(context.Context)
 	// Emulation and SetEmulation read and write what the units are rendered to emulate.
 	Emulation    func() config.Emulation
 	SetEmulation func(config.Emulation) error
@@ -53,6 +55,7 @@ func (m *host) kubernetes() work {
 	store := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
 	return kubernetesWork{
 		Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Prepare: m.prepare, Restart: m.restart, Prove: m.prove,
+		RestartAgent: m.restartAgent,
 		Emulation:    func() config.Emulation { return config.ReadEmulation(m.Layout) },
 		SetEmulation: func(e config.Emulation) error { return config.RecordEmulation(m.Layout, e) },
 	}
@@ -99,6 +102,9 @@ func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgra
 	}
 	if err := k.emulate(part, emulates); err != nil {
 		return err
+	}
+	if part == r.Last() && !r.Final { // by itself it would do so later, maybe under the user's next command
+		k.RestartAgent(ctx)
 	}
 	if err := k.Restart(ctx, r, part); err != nil {
 		return err
@@ -162,6 +168,13 @@ func (m *host) setVersion(version string) error {
 	defer m.Journaled("version", steps.Done)
 	// A file that names no version stays so if this is its default. The agent then notices the record.
 	return errors.Join(config.SetKubernetesVersion(m.Layout, version), config.RecordKubernetesVersion(m.Layout, version))
+}
+
+// restartAgent only reports a failure: Kubernetes works without the agent, and systemd keeps trying.
+func (m *host) restartAgent(ctx context.Context) {
+	if err := m.units.Restart(ctx, master.Agent, false); err != nil {
+		m.say("%s: the agent has not restarted: %v", m.self.Name, err)
+	}
 }
 
 // prepare rewrites the API server's unit. A podmaster has its program's flags in memory, and must be restarted.

@@ -40,6 +40,7 @@ type machine struct {
 	dir       string
 	runs      map[upgrade.Part]string
 	config    string           // kubernetes.version
+	agent     string           // the same, when the agent last started
 	broken    string           // a version whose kube-apiserver does not start
 	ill       error            // what Healthy returns
 	refuses   error            // what Ask returns
@@ -79,6 +80,7 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 		},
 		Ask:          func(context.Context, string, string, string) error { return m.refuses },
 		SetVersion:   func(v string) error { m.config = v; return nil },
+		RestartAgent: func(context.Context) { m.agent = m.config },
 		Emulation:    func() config.Emulation { return m.emulation },
 		SetEmulation: func(e config.Emulation) error { m.emulation = e; return nil },
 		Prepare: func(_ context.Context, _ upgrade.Record, part upgrade.Part) error {
@@ -156,6 +158,15 @@ func TestUpAndBack(t *testing.T) {
 	order := []string{"kube-apiserver " + young, "controllers " + young, "controllers " + old, "kube-apiserver " + old}
 	if !slices.Equal(m.calls, order) {
 		t.Errorf("restarts %q, want %q", m.calls, order)
+	}
+}
+
+// An agent that restarts by itself does so seconds later, and hactl upgrade finalize would miss it.
+func TestTheAgentHasRestartedWhenAnUpgradeEnds(t *testing.T) {
+	m := newMachine(t)
+	h, _ := m.host(record(t, old, young))
+	if err := h.Run(t.Context()); err != nil || m.agent != young {
+		t.Errorf("the agent runs with %q: %v", m.agent, err)
 	}
 }
 
