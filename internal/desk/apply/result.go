@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// Result is what hactl apply prints as JSON: a contract, see docs/apply.md.
+// Result is what hactl apply prints as JSON: a contract, see docs/reference/json.md.
 type Result struct {
 	Cluster    string            `json:"cluster"`
 	DryRun     bool              `json:"dryRun"`

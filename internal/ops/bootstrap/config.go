@@ -89,7 +89,7 @@ type Rendezvous interface {
 	Unmet() []rendezvous.Unmet
 }
 
-// Result is the result of a command. Its JSON is a contract (docs/masters.md).
+// Result is the result of a command. Its JSON is a contract (docs/reference/json.md).
 type Result struct {
 	Cluster    string         `json:"cluster"`
 	Master     string         `json:"master"`

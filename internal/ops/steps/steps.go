@@ -30,7 +30,7 @@ func Names(steps []Step) []string {
 	return names
 }
 
-// Result describes a completed step. Its JSON is a contract (docs/masters.md, docs/workers.md).
+// Result describes a completed step. Its JSON is a contract (docs/reference/json.md).
 type Result struct {
 	Name    string  `json:"name"`
 	Note    string  `json:"note"`

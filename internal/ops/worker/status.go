@@ -27,7 +27,7 @@ const (
 const statusTimeout = 3 * time.Second
 
 // Status is what `hactl status` prints on a machine that is only a worker, and cannot ask the
-// masters' agents or etcd. Its JSON is a contract (docs/workers.md).
+// masters' agents or etcd. Its JSON is a contract (docs/reference/json.md).
 type Status struct {
 	APIVersion string          `json:"apiVersion"`
 	Kind       string          `json:"kind"`

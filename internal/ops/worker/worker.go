@@ -72,7 +72,7 @@ type Config struct {
 	ownToken string    // the ID of the token that a master has given itself; empty: none
 }
 
-// Result is the result of a command. Its JSON is a contract (docs/workers.md).
+// Result is the result of a command. Its JSON is a contract (docs/reference/json.md).
 type Result struct {
 	Cluster string         `json:"cluster"`
 	Node    string         `json:"node"`

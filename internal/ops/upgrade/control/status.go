@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
-// Report is `hactl upgrade status -o json`: a contract, see docs/upgrade.md.
+// Report is `hactl upgrade status -o json`: a contract, see docs/reference/json.md.
 type Report struct {
 	Cluster string          `json:"cluster"`
 	Upgrade *upgrade.Record `json:"upgrade"` // null: there was none

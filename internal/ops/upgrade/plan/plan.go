@@ -15,7 +15,7 @@ import (
 )
 
 // Plan describes an upgrade before it begins. `hactl upgrade plan -o json` prints it, and
-// docs/upgrade.md describes its fields.
+// docs/reference/json.md describes its fields.
 type Plan struct {
 	Cluster  string       `json:"cluster"`
 	Program  string       `json:"program,omitempty"` // hactl; empty: Kubernetes
