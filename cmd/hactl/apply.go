@@ -25,7 +25,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "prune", "finalize", "refresh", "batch", "kubeconfig", "sudo-password-file"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "prune", "finalize", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
 
 func applyCommand(e *env) *cli.Command {
 	text := func(name, usage string) cli.Flag {
@@ -59,6 +59,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
+			&cli.IntFlag{Name: "parallel", Value: apply.DefaultParallel, EnvVars: []string{"HACTL_PARALLEL"}, Usage: "work on at most `N` machines at a time; new masters always start together"},
 			&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "in an upgrade: how long the other masters wait after the first"},
 			deleteUnmanagedFlag(),
 			yes("force", "upgrade or remove a node even if some of its pods cannot move"),
@@ -140,6 +141,8 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
 	case c.Int("batch") < 0:
 		return cfg, usage("--batch %d: want at least 1", c.Int("batch"))
+	case c.Int("parallel") < 1:
+		return cfg, usage("--parallel %d: want at least 1", c.Int("parallel"))
 	}
 	if err := cluster.CheckMasterCount(); err != nil && !c.Bool("allow-even") {
 		return cfg, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use an odd number of masters, or --allow-even")
@@ -166,7 +169,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		Wish: plan.Wish{
 			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
 		},
-		DryRun: c.Bool("dry-run"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
+		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
 			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"),

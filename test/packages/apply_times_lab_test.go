@@ -13,6 +13,7 @@ import (
 )
 
 // TestApplyTimes prints how long it takes from bare hosts to a pod that answers, and how busy the processors are.
+// All hosts share those, so twenty workers that joined at once would starve the masters.
 func TestApplyTimes(t *testing.T) {
 	dist := allPackages(t)
 	for _, n := range []int{2, 20} {
@@ -26,7 +27,7 @@ func TestApplyTimes(t *testing.T) {
 			j.trustedDesk(s)
 			s.must("desk", atDesk(s.listWorkers(workers...)+"sed -i /^mastersAsNodes:/d cluster.yaml"))
 			s.measure("to a pod that answers", func() {
-				s.must("desk", atDesk("set -o pipefail; "+applyAll+`2>&1 | while read -r line; do echo "$SECONDS $line"; done`))
+				s.must("desk", atDesk("set -o pipefail; "+applyAll+`--parallel 5 2>&1 | while read -r line; do echo "$SECONDS $line"; done | tee apply.log`))
 				s.deploy("m1", "first")
 				s.says("m1", kubectl+"get --raw /api/v1/namespaces/default/services/first:80/proxy/", "this is first")
 			})

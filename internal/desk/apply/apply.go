@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,7 @@ type Config struct {
 	Host     func(config.Machine) Host
 	Identity []byte // the key of Wish.Backup
 	DryRun   bool
+	Parallel int    // how many machines are worked on together; 0: DefaultParallel
 	By       string // the user, for others who find the machines locked
 	Flags    Flags
 	Confirm  func(question string) (bool, error)
@@ -36,8 +38,8 @@ type Flags struct {
 	Ignore                                        []string // the names of pre-upgrade checks
 }
 
-// atOnce is how many machines are worked on together.
-const atOnce = 32
+// DefaultParallel is the default of Config.Parallel.
+const DefaultParallel = 32
 
 // run is Run in progress.
 type run struct {
@@ -54,6 +56,7 @@ type run struct {
 
 // Run applies the file. The Result is also valid with an error.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
+	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
 	r := &run{
 		Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish, Machines: map[string]plan.Facts{}},
 		board: newBoard(cfg.Progress, cfg.Cluster), result: newResult(cfg),
@@ -126,7 +129,7 @@ func (r *run) add(machines []config.Machine) {
 func (r *run) survey(ctx context.Context, machines []config.Machine) error {
 	r.add(machines)
 	var mu sync.Mutex
-	return each(machines, func(m config.Machine) error {
+	return each(r.Parallel, machines, func(m config.Machine) error {
 		f, err := r.machines[m.Name].survey(ctx, r.Cluster)
 		if errors.Is(err, remote.ErrUnreachable) {
 			r.machines[m.Name].say("%v", err)
@@ -190,7 +193,11 @@ var errOthersFailed = errors.New("stopped, because another master has failed")
 func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	err := each(s.Tasks, func(t plan.Task) error {
+	parallel := r.Parallel
+	if s.Together {
+		parallel = len(s.Tasks)
+	}
+	err := each(parallel, s.Tasks, func(t plan.Task) error {
 		finish := r.result.begin(t)
 		r.machines[t.Machine].say("%s", t.About)
 		err := r.do(ctx, t)
@@ -208,11 +215,11 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	return err
 }
 
-// each calls do for all items, side by side, and joins the errors in their order.
-func each[T any](items []T, do func(T) error) error {
+// each calls do for all items, so many side by side, and joins the errors in their order.
+func each[T any](parallel int, items []T, do func(T) error) error {
 	errs := make([]error, len(items))
 	var g errgroup.Group
-	g.SetLimit(atOnce)
+	g.SetLimit(parallel)
 	for i, item := range items {
 		g.Go(func() error { errs[i] = do(item); return nil })
 	}

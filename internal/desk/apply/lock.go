@@ -23,7 +23,7 @@ const heartbeat = 10 * time.Second
 // logIn does so on all masters at once, and reports all that fail.
 func (r *run) logIn(ctx context.Context, masters []config.Machine) error {
 	r.add(masters)
-	return each(masters, func(m config.Machine) error {
+	return each(r.Parallel, masters, func(m config.Machine) error {
 		_, err := r.machines[m.Name].output(ctx, "true")
 		if e := (*exitcode.Error)(nil); errors.Is(err, remote.ErrUnreachable) && errors.As(err, &e) {
 			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("%s; if it is down, go on without it: --without %s", e.Hint, m.Name)

@@ -33,7 +33,7 @@ func (r *run) tasksByMachine() map[string][]plan.Task {
 func (r *run) prepare(ctx context.Context) error {
 	var sums sync.Map // each package is read once
 	tasks := r.tasksByMachine()
-	return each(slices.Sorted(maps.Keys(tasks)), func(name string) error {
+	return each(r.Parallel, slices.Sorted(maps.Keys(tasks)), func(name string) error {
 		for _, f := range r.files(tasks[name]) {
 			if f.SHA256 == "" {
 				read, _ := sums.LoadOrStore(f.Path, sync.OnceValues(func() (plan.File, error) { return withChecksum(f) }))
@@ -129,7 +129,7 @@ func (m machine) putConfig(ctx context.Context, path string, c *config.Cluster) 
 // tidy removes the uploads. If that fails, they only take up room.
 func (r *run) tidy(ctx context.Context) {
 	tasks := r.tasksByMachine()
-	_ = each(slices.Collect(maps.Keys(tasks)), func(name string) (err error) {
+	_ = each(r.Parallel, slices.Collect(maps.Keys(tasks)), func(name string) (err error) {
 		if len(r.files(tasks[name])) > 0 {
 			_, err = r.machines[name].call(ctx, nil, "tidy")
 		}

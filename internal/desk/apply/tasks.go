@@ -97,7 +97,7 @@ func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
 func (r *run) shareConfig(ctx context.Context) error {
 	all := r.plan.Tasks()
 	joining := all[slices.IndexFunc(all, func(t plan.Task) bool { return t.Action == plan.JoinMaster })]
-	return each(all, func(t plan.Task) error {
+	return each(r.Parallel, all, func(t plan.Task) error {
 		first := slices.IndexFunc(all, func(u plan.Task) bool { return u.Machine == t.Machine && u.Action == plan.Reconfigure })
 		if t.Action != plan.Reconfigure || t.Config != all[first].Config || r.world.Machines[t.Machine].Role == plan.None {
 			return nil
