@@ -19,6 +19,7 @@ var (
 	made     = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z-]*)")
 	testName = regexp.MustCompile(`(-run '?)?\b(Test[A-Z]\w+)([*…]?)`)
 	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	fenced   = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
 	dropped  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
@@ -130,5 +131,26 @@ func TestNamedTestsExist(t *testing.T) {
 	}
 	if seen < 50 {
 		t.Errorf("only %d tests are named: the pattern is wrong", seen)
+	}
+}
+
+// make journey takes its commands from install.md and apply.md, so the README must not have its own.
+func TestTheREADMEsClusterIsTheManuals(t *testing.T) {
+	pages := read(t, `^\.\./(README|docs/(install|apply|disaster))\.md$`)
+	_, section, _ := strings.Cut(pages["../README.md"], "\n## On real machines\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	manual := pages["../docs/install.md"] + pages["../docs/apply.md"] + pages["../docs/disaster.md"]
+	seen := 0
+	for _, block := range fenced.FindAllStringSubmatch(section, -1) {
+		for line := range strings.Lines(block[1]) {
+			seen++
+			line, _, _ = strings.Cut(line, " #")
+			if line = strings.TrimSpace(line); !strings.Contains(manual, line+"\n") {
+				t.Errorf("README.md has %q, but the manual does not", line)
+			}
+		}
+	}
+	if seen < 10 {
+		t.Errorf("only %d lines were found: the pattern is wrong", seen)
 	}
 }
