@@ -65,7 +65,7 @@ func joinCommand(e *env) *cli.Command {
 			"If the configuration has spares and enough masters run, the machine becomes a spare. It replaces a master that is\n" +
 			"lost, either automatically (etcd.replaceAfter) or immediately when you say so:\n\n" +
 			"    hactl join --in-place-of m2                   # on the spare; m2 is permanently lost\n\n" +
-			"With --worker the machine becomes a node that runs pods. It needs the package hactl-node:\n\n" +
+			"With --worker the machine becomes a node that runs pods, and --name names that node. It needs the package hactl-node:\n\n" +
 			"    hactl token create --worker                   # on a master\n" +
 			"    hactl join --worker TOKEN                     # on the new machine",
 		Flags: append(append(bootstrapFlags(),
