@@ -30,7 +30,7 @@ func (a *Agent) newKeeper() *withdraw.Keeper {
 			return err
 		},
 		Outside: func() bool { return collect.ReadOutside(a.cfg.Layout).Why != "" },
-		Manager: a.cfg.Manager, Record: a.events.Record,
+		Manager: a.cfg.Manager, Record: a.events.Record, Marker: a.cfg.Layout.WithdrawnFile(),
 	}
 }
 

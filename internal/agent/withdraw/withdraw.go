@@ -8,6 +8,7 @@ package withdraw
 
 import (
 	"context"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,8 @@ type Keeper struct {
 	Outside    func() bool // this machine is no member any more, and must start nothing
 	Manager    units.Manager
 	Record     func(event.Event)
+	// Marker is a file that tells the next agent of stopped units: a forced end does not wait for it.
+	Marker string
 
 	roster  atomic.Pointer[downtime.Roster] // as last read
 	readErr error                           // of the last Read
@@ -74,20 +77,37 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 func (k *Keeper) step(ctx context.Context, now time.Time) {
+	if k.roster.Load() == nil {
+		_, err := os.Stat(k.Marker)
+		k.owed = err == nil
+	}
 	own := k.own(ctx, now)
+	if k.roster.Load() == nil { // whether it is in maintenance is unknown
+		return
+	}
 	if !own.Withdrawn() {
 		k.rule, k.looked = rule{}, time.Time{}
-		if k.owed = k.owed || own.Role == status.AsMaster && own.State == status.Ending; k.owed {
-			k.owed = !k.bring(ctx, serve, "the maintenance ends")
+		if k.owed || own.Role == status.AsMaster && own.State == status.Ending {
+			k.owe(!k.bring(ctx, serve, "the maintenance ends"))
 		}
 		return
 	}
-	k.owed = true
+	k.owe(true)
 	if now.Sub(k.looked) >= lookEvery {
 		k.looked = now
 		k.look(ctx, now)
 	}
 	k.bring(ctx, k.rule.wish, k.why)
+}
+
+// owe sets owed, and the marker. If that fails, only a restart of the agent forgets it.
+func (k *Keeper) owe(owed bool) {
+	if owed && !k.owed {
+		_ = os.WriteFile(k.Marker, nil, 0o600)
+	} else if !owed && k.owed {
+		_ = os.Remove(k.Marker)
+	}
+	k.owed = owed
 }
 
 // own returns this master's record; zero: it has none.

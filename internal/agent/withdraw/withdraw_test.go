@@ -3,6 +3,7 @@ package withdraw
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -61,6 +62,7 @@ func TestRuleAndItsMutants(t *testing.T) {
 
 // machine is m1, and what it sees of its cluster.
 type machine struct {
+	marker string
 	units.Manager
 	mu      sync.Mutex
 	active  map[string]string
@@ -108,7 +110,7 @@ func (m *machine) peek(context.Context) (all downtime.Roster, _ error) {
 
 func (m *machine) keeper() *Keeper {
 	return &Keeper{
-		Self: "m1", Manager: m, Peek: m.peek, Record: func(event.Event) {}, Outside: func() bool { return m.outside },
+		Self: "m1", Marker: m.marker, Manager: m, Peek: m.peek, Record: func(event.Event) {}, Outside: func() bool { return m.outside },
 		Read: func(ctx context.Context) (downtime.Roster, error) {
 			if m.noRead {
 				return downtime.Roster{}, errors.New("no quorum")
@@ -129,7 +131,7 @@ func (m *machine) keeper() *Keeper {
 }
 
 func TestAMaintenance(t *testing.T) {
-	m := &machine{active: map[string]string{}, leader: "m1", now: time.Unix(1000, 0)}
+	m := &machine{active: map[string]string{}, marker: filepath.Join(t.TempDir(), "withdrawn"), leader: "m1", now: time.Unix(1000, 0)}
 	m.boot()
 	k := m.keeper()
 	const serving, away = "++++++", "+-+--+"
@@ -150,7 +152,10 @@ func TestAMaintenance(t *testing.T) {
 		{"it ends under a new agent", func() { m.outside, k = false, m.keeper() }, serving},
 		{"once more", func() { m.state = status.ReadyToGo }, away},
 		{"it is ended by force", func() { m.state = "" }, serving},
+		{"and again", func() { m.state = status.ReadyToGo }, away},
+		{"by force, while no agent runs", func() { m.state, k = "", m.keeper() }, serving},
 		{"a person stops a unit", func() { m.active["kube-apiserver"] = units.Inactive }, "+-++++"},
+		{"a new agent leaves it so", func() { k = m.keeper() }, "+-++++"},
 	} {
 		step.change()
 		for range 40 {

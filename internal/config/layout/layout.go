@@ -76,6 +76,9 @@ func (l Layout) DrainedFile() string { return l.path("var/lib/hactl/lb/drained.j
 // Run contains sockets and pid files; it is empty after a boot.
 func (l Layout) Run() string { return l.path("run/hactl") }
 
+// WithdrawnFile exists while the agent keeps units stopped for a maintenance.
+func (l Layout) WithdrawnFile() string { return l.path("run/hactl/withdrawn") }
+
 // AgentSocket is the agent's local API.
 func (l Layout) AgentSocket() string { return l.path("run/hactl/agent.sock") }
 
