@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"os/signal"
 	"runtime"
 	"syscall"
+	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
@@ -51,9 +53,18 @@ func (w podWork) Clean(context.Context) error {
 	return nil
 }
 
+// podPatience is how long a master keeps a lease without a program. The crash budget would never end that: a
+// stand-in only fails after its probe's grace. It is more than a kubelet needs after a boot or a crash.
+const podPatience = 25 * time.Second
+
 // Lead implements singleton.Work.
 func (w podWork) Lead(ctx context.Context, term *lease.Term) error {
-	err := w.Child.Lead(ctx, term)
+	attendant := staticpod.Attendant{Pod: w.pod, Lost: term.Lost(), Patience: podPatience}
+	err := attendant.Run(ctx, func(ctx context.Context) error { return w.Child.Lead(ctx, term) })
 	_ = w.Clean(ctx)
+	if errors.Is(err, staticpod.ErrNotStarted) {
+		w.log.Warn("the lease is handed over", "err", err, "hint", "journalctl -u kubelet")
+		return &lease.Yield{Reason: err.Error()}
+	}
 	return err
 }

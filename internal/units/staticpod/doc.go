@@ -6,7 +6,8 @@
 //	                            └────────── a pipe whose end is SIGKILL ──────────────────────┘
 //
 // The stand-in takes the program's place in its unit. It ends when the program does, and the kernel kills
-// the program when the stand-in ends. Host shows the pod's process as the unit's.
+// the program when the stand-in ends. Host shows the pod's process as the unit's. Attendant is
+// podmaster's part.
 //
 // Guarantees, which need neither the kubelet nor the container runtime:
 //

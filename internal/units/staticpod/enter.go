@@ -20,7 +20,12 @@ const askEvery = 100 * time.Millisecond
 
 // Enter is a container's first program. args are the stand-in's directory, the ticket and the command.
 // It waits until a stand-in admits it, and then becomes that command. It only returns with an error.
-func Enter(args []string) error {
+func Enter(args []string) error { return enter(os.Getpid(), args) }
+
+func enter(pid int, args []string) error {
+	if pid == 1 { // it would ignore the pipe's SIGKILL
+		return errors.New("the program could not be fenced: its pod needs shareProcessNamespace")
+	}
 	if len(args) < 3 {
 		return errors.New("want DIRECTORY TICKET /PROGRAM [ARGUMENT...]")
 	}

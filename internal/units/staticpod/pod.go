@@ -1,6 +1,7 @@
 package staticpod
 
 import (
+	"bytes"
 	"errors"
 	"flag"
 	"io"
@@ -46,6 +47,9 @@ func (p Pod) StandIn() []string {
 	add("write", p.Writes...)
 	return slices.Concat(args, []string{"--"}, p.Command)
 }
+
+// InUnit reports whether the text of a unit file runs a stand-in.
+func InUnit(text []byte) bool { return bytes.Contains(text, []byte(" "+RunArg+" ")) }
 
 // Parse is the inverse of StandIn.
 func Parse(argv []string) (p Pod, err error) {

@@ -30,6 +30,7 @@ type Config struct {
 	ReplaceAfter time.Duration
 	// RenameAfter is how long the kubelet may take to start any pod. Then that gets another name, because a
 	// kubelet that has not reached an API server yet never removes the earlier one with the same. Default 45s.
+	// Such a kubelet needs 20s for any pod: see design/decisions/0041.
 	RenameAfter time.Duration
 	Logger      *slog.Logger // nil: nothing is logged
 }
@@ -40,6 +41,9 @@ const compareEvery = time.Second
 // removalTime is how long a stand-in waits after its predecessor has stopped. If the kubelet still has that
 // one's pod, it only looks at the new one again after 10 to 15 s.
 const removalTime = 3 * time.Second
+
+// startTime is systemd's default limit for a start. The program gets all of it, however late the kubelet was.
+const startTime = 90 * time.Second
 
 // Run is the stand-in: it has the kubelet run the program once. When ctx ends, it sends the program SIGTERM,
 // waits for it without a limit, removes the manifest and returns nil. If the program ends by itself, Run
@@ -94,7 +98,7 @@ func (s *standIn) run(ctx context.Context, ranBefore bool) (err error) {
 		s.replace = time.After(cmp.Or(s.ReplaceAfter, 15*time.Second))
 	}
 	s.rename = time.After(cmp.Or(s.RenameAfter, 45*time.Second))
-	s.status("waiting for the kubelet to start the pod")
+	s.notify("STATUS=waiting for the kubelet to start the pod")
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
 	for err == nil {
@@ -144,7 +148,7 @@ func (s *standIn) admit(e entry) error {
 	}
 	s.program, s.ended, s.replace, s.rename = p, p.ended, nil, nil
 	s.log.Info("the program runs; kubectl logs has its messages", "pid", p.Pid)
-	s.status("")
+	s.notify(fmt.Sprintf("STATUS=\nEXTEND_TIMEOUT_USEC=%d", startTime.Microseconds()))
 	_, err = s.record.WriteString(strconv.Itoa(p.Pid))
 	return err
 }
@@ -162,9 +166,9 @@ func (s *standIn) stop() error {
 	return errors.Join(remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
 }
 
-func (s *standIn) status(text string) {
+func (s *standIn) notify(state string) {
 	if s.Notify != nil {
-		s.Notify("STATUS=" + text)
+		s.Notify(state)
 	}
 }
 

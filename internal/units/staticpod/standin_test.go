@@ -139,6 +139,39 @@ func (c container) says(want string) {
 	}
 }
 
+func (c container) awaitEnd() {
+	c.w.Helper()
+	testwait.For(c.w.T, "the program's end", time.Minute, func() error {
+		if stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Process.Pid)); !strings.Contains(string(stat), ") Z ") {
+			return errors.New(string(stat))
+		}
+		return nil
+	})
+}
+
+func TestTheWaitForTheKubeletIsNotTheProgramsStartTime(t *testing.T) {
+	w := newWorld(t)
+	notified := make(chan string, 10)
+	stop, result := w.standIn(Config{Notify: func(s string) { notified <- s }})
+	c := w.start(w.command())
+	c.says("runs")
+	stop()
+	w.ok(errors.Join(c.in.Close(), result()))
+	for len(notified) > 0 {
+		if strings.Contains(<-notified, "EXTEND_TIMEOUT_USEC=90000000") {
+			return
+		}
+	}
+	t.Error("systemd was not asked for more time")
+}
+
+// An edited manifest can make a container's program that.
+func TestTheFirstProcessOfANamespaceIsRefused(t *testing.T) {
+	if err := enter(1, nil); !strings.Contains(err.Error(), "shareProcessNamespace") {
+		t.Errorf("it would ignore the pipe's SIGKILL: %v", err)
+	}
+}
+
 func TestStopWaitsForTheProgram(t *testing.T) {
 	w := newWorld(t)
 	notified := make(chan string, 10)
@@ -173,12 +206,7 @@ func TestTheProgramDiesWithItsStandIn(t *testing.T) {
 	c.says("runs")
 	w.ok(errors.Join(c.Process.Signal(syscall.SIGSTOP), standIn.Process.Kill()))
 	_ = standIn.Wait()
-	testwait.For(t, "the program's end", time.Minute, func() error {
-		if stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Process.Pid)); !strings.Contains(string(stat), ") Z ") {
-			return errors.New(string(stat))
-		}
-		return nil
-	})
+	c.awaitEnd()
 	if pid, wanted := Process(w.pod.Layout, "work"); pid != 0 || wanted {
 		t.Errorf("the record of a dead stand-in counts: %d", pid)
 	}
