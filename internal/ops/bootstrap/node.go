@@ -124,13 +124,12 @@ func (r *run) node(ctx context.Context) (string, error) {
 			return note, nil
 		}
 	}
-	const kubelet = "kubelet.service"
-	if _, err := r.cfg.Host.State(ctx, kubelet); errors.Is(err, units.ErrNoUnit) {
+	if _, err := r.cfg.Host.State(ctx, kubeletUnit); errors.Is(err, units.ErrNoUnit) {
 		return "", nil
 	} else if err != nil {
 		return "", err
 	}
-	started, err := systemd.StartInstalled(ctx, r.cfg.Host, append(systemd.ContainerRuntimes(), kubelet)...)
+	started, err := systemd.StartInstalled(ctx, r.cfg.Host, append(systemd.ContainerRuntimes(), kubeletUnit)...)
 	if err != nil {
 		return "", err
 	}

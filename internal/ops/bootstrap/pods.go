@@ -1,7 +1,6 @@
 package bootstrap
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
@@ -18,11 +18,11 @@ import (
 // API, and a repair must not depend on it. The last step then moves the components into static pods.
 
 // supervised returns the configuration with the supervisor that this master is ready for.
-func (r *run) supervised() (*config.Cluster, error) {
+func (r *run) supervised(ctx context.Context) (*config.Cluster, error) {
 	if !r.cluster.StaticPods() || r.podsWork {
 		return r.cluster, nil
 	}
-	if in, err := r.inPods(); err != nil || in && !r.repairs() {
+	if in, err := r.inPods(); err != nil || in && !r.repairs() && !r.startsKubelet(ctx) {
 		return r.cluster, err
 	}
 	c := *r.cluster
@@ -30,11 +30,23 @@ func (r *run) supervised() (*config.Cluster, error) {
 	return &c, nil
 }
 
+// startsKubelet reports whether the kubelet is down, and this command's last step will start it. The steps
+// before would wait for a pod in vain.
+func (r *run) startsKubelet(ctx context.Context) bool {
+	if r.cfg.Node == nil {
+		return false
+	}
+	s, err := r.cfg.Host.State(ctx, kubeletUnit)
+	return errors.Is(err, units.ErrNoUnit) || err == nil && s.Active != units.Active
+}
+
 // inPods reports whether the installed units have stand-ins.
 func (r *run) inPods() (bool, error) {
 	text, err := r.cfg.Host.Installed(apiServerUnit)
-	return bytes.Contains(text, []byte(" "+staticpod.RunArg+" ")), err
+	return staticpod.InUnit(text), err
 }
+
+const kubeletUnit, trialPod = "kubelet.service", "hactl-trial"
 
 // trialWithin is how long a kubelet may take to start a pod, and to pull its image.
 const trialWithin = 2 * time.Minute
@@ -68,7 +80,7 @@ func (r *run) tryPod(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, trialWithin, errors.New("the kubelet has not started a trial pod"))
 	defer cancel()
 	program := filepath.Join(r.cluster.Kubernetes.BinDir, master.APIServer)
-	if err := staticpod.Try(ctx, r.host.Pod("hactl-trial", program, "--version")); err != nil {
+	if err := staticpod.Try(ctx, r.host.Pod(trialPod, program, "--version")); err != nil {
 		return exitcode.Errorf(exitcode.Unhealthy, "Kubernetes' components still run under systemd: %w", err).
 			WithHint("journalctl -u kubelet; it needs the image %s, and the staticPodPath %s; then run the same command again", images.Pause, staticpod.Manifests(r.cfg.Layout))
 	}
@@ -77,5 +89,5 @@ func (r *run) tryPod(ctx context.Context) error {
 
 // sweepPods removes the manifests of stand-ins that were killed, and have no successor.
 func (c *command) sweepPods() error {
-	return staticpod.Sweep(c.cfg.Layout, master.APIServer, config.KubeControllerManager, config.KubeScheduler)
+	return staticpod.Sweep(c.cfg.Layout, master.APIServer, config.KubeControllerManager, config.KubeScheduler, trialPod)
 }

@@ -1,14 +1,20 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
 func withKubelet(c *config.Cluster) {
@@ -41,28 +47,49 @@ func TestOnlyKubernetesRunsInPods(t *testing.T) {
 // withAPIServer is a host on which the API server's unit file is installed.
 type withAPIServer struct {
 	units.Host
-	text string
+	text    string
+	kubelet string // its state
 }
 
 func (h withAPIServer) Installed(string) ([]byte, error) { return []byte(h.text), nil }
 
+func (h withAPIServer) State(context.Context, string) (units.State, error) {
+	return units.State{Active: cmp.Or(h.kubelet, units.Active)}, nil
+}
+
+func TestAKilledTrialLeavesNoPod(t *testing.T) {
+	c := newCommand(Config{Layout: layout.Layout{Root: t.TempDir()}})
+	file := filepath.Join(staticpod.Manifests(c.cfg.Layout), "hactl-"+trialPod+".json")
+	if err := errors.Join(atomicfile.MkdirWrite(file, nil, 0o600, 0o700), c.sweepPods()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(file); err == nil {
+		t.Error("its manifest stays")
+	}
+}
+
 func TestAMasterOnlyUsesAKubeletThatWorks(t *testing.T) {
 	plain, pods := render(t, nil)[apiServerUnit], render(t, withKubelet)[apiServerUnit]
 	for what, c := range map[string]struct {
-		installed            string
+		installed, kubelet   string
+		node                 Node
 		repair, tried, wants bool
 	}{
-		"a new master":         {},
-		"before the trial":     {installed: plain},
-		"after the trial":      {installed: plain, tried: true, wants: true},
-		"an upgrade":           {installed: pods, wants: true},
-		"a repair":             {installed: pods, repair: true},
-		"a repair's last step": {installed: plain, repair: true, tried: true, wants: true},
+		"a new master":           {},
+		"before the trial":       {installed: plain},
+		"after the trial":        {installed: plain, tried: true, wants: true},
+		"an upgrade":             {installed: pods, wants: true},
+		"a bootstrap":            {installed: pods, node: struct{ Node }{}, wants: true},
+		"without a kubelet":      {installed: pods, node: struct{ Node }{}, kubelet: units.Inactive},
+		"a kubelet that crashes": {installed: pods, node: struct{ Node }{}, kubelet: units.Activating},
+		"an upgrade meanwhile":   {installed: pods, kubelet: units.Activating, wants: true},
+		"a repair":               {installed: pods, repair: true},
+		"a repair's last step":   {installed: plain, repair: true, tried: true, wants: true},
 	} {
-		r := newRun(Config{Host: withAPIServer{text: c.installed}, Rejoin: c.repair})
+		r := newRun(Config{Host: withAPIServer{text: c.installed, kubelet: c.kubelet}, Node: c.node, Rejoin: c.repair})
 		r.cluster, r.podsWork = config.Default(), c.tried
 		withKubelet(r.cluster)
-		if got, err := r.supervised(); err != nil || got.StaticPods() != c.wants || !r.cluster.StaticPods() {
+		if got, err := r.supervised(t.Context()); err != nil || got.StaticPods() != c.wants || !r.cluster.StaticPods() {
 			t.Errorf("%s: %s, %v", what, got.Supervisor, err)
 		}
 	}

@@ -21,7 +21,7 @@ const (
 
 // unitFiles renders this master's units for its host, and returns them with their starting order.
 func (r *run) unitFiles(ctx context.Context) (map[string][]byte, []string, error) {
-	cluster, err := r.supervised()
+	cluster, err := r.supervised(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
