@@ -543,6 +543,20 @@ func TestATaintedNodeLeaves(t *testing.T) {
 	}
 }
 
+func TestStaticPodsAreStoppedBeforeTheKubelet(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	inPod := []byte("ExecStart=podmaster __pod --name it")
+	w.units["kube-apiserver.service"], w.units["podmaster@kube-scheduler.service"] = inPod, inPod
+	w.units["podmaster@kube-controller-manager.service"], w.calls = []byte("ExecStart=podmaster -- own"), nil
+	_, err := Leave(t.Context(), w.cfg)
+	w.ok(err)
+	if want := []string{"stop podmaster@kube-scheduler.service", "stop kube-apiserver.service", "stop " + kubeletUnit}; !slices.Equal(w.calls[:3], want) {
+		t.Errorf("%q, want first %q", w.calls, want)
+	}
+}
+
 func TestLeaveAndReset(t *testing.T) {
 	w := newWorld(t)
 	w.quick()

@@ -12,11 +12,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/staticpod"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // Leave removes this node from its cluster: its pods are stopped, the masters delete the Node
@@ -58,6 +61,9 @@ func (r *run) leaving() []steps.Step {
 
 // stop stops the kubelet, which would restart pods, and then the pods.
 func (r *run) stop(ctx context.Context) (string, error) {
+	if err := r.stopStaticPods(ctx); err != nil {
+		return "", err
+	}
 	if err := units.StopInstalled(ctx, r.cfg.Host, kubeletUnit); err != nil {
 		return "", err
 	}
@@ -69,6 +75,22 @@ func (r *run) stop(ctx context.Context) (string, error) {
 	}
 	n, err := cri.StopPods(ctx, r.record.Socket)
 	return fmt.Sprintf("kubelet and %d pods are stopped", n), err
+}
+
+// stopStaticPods stops a master's units that have pods. The runtime would kill them, without a hand-over, and in
+// the middle of requests.
+func (r *run) stopStaticPods(ctx context.Context) error {
+	for _, unit := range []string{config.PodmasterUnit + config.KubeControllerManager, config.PodmasterUnit + config.KubeScheduler, config.APIServerUnit} {
+		name := systemd.FileName(unit)
+		text, err := r.cfg.Host.Installed(name)
+		if err == nil && staticpod.InUnit(text) {
+			err = r.cfg.Host.Stop(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removedWithin is how long the masters may take to delete a node.
