@@ -3,6 +3,7 @@
 package whole
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,7 +27,7 @@ const (
 	manifests   = "/etc/kubernetes/manifests/"
 )
 
-// TestStaticPods is a cluster with supervisor: kubelet. Each subtest leaves it so, and can run alone.
+// TestStaticPods is a cluster with supervisor: kubelet. Each subtest but the last leaves it so, and can run alone.
 func TestStaticPods(t *testing.T) {
 	dir, old, err := programs.Find(t.Context(), programs.Between)
 	site{t: t}.ok(err)
@@ -50,12 +51,15 @@ func TestStaticPods(t *testing.T) {
 		{"failover", func(s site) { s.failovers("kubelet") }},
 		{"node", site.nodeFaults},
 		{"fencing", site.fencedWithoutKubelet},
+		{"stopped", site.kubeletStopped},
 		{"manifest", site.manifestFaults},
 		{"image", site.imageMissing},
 		{"power", site.allLosePower},
 		{"stale", site.stalePodWithoutAPI},
 		{"switch", site.switchSupervisor},
 		{"drill", site.drillPods},
+		{"maintenance", site.maintainPods},
+		{"renewal", site.renewInPods},
 		{"rotation", site.rotateInPods},
 		{"restore", site.restoreInPods},
 		{"upgrade", site.upgradeInPods},
@@ -67,6 +71,11 @@ func TestStaticPods(t *testing.T) {
 			s.awaitPods()
 		})
 	}
+	t.Run("leave", func(t *testing.T) {
+		s := site{s.Cluster, t}
+		defer s.logPods()
+		s.leaveInPods()
+	})
 }
 
 // logPods shows the stand-ins' messages and the ends of the pods' logs, if the test has failed.
@@ -76,7 +85,7 @@ func (s site) logPods() {
 	}
 	for _, m := range s.Masters {
 		out, err := s.Exec(s.t.Context(), m, "bash", "-c", "journalctl -o short-precise -n 40 -u kube-apiserver -u 'podmaster@*'; "+
-			"journalctl -o short-precise -n 40 -u kubelet; ls -l "+manifests+"; tail -n 4 /var/log/pods/*/kube-{api,s,c}*/*.log")
+			"journalctl -o short-precise -u kubelet | grep -v 'register mirror' | tail -n 40; ls -l "+manifests+"; tail -n 4 /var/log/pods/*/kube-{api,s,c}*/*.log")
 		s.t.Logf("=== %s (%v)\n%s", m, err, out)
 	}
 }
@@ -105,15 +114,20 @@ func (s site) awaitPods() {
 	})
 }
 
-// holder returns the master that has a singleton's lease; empty: none.
-func (s site) holder(name string) string {
-	r, _ := s.Report(s.t.Context(), "m1") // also that of a cluster that is not healthy
-	for _, singleton := range r.Singletons {
-		if singleton.Name == name {
-			return singleton.Holder
+// holder waits until the status names the master that has a singleton's lease.
+func (s site) holder(name string) (host string) {
+	s.t.Helper()
+	s.until("a holder of "+name, func() error {
+		r, err := s.Report(s.t.Context(), "m1") // also that of a cluster that is not healthy
+		for _, singleton := range r.Singletons {
+			if host = singleton.Holder; singleton.Name == name && host != "" {
+				return nil
+			}
 		}
-	}
-	return ""
+		s.t.Logf("the status has no holder of %s: %v", name, err)
+		return errors.New("there is none")
+	})
+	return host
 }
 
 // pid returns the process of one of Kubernetes' components on a host; empty: there is none.
@@ -276,6 +290,27 @@ func (s site) fencedWithoutKubelet() {
 	}
 }
 
+// kubeletStopped gives a lease to a master that can start no pod, and has hactl bootstrap repair that master.
+func (s site) kubeletStopped() {
+	host := "m2"
+	if s.holder(scheduler) == host {
+		host = "m3"
+	}
+	s.sh(host, "systemctl disable --now kubelet; systemctl restart --no-block "+apiServer)
+	defer s.sh(host, "systemctl enable --now kubelet")
+	s.measure("a lease on a master without a kubelet", func() {
+		out, err := s.Hactl(s.t.Context(), "m1", "singleton", "move", "--yes", "--to", host, scheduler)
+		s.t.Log(out, err) // it may notice that the scheduler does not start
+		s.until("the lease to move on", func() error {
+			_, err := s.Exec(s.t.Context(), host, "sh", "-c", "journalctl -u podmaster@"+scheduler+" | grep -q 'lease is handed over.*kubelet has not started'")
+			return err
+		})
+		s.schedules()
+	})
+	s.measure("bootstrap without a kubelet", func() { s.hactl(host, "bootstrap") })
+	s.sh(host, "systemctl is-enabled kubelet")
+}
+
 // manifestFaults edits one API server's manifest and deletes another's, and lets the kubelet see that.
 func (s site) manifestFaults() {
 	const file = manifests + "hactl-" + apiServer + ".json"
@@ -345,17 +380,82 @@ func (s site) stalePodWithoutAPI() {
 			return err
 		}))
 	}
-	all("systemctl stop " + apiServer)
-	defer all("systemctl restart " + apiServer) // for the usual name
+	s.measure("all API servers stop", func() { all("systemctl stop " + apiServer) })
+	defer all("systemctl start " + apiServer)
 	s.sh("m1", "systemctl stop kubelet; cp /root/stale.json "+file+"; systemctl start kubelet")
-	s.until("the older pod", func() error {
-		_, err := s.Exec(s.t.Context(), "m1", "pgrep", "-f", "^/podmaster __pod-entry .*/"+apiServer+" ")
-		return err
+	s.measure("a pod starts without an API", func() {
+		s.until("the older pod", func() error {
+			_, err := s.Exec(s.t.Context(), "m1", "pgrep", "-f", "^/podmaster __pod-entry .*/"+apiServer+" ")
+			return err
+		})
 	})
 	s.measure("an older pod in the way", func() {
 		s.sh("m1", "systemctl start --no-block "+apiServer)
 		s.replaced("m1", pid)
 	})
+	s.measure("the usual name again", func() {
+		// A kubelet that has failed for so long would only try again after up to a minute.
+		all("systemctl start " + apiServer + "; systemctl restart kubelet")
+		s.sh("m1", "systemctl restart "+apiServer)
+	})
+}
+
+// leftOf returns the control plane's processes and manifests on a host.
+func (s site) leftOf(host string) string {
+	s.t.Helper()
+	return s.sh(host, "pgrep -af '^(/srv/kube/kube-|[^ ]*podmaster __pod)' || test $? = 1; ls "+manifests)
+}
+
+func (s site) maintainPods() {
+	host := s.holder(scheduler)
+	s.hactl("m1", "maintenance", "begin", "--yes", host)
+	if left := s.leftOf(host); left != "" {
+		s.t.Errorf("in maintenance, %s has:\n%s", host, left)
+	}
+	s.schedules()
+	s.hactl("m1", "maintenance", "end", "--yes", host)
+}
+
+// renewInPods shows that a running pod sees new certificates.
+func (s site) renewInPods() {
+	m2, err := s.Named("m2")
+	s.ok(err)
+	pid := s.pid("m2", apiServer)
+	served := func() string {
+		c, err := s.DialContext(s.t.Context(), "tcp", fmt.Sprintf("%s:6444", m2.Address()))
+		s.ok(err)
+		client := tls.Client(c, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // it only looks at the certificate
+		defer client.Close()
+		s.ok(client.HandshakeContext(s.t.Context()))
+		return client.ConnectionState().PeerCertificates[0].SerialNumber.String()
+	}
+	old := served()
+	s.hactl("m2", "cert", "renew", "--yes", "--new-keys")
+	s.until("the new certificate", func() error {
+		if served() == old {
+			return errors.New("the API server has the old one")
+		}
+		return nil
+	})
+	if now := s.pid("m2", apiServer); now != pid {
+		s.t.Errorf("the API server is process %q instead of %s", now, pid)
+	}
+}
+
+func (s site) leaveInPods() {
+	cursor := s.sh("m3", "journalctl -q -n 0 --show-cursor | sed 's/.*cursor: //'")
+	s.hactl("m3", "leave", "--yes")
+	if said := s.sh("m3", "journalctl -u "+apiServer+" --after-cursor '"+cursor+"'"); strings.Contains(said, "process has ended") || !strings.Contains(said, "Stopped") {
+		s.t.Errorf("the API server was not stopped gracefully:\n%s", said)
+	}
+	if left := s.leftOf("m3"); left != "" {
+		s.t.Errorf("after leave:\n%s", left)
+	}
+	s.hactl("m3", "reset", "--yes")
+	if left := s.leftOf("m3") + s.sh("m3", "ctr -n k8s.io containers ls -q; pgrep -ax 'kubelet|hactl|podmaster' || test $? = 1"); left != "" {
+		s.t.Errorf("after reset:\n%s", left)
+	}
+	s.schedules()
 }
 
 func (s site) rotateInPods() {
@@ -385,14 +485,22 @@ func (s site) restoreInPods() {
 	}
 }
 
+// upgradeInPods goes to the next minor release, and back.
 func (s site) upgradeInPods() {
+	_, old, err := programs.Find(s.t.Context(), programs.Between)
+	s.ok(err)
 	_, young, err := programs.Find(s.t.Context(), programs.Kube)
 	s.ok(err)
-	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
-	s.awaitPods()
-	for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
-		if got := s.sh(host, "/proc/"+s.pid(host, program)+"/exe --version"); !strings.HasSuffix(got, young) {
-			s.t.Errorf("%s on %s is %s, want %s", program, host, got, young)
+	runs := func(version string) {
+		s.awaitPods()
+		for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
+			if got := s.sh(host, "/proc/"+s.pid(host, program)+"/exe --version"); !strings.HasSuffix(got, version) {
+				s.t.Errorf("%s on %s is %s, want %s", program, host, got, version)
+			}
 		}
 	}
+	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	runs(young)
+	s.measure("rollback", func() { s.hactl("m1", "upgrade", "rollback", "--yes") })
+	runs(old)
 }
