@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/urfave/cli/v2"
@@ -10,12 +11,14 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/adopt"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 func adoptCommand(e *env) *cli.Command {
+	const together = "Run it on all masters at the same time: they take turns. If it is interrupted, run it again."
 	return &cli.Command{
 		Name:  "adopt",
-		Usage: "examine a running kubeadm cluster; hactl cannot take it over yet",
+		Usage: "take over a running kubeadm cluster, with a way back",
 		Subcommands: []*cli.Command{
 			{
 				Name:  "plan",
@@ -25,6 +28,22 @@ func adoptCommand(e *env) *cli.Command {
 				Flags:  []cli.Flag{jsonFlag("yaml"), rootFlag()},
 				Action: func(c *cli.Context) error { return runAdoptPlan(c, e) },
 			},
+			adoptStep(e, adopt.Apply, "hactl runs this cluster. To keep it so: hactl adopt commit; to go back: hactl adopt undo", &cli.Command{
+				Name: "apply", Usage: "replace kubeadm's static pods by hactl's units",
+				Description: together + "\n\n    hactl adopt apply --config cluster.yaml",
+				Flags: []cli.Flag{&cli.StringFlag{
+					Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
+					Usage: "the `FILE` from hactl adopt plan, the same on all masters; empty: /etc/hactl/cluster.yaml",
+				}},
+			}),
+			adoptStep(e, adopt.Undo, "kubeadm runs this master. Try: kubeadm upgrade plan", &cli.Command{
+				Name: "undo", Usage: "give the cluster back to kubeadm, with everything written meanwhile",
+				Description: together + "\n\n    hactl adopt undo",
+			}),
+			adoptStep(e, adopt.Commit, "hactl keeps this master. Never run kubeadm reset here.", &cli.Command{
+				Name: "commit", Usage: "give up the way back, and encrypt the Secrets",
+				Description: "Run it on every master. The first one decides for all. The encryption takes about ten minutes. If it is\ninterrupted, run it again.\n\n    hactl adopt commit",
+			}),
 		},
 	}
 }
@@ -65,4 +84,43 @@ func runAdoptPlan(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Refused, "this cluster cannot be adopted as it is").WithHint("fix that, then hactl adopt plan")
 	}
 	return err
+}
+
+// adoptStep completes a command that changes this master, and ends with the words next.
+func adoptStep(e *env, do func(context.Context, bootstrap.Config) (*adopt.Result, error), next string, cmd *cli.Command) *cli.Command {
+	cmd.Flags = append(cmd.Flags,
+		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
+		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
+		dryRunFlag(), yesFlag(), jsonFlag("table"), warningsFlag())
+	cmd.Action = func(c *cli.Context) error {
+		if err := noArguments(c); err != nil {
+			return err
+		}
+		asJSON, err := wantsJSON(c, "table")
+		if err != nil {
+			return err
+		}
+		cfg, closeSystemd, err := bootstrapConfig(c, e, layoutOf(c))
+		if err != nil {
+			return err
+		}
+		defer closeSystemd()
+		cfg.Confirm = confirmer(c, e, proceedUnattended)
+		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+		defer cancel()
+		result, err := do(ctx, cfg)
+		switch {
+		case err != nil:
+			return err
+		case asJSON:
+			return writeJSON(e.stdout, result)
+		case result.DryRun:
+			next = "dry run: nothing was changed"
+		case len(result.Steps) == 0:
+			next = "nothing is left to do on this machine"
+		}
+		_, err = fmt.Fprintln(e.stderr, next)
+		return err
+	}
+	return cmd
 }

@@ -1,6 +1,6 @@
 // Package kubeadm lets the real kubeadm make a cluster in the lab, as its guide to high availability
 // describes: stacked etcd, with keepalived and HAProxy on the masters. The cluster has no add-ons; each
-// node has its own pod network. It is for the tests of hactl adopt.
+// node has its own pod network. The tests here are those of hactl adopt.
 package kubeadm
 
 import (
@@ -160,6 +160,7 @@ kind: ClusterConfiguration
 kubernetesVersion: %s
 controlPlaneEndpoint: %s
 networking: {podSubnet: 10.244.0.0/16}
+apiServer: {extraArgs: [{name: etcd-compaction-interval, value: 20s}]} # the encryption waits for two
 dns: {disabled: true}
 proxy: {disabled: true}
 ---

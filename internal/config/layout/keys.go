@@ -20,6 +20,7 @@ const (
 	KeyToken     = KeyRoot + "v1/token"        // the control-plane join token
 	KeyUpgrade   = KeyRoot + "v1/upgrade"      // the record of the upgrade
 
+	KeyAdoption    = KeyRoot + "v1/adoption"     // how far each master is in hactl adopt
 	KeyMaintenance = KeyRoot + "v1/maintenance/" // a record of each machine in maintenance
 
 	KeyAddons         = KeyRoot + "v1/addons/" // the add-ons: objects, inventories, health

@@ -41,6 +41,12 @@ func (l Layout) TokenFile() string { return l.path("etc/hactl/token") }
 // State is the directory of hactl's own state, with mode 0700.
 func (l Layout) State() string { return l.path("var/lib/hactl") }
 
+// AdoptionFile exists from hactl adopt apply until undo or commit. It is outside State, which an undo removes.
+func (l Layout) AdoptionFile() string { return l.path("var/lib/hactl-adopt/before.json") }
+
+// Adopted is the directory of AdoptionFile after hactl adopt commit. It has keys.
+func (l Layout) Adopted() string { return l.path("var/lib/hactl-adopt.committed") }
+
 // EtcdData is the etcd member's data directory.
 func (l Layout) EtcdData() string { return l.path("var/lib/hactl/etcd") }
 

@@ -1,3 +1,21 @@
-// Package adopt examines a running kubeadm cluster. It collects the facts for package plan, and changes
-// nothing.
+// Package adopt takes over a running kubeadm cluster, and gives it back (design/decisions/0042). Every
+// master runs the same command, and runs it again to continue.
+//
+//	kubeadm ──Apply──▶ hactl, with a way back ──Commit──▶ hactl
+//	   ▲                        │
+//	   └──────────Undo──────────┘
+//
+// Plan (survey.go, package plan) only reads. record.go says whose turn it is; before.go is what a master
+// needs for its way back.
+//
+// Guarantees:
+//
+//   - One master at a time is changed, and its member only stops while all others are healthy.
+//   - A member's data is in one place at any time, and no etcd is started on a directory without it.
+//   - hactl's scheduler and controller manager take part in kubeadm's elections until Commit, which needs
+//     all of kubeadm's to be gone.
+//   - Secrets are stored as kubeadm stores them until Commit.
+//   - Once any master has begun Undo, none commits, and the other way round.
+//
+// It leaves kubelets, add-ons, HAProxy and keepalived alone.
 package adopt

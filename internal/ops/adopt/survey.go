@@ -35,15 +35,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-const (
-	surveyTime    = time.Minute
-	kubeadmConfig = "/api/v1/namespaces/kube-system/configmaps/kubeadm-config"
-)
-
-// configMap is the part of a ConfigMap that is read and written here.
-type configMap struct {
-	Data map[string]string `json:"data"`
-}
+const surveyTime = time.Minute
 
 // Plan examines this master of a kubeadm cluster, and the others through the API. It changes nothing.
 func Plan(ctx context.Context, l layout.Layout) (plan.Plan, error) {
@@ -118,8 +110,8 @@ func askCluster(ctx context.Context, l layout.Layout, f *plan.Facts) error {
 		return err
 	}
 	defer api.Close()
-	var settings configMap
-	if err := api.Do(ctx, http.MethodGet, kubeadmConfig, nil, &settings); err != nil {
+	var settings struct{ Data map[string]string }
+	if err := api.Do(ctx, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/kubeadm-config", nil, &settings); err != nil {
 		return fmt.Errorf("read the ConfigMap kubeadm-config: %w", err)
 	}
 	f.Kubeadm = settings.Data["ClusterConfiguration"]
@@ -199,7 +191,7 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 			p.Refuse("copy it from another master; an external CA is not supported", "%s is missing", file)
 		}
 	}
-	for _, file := range []string{kube.EncryptionFile(l), filepath.Join(l.PKI(), pki.GossipKeyFile), etcddata.IntentFile(l.State()), filepath.Join(l.EtcdData(), "member")} {
+	for _, file := range []string{kube.EncryptionFile(l), electionsFile(l), filepath.Join(l.PKI(), pki.GossipKeyFile), etcddata.IntentFile(l.State()), filepath.Join(l.EtcdData(), "member")} {
 		if exists(file) {
 			p.Refuse("move it elsewhere, and change the flags that name it", "%s exists, and hactl needs that path", file)
 		}

@@ -103,7 +103,10 @@ func orNothing(names []string) string {
 // mayReset refuses to wipe a voter, or data that may be a voter's if nobody can tell: they may be
 // the only copy.
 func (r *resetting) mayReset(ctx context.Context, force bool) error {
-	var err error
+	_, err := os.Stat(r.cfg.Layout.AdoptionFile())
+	if err == nil && !force {
+		return exitcode.Errorf(exitcode.Refused, "an adoption is under way, and kubeadm may need this machine's keys and data").WithHint("hactl adopt undo, or hactl adopt commit")
+	}
 	if r.cluster, err = config.Load(r.cfg.Layout); err != nil {
 		if errors.Is(err, fs.ErrNotExist) || force {
 			return nil
@@ -159,7 +162,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 
 // leftovers lists the files and units that there are to remove.
 func (r *resetting) leftovers() (paths, units []string, err error) {
-	for _, p := range append(keyPaths(r.cfg.Layout), r.cfg.Layout.State()) {
+	for _, p := range append(keyPaths(r.cfg.Layout), filepath.Dir(r.cfg.Layout.AdoptionFile()), r.cfg.Layout.Adopted(), r.cfg.Layout.State()) {
 		if _, err := os.Lstat(p); err == nil {
 			paths = append(paths, p)
 		}

@@ -182,7 +182,7 @@ func ownUnit(unit string) bool {
 func judgeOld(f *Facts, v *verdict) {
 	o := f.Old
 	if len(o.Manifests) > 0 {
-		v.Add(Error, "if that cluster is no longer needed: kubeadm reset; otherwise use another machine",
+		v.Add(Error, "to take that cluster over: hactl adopt plan; if it is no longer needed: kubeadm reset",
 			"static pods of another control plane are here: %s", strings.Join(o.Manifests, ", "))
 	}
 	for _, p := range o.Processes {
@@ -205,7 +205,7 @@ func judgeOldCA(f *Facts, v *verdict) {
 	case o.CAOrg != "" && f.Cluster != nil:
 		v.Add(Error, "if that cluster no longer exists: hactl reset; otherwise use another machine",
 			"%s is the CA of cluster %s, but the configuration is for %s", o.CAFile, o.CAOrg, f.Cluster.Name)
-	case o.CAOrg == "":
+	case o.CAOrg == "" && o.Intent == nil: // a member has long used it
 		v.Add(Warning, "move its directory away, unless it was put there for this cluster",
 			"%s is a CA that hactl did not create (%s), and would become this cluster's", o.CAFile, o.CAName)
 	}

@@ -29,6 +29,8 @@ type Options struct {
 	DryRun   bool
 	Confirm  func(question string) (bool, error) // called after the plan was shown; no: as DryRun
 	Progress io.Writer
+
+	committed bool // the adoption on this machine is not finished, but can no longer be undone
 }
 
 // Report is what the commands that change a shared key print with -o json: a contract, see

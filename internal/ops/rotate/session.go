@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +37,9 @@ type session struct {
 
 // open connects to etcd. The caller closes the session.
 func open(o Options, what string) (*session, error) {
+	if _, err := os.Stat(o.Layout.AdoptionFile()); err == nil && !o.committed {
+		return nil, exitcode.Errorf(exitcode.Refused, "with a new key, hactl adopt undo could not give this cluster back to kubeadm").WithHint("hactl adopt commit, on every master")
+	}
 	r := &session{Options: o, what: what, began: time.Now()}
 	var err error
 	if r.cluster, err = config.Load(r.Layout); err != nil {

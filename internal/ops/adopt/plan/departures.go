@@ -49,6 +49,9 @@ func essence(c *config.Cluster) map[string]any {
 		e["apiServer.extraArgs."+name] = value
 	}
 	for _, s := range c.Singletons {
+		if len(s.Command) == 0 {
+			e["singletons."+s.Name] = true
+		}
 		for name, value := range s.ExtraArgs {
 			e["singletons."+s.Name+".extraArgs."+name] = value
 		}

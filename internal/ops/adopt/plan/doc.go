@@ -6,5 +6,5 @@
 // configuration keeps their behaviour wherever hactl's defaults are stricter (flags.go). Whatever is
 // neither kept nor known to be harmless is a refusal.
 //
-// The package is pure. Package adopt collects the facts.
+// The package is pure. Package adopt collects the facts, and changes the machines.
 package plan

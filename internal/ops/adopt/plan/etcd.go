@@ -13,21 +13,23 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
+// EtcdRelease is the minor release of hactl's etcd, such as 3.7.
+func EtcdRelease() string { return semver.MajorMinor("v" + etcdversion.Version)[1:] }
+
 // members refuses unless the masters' members, and no others, are healthy voters of hactl's minor
 // release. Only within one can a member's data go to hactl and back: once all members are newer, etcd
 // raises the cluster's version, and the older program refuses the data.
 func (p *Plan) members(masters []master, members []etcdadmin.MemberStatus) {
 	const repair = "repair etcd first: etcdctl endpoint status --cluster"
-	ours := semver.MajorMinor("v" + etcdversion.Version)
 	for _, m := range members {
 		switch {
 		case !slices.ContainsFunc(masters, func(o master) bool { return o.name() == m.Name }):
 			p.Refuse(repair, "etcd has the member %q at %s, which no master runs", m.Name, strings.Join(m.PeerURLs, ", "))
 		case !m.Reachable || m.LeaderID == "" || m.Role == etcdadmin.Learner || len(m.Alarms)+len(m.ClusterAlarms) > 0:
 			p.Refuse(repair, "the etcd member %s is not a healthy voter", m.Name)
-		case semver.MajorMinor("v"+m.Version) != ours:
+		case semver.MajorMinor("v"+m.Version) != "v"+EtcdRelease():
 			p.Refuse("let kubeadm upgrade etcd first, one minor release at a time; from 3.6 to 3.7 it needs 3.6.11 or later",
-				"the etcd member %s is %s: only data of %s can go to hactl and back", m.Name, m.Version, ours[1:])
+				"the etcd member %s is %s: only data of %s can go to hactl and back", m.Name, m.Version, EtcdRelease())
 		}
 	}
 	for _, m := range masters {

@@ -11,6 +11,9 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 )
 
+// EncryptionFlag is among the API servers' extraArgs if the cluster has its own encryption, which it keeps.
+const EncryptionFlag = "encryption-provider-config"
+
 const removeFlag = "remove the flag from the manifests of all masters"
 
 // kept has Kubernetes' defaults of flags for which hactl's would break something that works.
@@ -29,7 +32,7 @@ var added = map[string]string{
 	"tls-cipher-":      "Kubernetes' components only accept TLS ciphers with forward secrecy and authenticated encryption.",
 	"profiling":        "Kubernetes' components no longer serve /debug/pprof.",
 	"goaway-chance":    "API servers ask one in a thousand requests to reconnect, which spreads the load.",
-	"encryption-provi": "", // it encrypts nothing before hactl secrets rotate
+	"encryption-provi": "", // it encrypts nothing before hactl adopt commit
 
 	// These have Kubernetes' defaults, or only concern hactl's own parts.
 	"bind-address": "", "secure-port": "", "tls-cert-file": "", "tls-private-key-file": "", "client-ca-file": "", "requestheader-": "",
@@ -126,9 +129,30 @@ func (p *Plan) election(m master, component string) map[string]string {
 	return args
 }
 
-// EndElections leaves it to podmaster alone who runs c's scheduler and controller manager.
-func EndElections(c *config.Cluster) {
+// Elections has those flags by component. They are not in the user's file, which stays valid after the commit.
+type Elections map[string]map[string]string
+
+// takeElections moves them out of c.
+func takeElections(c *config.Cluster) Elections {
+	e := Elections{}
 	for _, s := range c.Singletons {
-		maps.DeleteFunc(s.ExtraArgs, func(name, _ string) bool { return strings.HasPrefix(name, electFlag) })
+		e[s.Name] = map[string]string{}
+		for name, value := range s.ExtraArgs {
+			if strings.HasPrefix(name, electFlag) {
+				e[s.Name][name] = value
+				delete(s.ExtraArgs, name)
+			}
+		}
+	}
+	return e
+}
+
+// Join lets c's scheduler and controller manager take part.
+func (e Elections) Join(c *config.Cluster) {
+	for i, s := range c.Singletons {
+		flags := map[string]string{}
+		maps.Copy(flags, s.ExtraArgs)
+		maps.Copy(flags, e[s.Name])
+		c.Singletons[i].ExtraArgs = flags
 	}
 }

@@ -41,7 +41,8 @@ type Facts struct {
 
 // Plan is the result. Its JSON is a contract (docs/adopt.md).
 type Plan struct {
-	Cluster     *config.Cluster `json:"-"`      // nil if the facts do not add up to one
+	Cluster     *config.Cluster `json:"-"` // nil if the facts do not add up to one
+	Elections   Elections       `json:"-"`
 	Master      string          `json:"master"` // the one whose facts these are
 	Differences []string        `json:"differences"`
 	Refusals    []Refusal       `json:"refusals"`
@@ -91,6 +92,7 @@ func Make(f Facts) Plan {
 			p.Refuse("make their manifests alike: hactl has one configuration for all masters", "%s and %s differ in %s", masters[0].name(), m.name(), strings.Join(parts, ", "))
 		}
 	}
+	p.Elections = takeElections(p.Cluster)
 	p.endpoint(f)
 	for _, fault := range append(config.FieldErrors(p.Cluster.Validate()), p.Cluster.Unusable()...) {
 		p.Refuse("hactl cannot run this cluster", "cluster.yaml: %v", fault)
@@ -105,9 +107,12 @@ func Make(f Facts) Plan {
 		"Pods reach the kubernetes Service at port %[1]d: allow it in firewalls and NetworkPolicies.", c.APIServer.Port, c.FrontDoor.Port)
 	p.differs("The masters need the ports %d, %d and %d among each other.", c.Agent.Port, c.Agent.GossipPort, c.Agent.JoinPort)
 	p.differs("The control plane runs as systemd units: its pods leave kube-system, and its logs are in hactl logs.")
-	p.differs("Scheduling and controllers pause for 15 s whenever their leader stops, as with kubeadm, while cluster.yaml has leader-elect.")
-	p.differs("hactl renews the masters' certificates, and rewrites admin.conf and the ConfigMap kubeadm-config. Copies of admin.conf stay valid.")
+	p.differs("Scheduling and controllers pause for 15 s whenever their leader stops, as with kubeadm, until hactl adopt commit.")
+	p.differs("hactl renews the masters' certificates, and rewrites admin.conf. Copies of admin.conf stay valid.")
 	p.differs("etcd no longer listens on 127.0.0.1:2379, needs TLS 1.3, and lets only the API servers' certificate write Kubernetes' keys.")
+	if c.APIServer.ExtraArgs[EncryptionFlag] == "" {
+		p.differs("hactl adopt commit encrypts the Secrets in etcd.")
+	}
 	p.differs("kubeadm reset on a master would delete the keys that hactl uses there.")
 	if len(masters) == 1 {
 		p.differs("With one master, the API is down while etcd and the API server restart.")
@@ -122,7 +127,7 @@ func (p *Plan) masters(f Facts) []master {
 		pod := f.Manifests[file]
 		switch name := pod.Component(); {
 		case strings.HasPrefix(pod.Metadata.Name, "kube-vip"):
-			p.Refuse("move the address with keepalived instead", "%s: kube-vip needs the API server at 127.0.0.1, where hactl's does not listen", file)
+			p.Refuse("let keepalived hold its address, and remove this manifest; after hactl adopt commit, frontDoor.vip can replace keepalived", "%s: kube-vip needs the API server at 127.0.0.1, where hactl's does not listen", file)
 		case name == "":
 		case own[name].Component() != "":
 			p.Refuse("move the copy out of that directory: the kubelet starts every file there", "%s is a second manifest of %s", file, name)

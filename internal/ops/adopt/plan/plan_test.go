@@ -91,7 +91,7 @@ func door(d frontdoor.Door) func(*Facts) {
 	return func(f *Facts) { f.Doors = map[string]*frontdoor.Door{"door.conf": &d} }
 }
 
-// commandLines returns what hactl would run on m1 with the file that the plan prints.
+// commandLines returns what hactl would run on m1 with the file that the plan prints, until the commit.
 func commandLines(t *testing.T, p Plan) (file, lines string) {
 	t.Helper()
 	text, err := config.BriefWithVersion(p.Cluster)
@@ -102,6 +102,7 @@ func commandLines(t *testing.T, p Plan) (file, lines string) {
 	if err != nil || len(Departures(p.Cluster, c)) > 0 {
 		t.Fatalf("the file is not the plan: %v\n%s", err, text)
 	}
+	p.Elections.Join(c)
 	api, err1 := kube.APIServer(layout.Layout{}, c, "m1")
 	manager, err2 := kube.ControllerManager(layout.Layout{}, c, "m1")
 	scheduler, err3 := kube.Scheduler(layout.Layout{}, c, "m1")
@@ -116,23 +117,35 @@ func commandLines(t *testing.T, p Plan) (file, lines string) {
 	return string(text), lines
 }
 
+// keeps expects a plan with these texts in the file, the command lines or the differences.
+func keeps(t *testing.T, f Facts, want ...string) {
+	t.Helper()
+	p := Make(f)
+	if len(p.Refusals) > 0 {
+		t.Fatal(p.Refusals)
+	}
+	file, lines := commandLines(t, p)
+	for _, text := range want {
+		if all := file + lines + strings.Join(p.Differences, "\n"); !strings.Contains(all, text) {
+			t.Errorf("no %q in:\n%s", text, all)
+		}
+	}
+}
+
+func refuses(t *testing.T, f Facts, why string) {
+	t.Helper()
+	if got := fmt.Sprint(Make(f).Refusals); !strings.Contains(got, why) {
+		t.Errorf("want a refusal because of %q, got %s", why, got)
+	}
+}
+
 func TestWhatIsKept(t *testing.T) {
 	for _, c := range []struct {
 		name, kubeadm string
 		change        func(*Facts)
-		want          []string // in the file, the command lines or the differences
+		want          []string
 	}{
-		{name: "kubeadm's defaults", want: []string{
-			"manager --leader-elect=true;", "scheduler --leader-elect=true;", // never two that work
-			"api --kubelet-certificate-authority=;", // self-signed kubelets
-			"api --authentication-config=;", "api --enable-admission-plugins=NodeRestriction;", "api --service-account-extend-token-expiration=true;",
-			"api --service-cluster-ip-range=10.96.0.0/12;", "manager --allocate-node-cidrs=false;",
-			"api --secure-port=6444;", "allow it in firewalls", "address: 192.0.2.3", "hactl/v1alpha1",
-		}},
-		{name: "networks", kubeadm: "networking: {podSubnet: 10.32.0.0/12, serviceSubnet: 10.96.0.0/20, dnsDomain: example.test}", want: []string{
-			"manager --allocate-node-cidrs=true;", "manager --cluster-cidr=10.32.0.0/12;", "api --service-cluster-ip-range=10.96.0.0/20;",
-			"clusterDomain: example.test", "api --service-account-issuer=https://kubernetes.default.svc.example.test;",
-		}},
+		{name: "kubeadm's defaults", want: []string{"api --secure-port=6444;", "allow it in firewalls", "address: 192.0.2.3", "commit encrypts"}},
 		{
 			name: "flags", kubeadm: args("apiServer", "enable-admission-plugins=NodeRestriction,AlwaysPullImages", "encryption-provider-config=/etc/kubernetes/pki/enc.yaml") +
 				args("scheduler", "leader-elect-resource-name=ours", "bind-address=0.0.0.0") + args("etcd", "quota-backend-bytes=4294967296", "listen-metrics-urls=http://0.0.0.0:2381"),
@@ -161,16 +174,7 @@ func TestWhatIsKept(t *testing.T) {
 			if c.change != nil {
 				c.change(&f)
 			}
-			p := Make(f)
-			if len(p.Refusals) > 0 {
-				t.Fatal(p.Refusals)
-			}
-			file, lines := commandLines(t, p)
-			for _, want := range c.want {
-				if all := file + lines + strings.Join(p.Differences, "\n"); !strings.Contains(all, want) {
-					t.Errorf("no %q in:\n%s", want, all)
-				}
-			}
+			keeps(t, f, c.want...)
 		})
 	}
 }
@@ -181,8 +185,6 @@ func TestWhatIsRefused(t *testing.T) {
 		want, kubeadm string
 		change        func(*Facts)
 	}{
-		{want: "m2 is 3.6.11", change: func(f *Facts) { f.Members[1].Version = "3.6.11" }},
-		{want: "m2 is 3.8.0", change: func(f *Facts) { f.Members[1].Version = "3.8.0" }},
 		{want: "m3 is not a healthy voter", change: func(f *Facts) { f.Members[2].Reachable = false }},
 		{want: "which no master runs", change: func(f *Facts) { f.Mirrors = f.Mirrors[:8] }},
 		{want: "etcd has no member m3", change: func(f *Facts) { f.Members = f.Members[:2] }},
@@ -206,9 +208,7 @@ func TestWhatIsRefused(t *testing.T) {
 		{want: "the kubelet uses the API at 127.0.0.1:6443", change: func(f *Facts) { f.KubeletServer = "127.0.0.1:6443" }},
 		{want: "door.conf uses the API at localhost:6443", change: door(frontdoor.Door{Servers: []frontdoor.Server{{HostPort: frontdoor.HostPort{Host: "localhost", Port: 6443}}}})},
 		{want: "controlPlaneEndpoint uses the API at 192.0.2.9", kubeadm: "controlPlaneEndpoint: 192.0.2.9", change: func(f *Facts) { f.Addresses = append(f.Addresses, "192.0.2.9") }},
-		{want: "--leader-elect=false", kubeadm: args("controllerManager", "leader-elect=false")},
 		{want: "--config", kubeadm: args("scheduler", "config=/etc/kubernetes/scheduler.yaml")},
-		{want: "--etcd-certfile", kubeadm: args("apiServer", "etcd-certfile=/etc/kubernetes/pki/other.crt")}, // the members would refuse its writes
 		{want: "etcd-servers-overrides", kubeadm: args("apiServer", "etcd-servers-overrides=/events#https://192.0.2.8:2379")},
 		{want: "--anonymous-auth=false", kubeadm: args("apiServer", "anonymous-auth=false")},
 		{want: "--service-account-issuer twice", kubeadm: args("apiServer", "service-account-issuer=https://a.test", "service-account-issuer=https://b.test")},
@@ -225,9 +225,7 @@ func TestWhatIsRefused(t *testing.T) {
 			if c.change != nil {
 				c.change(&f)
 			}
-			if got := fmt.Sprint(Make(f).Refusals); !strings.Contains(got, c.want) {
-				t.Errorf("refusals: %s", got)
-			}
+			refuses(t, f, c.want)
 		})
 	}
 }
@@ -239,7 +237,7 @@ func TestDepartures(t *testing.T) {
 		"": func(c *config.Cluster) {
 			c.Name, c.Etcd.Backup.Keep, c.FrontDoor.SANs = "other", 3, append(c.FrontDoor.SANs, "more.example.test")
 		},
-		"singletons.kube-controller-manager.extraArgs.leader-elect singletons.kube-scheduler.extraArgs.leader-elect": EndElections,
+		"singletons.kube-controller-manager.extraArgs.leader-elect singletons.kube-scheduler.extraArgs.leader-elect": Make(f).Elections.Join,
 
 		"frontDoor.sans":     func(c *config.Cluster) { c.FrontDoor.SANs = nil },
 		"kubernetes.version": func(c *config.Cluster) { c.Kubernetes.Version = "v1.38.0" },

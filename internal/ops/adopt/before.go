@@ -1,0 +1,130 @@
+package adopt
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+// before is a master as kubeadm had it, and how far it is from that. It is written before anything changes.
+type before struct {
+	Master string `json:"master"`
+	Stage  stage  `json:"stage"`  // a copy of the record's, so that a turn can be finished without a quorum
+	Config string `json:"config"` // cluster.yaml
+	Etcd   string `json:"etcd"`   // the minor release of kubeadm's, such as 3.7
+
+	Elections plan.Elections       `json:"elections"` // they are in Config, too
+	Pods      map[string]staticPod `json:"pods"`      // by component
+	Files     map[string]file      `json:"files"`     // the manifests and keyFiles that existed, by path
+}
+
+type file struct {
+	Data []byte      `json:"data"`
+	Mode fs.FileMode `json:"mode"`
+}
+
+// readBefore returns nil if no adoption is under way on this master.
+func readBefore(l layout.Layout) (*before, error) {
+	text, err := os.ReadFile(l.AdoptionFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, pki.WithHint(err)
+	}
+	var b before
+	return &b, json.Unmarshal(text, &b)
+}
+
+func (b *before) write(l layout.Layout) error {
+	text, err := json.Marshal(b)
+	if err != nil {
+		return err
+	}
+	mode := fs.FileMode(0o700)
+	if os.Getuid() == 0 {
+		mode = 0 // it has keys, and hactl's units are root without capabilities
+	}
+	return atomicfile.MkdirWrite(l.AdoptionFile(), text, 0o600, mode)
+}
+
+// capture reads the manifests and keyFiles.
+func (b *before) capture(l layout.Layout, manifests map[string]plan.Pod) error {
+	b.Etcd = plan.EtcdRelease() // or the plan would have refused
+	b.Pods, b.Files = map[string]staticPod{}, map[string]file{}
+	paths := keyFiles(l)
+	for _, component := range plan.Components() {
+		path, pod := manifestOf(manifests, component)
+		b.Pods[component] = staticPod{File: path, Argv: pod.Argv(), Data: pod.Flag("data-dir")}
+		paths = append(paths, path)
+	}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		data, unread := os.ReadFile(path)
+		if err = errors.Join(err, unread); err != nil {
+			return err
+		}
+		b.Files[path] = file{data, info.Mode().Perm()}
+	}
+	return nil
+}
+
+// keyFiles lists the keys, certificates and kubeconfigs that hactl writes outside its own directories.
+func keyFiles(l layout.Layout) []string {
+	paths := []string{filepath.Join(l.PKI(), pki.SignerFile), filepath.Join(l.PKI(), "sa.pub")}
+	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
+		if name, key := strings.CutSuffix(s.Path, ".key"); key {
+			paths = append(paths, s.Path, name+".crt")
+		}
+	}
+	return append(paths, pki.Kubeconfigs(l.Kubernetes())...)
+}
+
+// restore writes files as they were, if they existed.
+func (b *before) restore(paths ...string) error {
+	for _, path := range paths {
+		f, existed := b.Files[path]
+		if now, err := os.ReadFile(path); !existed || err == nil && bytes.Equal(now, f.Data) {
+			continue
+		}
+		if err := atomicfile.Write(path, f.Data, f.Mode); err != nil { // its temporary name begins with a dot, which the kubelet ignores
+			return err
+		}
+	}
+	return nil
+}
+
+// outgrown lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of a
+// newer etcd.
+func (b *before) outgrown(l layout.Layout) []string {
+	want := map[string][]byte{kube.EncryptionFile(l): []byte(noEncryption)}
+	for _, name := range pki.SharedFiles() {
+		if f, existed := b.Files[filepath.Join(l.PKI(), name)]; existed {
+			want[filepath.Join(l.PKI(), name)] = f.Data
+		}
+	}
+	var paths []string
+	for path, data := range want {
+		if now, err := os.ReadFile(path); err == nil && !bytes.Equal(now, data) {
+			paths = append(paths, path)
+		}
+	}
+	if slices.Sort(paths); b.Etcd != plan.EtcdRelease() {
+		return append(paths, "etcd's release")
+	}
+	return paths
+}

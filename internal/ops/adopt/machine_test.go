@@ -1,0 +1,162 @@
+package adopt
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/rotate"
+)
+
+func put(t *testing.T, path, text string) {
+	t.Helper()
+	if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheDataIsInOnePlace(t *testing.T) {
+	theirs, ours := t.TempDir(), filepath.Join(t.TempDir(), "etcd")
+	if moveMember(ours, theirs) == nil {
+		t.Error("an etcd would be started without data")
+	}
+	put(t, filepath.Join(theirs, "member/wal/0"), "log")
+	for range 2 {
+		if err := moveMember(theirs, ours); err != nil || putBarrier(theirs) != nil {
+			t.Fatal(err)
+		}
+	}
+	if os.MkdirAll(filepath.Join(theirs, "member/snap"), 0o700) == nil {
+		t.Error("an etcd could start in the old directory")
+	}
+	for range 2 {
+		if err := moveMember(ours, theirs); err != nil || !exists(filepath.Join(theirs, "member/wal/0")) || exists(filepath.Join(ours, "member")) {
+			t.Fatal("the data is not back:", err)
+		}
+	}
+	put(t, filepath.Join(ours, "member/wal/0"), "another log")
+	if moveMember(theirs, ours) == nil {
+		t.Error("one of two copies was chosen")
+	}
+}
+
+func TestAMemberOnlyStopsWhileAllOthersAreHealthy(t *testing.T) {
+	masters := []config.Master{{Name: "m1"}, {Name: "m2"}}
+	for _, c := range []struct {
+		other etcdadmin.MemberStatus
+		may   bool
+	}{
+		{etcdadmin.MemberStatus{Name: "m2", Reachable: true, LeaderID: "1", Role: etcdadmin.Voter}, true},
+		{etcdadmin.MemberStatus{Name: "m2", Reachable: true, LeaderID: "1", Role: etcdadmin.Learner}, false},
+		{etcdadmin.MemberStatus{Name: "m2", Reachable: true, Role: etcdadmin.Voter}, false},
+		{etcdadmin.MemberStatus{Name: "m2"}, false},
+		{etcdadmin.MemberStatus{}, false},
+	} {
+		if err := unhealthy(masters, []etcdadmin.MemberStatus{{Name: "m1"}, c.other}, "m1"); (err == nil) != c.may {
+			t.Errorf("%+v: %v", c.other, err)
+		}
+	}
+}
+
+func TestRotatedKeysEndTheWayBack(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	ca := filepath.Join(l.PKI(), "ca.crt")
+	put(t, ca, "old")
+	put(t, kube.EncryptionFile(l), noEncryption)
+	var b before
+	if err := b.capture(l, nil); err != nil || b.outgrown(l) != nil {
+		t.Fatal(err, b.outgrown(l))
+	}
+	_, used, _, err := kube.ChangeEncryption([]byte(noEncryption), "")
+	if err != nil {
+		t.Fatal("hactl secrets rotate could not begin:", err)
+	}
+	put(t, ca, "new")
+	put(t, kube.EncryptionFile(l), string(used))
+	if got := b.outgrown(l); !slices.Equal(got, []string{kube.EncryptionFile(l), ca}) {
+		t.Error(got)
+	}
+}
+
+func TestEveryFileThatHactlReplacesIsSaved(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err1 := master.EnsureSecrets(l, c)
+	host, err2 := master.New(c, "m1", l, master.Binaries{})
+	if err := errors.Join(err1, err2, host.WriteFiles(), removeAll(added(l)...)); err != nil {
+		t.Fatal(err)
+	}
+	err = filepath.WalkDir(l.Kubernetes(), func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			t.Errorf("an undo overlooks %s", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheElectionsAreInADropIn(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	put(t, l.ConfigFile(), `{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}],
+  singletons: [{name: kube-scheduler}, {name: kube-controller-manager, extraArgs: {v: "2"}}, {name: own, command: [/bin/own], ttl: 9s}]}`)
+	c, err := config.Load(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan.Elections{plan.Scheduler: {"leader-elect": "true"}, plan.ControllerManager: {"leader-elect": "true"}}.Join(c)
+	if err := errors.Join(writeElections(l, c), checkElections(l, c)); err != nil {
+		t.Fatal(err)
+	}
+	installed, err := config.Load(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, _ := config.Marshal(c)
+	if got, _ := config.Marshal(installed); string(got) != string(want) { // or an interrupted apply could not continue
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+	put(t, filepath.Join(l.ConfigDropIns(), "zzz.yaml"), "singletons: null")
+	if checkElections(l, c) == nil {
+		t.Error("hactl's controller manager would work beside kubeadm's")
+	}
+}
+
+func TestANewerEtcdEndsTheWayBack(t *testing.T) {
+	b := before{Etcd: "3.6"}
+	if b.outgrown(layout.Layout{Root: t.TempDir()}) == nil {
+		t.Error("kubeadm's etcd would get data that it refuses")
+	}
+}
+
+func TestResetIsRefusedDuringAnAdoption(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	put(t, l.AdoptionFile(), "{}")
+	if _, err := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: bootstrap.Config{Layout: l, DryRun: true}}); exitcode.Of(err) != exitcode.Refused {
+		t.Error(err)
+	}
+}
+
+func TestNoKeyIsRotatedBeforeTheCommit(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	put(t, l.AdoptionFile(), "{}")
+	if _, err := rotate.Secrets(t.Context(), rotate.Options{Layout: l}); exitcode.Of(err) != exitcode.Refused {
+		t.Error(err)
+	}
+}

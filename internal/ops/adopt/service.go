@@ -1,0 +1,60 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+// leadPodsTo sets the port at which pods reach the API servers through the kubernetes Service. An API server
+// only writes its own when it stops, not when it starts: left alone, the port would be that of the
+// servers that are gone.
+func (s *session) leadPodsTo(ctx context.Context, port int) error {
+	api, err := kube.API(s.layout.Kubeconfig("admin"))
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	return s.until(ctx, func(ctx context.Context) error { return setServicePort(ctx, api, port) })
+}
+
+type object = map[string]any
+
+// setServicePort returns nil once it finds nothing to change: an API server may be copying the old port.
+func setServicePort(ctx context.Context, api *apiclient.Client, port int) (pending error) {
+	for _, o := range []struct {
+		path, field string
+		ports       func(object) any
+	}{ // the Endpoints come first, since API servers copy them to the slice
+		{"/api/v1/namespaces/default/endpoints/kubernetes", "port", func(o object) any { return first(o["subsets"])["ports"] }},
+		{"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes", "port", func(o object) any { return o["ports"] }},
+		{"/api/v1/namespaces/default/services/kubernetes", "targetPort", func(o object) any { spec, _ := o["spec"].(object); return spec["ports"] }},
+	} {
+		var have object
+		if err := api.Do(ctx, http.MethodGet, o.path, nil, &have); err != nil {
+			return fmt.Errorf("read the kubernetes Service: %w", err)
+		}
+		switch https := first(o.ports(have)); {
+		case https == nil:
+			return errors.New("the kubernetes Service has no endpoint yet")
+		case https[o.field] != float64(port):
+			https[o.field], pending = port, fmt.Errorf("the kubernetes Service changes to port %d", port)
+			if err := api.Write(ctx, http.MethodPut, o.path, have, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
+				return fmt.Errorf("change the kubernetes Service: %w", err)
+			}
+		}
+	}
+	return pending
+}
+
+// first returns the first object of a list; nil: there is none.
+func first(list any) (o object) {
+	if all, _ := list.([]any); len(all) > 0 {
+		o, _ = all[0].(object)
+	}
+	return o
+}

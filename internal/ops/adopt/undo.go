@@ -1,0 +1,202 @@
+package adopt
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// Undo gives this master back to kubeadm in its turn, from wherever Apply has come to, and returns when all
+// masters have been.
+func Undo(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
+	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
+		begin := steps.Step{Name: "turn", Do: s.turnBack}
+		turn := []steps.Step{
+			{Name: "stop", Do: s.stop},
+			{Name: "etcd", Do: s.returnEtcd},
+			{Name: "port", Do: s.returnPort},
+			{Name: "controllers", Do: s.returnControllers},
+		}
+		end := []steps.Step{
+			{Name: "others", Do: func(ctx context.Context) (string, error) { return "kubeadm runs all masters", s.reach(ctx, returned) }},
+			{Name: "clean", Do: s.clean},
+		}
+		switch {
+		case s.before == nil && exists(s.layout.Adopted()), s.before != nil && s.before.Stage == committed:
+			return nil, errCommitted()
+		case s.before == nil:
+			return nil, nil
+		case s.before.Stage == untouched:
+			return append([]steps.Step{begin}, end...), nil
+		case s.before.Stage == returning:
+			return slices.Concat(turn, end), nil
+		case s.before.Stage == returned:
+			return end, nil
+		}
+		return slices.Concat([]steps.Step{begin}, turn, end), nil
+	})
+}
+
+// turnBack refuses if kubeadm's manifests no longer fit the cluster, and otherwise waits for the turn.
+func (s *session) turnBack(ctx context.Context) (string, error) {
+	if s.before.Stage == untouched {
+		if err := s.reach(ctx, returning); err != nil {
+			return "", err
+		}
+		return "kubeadm's pods never stopped here", s.note(returned)
+	}
+	now, err := config.Load(s.layout)
+	if err != nil {
+		return "", err
+	}
+	if changed := append(plan.Departures(s.cluster, now), s.before.outgrown(s.layout)...); len(changed) > 0 {
+		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's manifests no longer fit the cluster, which has changed in %s", strings.Join(changed, ", ")).
+			WithHint("change that back on all masters, with hactl bootstrap; or keep it: hactl adopt commit")
+	}
+	return "it is this master's", s.enter(ctx, returning)
+}
+
+// stop leaves only the member, the balancer and the bridge.
+func (s *session) stop(ctx context.Context) (string, error) {
+	names, err := s.cfg.Host.Rendered()
+	if err != nil {
+		return "", err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == systemd.FileName(bridgeUnit) })
+	if err := s.cfg.Host.Disable(ctx, names...); err != nil {
+		return "", err
+	}
+	podmasters := slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, master.Podmaster) })
+	// The agent goes first, since its watchdog would start the others again.
+	if err := units.StopInstalled(ctx, s.cfg.Host, slices.Concat([]string{master.Agent}, podmasters, []string{master.APIServer})...); err != nil || s.alone() {
+		return "", err
+	}
+	return s.startBridge(ctx) // hactl's other API servers still send pods to this port
+}
+
+func (s *session) returnEtcd(ctx context.Context) (string, error) {
+	pod, unit := s.before.Pods[plan.Etcd], systemd.FileName(master.Etcd)
+	if s.active(ctx, unit) {
+		if err := s.awaitMembers(ctx, s.self.Name); err != nil {
+			return "", err
+		}
+	}
+	if err := units.StopInstalled(ctx, s.cfg.Host, unit); err != nil {
+		return "", err
+	}
+	if err := moveMember(s.layout.EtcdData(), s.layout.Under(pod.Data)); err != nil {
+		return "", err
+	}
+	// The API server's certificate must name all masters as long as any balancer runs.
+	serving := filepath.Join(s.layout.PKI(), "apiserver.")
+	files := slices.DeleteFunc(keyFiles(s.layout), func(path string) bool { return strings.HasPrefix(path, serving) })
+	if err := s.before.restore(append(files, pod.File)...); err != nil {
+		return "", err
+	}
+	return "kubeadm's pod runs the member", s.awaitMembers(ctx, "")
+}
+
+func (s *session) returnPort(ctx context.Context) (string, error) {
+	if err := units.StopInstalled(ctx, s.cfg.Host, bootstrap.Socket, master.Balancer); err != nil {
+		return "", err
+	}
+	if err := s.before.restore(s.before.Pods[plan.APIServer].File); err != nil {
+		return "", err
+	}
+	address := s.cluster.BalancerAddress(s.self)
+	return "kubeadm's API server serves at " + address, s.awaitReady(ctx, address)
+}
+
+// returnControllers keeps the turn until they work, so that the last working ones are not stopped.
+func (s *session) returnControllers(ctx context.Context) (string, error) {
+	if err := s.before.restore(s.before.Pods[plan.Scheduler].File, s.before.Pods[plan.ControllerManager].File); err != nil {
+		return "", err
+	}
+	err := s.until(ctx, func(ctx context.Context) error {
+		return errors.Join(healthy(ctx, kube.SchedulerHealth(s.self).Live), healthy(ctx, kube.ControllerManagerHealth(s.self).Live))
+	})
+	if err != nil {
+		return "", err
+	}
+	return "kubeadm's scheduler and controller manager run", s.note(returned)
+}
+
+func healthy(ctx context.Context, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	client := health.NewClient(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // self-signed, on the loopback address; nothing is sent
+	defer client.CloseIdleConnections()
+	if resp, err := client.Do(req); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
+		return nil
+	}
+	return fmt.Errorf("kubeadm's pod is not healthy at %s", url)
+}
+
+// clean removes what Apply has added, now that no agent and no balancer is left on any master.
+func (s *session) clean(ctx context.Context) (string, error) {
+	if exists(filepath.Join(s.layout.EtcdData(), "member")) {
+		return "", exitcode.Errorf(exitcode.Refused, "%s has etcd's data, although kubeadm runs this master", s.layout.EtcdData()).WithHint("move it elsewhere")
+	}
+	if err := s.before.restore(keyFiles(s.layout)...); err != nil {
+		return "", err
+	}
+	if err := s.leadPodsTo(ctx, s.cluster.FrontDoor.Port); err != nil { // before the bridge goes
+		return "", err
+	}
+	names, err := s.cfg.Host.Rendered()
+	if err != nil {
+		return "", err
+	}
+	if err := errors.Join(s.remove(ctx, names...), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKey()); err != nil {
+		return "", err
+	}
+	ours := slices.DeleteFunc(added(s.layout), func(path string) bool { _, existed := s.before.Files[path]; return existed })
+	if err := removeAll(ours...); err != nil {
+		return "", err
+	}
+	if err := s.reach(ctx, clean); err != nil {
+		return "", err
+	}
+	kept := s.dir() + ".undone"
+	return "hactl's units and keys are removed; the snapshot from before, and the key of hactl's backups, are in " + kept, s.finish(kept)
+}
+
+// added lists what hactl writes, whether kubeadm had it or not.
+func added(l layout.Layout) []string {
+	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), electionsFile(l), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile)), l.State()})
+}
+
+// keepRecoveryKey saves the key without which the backups made meanwhile cannot be opened.
+func (s *session) keepRecoveryKey() error {
+	key, err := os.ReadFile(filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(s.dir(), filepath.Base(pki.RecoveryKeyFile)), key, 0o600)
+}

@@ -1,0 +1,40 @@
+package bootstrap
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
+)
+
+// This file is what package adopt uses of bootstrap.
+
+// Install installs the configuration, the binaries and the unit files on a machine that has the cluster's
+// keys, and on which none of these units runs. It neither enables nor starts them.
+func Install(ctx context.Context, cfg Config) error {
+	r := newRun(cfg)
+	if err := r.identify(); err != nil {
+		return err
+	}
+	if _, err := r.begin(CommandBootstrap); err != nil {
+		return err
+	}
+	defer r.close()
+	err := r.runSteps(ctx, slices.DeleteFunc(r.steps(), func(s steps.Step) bool {
+		return !slices.Contains([]string{StepPreflight, StepConfig, StepUnits}, s.Name)
+	}))
+	if err != nil {
+		return err
+	}
+	r.journal.Restart, r.journal.InPlace = nil, nil
+	return r.journal.finish()
+}
+
+// LeaveHardwareWatchdog undoes what Install has done to the machine's watchdog, if it has one.
+func LeaveHardwareWatchdog(ctx context.Context, h units.Host) error {
+	if machine, whole := h.(machineHost); whole {
+		return machine.LeaveHardwareWatchdog(ctx)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+//go:build lab
+
+package kubeadm
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+)
+
+// watchManagers finds a fault if a controller manager that ignores kubeadm's Lease runs beside any other.
+func (c *clients) watchManagers(ctx context.Context) {
+	for sleep.For(ctx, 500*time.Millisecond) {
+		all := managers()
+		c.mu.Lock()
+		c.managed = c.managed || len(all) > 0
+		c.mu.Unlock()
+		if len(all) < 2 || !slices.Contains(slices.Collect(maps.Values(all)), false) {
+			continue
+		}
+		if maps.Equal(all, managers()) { // else one may have ended before the other began
+			c.fault(fmt.Sprint("two controller managers are active; which take part in the election: ", all))
+		}
+	}
+}
+
+// managers says for each controller manager in the lab, by its process, whether it takes part in kubeadm's
+// election. One that podmaster has suspended does not count.
+func managers() map[string]bool {
+	found := map[string]bool{}
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, file := range files {
+		text, _ := os.ReadFile(file)
+		argv, pid := strings.Split(string(text), "\x00"), path.Base(path.Dir(file))
+		if path.Base(argv[0]) != "kube-controller-manager" {
+			continue
+		}
+		if state, _ := stat(pid); state != "T" && ours(pid) {
+			found[pid] = !slices.Contains(argv, "--leader-elect=false")
+		}
+	}
+	return found
+}
+
+// ours reports whether the process descends from this one.
+func ours(pid string) bool {
+	for pid != "" && pid != strconv.Itoa(os.Getpid()) {
+		_, pid = stat(pid)
+	}
+	return pid != ""
+}
+
+// stat returns empty strings if there is no such process.
+func stat(pid string) (state, parent string) {
+	text, _ := os.ReadFile("/proc/" + pid + "/stat")
+	_, _ = fmt.Sscan(string(text)[strings.LastIndexByte(string(text), ')')+1:], &state, &parent)
+	return state, parent
+}
