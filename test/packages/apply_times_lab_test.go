@@ -4,6 +4,7 @@ package packages
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -13,10 +14,10 @@ import (
 )
 
 // TestApplyTimes prints how long it takes from bare hosts to a pod that answers, and how busy the processors are.
-// All hosts share those, so twenty workers that joined at once would starve the masters.
+// All hosts share those, and one processor carries about seven idle nodes: twenty workers need four.
 func TestApplyTimes(t *testing.T) {
 	dist := allPackages(t)
-	for _, n := range []int{2, 20} {
+	for _, n := range []int{2, min(20, 5*runtime.NumCPU())} {
 		t.Run(fmt.Sprint(n, " workers"), func(t *testing.T) {
 			var workers []string
 			for i := range n {
@@ -27,7 +28,7 @@ func TestApplyTimes(t *testing.T) {
 			j.trustedDesk(s)
 			s.must("desk", atDesk(s.listWorkers(workers...)+"sed -i /^mastersAsNodes:/d cluster.yaml"))
 			s.measure("to a pod that answers", func() {
-				s.must("desk", atDesk("set -o pipefail; "+applyAll+`--parallel 5 2>&1 | while read -r line; do echo "$SECONDS $line"; done | tee apply.log`))
+				s.must("desk", atDesk("set -o pipefail; "+applyAll+`--parallel 5 2>&1 | while read -r line; do echo "$SECONDS $line"; done`))
 				s.deploy("m1", "first")
 				s.says("m1", kubectl+"get --raw /api/v1/namespaces/default/services/first:80/proxy/", "this is first")
 			})
