@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
@@ -188,6 +190,14 @@ func (s *session) issueCertificates() error {
 }
 
 func (s *session) takeTurn(ctx context.Context) (string, error) {
+	admin, err := s.admin()
+	if err != nil {
+		return "", err
+	}
+	members, _ := admin.Members(ctx) // any order is safe
+	if at := slices.IndexFunc(members, func(m etcdadmin.MemberStatus) bool { return m.Role == etcdadmin.Leader }); at >= 0 {
+		s.leader = members[at].Name
+	}
 	if err := s.reach(ctx, prepared); err != nil {
 		return "", err
 	}

@@ -21,6 +21,7 @@ import (
 type before struct {
 	Master string `json:"master"`
 	Stage  stage  `json:"stage"`  // a copy of the record's, so that a turn can be finished without a quorum
+	Last   bool   `json:"last"`   // its turn is the last, so it is the first to return
 	Config string `json:"config"` // cluster.yaml
 	Etcd   string `json:"etcd"`   // the minor release of kubeadm's, such as 3.7
 

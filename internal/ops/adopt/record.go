@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // stage is how far a master has come.
@@ -30,6 +31,19 @@ type record struct {
 	Undo    bool             `json:"undo,omitempty"` // once it is set, nobody goes forward
 }
 
+// order puts the master of etcd's leader last. A write that is under way when the leader changes may be lost,
+// and its client would wait for seven seconds. By the last turn all writes go to hactl's members, which
+// repeat it.
+func order(masters []config.Master, leader string) (names []string) {
+	for _, m := range masters {
+		names = append(names, m.Name)
+	}
+	if at := slices.Index(names, leader); at >= 0 {
+		return append(slices.Delete(names, at, at+1), leader)
+	}
+	return names
+}
+
 // among lists those of masters that are at one of the stages.
 func (r *record) among(masters []string, stages ...stage) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(masters), func(m string) bool { return !slices.Contains(stages, r.Stages[m]) }), ", ")
@@ -40,15 +54,15 @@ func (r *record) over() bool {
 	return !slices.ContainsFunc(r.Masters, func(m string) bool { return r.Stages[m] != untouched && r.Stages[m] != clean })
 }
 
-// advance moves the master self, whose configuration has the hash config, towards a stage. It returns why
+// advance moves the master self, whose configuration has that hash, towards a stage. It returns why
 // the master must wait and ask again, or a refusal. Asking again is always allowed.
-func (r *record) advance(self, config string, to stage) (wait string, err error) {
+func (r *record) advance(self, hash string, to stage) (wait string, err error) {
 	at := slices.Index(r.Masters, self)
 	forward := slices.Contains([]stage{prepared, turning, adopted, committed}, to)
 	switch {
 	case forward && r.Undo:
 		return "", exitcode.Errorf(exitcode.Refused, "the adoption is being undone").WithHint("hactl adopt undo, on every master")
-	case at < 0, forward && config != r.Config:
+	case at < 0, forward && hash != r.Config:
 		return "", exitcode.Errorf(exitcode.Refused, "another master has begun with a different configuration").WithHint("hactl adopt undo on all masters; then use the same file on all")
 	case !forward && r.among(r.Masters, committed) != "":
 		return "", errCommitted()

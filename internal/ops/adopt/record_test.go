@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 // world is a record, and what has really happened to each master.
@@ -25,7 +27,7 @@ var moves = map[stage][]stage{
 	returned:  {returned, clean},
 }
 
-type rule func(r *record, self, config string, to stage) (wait string, err error)
+type rule func(r *record, self, hash string, to stage) (wait string, err error)
 
 func TestEveryOrderOfCommands(t *testing.T) {
 	if err := explore((*record).advance); err != nil {
@@ -43,14 +45,14 @@ func TestMutantsAreCaught(t *testing.T) {
 		"commit before all are adopted":           {committed, prepared, adopted},
 		"a bridge goes before all have returned":  {returned, returning, returned},
 	} {
-		err := explore(func(r *record, self, config string, to stage) (string, error) {
+		err := explore(func(r *record, self, hash string, to stage) (string, error) {
 			for _, other := range r.Masters {
 				if was := r.Stages[other]; to == m.to && other != self && was == m.overlooks {
 					r.Stages[other] = m.takesFor
 					defer func() { r.Stages[other] = was }()
 				}
 			}
-			return r.advance(self, config, to)
+			return r.advance(self, hash, to)
 		})
 		if err == nil {
 			t.Errorf("not caught: %s", name)
@@ -124,6 +126,14 @@ func (w world) after(advance rule, m string, to stage, fresh func() record) []wo
 		all = append(all, world{r, local})
 	}
 	return all
+}
+
+func TestTheLeaderComesLast(t *testing.T) {
+	for leader, want := range map[string]string{"m1": "[m2 m3 m1]", "m3": "[m1 m2 m3]", "": "[m1 m2 m3]"} {
+		if got := fmt.Sprint(order([]config.Master{{Name: "m1"}, {Name: "m2"}, {Name: "m3"}}, leader)); got != want {
+			t.Errorf("leader %q: %s", leader, got)
+		}
+	}
 }
 
 func TestAnotherConfigurationIsRefused(t *testing.T) {

@@ -58,6 +58,7 @@ type session struct {
 	before  *before // nil: no adoption is under way here
 	cluster *config.Cluster
 	self    config.Master
+	leader  string // the master whose member led etcd before the turns; empty: unknown
 }
 
 // run runs the steps that choose returns, while no other adoption command runs on this machine.
@@ -148,10 +149,7 @@ func (s *session) advance(ctx context.Context, client *clientv3.Client, to stage
 	hash := rendezvous.HashConfig([]byte(s.before.Config))
 	var wait string
 	_, err := concurrency.NewSTM(client, func(tx concurrency.STM) (err error) {
-		r := record{Config: hash, Stages: map[string]stage{}}
-		for _, m := range s.cluster.Masters {
-			r.Masters = append(r.Masters, m.Name)
-		}
+		r := record{Config: hash, Masters: order(s.cluster.Masters, s.leader), Stages: map[string]stage{}}
 		old := tx.Get(layout.KeyAdoption)
 		if old != "" {
 			if err := json.Unmarshal([]byte(old), &r); err != nil {
@@ -160,6 +158,9 @@ func (s *session) advance(ctx context.Context, client *clientv3.Client, to stage
 		}
 		if wait, err = r.advance(s.self.Name, hash, to); err != nil {
 			return err
+		}
+		if to == turning {
+			s.before.Last = r.Masters[len(r.Masters)-1] == s.self.Name
 		}
 		text, err := json.Marshal(r)
 		if r.over() {
@@ -263,15 +264,17 @@ func (s *session) awaitReady(ctx context.Context, address string) error {
 	})
 }
 
-// bridgeUnit is an API server that serves at hactl's port while a master has no other there. It uses all
-// etcd members, so it does not notice when its own is exchanged.
+// bridgeUnit is an API server that serves at hactl's port while a master has no other there. It uses the
+// other masters' members, so it does not notice when its own is exchanged.
 const bridgeUnit = "hactl-adopt-apiserver"
 
 // startBridge returns when the bridge is ready.
 func (s *session) startBridge(ctx context.Context) (string, error) {
 	c := *s.cluster
-	c.APIServer.ExtraArgs = map[string]string{"etcd-servers": strings.Join(c.EtcdClientURLs(), ",")}
+	c.APIServer.ExtraArgs = map[string]string{"etcd-servers": s.self.EtcdClientURL()}
 	if !s.alone() {
+		others := slices.DeleteFunc(c.EtcdClientURLs(), func(url string) bool { return url == s.self.EtcdClientURL() })
+		c.APIServer.ExtraArgs["etcd-servers"] = strings.Join(others, ",")
 		// The kubernetes Service has one port for all masters, and others may have nothing at this one yet.
 		c.APIServer.ExtraArgs["endpoint-reconciler-type"] = "none"
 	}

@@ -114,7 +114,23 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 	if err := s.before.restore(append(files, pod.File)...); err != nil {
 		return "", err
 	}
-	return "kubeadm's pod runs the member", s.awaitMembers(ctx, "")
+	if err := s.awaitMembers(ctx, ""); err != nil {
+		return "", err
+	}
+	return "kubeadm's pod runs the member", s.lead(ctx)
+}
+
+// lead makes the first member that has returned the leader, while all writes still go to hactl's members.
+// Then the leader need not change again; see order.
+func (s *session) lead(ctx context.Context) error {
+	admin, err := s.admin()
+	if err != nil || !s.before.Last {
+		return err
+	}
+	if _, err := admin.MoveLeader(ctx, s.self.Name); err != nil {
+		s.Say("etcd's leader will change later, which may delay some writes: %v", err)
+	}
+	return nil
 }
 
 func (s *session) returnPort(ctx context.Context) (string, error) {
