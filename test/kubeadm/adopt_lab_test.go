@@ -158,7 +158,7 @@ func begin(t *testing.T, masters []string, spares ...string) *story {
 	s.kubectl(t, "rollout", "status", "deployment/app")
 	s.staticPods(t, 4*len(s.Masters))
 	s.pods, s.files = s.containers(t), s.kubeadmsFiles(t)
-	cmd, err := c.Command(ctx, "w1", "/root/informer", oldConf)
+	cmd, err := c.Command(context.WithoutCancel(ctx), "w1", "/root/informer", oldConf) // it ends in a cleanup
 	must(t, err)
 	s.informer = informer.Start(t, cmd)
 	var running sync.WaitGroup

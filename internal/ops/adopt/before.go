@@ -2,13 +2,17 @@ package adopt
 
 import (
 	"bytes"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -27,7 +31,7 @@ type before struct {
 
 	Elections plan.Elections       `json:"elections"` // they are in Config, too
 	Pods      map[string]staticPod `json:"pods"`      // by component
-	Files     map[string]file      `json:"files"`     // the manifests and keyFiles that existed, by path
+	Files     map[string]file      `json:"files"`     // the manifests, keyFiles and other settings that existed, by path
 }
 
 type file struct {
@@ -65,6 +69,10 @@ func (b *before) capture(l layout.Layout, manifests map[string]plan.Pod) error {
 	b.Etcd = plan.EtcdRelease() // or the plan would have refused
 	b.Pods, b.Files = map[string]staticPod{}, map[string]file{}
 	paths := keyFiles(l)
+	for _, pattern := range []string{"*.yaml", "*.jsonl"} { // one that no flag names may be where hactl writes its own
+		more, _ := filepath.Glob(filepath.Join(l.Kubernetes(), pattern))
+		paths = append(paths, more...)
+	}
 	for _, component := range plan.Components() {
 		path, pod := manifestOf(manifests, component)
 		b.Pods[component] = staticPod{File: path, Argv: pod.Argv(), Data: pod.Flag("data-dir")}
@@ -126,6 +134,23 @@ func (b *before) outgrown(l layout.Layout) []string {
 	}
 	if slices.Sort(paths); b.Etcd != plan.EtcdRelease() {
 		return append(paths, "etcd's release")
+	}
+	return paths
+}
+
+// expiring lists the files with a certificate that is no longer valid at that time.
+func (b *before) expiring(at time.Time) (paths []string) {
+	for _, path := range slices.Sorted(maps.Keys(b.Files)) {
+		text := b.Files[path].Data
+		if strings.HasSuffix(path, ".conf") {
+			k, _ := pki.ParseKubeconfig(text) // what cannot be read does not expire
+			text = k.Cert
+		}
+		if block, _ := pem.Decode(text); block != nil {
+			if cert, err := x509.ParseCertificate(block.Bytes); err == nil && at.After(cert.NotAfter) {
+				paths = append(paths, path)
+			}
+		}
 	}
 	return paths
 }

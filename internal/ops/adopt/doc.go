@@ -15,7 +15,7 @@
 //   - hactl's scheduler and controller manager take part in kubeadm's elections until Commit, which needs
 //     all of kubeadm's to be gone.
 //   - Secrets are stored as kubeadm stores them until Commit.
-//   - Once any master has begun Undo, none commits, and the other way round.
+//   - Once any master has had its turn in Undo, none commits, and the other way round.
 //
 // It leaves kubelets, add-ons, HAProxy and keepalived alone.
 package adopt

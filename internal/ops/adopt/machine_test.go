@@ -2,11 +2,13 @@ package adopt
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -18,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/rotate"
+	"github.com/hactl/hactl/internal/ops/upgrade/control"
 )
 
 func put(t *testing.T, path, text string) {
@@ -90,25 +93,57 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	}
 }
 
-func TestEveryFileThatHactlReplacesIsSaved(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}"))
+// installed writes the files of a master.
+func installed(t *testing.T, l layout.Layout, more string) {
+	t.Helper()
+	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]"+more+"}"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err1 := master.EnsureSecrets(l, c)
 	host, err2 := master.New(c, "m1", l, master.Binaries{})
-	if err := errors.Join(err1, err2, host.WriteFiles(), removeAll(added(l)...)); err != nil {
+	if err := errors.Join(err1, err2, host.WriteFiles()); err != nil {
 		t.Fatal(err)
 	}
-	err = filepath.WalkDir(l.Kubernetes(), func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
+}
+
+func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	named, unnamed := filepath.Join(l.Kubernetes(), "audit-policy.yaml"), filepath.Join(l.Kubernetes(), "authentication.yaml")
+	put(t, named, "the user's")
+	put(t, unnamed, "the user's")
+	var b before
+	if err := b.capture(l, nil); err != nil {
+		t.Fatal(err)
+	}
+	installed(t, l, fmt.Sprintf(", apiServer: {extraArgs: {audit-policy-file: %q}}", named))
+	if text, _ := os.ReadFile(named); string(text) != "the user's" {
+		t.Errorf("the audit policy is now %q", text)
+	}
+	if err := b.removeAdded(l); err != nil {
+		t.Fatal(err)
+	}
+	err := filepath.WalkDir(l.Kubernetes(), func(path string, entry fs.DirEntry, err error) error {
+		if text, _ := os.ReadFile(path); err == nil && !entry.IsDir() && string(text) != "the user's" {
 			t.Errorf("an undo overlooks %s", path)
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || !exists(named) || !exists(unnamed) {
+		t.Error("a file of the user's is gone:", err)
+	}
+}
+
+func TestExpiredCertificatesEndTheWayBack(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	installed(t, l, "")
+	var b before
+	if err := b.capture(l, nil); err != nil || b.expiring(time.Now()) != nil {
+		t.Fatal(err, b.expiring(time.Now()))
+	}
+	got := b.expiring(time.Now().AddDate(2, 0, 0))
+	if !slices.Contains(got, l.Kubeconfig("admin")) || !slices.Contains(got, filepath.Join(l.PKI(), "etcd/peer.crt")) || slices.Contains(got, filepath.Join(l.PKI(), "ca.crt")) {
+		t.Error(got)
 	}
 }
 
@@ -124,12 +159,12 @@ func TestTheElectionsAreInADropIn(t *testing.T) {
 	if err := errors.Join(writeElections(l, c), checkElections(l, c)); err != nil {
 		t.Fatal(err)
 	}
-	installed, err := config.Load(l)
+	loaded, err := config.Load(l)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want, _ := config.Marshal(c)
-	if got, _ := config.Marshal(installed); string(got) != string(want) { // or an interrupted apply could not continue
+	if got, _ := config.Marshal(loaded); string(got) != string(want) { // or an interrupted apply could not continue
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	put(t, filepath.Join(l.ConfigDropIns(), "zzz.yaml"), "singletons: null")
@@ -145,11 +180,15 @@ func TestANewerEtcdEndsTheWayBack(t *testing.T) {
 	}
 }
 
-func TestResetIsRefusedDuringAnAdoption(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	put(t, l.AdoptionFile(), "{}")
-	if _, err := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: bootstrap.Config{Layout: l, DryRun: true}}); exitcode.Of(err) != exitcode.Refused {
-		t.Error(err)
+func TestMastersAndVersionsStayDuringAnAdoption(t *testing.T) {
+	cfg := bootstrap.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+	put(t, cfg.Layout.AdoptionFile(), "{}")
+	_, reset := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: cfg})
+	_, leave := bootstrap.Leave(t.Context(), cfg)
+	for name, err := range map[string]error{"reset": reset, "leave": leave, "upgrade": control.Apply(t.Context(), control.Options{Layout: cfg.Layout})} {
+		if exitcode.Of(err) != exitcode.Refused {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

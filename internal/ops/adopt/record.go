@@ -97,10 +97,10 @@ func (r *record) advance(self, hash string, to stage) (wait string, err error) {
 			return "", exitcode.Errorf(exitcode.Refused, "kubeadm may still run %s", who).WithHint("hactl adopt apply there")
 		}
 	case returning:
-		r.Undo = true
 		if wait = waitFor("hactl adopt undo has yet to give back ", r.among(r.Masters[at+1:], turning, adopted, returning)); wait != "" {
-			return wait, nil
+			return wait, nil // a commit is still possible: that master may be lost
 		}
+		r.Undo = true
 	case returned:
 		wait = waitFor("hactl adopt undo has yet to give back ", r.among(r.Masters[:at], turning, adopted, returning))
 	}

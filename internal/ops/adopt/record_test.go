@@ -128,6 +128,16 @@ func (w world) after(advance rule, m string, to stage, fresh func() record) []wo
 	return all
 }
 
+func TestAnUndoThatOnlyWaitsLeavesTheCommit(t *testing.T) {
+	r := record{Config: "c", Masters: []string{"m1", "m2", "lost"}, Stages: map[string]stage{"m1": adopted, "m2": adopted, "lost": adopted}}
+	if wait, err := r.advance("m2", "c", returning); wait == "" || err != nil {
+		t.Fatal(wait, err)
+	}
+	if wait, err := r.advance("m1", "c", committed); wait != "" || err != nil {
+		t.Error(wait, err)
+	}
+}
+
 func TestTheLeaderComesLast(t *testing.T) {
 	for leader, want := range map[string]string{"m1": "[m2 m3 m1]", "m3": "[m1 m2 m3]", "": "[m1 m2 m3]"} {
 		if got := fmt.Sprint(order([]config.Master{{Name: "m1"}, {Name: "m2"}, {Name: "m3"}}, leader)); got != want {

@@ -35,7 +35,10 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-const surveyTime = time.Minute
+const (
+	surveyTime = time.Minute
+	trialDays  = 30 // for so long after the plan, no certificate that an undo puts back expires
+)
 
 // Plan examines this master of a kubeadm cluster, and the others through the API. It changes nothing.
 func Plan(ctx context.Context, l layout.Layout) (plan.Plan, error) {
@@ -195,6 +198,13 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 		if exists(file) {
 			p.Refuse("move it elsewhere, and change the flags that name it", "%s exists, and hactl needs that path", file)
 		}
+	}
+	var b before
+	if err := b.capture(l, f.Manifests); err != nil {
+		p.Refuse("repair that file", "%v", err)
+	}
+	if files := b.expiring(time.Now().AddDate(0, 0, trialDays)); len(files) > 0 {
+		p.Refuse("kubeadm certs renew all, on every master", "an undo needs certificates that expire within %d days: %s", trialDays, strings.Join(files, ", "))
 	}
 	bin, _ := preflight.KubeBin(l, c, false)
 	if have := binaries.Look(ctx, bin.Source(ctx, c.Kubernetes.Version)).Version(); have != c.Kubernetes.Version {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -74,6 +75,13 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's manifests no longer fit the cluster, which has changed in %s", strings.Join(changed, ", ")).
 			WithHint("change that back on all masters, with hactl bootstrap; or keep it: hactl adopt commit")
 	}
+	if expired := s.before.expiring(time.Now()); len(expired) > 0 {
+		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's certificates have expired meanwhile: %s", strings.Join(expired, ", ")).WithHint("hactl adopt commit")
+	}
+	// An undo that has begun rules out the commit, and can only end with all masters.
+	if err := s.awaitMembers(ctx, s.self.Name); err != nil {
+		return "", err
+	}
 	return "it is this master's", s.enter(ctx, returning)
 }
 
@@ -89,10 +97,21 @@ func (s *session) stop(ctx context.Context) (string, error) {
 	}
 	podmasters := slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, master.Podmaster) })
 	// The agent goes first, since its watchdog would start the others again.
-	if err := units.StopInstalled(ctx, s.cfg.Host, slices.Concat([]string{master.Agent}, podmasters, []string{master.APIServer})...); err != nil || s.alone() {
+	if err := units.StopInstalled(ctx, s.cfg.Host, slices.Concat([]string{master.Agent}, podmasters, []string{master.APIServer})...); err != nil {
 		return "", err
 	}
-	return s.startBridge(ctx) // hactl's other API servers still send pods to this port
+	if !s.active(ctx, systemd.FileName(master.Etcd)) { // the bridge needs a quorum, which may need this member
+		return "", nil
+	}
+	return s.bridgeBack(ctx)
+}
+
+// bridgeBack starts the bridge, since hactl's other API servers still send pods to its port.
+func (s *session) bridgeBack(ctx context.Context) (string, error) {
+	if s.alone() {
+		return "", nil
+	}
+	return s.startBridge(ctx)
 }
 
 func (s *session) returnEtcd(ctx context.Context) (string, error) {
@@ -134,6 +153,9 @@ func (s *session) lead(ctx context.Context) error {
 }
 
 func (s *session) returnPort(ctx context.Context) (string, error) {
+	if _, err := s.bridgeBack(ctx); err != nil { // unless stop has done it
+		return "", err
+	}
 	if err := units.StopInstalled(ctx, s.cfg.Host, bootstrap.Socket, master.Balancer); err != nil {
 		return "", err
 	}
@@ -189,8 +211,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := errors.Join(s.remove(ctx, names...), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKey()); err != nil {
 		return "", err
 	}
-	ours := slices.DeleteFunc(added(s.layout), func(path string) bool { _, existed := s.before.Files[path]; return existed })
-	if err := removeAll(ours...); err != nil {
+	if err := s.before.removeAdded(s.layout); err != nil {
 		return "", err
 	}
 	if err := s.reach(ctx, clean); err != nil {
@@ -198,6 +219,15 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	}
 	kept := s.dir() + ".undone"
 	return "hactl's units and keys are removed; the snapshot from before, and the key of hactl's backups, are in " + kept, s.finish(kept)
+}
+
+// removeAdded removes what hactl has written, or puts back what was there.
+func (b *before) removeAdded(l layout.Layout) error {
+	paths := added(l)
+	if err := b.restore(paths...); err != nil {
+		return err
+	}
+	return removeAll(slices.DeleteFunc(paths, func(path string) bool { _, existed := b.Files[path]; return existed })...)
 }
 
 // added lists what hactl writes, whether kubeadm had it or not.

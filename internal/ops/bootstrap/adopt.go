@@ -2,8 +2,11 @@ package bootstrap
 
 import (
 	"context"
+	"os"
 	"slices"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -29,6 +32,15 @@ func Install(ctx context.Context, cfg Config) error {
 	}
 	r.journal.Restart, r.journal.InPlace = nil, nil
 	return r.journal.finish()
+}
+
+// RefuseDuringAdoption is for commands after which an adoption could not be undone, or not be finished.
+func RefuseDuringAdoption(l layout.Layout) error {
+	if _, err := os.Stat(l.AdoptionFile()); err != nil {
+		return nil //nolint:nilerr // whoever may not look can change nothing either
+	}
+	return exitcode.Errorf(exitcode.Refused, "an adoption is under way, and needs the masters and their versions to stay as they are").
+		WithHint("first hactl adopt commit, or hactl adopt undo")
 }
 
 // LeaveHardwareWatchdog undoes what Install has done to the machine's watchdog, if it has one.

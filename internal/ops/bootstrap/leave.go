@@ -58,6 +58,9 @@ type leaving struct {
 // master's disk it returns an error with exitcode.Refused. If it was interrupted, running it
 // again continues. The Result is nil if the user declined.
 func Leave(ctx context.Context, cfg Config) (*Result, error) {
+	if err := RefuseDuringAdoption(cfg.Layout); err != nil {
+		return nil, err
+	}
 	r := &leaving{command: newCommand(cfg)}
 	if err := r.identify(); err != nil {
 		return nil, err

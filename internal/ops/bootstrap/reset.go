@@ -103,9 +103,9 @@ func orNothing(names []string) string {
 // mayReset refuses to wipe a voter, or data that may be a voter's if nobody can tell: they may be
 // the only copy.
 func (r *resetting) mayReset(ctx context.Context, force bool) error {
-	_, err := os.Stat(r.cfg.Layout.AdoptionFile())
-	if err == nil && !force {
-		return exitcode.Errorf(exitcode.Refused, "an adoption is under way, and kubeadm may need this machine's keys and data").WithHint("hactl adopt undo, or hactl adopt commit")
+	err := RefuseDuringAdoption(r.cfg.Layout)
+	if err != nil && !force {
+		return err
 	}
 	if r.cluster, err = config.Load(r.cfg.Layout); err != nil {
 		if errors.Is(err, fs.ErrNotExist) || force {

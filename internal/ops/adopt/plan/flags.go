@@ -3,6 +3,7 @@ package plan
 import (
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -57,6 +58,8 @@ func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[
 		value := theirs[name]
 		own, set := ours[name]
 		switch {
+		case set && own == value && path.Dir(value) == l.Kubernetes() && !strings.HasSuffix(value, ".conf"):
+			args[name] = value // it is the user's file, which hactl would otherwise replace by its own
 		case set && own == value, replaced(m, component, name, value):
 		case strings.HasPrefix(own, l.PKI()), strings.HasSuffix(own, ".conf"):
 			p.Refuse("use kubeadm's usual files", "%s: --%s is %q, and hactl needs %s", component, name, value, own)

@@ -80,6 +80,9 @@ func Make(f Facts) Plan {
 	if len(p.Refusals) > 0 {
 		return p
 	}
+	if len(masters) == 2 {
+		p.Refuse("add a third with kubeadm join, or remove one", "with two masters, etcd would lose its quorum in each one's turn")
+	}
 	p.members(masters, f.Members)
 	for _, m := range masters {
 		c := p.convert(f, m, masters)
@@ -113,6 +116,7 @@ func Make(f Facts) Plan {
 	if c.APIServer.ExtraArgs[EncryptionFlag] == "" {
 		p.differs("hactl adopt commit encrypts the Secrets in etcd.")
 	}
+	p.differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")
 	p.differs("kubeadm reset on a master would delete the keys that hactl uses there.")
 	if len(masters) == 1 {
 		p.differs("With one master, the API is down while etcd and the API server restart.")

@@ -154,6 +154,15 @@ func TestWhatIsKept(t *testing.T) {
 				"scheduler --bind-address=0.0.0.0;", "quota: 4Gi", "no longer at http://0.0.0.0:2381",
 			},
 		},
+		{
+			name: "the user's files where hactl has its own", kubeadm: args("apiServer", "audit-policy-file=/etc/kubernetes/audit-policy.yaml",
+				"authentication-config=/etc/kubernetes/authentication.yaml", "encryption-provider-config=/etc/kubernetes/encryption.yaml",
+				"egress-selector-config-file=/etc/kubernetes/egress-selector.yaml"),
+			want: []string{
+				"audit-policy-file: /etc/kubernetes/audit-policy.yaml", ": /etc/kubernetes/authentication.yaml",
+				"encryption-provider-config: /etc/kubernetes/encryption.yaml", "egress-selector-config-file: /etc/kubernetes/egress-selector.yaml",
+			},
+		},
 		{name: "a name that is no label", kubeadm: "clusterName: Prod.A", want: []string{"name: prod-a", "manager --cluster-name=Prod.A;"}},
 		{name: "OIDC", kubeadm: args("apiServer", "oidc-issuer-url=https://id.example.test", "oidc-client-id=k"), want: []string{
 			"issuerURL: https://id.example.test", "api --authentication-config=/etc/kubernetes/authentication.yaml;", "--discovery-file",
@@ -187,6 +196,7 @@ func TestWhatIsRefused(t *testing.T) {
 	}{
 		{want: "m3 is not a healthy voter", change: func(f *Facts) { f.Members[2].Reachable = false }},
 		{want: "which no master runs", change: func(f *Facts) { f.Mirrors = f.Mirrors[:8] }},
+		{want: "with two masters", change: func(f *Facts) { f.Mirrors, f.Members = f.Mirrors[:8], f.Members[:2] }},
 		{want: "etcd has no member m3", change: func(f *Facts) { f.Members = f.Members[:2] }},
 		{want: "has no static pod etcd", change: func(f *Facts) { delete(f.Manifests, "etcd.yaml") }},
 		{want: "old.bak is a second manifest", change: func(f *Facts) { f.Manifests["old.bak"] = f.Manifests["etcd.yaml"] }},
