@@ -25,7 +25,9 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "prune", "finalize", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "adopt", "prune", "finalize", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
+
+var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
 func applyCommand(e *env) *cli.Command {
 	text := func(name, usage string) cli.Flag {
@@ -54,6 +56,7 @@ func applyCommand(e *env) *cli.Command {
 			text("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
 			text("identity", "with --restore: the key `FILE` that opens the backup"),
 			yes("again", "with --restore: also if the cluster already comes from that backup"),
+			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			yes("prune", "remove the machines that the file no longer has"),
 			yes("finalize", "end a minor upgrade, after which there is no rollback, and upgrade the kubelets"),
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
@@ -139,6 +142,10 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return cfg, usage("--without leaves no master")
 	case c.IsSet("restore") != c.IsSet("identity"), c.Bool("again") && !c.IsSet("restore"):
 		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
+	case c.IsSet("adopt") && adoptSteps[c.String("adopt")] == "":
+		return cfg, usage("--adopt %s: want plan, apply, undo or commit", plain.Word(c.String("adopt")))
+	case c.IsSet("adopt") && slices.ContainsFunc([]string{"restore", "without", "prune", "finalize", "images"}, c.IsSet):
+		return cfg, usage("--adopt does not go with --restore, --without, --prune, --finalize or --images")
 	case c.Int("batch") < 0:
 		return cfg, usage("--batch %d: want at least 1", c.Int("batch"))
 	case c.Int("parallel") < 1:
@@ -168,11 +175,12 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	cfg = apply.Config{
 		Wish: plan.Wish{
 			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
+			Adopt: adoptSteps[c.String("adopt")],
 		},
 		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
-			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"),
+			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"),
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {
@@ -195,7 +203,7 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON 
 	defer session.Close()
 	cfg.Host = func(m config.Machine) apply.Host { return session.Host(m) }
 	r, err := apply.Run(c.Context, cfg)
-	if err == nil && !cfg.DryRun {
+	if err == nil && !cfg.DryRun && r.Lead != "" {
 		err = keepAccess(c.Context, session, r, access)
 	}
 	if asJSON {
@@ -233,6 +241,7 @@ func printApplied(e *env, r *apply.Result) {
 	case r.DryRun:
 		fmt.Fprintln(e.stdout, "dry run: nothing was changed")
 	}
+	fmt.Fprint(e.stdout, r.Config)
 	if r.Health != "" {
 		fmt.Fprintf(e.stdout, "%s is %s\n", r.Cluster, r.Health)
 	}

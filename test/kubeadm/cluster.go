@@ -43,15 +43,9 @@ func Boot(ctx context.Context, dir string, masters, workers, spares []string) (*
 	if err != nil {
 		return nil, err
 	}
-	bin, version, err := programs.Find(ctx, programs.Kubeadm)
+	cfg := hosts.Config{Names: slices.Concat(masters, workers, spares)}
+	version, err := Equip(ctx, dir, &cfg)
 	if err != nil {
-		return nil, err
-	}
-	cfg := hosts.Config{
-		Names: slices.Concat(masters, workers, spares), Routed: true, Packages: []string{"curl", "haproxy", "keepalived"},
-		Binds: []hosts.Bind{{Source: filepath.Join(bin, "kubeadm"), Target: "/usr/bin/kubeadm"}, {Source: dir, Target: archives}},
-	}
-	if err := errors.Join(node.Equip(ctx, &cfg), writeImages(ctx, dir, version)); err != nil {
 		return nil, err
 	}
 	lab, err := hostcluster.Up(ctx, filepath.Join(root, "bin"), cfg)
@@ -59,6 +53,17 @@ func Boot(ctx context.Context, dir string, masters, workers, spares []string) (*
 		return nil, err
 	}
 	return &Cluster{&whole.Cluster{Cluster: lab, Masters: masters, Workers: workers}, version}, nil
+}
+
+// Equip gives hosts what kubeadm needs, and nothing of hactl. It returns the version of Kubernetes.
+func Equip(ctx context.Context, dir string, cfg *hosts.Config) (version string, err error) {
+	bin, version, err := programs.Find(ctx, programs.Kubeadm)
+	if err != nil {
+		return "", err
+	}
+	cfg.Routed, cfg.Packages = true, append(cfg.Packages, "curl", "haproxy", "keepalived")
+	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: filepath.Join(bin, "kubeadm"), Target: "/usr/bin/kubeadm"}, hosts.Bind{Source: dir, Target: archives})
+	return version, errors.Join(node.Equip(ctx, cfg), writeImages(ctx, dir, version))
 }
 
 // writeImages writes podwork.tar and control-plane.tar. Whatever its tag says, the image of etcd has the

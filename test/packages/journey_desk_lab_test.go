@@ -19,12 +19,17 @@ func atDesk(script string) string {
 	return "set -e; cd /root; export HOME=/root KUBECONFIG=/root/.kube/prod.yaml PATH=$PATH:/root/kube/usr/libexec/hactl/kube HACTL_IGNORE_PREFLIGHT=DiskFsync HACTL_SUDO_PASSWORD_FILE=/root/password\n" + script
 }
 
-// admit gives machines a user who logs in with the desk's key, and needs a password for sudo.
-func (s site) admit(machines []*hosts.Host) {
+// letIn gives machines a user who logs in with the desk's key, and needs a password for sudo.
+func (s site) letIn(machines []*hosts.Host) {
 	s.write(machines, "/run/key.pub", s.read(s.Host(5), "/root/.ssh/id_ed25519.pub"), 0o644)
 	s.write(machines, "/run/password", []byte("admin:"+password+"\n"), 0o600)
 	s.on(machines, `set -e; useradd -m -G sudo admin; chpasswd </run/password; rm -f /run/nologin
 		install -D -o admin -m 600 /run/key.pub /home/admin/.ssh/authorized_keys; systemctl start ssh`)
+}
+
+// admit is letIn for machines that are to become nodes.
+func (s site) admit(machines []*hosts.Host) {
+	s.letIn(machines)
 	for _, h := range machines {
 		if h.Name() != "desk" {
 			s.ok(node.Adapt(s.t.Context(), h))
@@ -32,12 +37,17 @@ func (s site) admit(machines []*hosts.Host) {
 	}
 }
 
-// desk prepares the administrator's machine, which is also the jump host.
-func (j *journey) desk(s site) {
+// furnish gives the administrator's machine hactl, kubectl, a key and sudo's password.
+func (s site) furnish() {
 	s.must("desk", typed("apt install --no-install-recommends ./hactl_*.deb; ln -s /srv/now /root/dist; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519"))
 	s.must("desk", "dpkg-deb -x /srv/now/hactl-kube_*.deb /root/kube")
-	s.admit(s.Hosts())
 	s.write(s.named("desk"), "/root/password", []byte(password+"\r\n"), 0o600)
+}
+
+// desk prepares the administrator's machine, which is also the jump host.
+func (j *journey) desk(s site) {
+	s.furnish()
+	s.admit(s.Hosts())
 	file := strings.Replace(j.manual.file, "bastion.example.com", "admin@"+s.Host(5).Address().String(), 1)
 	for i, h := range j.masters {
 		file = strings.ReplaceAll(file, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))

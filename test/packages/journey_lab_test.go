@@ -107,6 +107,11 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 		Binds:    append(more.Binds, hosts.Bind{Source: dist, Target: "/srv/now"}),
 	}
 	node.EquipMachines(&cfg)
+	s := boot(t, cfg)
+	return &journey{manual: readManual(t), masters: s.Hosts()[:3], worker: s.Host(4)}, s
+}
+
+func boot(t *testing.T, cfg hosts.Config) site {
 	lab, err := hosts.Up(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +125,7 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 			t.Error(err)
 		}
 	})
-	return &journey{manual: readManual(t), masters: lab.Hosts()[:3], worker: lab.Host(4)}, site{lab, t}
+	return site{lab, t}
 }
 
 // typed returns a block of the manual as a script, run in the directory of the packages. All hosts

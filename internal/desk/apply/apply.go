@@ -34,8 +34,8 @@ type Config struct {
 
 // Flags are passed to the commands on the machines.
 type Flags struct {
-	Preflight, Bootstrap, Restore, Upgrade, Drain []string
-	Ignore                                        []string // the names of pre-upgrade checks
+	Preflight, Bootstrap, Restore, Upgrade, Drain, Adopt []string
+	Ignore                                               []string // the names of pre-upgrade checks
 }
 
 // DefaultParallel is the default of Config.Parallel.
@@ -183,7 +183,9 @@ func (r *run) change(ctx context.Context) error {
 		}
 	}
 	r.tidy(ctx)
-	r.result.see(r.leadName(), r.status(ctx))
+	if r.result.see("", nil); r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
+		r.result.see(r.leadName(), r.status(ctx))
+	}
 	return errors.Join(failed...)
 }
 

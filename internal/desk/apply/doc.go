@@ -4,6 +4,7 @@
 //	     lock.go          survey.go                    prepare.go             tasks.go
 //
 // apply.go has that order, machine.go and machine.sh what runs on a machine, and inputs.go reads local files.
+// adopt.go has the tasks for a kubeadm cluster.
 //
 // Invariants:
 //

@@ -24,6 +24,8 @@ survey() {
 	case $(readlink "/proc/$(systemctl show -p MainPID --value kubelet)/exe") in *' (deleted)') echo old-kubelet ;; esac
 	echo "imported $(ls $cache/imported 2>/dev/null | tr '\n' ' ')"
 	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done
+	sed -n 's/^ *image: .*kube-apiserver[^:]*:\([^@"]*\).*/kubeadm \1/p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null
+	[ ! -f $state-adopt/before.json ] || echo adopting
 	file ca /etc/kubernetes/pki/ca.crt
 	case $(readlink "$1/kube-apiserver") in
 	v*/*) echo "kubernetes $(dirname "$(readlink "$1/kube-apiserver")")" ;;

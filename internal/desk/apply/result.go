@@ -23,6 +23,7 @@ type Result struct {
 	Notes      []string          `json:"notes"`
 	Health     status.Verdict    `json:"health,omitempty"`
 	Kubeconfig string            `json:"kubeconfig,omitempty"`
+	Config     string            `json:"config,omitempty"` // cluster.yaml, from plan.AdoptPlan
 
 	Lead string `json:"-"` // a master that runs; empty: none is known
 
@@ -55,7 +56,8 @@ func (r *Result) planned(p *plan.Plan) {
 	for _, t := range p.Tasks() {
 		r.Tasks = append(r.Tasks, Outcome{Machine: t.Machine, Action: t.Action, About: t.About, State: pending})
 	}
-	r.Skipped, r.Notes, r.Changed = p.Skipped, append(r.Notes, p.Notes...), r.DryRun && len(r.Tasks) > 0
+	changes := slices.ContainsFunc(r.Tasks, func(o Outcome) bool { return !o.Action.OnlyReads() })
+	r.Skipped, r.Notes, r.Changed = p.Skipped, append(r.Notes, p.Notes...), r.DryRun && changes
 }
 
 func (r *Result) see(lead string, report *status.Report) {
@@ -71,7 +73,7 @@ func (r *Result) begin(t plan.Task) (finish func(error)) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		o := &r.Tasks[slices.IndexFunc(r.Tasks, func(o Outcome) bool { return o.Machine == t.Machine && o.Action == t.Action && o.State == pending })]
-		r.Changed, o.State, o.Seconds = true, "done", time.Since(began).Seconds()
+		r.Changed, o.State, o.Seconds = r.Changed || !t.Action.OnlyReads(), "done", time.Since(began).Seconds()
 		if err != nil {
 			o.State = "failed"
 		}

@@ -48,7 +48,7 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 	f = plan.Facts{
 		BootID: said["boot"], Arch: plan.Arch(said["arch"]), Format: said["format"], Systemd: has("systemd"), Installed: map[string]string{},
 		Hactl: has("hactl"), Kubelet: has("kubelet"), OldKubelet: has("old-kubelet"), Running: has("running"), DropIns: has("drop-ins"),
-		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]),
+		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]), Kubeadm: said["kubeadm"], Adopting: has("adopting"),
 	}
 	kibibytes, _ := strconv.ParseInt(said["free"], 10, 64) // unknown is full
 	f.Free = kibibytes << 10

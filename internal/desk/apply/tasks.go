@@ -48,6 +48,10 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 		return r.remove(ctx, m, r.world.Machines[t.Machine])
 	case plan.Forget:
 		return r.forget(ctx, t.Machine)
+	case plan.AdoptPlan:
+		return r.planAdoption(ctx, m)
+	case plan.AdoptCheck, plan.AdoptApply, plan.AdoptUndo, plan.AdoptCommit:
+		return r.adopt(ctx, m, t)
 	}
 	return fmt.Errorf("unknown action %s", t.Action)
 }

@@ -2,12 +2,13 @@
 // the machines have said, into a Plan.
 //
 // world.go has the input, refuse.go the safety rules, plan.go the order of the stages, masters.go and
-// workers.go their tasks, and catalog.go chooses packages.
+// workers.go their tasks, adopt.go those for a kubeadm cluster, and catalog.go chooses packages.
 //
 // Invariants:
 //
 //   - Nothing is planned while a machine of the file belongs to another cluster, or has another name or role.
 //   - No cluster is created while a machine of the file knows one.
+//   - A master that is kubeadm's, or can go back to it, gets only the steps of an adoption.
 //   - Nothing is removed without Prune, and nothing on a machine that is not certainly the cluster's.
 //   - No kubelet becomes newer than the API that the masters serve.
 //   - A plan depends on the machines alone, so the one after an interruption is the rest of the one before.

@@ -21,6 +21,8 @@ func harm(w *World, p *Plan) string {
 		for _, t := range s.Tasks {
 			f := w.Machines[t.Machine]
 			switch {
+			case w.Adopt == "" && (f.Adopting || f.Kubeadm != ""):
+				return "a master of kubeadm is changed"
 			case t.Action == Bootstrap && w.Machines["w1"].Role != None:
 				return "a second cluster is created"
 			case t.Action != Forget && f.Role != None && m1.Role != None && (f.Cluster != "prod" || f.Name != t.Machine || !slices.Equal(f.CA, m1.CA)):
@@ -88,6 +90,8 @@ func TestMutantsAreCaught(t *testing.T) {
 		},
 		"the name is enough":           {changes{newSetting, otherKeys("m2")}, sameKeys, stranger},
 		"also for a machine to remove": {changes{lessWorkers, prune, otherKeys("w2")}, sameKeys, stranger},
+		"kubeadm's masters are empty":  {changes{byKubeadm("")}, onMasters(func(f *Facts) { f.Kubeadm = "" }), "a master of kubeadm is changed"},
+		"an adoption needs no commit":  {changes{newSetting, adopting("")}, onMasters(func(f *Facts) { f.Adopting = false }), "a master of kubeadm is changed"},
 		"workers know no cluster": {
 			changes{func(w *World) { w.erase("m1", "m2", "m3") }}, func(w *World) { w.erase("w1", "w2") }, "a second cluster is created",
 		},

@@ -27,7 +27,16 @@ const (
 	UpgradeNode       Action = "upgrade-node"       // drain, install, restart the kubelet
 	Remove            Action = "remove"             // drain, leave, reset
 	Forget            Action = "forget"             // remove the member and the node of a machine that is gone
+
+	AdoptPlan   Action = "adopt-plan"  // describe kubeadm's cluster
+	AdoptCheck  Action = "adopt-check" // a dry run of AdoptApply
+	AdoptApply  Action = "adopt-apply"
+	AdoptUndo   Action = "adopt-undo"
+	AdoptCommit Action = "adopt-commit"
 )
+
+// OnlyReads reports whether the action leaves its machine as it is.
+func (a Action) OnlyReads() bool { return a == AdoptPlan || a == AdoptCheck }
 
 // Task is an action on one machine.
 type Task struct {
@@ -103,9 +112,25 @@ func Make(w World) (*Plan, error) {
 	p := &planner{World: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead()}
 	p.chooseMachines()
 	p.chooseVersions()
+	if p.Adopt == "" {
+		p.refuseKubeadm()
+	}
 	if p.refuseStrangers(); len(p.faults) > 0 {
 		return nil, p.err()
 	}
+	if p.Adopt == "" {
+		p.converge()
+	} else {
+		p.adopt()
+	}
+	if p.refuseFullDisks(); len(p.faults) > 0 {
+		return nil, p.err()
+	}
+	return p.Plan, nil
+}
+
+// converge adds the stages that make the machines what the file says.
+func (p *planner) converge() {
 	first, last := p.removals()
 	final := p.config(p.wanted, nil)
 	interim := p.config(p.wanted, p.kept(first))
@@ -120,11 +145,6 @@ func Make(w World) (*Plan, error) {
 	if len(last) > 0 { // only now, so that an interrupted run still finds them
 		p.inTurn(1, p.reconfigureAll(final)...)
 	}
-	p.refuseFullDisks()
-	if len(p.faults) > 0 {
-		return nil, p.err()
-	}
-	return p.Plan, nil
 }
 
 // chooseMachines leaves out those that cannot take part, and need not.
@@ -177,12 +197,15 @@ func (p *planner) chooseVersions() {
 	}
 }
 
-// versionAtHand returns the newest Kubernetes that the first master can get from a package.
+// versionAtHand returns the Kubernetes that kubeadm runs on the first master, or else the newest in a package.
 func (p *planner) versionAtHand() string {
 	if len(p.machines) == 0 {
 		return ""
 	}
 	f := p.Machines[p.machines[0].Name]
+	if config.Supported(f.Kubeadm) {
+		return f.Kubeadm
+	}
 	if pkg, found := p.Packages.newest(Kube, f, ""); found {
 		return pkg.Version
 	}
@@ -201,7 +224,7 @@ func (p *planner) install() {
 	var installs, imports Stage
 	for _, m := range p.machines {
 		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: Install}
-		isNode, isNew := !m.Master || p.Cluster.MastersAreNodes(), f.Role == None || m.Master && p.Backup != nil
+		isNode, isNew := !m.Master || p.Cluster.MastersAreNodes() && p.Adopt == "", f.Role == None || m.Master && p.Backup != nil
 		if isNew {
 			t.Packages = p.need(m, Hactl, f.Hactl, "")
 		}

@@ -86,6 +86,34 @@ func (w *World) wantNext() {
 	w.offer("hactl-kube_1.37.3_amd64.deb", "hactl-node_1.37.3_amd64.deb")
 }
 
+// byKubeadm makes the cluster one of kubeadm, and the wish a step of its adoption.
+func byKubeadm(step Action) func(*World) {
+	return func(w *World) {
+		w.erase("m1", "m2", "m3", "w1", "w2")
+		w.change(func(f *Facts) { f.Kubeadm = "v1.36.3" }, "m1", "m2", "m3")
+		w.Adopt = step
+	}
+}
+
+// adopting is byKubeadm for a cluster that can still go back.
+func adopting(step Action) func(*World) {
+	return func(w *World) {
+		w.change(func(f *Facts) { f.Adopting = true }, "m1", "m2", "m3")
+		w.Adopt = step
+	}
+}
+
+func TestAnAdoptionInstallsTheVersionThatRuns(t *testing.T) {
+	w := running(t)
+	byKubeadm(AdoptPlan)(w)
+	w.wantNext()
+	w.NamesVersion, w.Cluster.MastersAsNodes = false, config.DefaultV1().MastersAsNodes
+	p, err := Make(*w)
+	if err != nil || p.Tasks()[0].About != "install hactl v0.3.0, hactl-kube v1.36.3" {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
 func TestPlans(t *testing.T) {
 	const inTurn = "reconfigure m1; reconfigure m2; reconfigure m3"
 	for name, c := range map[string]struct {
@@ -98,6 +126,12 @@ func TestPlans(t *testing.T) {
 			func(w *World) { w.erase("m1", "m2", "m3", "w1", "w2") },
 			"install m1 m2 m3 w1 w2; bootstrap m1 m2 m3; join-worker w1 w2",
 		},
+		"an adoption's plan":             {byKubeadm(AdoptPlan), "install m1; adopt-plan m1"},
+		"an adoption":                    {byKubeadm(AdoptApply), "install m1 m2 m3; adopt-check m1 m2 m3; adopt-apply m1 m2 m3"},
+		"an undo":                        {adopting(AdoptUndo), "adopt-undo m1 m2 m3"},
+		"nothing to undo":                {byKubeadm(AdoptUndo), ""},
+		"a commit":                       {adopting(AdoptCommit), "adopt-commit m1 m2 m3"},
+		"nothing to commit":              {func(w *World) { w.Adopt = AdoptCommit }, ""},
 		"a setting":                      {func(w *World) { w.Cluster.Etcd.Quota *= 2 }, inTurn},
 		"a setting without a quorum":     {func(w *World) { w.Cluster.Etcd.Quota *= 2; w.Status.Etcd.Quorum = status.No }, "reconfigure m1 m2 m3"},
 		"an interrupted master":          {func(w *World) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
@@ -150,7 +184,7 @@ func TestPlans(t *testing.T) {
 		if got := strings.Join(stages, "; "); got != c.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
 		}
-		if destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget }); destroys != (p.Question != "") {
+		if destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget || t.Action == AdoptCommit }); destroys != (p.Question != "") {
 			t.Errorf("%s: the question is %q", name, p.Question)
 		}
 	}
@@ -160,6 +194,10 @@ func TestRefusals(t *testing.T) {
 	on := func(name string, do func(*Facts)) func(*World) { return func(w *World) { w.change(do, name) } }
 	for want, falsify := range map[string]func(*World){
 		"w1: it is a worker of another cluster":         on("w1", func(f *Facts) { f.Cluster = "test" }),
+		"m1: it is a master of a kubeadm cluster":       byKubeadm(""),
+		"m1: its adoption is neither":                   adopting(""),
+		"m1: hactl has not taken it over":               byKubeadm(AdoptCommit),
+		"m3: kubeadm runs no API server":                func(w *World) { byKubeadm(AdoptApply)(w); w.erase("m3") },
 		"m2: it has other keys than m1":                 on("m2", func(f *Facts) { f.CA = newCA(t) }),
 		"w2: it is the cluster's worker w9":             on("w2", func(f *Facts) { f.Name = "w9" }),
 		"m3: ssh leads to the same machine":             on("m3", func(f *Facts) { f.BootID = "m1" }),

@@ -26,9 +26,10 @@ type Wish struct {
 	Backup       *Backup  // to restore; nil: none
 	Without      []string // masters that are left alone
 	Prune        bool
-	Finalize     bool // end a minor upgrade
-	Refresh      bool // bootstrap and join also where nothing seems to have changed
-	Batch        int  // workers that are upgraded together; 0: a tenth
+	Finalize     bool   // end a minor upgrade
+	Refresh      bool   // bootstrap and join also where nothing seems to have changed
+	Batch        int    // workers that are upgraded together; 0: a tenth
+	Adopt        Action // one step of taking over a kubeadm cluster, and nothing else; empty: none
 }
 
 // File is one on the administrator's machine.
@@ -70,6 +71,9 @@ type Facts struct {
 	Hactl     bool              // it has one, from a package or not
 	Kubelet   bool              // the same
 	Imported  []string          // the checksums of archives of images
+
+	Kubeadm  string // the tag of the API server's image in a manifest; empty: there is none
+	Adopting bool   // an adoption has begun, and is neither committed nor undone
 
 	Role          Role
 	Cluster, Name string
