@@ -208,7 +208,7 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 	}
 	bin, _ := preflight.KubeBin(l, c, false)
 	if have := binaries.Look(ctx, bin.Source(ctx, c.Kubernetes.Version)).Version(); have != c.Kubernetes.Version {
-		p.Refuse("hactl kube get --version "+c.Kubernetes.Version, "%s lacks the binaries of Kubernetes %s", bin.Dir, c.Kubernetes.Version)
+		p.Refuse("hactl kube get "+c.Kubernetes.Version, "%s lacks the binaries of Kubernetes %s", bin.Dir, c.Kubernetes.Version)
 	}
 	_, etcd := manifestOf(f.Manifests, plan.Etcd)
 	if dir := l.Under(etcd.Flag("data-dir")); deviceOf(dir) != deviceOf(l.EtcdData()) {
