@@ -186,6 +186,10 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 .PHONY: test
 test: build kube check vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
 
+.PHONY: figures
+figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (2 h; root, Debian packages); PARTS='build failover' FIGURES_DIR=
+	@bench/figures $(PARTS)
+
 .PHONY: bench
 bench: build kube ## print the measures
 	@$(KUBEBIN) kwok >/dev/null

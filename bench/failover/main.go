@@ -145,8 +145,8 @@ func report(w io.Writer, o options) error {
 	if err := all.controlHolds(); err != nil || !o.write {
 		return err
 	}
-	if o.Watches > 0 || !all.complete() {
-		fmt.Fprintln(os.Stderr, "the documentation stays as it is: it takes a complete run without -watches")
+	if o.Watches > 0 || !all.complete(o.repeats) {
+		fmt.Fprintf(os.Stderr, "the documentation stays as it is: it takes a complete run of at least %d rounds, without -watches\n", fewestRepeats)
 		return nil
 	}
 	if err := errors.Join(

@@ -22,7 +22,11 @@ const (
 
 func stacks() []string { return []string{ours, guide, tuned} }
 
-const usualRepeats = 20
+const (
+	usualRepeats = 20
+	// fewestRepeats is how many a verdict needs: with fewer, chance explains any difference.
+	fewestRepeats = 4
+)
 
 // setting is how the clients behave. Only results of the same setting are compared.
 type setting struct {
@@ -150,7 +154,8 @@ func (all samples) of(stack, failure string) samples {
 func (all samples) lacking(stack string, failures []failure, repeats int) (todo []failure) {
 	for round := range repeats {
 		for _, f := range failures {
-			if every := f.skips + 1; f.possible(stack) && round%every == 0 && len(all.of(stack, f.name)) <= round/every {
+			every := max(1, min(f.skips+1, repeats/fewestRepeats)) // a short run leaves out fewer
+			if f.possible(stack) && round%every == 0 && len(all.of(stack, f.name)) <= round/every {
 				todo = append(todo, f)
 			}
 		}
@@ -158,9 +163,10 @@ func (all samples) lacking(stack string, failures []failure, repeats int) (todo 
 	return todo
 }
 
-// complete reports whether nothing of the usual run is lacking.
-func (all samples) complete() bool {
-	return !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.lacking(stack, usualFailures(), usualRepeats)) > 0 })
+// complete reports whether each stack has had so many rounds of the usual failures, and enough for verdicts.
+func (all samples) complete(repeats int) bool {
+	repeats = max(repeats, fewestRepeats)
+	return !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.lacking(stack, usualFailures(), repeats)) > 0 })
 }
 
 // controlHolds returns an error if requests have failed although nothing else did.

@@ -122,18 +122,39 @@ func TestGoals(t *testing.T) {
 	}
 }
 
-func TestOnlyACleanRunIsWritten(t *testing.T) {
-	var whole samples
-	for _, stack := range stacks() {
-		for _, f := range usualFailures() {
-			whole = append(whole, some(stack, f.name, usualRepeats, figure{1, false}, 0)...)
+// runOf returns the samples of so many rounds, in which hactl is always the fastest.
+func runOf(repeats int) (all samples) {
+	for i, stack := range stacks() {
+		for _, f := range (samples{}).lacking(stack, usualFailures(), repeats) {
+			all = append(all, some(stack, f.name, 1, figure{Value: float64(i + 1)}, 0)...)
 		}
 	}
+	return all
+}
+
+func TestAShortRunHasVerdicts(t *testing.T) {
+	for repeats := fewestRepeats; repeats <= usualRepeats; repeats++ {
+		if cell, verdicts := metricsOf(person)[0].cell(runOf(repeats), schedulerDies); verdicts[guide] != win {
+			t.Errorf("%d rounds: %s", repeats, cell)
+		}
+	}
+}
+
+func TestOnlyACleanRunIsWritten(t *testing.T) {
+	whole := runOf(usualRepeats)
 	failing := sample{Stack: tuned, Failure: control, setting: usual(), Clients: map[string]noticed{inPod: {Failed: figure{Value: 1}}}}
 	for name, c := range map[string]struct {
 		all            samples
+		repeats        int
 		fails, written bool
-	}{"clean": {whole, false, true}, "one is lacking": {whole[1:], false, false}, "the control fails": {append(samples{failing}, whole...), true, false}} {
+	}{
+		"clean":             {whole, usualRepeats, false, true},
+		"one is lacking":    {whole[1:], usualRepeats, false, false},
+		"the control fails": {append(samples{failing}, whole...), usualRepeats, true, false},
+		"short":             {runOf(5), 5, false, true},
+		"only the tables":   {runOf(5), 0, false, true},
+		"too short":         {runOf(3), 3, false, false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			var errs []error
@@ -143,7 +164,7 @@ func TestOnlyACleanRunIsWritten(t *testing.T) {
 			if err := errors.Join(append(errs, c.all.keep("results"))...); err != nil {
 				t.Fatal(err)
 			}
-			if err := report(io.Discard, options{setting: usual(), results: "results", write: true}); (err != nil) != c.fails {
+			if err := report(io.Discard, options{setting: usual(), repeats: c.repeats, results: "results", write: true}); (err != nil) != c.fails {
 				t.Errorf("the error is %v", err)
 			}
 			page, err := os.ReadFile("docs/benchmarks.md")
