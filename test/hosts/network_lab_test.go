@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/hosts/internal/wire"
 )
 
 // echoes returns how many pings h has received.
@@ -29,6 +31,17 @@ func echoes(t *testing.T, h *Host) int {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// A bridge borrows the hardware address of one of its ports. A host that has learnt that one for the observer
+// would lose it when that port's host is switched off.
+func TestTheObserverOutlivesEveryHost(t *testing.T) {
+	t.Parallel()
+	h, observer := up(t, Config{Hosts: 1}).Host(1), wire.Address(0)
+	got := run(t, h, "sh", "-ec", "ip neighbour flush all; ping -c 1 $0 >/dev/null; ip neighbour show $0", observer.String())
+	if want := wire.MAC(observer).String(); !strings.Contains(got, want) {
+		t.Errorf("the host has learnt %q, want %s", got, want)
+	}
 }
 
 func TestCut(t *testing.T) {

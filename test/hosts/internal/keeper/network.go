@@ -53,9 +53,10 @@ func newNetwork(ctx context.Context, hosts []wire.Host, procs *children, log *sl
 			return nil, fmt.Errorf("the lab's network: %w", err)
 		}
 	}
+	// With ARP, the bridge would answer for the observer, and its hardware address changes with its ports.
 	script := fmt.Sprintf(`link set dev lo up
 link add %[1]s type bridge mcast_snooping 0
-link set dev %[1]s up
+link set dev %[1]s arp off up
 link add %[2]s address %[3]s type veth peer name %[4]s
 link set dev %[4]s master %[1]s up
 link set dev %[2]s up
