@@ -52,6 +52,8 @@ type MemberStatus struct {
 	Version   string        `json:"version,omitempty"`      // of etcd
 	Alarms    []string      `json:"alarms,omitempty"`       // those that name it: NOSPACE, CORRUPT
 	Latency   time.Duration `json:"latencyNanos,omitempty"` // how long the answer took
+	// StorageVersion is the release of etcd whose format its data has, such as 3.6.0.
+	StorageVersion string `json:"-"`
 	// Unlisted means that the cluster's list of members has none at this endpoint.
 	Unlisted bool `json:"unlisted,omitempty"`
 	// ClusterAlarms are the alarms that name no present member. They apply to this one like all
@@ -249,7 +251,7 @@ func (a answer) status() MemberStatus {
 	s.Term, s.Index, s.Applied = st.GetRaftTerm(), st.GetRaftIndex(), st.GetRaftAppliedIndex()
 	s.Revision = st.GetHeader().GetRevision()
 	s.DBSize, s.DBInUse, s.DBQuota = st.GetDbSize(), st.GetDbSizeInUse(), st.GetDbSizeQuota()
-	s.Version = st.GetVersion()
+	s.Version, s.StorageVersion = st.GetVersion(), st.GetStorageVersion()
 	if st.GetLeader() != 0 {
 		s.LeaderID = wire.ID(st.GetLeader())
 	}

@@ -12,9 +12,11 @@ import (
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 	"go.etcd.io/etcd/client/pkg/v3/types"
+	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
+	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
@@ -129,4 +131,26 @@ func foundedBy(members ...uint64) string {
 	}
 	sum := sha1.Sum(b)
 	return wire.ID(binary.BigEndian.Uint64(sum[:8]))
+}
+
+// Value returns a value of one of etcd's buckets; nil: there is none.
+func Value(tx *bolt.Tx, bucket backend.Bucket, key []byte) []byte {
+	if b := tx.Bucket(bucket.Name()); b != nil {
+		return b.Get(key)
+	}
+	return nil
+}
+
+// Release returns the oldest minor release of etcd that can use the database in file, such as v3.6; empty:
+// the database does not say.
+func Release(file string) (release string, err error) {
+	err = ViewDatabase(file, func(tx *bolt.Tx) error {
+		for _, text := range [][]byte{Value(tx, schema.Meta, schema.MetaStorageVersionName), Value(tx, schema.Cluster, schema.ClusterClusterVersionKeyName)} {
+			if v := semver.MajorMinor("v" + string(text)); semver.Compare(v, release) > 0 {
+				release = v
+			}
+		}
+		return nil
+	})
+	return release, err
 }
