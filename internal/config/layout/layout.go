@@ -44,6 +44,13 @@ func (l Layout) State() string { return l.path("var/lib/hactl") }
 // AdoptionFile exists from hactl adopt apply until undo or commit. It is outside State, which an undo removes.
 func (l Layout) AdoptionFile() string { return l.path("var/lib/hactl-adopt/before.json") }
 
+// AdoptionDropIn has the settings that last from hactl adopt apply until undo or commit. So no new cluster.yaml
+// can end them earlier, and none has to change for the commit.
+func (l Layout) AdoptionDropIn() string { return filepath.Join(l.ConfigDropIns(), "zz-adopt.yaml") }
+
+// AdoptionUndone is the directory of AdoptionFile after hactl adopt undo. It has keys.
+func (l Layout) AdoptionUndone() string { return l.path("var/lib/hactl-adopt.undone") }
+
 // Adopted is the directory of AdoptionFile after hactl adopt commit. It has keys.
 func (l Layout) Adopted() string { return l.path("var/lib/hactl-adopt.committed") }
 

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -41,6 +42,16 @@ func RefuseDuringAdoption(l layout.Layout) error {
 	}
 	return exitcode.Errorf(exitcode.Refused, "an adoption is under way, and needs the masters and their versions to stay as they are").
 		WithHint("first hactl adopt commit, or hactl adopt undo")
+}
+
+// refuseKubeadmsMaster protects the keys of a master that kubeadm runs, which are where hactl's would be.
+func refuseKubeadmsMaster(l layout.Layout) error {
+	manifest := filepath.Join(l.Kubernetes(), "manifests", "kube-apiserver.yaml")
+	if _, err := os.Stat(manifest); err == nil {
+		return exitcode.Errorf(exitcode.Refused, "kubeadm runs this master (%s), and needs the keys in %s", manifest, l.PKI()).
+			WithHint("after hactl adopt undo, only remove hactl's packages; to wipe the machine: kubeadm reset first")
+	}
+	return nil
 }
 
 // LeaveHardwareWatchdog undoes what Install has done to the machine's watchdog, if it has one.

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,7 +104,7 @@ func orNothing(names []string) string {
 // mayReset refuses to wipe a voter, or data that may be a voter's if nobody can tell: they may be
 // the only copy.
 func (r *resetting) mayReset(ctx context.Context, force bool) error {
-	err := RefuseDuringAdoption(r.cfg.Layout)
+	err := cmp.Or(RefuseDuringAdoption(r.cfg.Layout), refuseKubeadmsMaster(r.cfg.Layout))
 	if err != nil && !force {
 		return err
 	}
@@ -162,7 +163,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 
 // leftovers lists the files and units that there are to remove.
 func (r *resetting) leftovers() (paths, units []string, err error) {
-	for _, p := range append(keyPaths(r.cfg.Layout), filepath.Dir(r.cfg.Layout.AdoptionFile()), r.cfg.Layout.Adopted(), r.cfg.Layout.State()) {
+	for _, p := range append(keyPaths(r.cfg.Layout), r.cfg.Layout.State()) {
 		if _, err := os.Lstat(p); err == nil {
 			paths = append(paths, p)
 		}
@@ -172,10 +173,11 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 	return paths, units, err
 }
 
-// keyPaths are the certificates and keys, and the files that hactl wrote beside them.
+// keyPaths are the certificates and keys, the files that hactl wrote beside them, and an adoption's copies.
 func keyPaths(l layout.Layout) []string {
 	paths := append(keyDirs(l), pki.Kubeconfigs(l.Kubernetes())...)
-	return append(append(paths, kube.EncryptionFile(l)), kube.OwnFiles(l)...)
+	paths = append(paths, kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone())
+	return append(paths, kube.OwnFiles(l)...)
 }
 
 // keyDirs are the directory of keys, and those into which restores moved other keys.

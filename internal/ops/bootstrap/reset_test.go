@@ -52,6 +52,7 @@ func TestResetLeavesNoKey(t *testing.T) {
 		for _, path := range []string{
 			"etc/hactl/.token.tmp-1", "etc/kubernetes/encryption.yaml", "etc/kubernetes/.encryption.yaml.tmp-12", "etc/kubernetes/.admin.conf.tmp-3",
 			"etc/kubernetes/pki/ca.key", "etc/kubernetes/pki.before-restore-20261218-004428/ca.key", "etc/kubernetes/pki/.sa.key.tmp-4", "var/lib/hactl/.bootstrap.json.tmp-5", "var/lib/hactl/etcd/member/wal/0.wal",
+			"var/lib/hactl-adopt/before.json", "var/lib/hactl-adopt.committed/pki/ca.key", "var/lib/hactl-adopt.undone/etcd.db",
 		} {
 			write(l.Under(path), secret)
 		}
