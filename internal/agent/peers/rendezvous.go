@@ -326,7 +326,7 @@ func (m *Rendezvous) secrets(ctx context.Context, text string) (rendezvous.Secre
 	if m.card().Phase == rendezvous.Removed {
 		return nil, nil // its secrets may be another cluster's by now
 	}
-	if err := pki.TokenValid(text, m.Now()); err != nil {
+	if err := errors.Join(pki.TokenValid(text, m.Now()), master.MayAdmit(m.Layout)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

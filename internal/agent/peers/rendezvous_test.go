@@ -281,6 +281,20 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 	}
 }
 
+func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
+	text := pki.NewToken(time.Now().Add(time.Hour))
+	mc := newRendezvousCluster(t, text)
+	node, _ := mc.newcomer(text)
+	mc.waitSecrets(node)
+	l := mc.layouts[0]
+	if err := errors.Join(os.MkdirAll(l.ConfigDropIns(), 0o755), os.WriteFile(l.AdoptionDropIn(), []byte("{}"), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := mc.hosts[0].secrets(t.Context(), text); s != nil || !strings.Contains(fmt.Sprint(err), "adopt commit") {
+		t.Errorf("the secrets: %d files, %v", len(s), err)
+	}
+}
+
 func TestAnExpiredTokenClosesTheRendezvous(t *testing.T) {
 	text := pki.NewToken(time.Now().Add(time.Hour))
 	mc := newRendezvousCluster(t, text)

@@ -33,6 +33,9 @@ type Options struct {
 
 // Rotate gives the cluster a new control-plane join token, which invalidates the old one.
 func Rotate(ctx context.Context, o Options) error {
+	if err := master.MayAdmit(o.Layout); err != nil {
+		return err
+	}
 	t, err := open(o)
 	if err != nil {
 		return err
