@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/informer"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -36,12 +37,12 @@ type story struct {
 }
 
 func TestApplyUndoApplyCommit(t *testing.T) {
-	s := begin(t, []string{"m1", "m2", "m3"})
+	s := begin(t, programs.OldEtcd, []string{"m1", "m2", "m3"})
 	s.tell(t, s.parts())
 }
 
 func TestOneMasterGrowsToThree(t *testing.T) {
-	s := begin(t, []string{"m1"}, "m2", "m3")
+	s := begin(t, programs.OldEtcd, []string{"m1"}, "m2", "m3")
 	s.tell(t, s.alone())
 }
 
@@ -61,25 +62,28 @@ func (s *story) alone() []part {
 	}
 }
 
-// grow follows docs/masters.md.
 func (s *story) grow(t *testing.T) {
 	more := ""
 	for _, h := range s.Hosts()[2:] {
 		more += fmt.Sprintf("  - {name: %s, address: %s}\n", h.Name(), h.Address())
 	}
-	text := strings.Replace(s.sh(t, "m1", "cat "+whole.ConfigFile), "frontDoor:", more+"frontDoor:", 1)
+	s.join(t, strings.Replace(s.sh(t, "m1", "cat "+whole.ConfigFile), "frontDoor:", more+"frontDoor:", 1), "m2", "m3")
+}
+
+// join follows docs/masters.md, with a new cluster.yaml of three masters.
+func (s *story) join(t *testing.T, text string, machines ...string) {
 	token := s.sh(t, "m1", hostcluster.Hactl+" token rotate >&2; cat /etc/hactl/token")
-	for _, m := range []string{"m1", "m2", "m3"} {
+	for _, m := range slices.Concat(s.Masters, machines) {
 		must(t, errors.Join(s.Write(t.Context(), m, whole.ConfigFile, text, 0o644), s.Write(t.Context(), m, "/etc/hactl/token", token, 0o600)))
 	}
-	must(t, s.Each([]string{"m2", "m3"}, func(h *hosts.Host) error {
+	must(t, s.Each(machines, func(h *hosts.Host) error {
 		_, err := s.Hactl(t.Context(), h.Name(), "join", "--timeout=3m")
 		return err
 	}))
-	must(t, s.Bootstrap(t.Context(), "m1"))
+	must(t, s.Bootstrap(t.Context(), s.Masters...))
 	s.healthy(t)
 	s.awaitWrite(t)
-	if r, _ := s.Report(t.Context(), "m3"); len(r.Etcd.Members) != 3 {
+	if r, _ := s.Report(t.Context(), machines[0]); len(r.Etcd.Members) != 3 {
 		t.Errorf("etcd's members: %+v", r.Etcd.Members)
 	}
 }
@@ -116,7 +120,7 @@ func (s *story) parts() []part {
 			s.adopted(t)
 		}},
 		{"undo, killed at each step", func(t *testing.T) {
-			s.adopt(t, "undo", "turn:done", "stop:done", "etcd:done", "port:done", "controllers:done", "others:done")
+			s.adopt(t, "undo", "turn:done", "downgrade:done", "stop:done", "etcd:done", "port:done", "controllers:done", "others:done")
 			s.returned(t)
 		}},
 		{"apply", func(t *testing.T) { s.adopt(t, "apply"); s.adopted(t) }},
@@ -138,9 +142,9 @@ const (
 	planned = "/root/cluster.yaml"
 )
 
-func begin(t *testing.T, masters []string, spares ...string) *story {
+func begin(t *testing.T, etcd Etcd, masters []string, spares ...string) *story {
 	ctx, dir, program := t.Context(), t.TempDir(), informer.Program(t)
-	c, err := Boot(ctx, dir, masters, []string{"w1"}, spares)
+	c, err := Boot(ctx, dir, etcd, masters, []string{"w1"}, spares)
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(ctx))) })
 	s := &story{clients: &clients{Cluster: c}}
@@ -238,13 +242,16 @@ func (s *story) plan(t *testing.T) {
 	}
 }
 
-// adopt runs a command on all masters. On m2 it is first killed at each of the steps.
+// adopt runs a command on all masters. On the victim it is first killed at each of the steps.
 func (s *story) adopt(t *testing.T, command string, kills ...string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	argv := []string{hostcluster.Hactl, "adopt", command, "--timeout=6m"}
+	victim := "m2"
 	if command == "apply" {
 		argv = append(argv, "-f", planned)
+	} else if s.powerCuts.Load() && len(kills) > 0 {
+		victim = s.firstToReturn(t)
 	}
 	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
 		run := func(kill string) (string, error) {
@@ -254,12 +261,16 @@ func (s *story) adopt(t *testing.T, command string, kills ...string) {
 			return out, err
 		}
 		for _, kill := range kills {
-			if h.Name() != "m2" {
+			if h.Name() != victim {
 				break
 			}
 			if out, err := run(kill); !strings.Contains(out, "killed at "+kill) {
 				cancel()
 				return fmt.Errorf("it was not killed at %s: %w", kill, err)
+			}
+			if err := s.reboot(t, h); err != nil {
+				cancel()
+				return err
 			}
 		}
 		_, err := run("")
@@ -301,6 +312,7 @@ func (s *story) adopted(t *testing.T) {
 }
 
 func (s *story) returned(t *testing.T) {
+	s.refused(t, "m1", "kubeadm runs this master", "reset", "--yes")
 	s.staticPods(t, 4*len(s.Masters))
 	if got := s.kubeadmsFiles(t); got != s.files {
 		t.Errorf("kubeadm has:\n%s\nit had:\n%s", got, s.files)
@@ -399,6 +411,7 @@ kubeadm reset --config /root/reset.yaml 2>&1; test ! -e /etc/kubernetes/pki/ca.k
 
 // lose takes the master that has the virtual IP.
 func (s *story) lose(t *testing.T) {
+	s.powerCuts.Store(true)
 	s.sh(t, "m1", "ip address | grep -F "+VIP)
 	must(t, s.PowerOff(t.Context(), "m1"))
 	testwait.For(t, "the endpoint", whole.Patience, func() error {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +25,8 @@ import (
 // clients use the cluster through its endpoint, with the credentials that kubeadm once gave out.
 type clients struct {
 	*Cluster
-	tls *tls.Config
+	tls       *tls.Config
+	powerCuts atomic.Bool // then clients may meet an API server that is down or starting
 
 	mu      sync.Mutex
 	results []load.Result
@@ -35,11 +37,15 @@ type clients struct {
 
 const clock = "15:04:05.0"
 
-const configMaps = "https://" + Endpoint + "/api/v1/namespaces/default/configmaps"
+const configMaps = "/api/v1/namespaces/default/configmaps"
 
 // run writes over a persistent connection and reads over new ones, until ctx ends.
 func (c *clients) run(ctx context.Context) {
+	several := len(c.Masters) > 1 // a single one is down for a while
 	note := func(r load.Result) {
+		if several && strings.Contains(fmt.Sprint(r.Err), "orbidden") {
+			c.disruption("a client was denied: " + r.Err.Error())
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.results = append(c.results, r)
@@ -48,15 +54,17 @@ func (c *clients) run(ctx context.Context) {
 	defer all.Wait()
 	all.Go(func() { c.write(ctx, note) })
 	all.Go(func() { c.watchManagers(ctx) })
-	all.Go(func() {
-		load.Run(ctx, load.Config{
-			Name: "new connections", TLS: c.tls, Dial: c.DialContext, Every: 200 * time.Millisecond, Ended: note,
-			Request: func(ctx context.Context, _ int) (*http.Request, error) {
-				return http.NewRequestWithContext(ctx, http.MethodGet, configMaps+"/kube-root-ca.crt", nil)
-			},
+	for name, address := range map[string]string{"new connections": Endpoint, "new connections without HAProxy": VIP + ":6443"} {
+		all.Go(func() {
+			load.Run(ctx, load.Config{
+				Name: name, TLS: c.tls, Dial: c.DialContext, Every: 200 * time.Millisecond, Ended: note,
+				Request: func(ctx context.Context, _ int) (*http.Request, error) {
+					return http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+configMaps+"/kube-root-ca.crt", nil)
+				},
+			})
 		})
-	})
-	if len(c.Masters) > 1 { // a single one is down for a while
+	}
+	if several {
 		all.Go(func() { c.followService(ctx) })
 	}
 }
@@ -71,7 +79,7 @@ func (c *clients) write(ctx context.Context, note func(load.Result)) {
 	defer client.CloseIdleConnections()
 	for i := 0; sleep.For(ctx, 200*time.Millisecond); i++ {
 		name, r := fmt.Sprint("w", i), load.Result{Stream: "writes", Due: time.Now()}
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, configMaps, strings.NewReader(`{"metadata":{"name":"`+name+`"}}`))
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+Endpoint+configMaps, strings.NewReader(`{"metadata":{"name":"`+name+`"}}`))
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := client.Do(req)
 		if err == nil {
@@ -123,11 +131,18 @@ func (c *clients) followService(ctx context.Context) {
 				_ = conn.Close()
 			} else if strings.Contains(err.Error(), "refused") {
 				if now[address] = refused[address] + 1; now[address] == patience {
-					c.fault("the kubernetes Service leads to " + address + ", where nothing listens")
+					c.disruption("the kubernetes Service leads to " + address + ", where nothing listens")
 				}
 			}
 		}
 		refused = now
+	}
+}
+
+// disruption is a fault unless masters lose power.
+func (c *clients) disruption(text string) {
+	if !c.powerCuts.Load() {
+		c.fault(text)
 	}
 }
 

@@ -33,18 +33,21 @@ type Cluster struct {
 	Version string // of Kubernetes
 }
 
+// Etcd chooses the release in etcd's image, whatever its tag says: programs.Peers or programs.OldEtcd.
+type Etcd = func(root string) (programs.Set, error)
+
 // archives is where the hosts see the images.
 const archives = "/opt/images"
 
 // Boot boots the hosts, of which kubeadm leaves the spares alone. dir is for the images, and must last as
 // long as the lab. The caller must call Down.
-func Boot(ctx context.Context, dir string, masters, workers, spares []string) (*Cluster, error) {
+func Boot(ctx context.Context, dir string, etcd Etcd, masters, workers, spares []string) (*Cluster, error) {
 	root, err := programs.FindRoot(".")
 	if err != nil {
 		return nil, err
 	}
 	cfg := hosts.Config{Names: slices.Concat(masters, workers, spares)}
-	version, err := Equip(ctx, dir, &cfg)
+	version, err := Equip(ctx, dir, etcd, &cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -56,19 +59,18 @@ func Boot(ctx context.Context, dir string, masters, workers, spares []string) (*
 }
 
 // Equip gives hosts what kubeadm needs, and nothing of hactl. It returns the version of Kubernetes.
-func Equip(ctx context.Context, dir string, cfg *hosts.Config) (version string, err error) {
+func Equip(ctx context.Context, dir string, etcd Etcd, cfg *hosts.Config) (version string, err error) {
 	bin, version, err := programs.Find(ctx, programs.Kubeadm)
 	if err != nil {
 		return "", err
 	}
 	cfg.Routed, cfg.Packages = true, append(cfg.Packages, "curl", "haproxy", "keepalived")
 	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: filepath.Join(bin, "kubeadm"), Target: "/usr/bin/kubeadm"}, hosts.Bind{Source: dir, Target: archives})
-	return version, errors.Join(node.Equip(ctx, cfg), writeImages(ctx, dir, version))
+	return version, errors.Join(node.Equip(ctx, cfg), writeImages(ctx, dir, version, etcd))
 }
 
-// writeImages writes podwork.tar and control-plane.tar. Whatever its tag says, the image of etcd has the
-// release of programs.Peers.
-func writeImages(ctx context.Context, dir, version string) error {
+// writeImages writes podwork.tar and control-plane.tar.
+func writeImages(ctx context.Context, dir, version string, etcd Etcd) error {
 	image := func(name, tag string, set func(string) (programs.Set, error)) images.Image {
 		return images.Image{Name: "registry.k8s.io/" + name + ":" + tag, Programs: map[string]images.Source{"/usr/local/bin/" + name: images.From(set, name)}}
 	}
@@ -76,7 +78,7 @@ func writeImages(ctx context.Context, dir, version string) error {
 	if err != nil {
 		return err
 	}
-	all = append(all, image("etcd", "3.7.0-0", programs.Peers))
+	all = append(all, image("etcd", "3.7.0-0", etcd))
 	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
 		all = append(all, image(name, version, programs.Kube))
 	}

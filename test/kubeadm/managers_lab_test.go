@@ -41,7 +41,7 @@ func managers() map[string]bool {
 	for _, file := range files {
 		text, _ := os.ReadFile(file)
 		argv, pid := strings.Split(string(text), "\x00"), path.Base(path.Dir(file))
-		if path.Base(argv[0]) != "kube-controller-manager" {
+		if path.Base(argv[0]) != "kube-controller-manager" || !connects(argv) {
 			continue
 		}
 		if state, _ := stat(pid); state != "T" && ours(pid) {
@@ -49,6 +49,11 @@ func managers() map[string]bool {
 		}
 	}
 	return found
+}
+
+// connects reports whether a command line has a real kubeconfig. Preflight's checks of version and flags have none.
+func connects(argv []string) bool {
+	return slices.ContainsFunc(argv, func(arg string) bool { return strings.HasPrefix(arg, "--kubeconfig=/etc/") })
 }
 
 // ours reports whether the process descends from this one.

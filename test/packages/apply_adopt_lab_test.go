@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/kubeadm"
+	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -20,7 +21,7 @@ func TestApplyAdopts(t *testing.T) {
 		Packages: []string{"apt", "openssh-client", "openssh-server", "sudo"},
 		Binds:    []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube"), Target: "/srv/now"}},
 	}
-	version, err := kubeadm.Equip(t.Context(), dir, &cfg)
+	version, err := kubeadm.Equip(t.Context(), dir, programs.Peers, &cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

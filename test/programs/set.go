@@ -129,18 +129,29 @@ func KWOK(root string) (Set, error) {
 
 // Peers is the set of stock programs with which hactl is compared: etcd, etcdctl, etcdutl.
 func Peers(root string) (Set, error) {
-	module := filepath.Join(root, "test", "peers")
+	set, err := etcd(filepath.Join(root, "test", "peers"), "peers")
+	for _, tool := range []string{"etcdctl", "etcdutl"} {
+		set.Programs = append(set.Programs, Program{Name: tool, Package: "go.etcd.io/etcd/" + tool + "/v3", VersionArgs: []string{"version"}})
+	}
+	return set, err
+}
+
+// OldEtcd is the oldest etcd that hactl adopt takes over.
+func OldEtcd(root string) (Set, error) {
+	return etcd(filepath.Join(root, "test", "kubeadm", "etcd"), "oldetcd")
+}
+
+// etcd returns a set with the etcd that a module pins.
+func etcd(module, name string) (Set, error) {
 	version, err := required(module, "go.etcd.io/etcd/server/v3")
 	if err != nil {
 		return Set{}, err
 	}
 	return Set{
-		Name: "peers", Module: module, Version: version,
+		Name: name, Module: module, Version: version,
 		Tags: "grpcnotrace",
 		Programs: []Program{
 			{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", VersionArgs: []string{"--version"}},
-			{Name: "etcdctl", Package: "go.etcd.io/etcd/etcdctl/v3", VersionArgs: []string{"version"}},
-			{Name: "etcdutl", Package: "go.etcd.io/etcd/etcdutl/v3", VersionArgs: []string{"version"}},
 		},
 	}, nil
 }

@@ -94,7 +94,7 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	b := &before{Master: p.Master, Config: string(text), Elections: p.Elections}
+	b := &before{Master: p.Master, Config: string(text), Etcd: p.Etcd, Elections: p.Elections}
 	if err := errors.Join(s.use(b), b.capture(s.layout, f.Manifests)); err != nil {
 		return "", err
 	}

@@ -66,7 +66,6 @@ func (b *before) write(l layout.Layout) error {
 
 // capture reads the manifests and keyFiles.
 func (b *before) capture(l layout.Layout, manifests map[string]plan.Pod) error {
-	b.Etcd = plan.EtcdRelease() // or the plan would have refused
 	b.Pods, b.Files = map[string]staticPod{}, map[string]file{}
 	paths := keyFiles(l)
 	for _, pattern := range []string{"*.yaml", "*.jsonl"} { // one that no flag names may be where hactl writes its own
@@ -117,8 +116,8 @@ func (b *before) restore(paths ...string) error {
 	return nil
 }
 
-// outgrown lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of a
-// newer etcd.
+// outgrown lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of an
+// etcd that is two releases ahead.
 func (b *before) outgrown(l layout.Layout) []string {
 	want := map[string][]byte{kube.EncryptionFile(l): []byte(noEncryption)}
 	for _, name := range pki.SharedFiles() {
@@ -132,7 +131,7 @@ func (b *before) outgrown(l layout.Layout) []string {
 			paths = append(paths, path)
 		}
 	}
-	if slices.Sort(paths); b.Etcd != plan.EtcdRelease() {
+	if slices.Sort(paths); !plan.CanReturnTo(b.Etcd) {
 		return append(paths, "etcd's release")
 	}
 	return paths

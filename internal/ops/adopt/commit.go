@@ -51,7 +51,7 @@ func (s *session) decide(ctx context.Context) (string, error) {
 }
 
 func (s *session) endElections(ctx context.Context) (string, error) {
-	if err := os.RemoveAll(electionsFile(s.layout)); err != nil {
+	if err := os.RemoveAll(s.layout.AdoptionDropIn()); err != nil {
 		return "", err
 	}
 	if err := atomicfile.SyncDir(s.layout.ConfigDropIns()); err != nil {

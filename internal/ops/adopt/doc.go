@@ -12,6 +12,7 @@
 //
 //   - One master at a time is changed, and its member only stops while all others are healthy.
 //   - A member's data is in one place at any time, and no etcd is started on a directory without it.
+//   - kubeadm's etcd only gets data of its own release back.
 //   - hactl's scheduler and controller manager take part in kubeadm's elections until Commit, which needs
 //     all of kubeadm's to be gone.
 //   - Secrets are stored as kubeadm stores them until Commit.

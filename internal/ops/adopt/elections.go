@@ -13,10 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 )
 
-// electionsFile is the drop-in with plan.Elections. So no new cluster.yaml can end them before the commit, and
-// none has to change for it.
-func electionsFile(l layout.Layout) string { return filepath.Join(l.ConfigDropIns(), "zz-adopt.yaml") }
-
 const electionsHead = `# Without leader-elect, hactl's scheduler and controller manager would work beside kubeadm's.
 # This list replaces that of cluster.yaml until hactl adopt commit or undo removes the file.
 `
@@ -36,7 +32,7 @@ func writeElections(l layout.Layout, c *config.Cluster) error {
 	if text, err = yaml.Marshal(part); err != nil {
 		return err
 	}
-	return atomicfile.MkdirWrite(electionsFile(l), append([]byte(electionsHead), text...), 0o644, 0o755)
+	return atomicfile.MkdirWrite(l.AdoptionDropIn(), append([]byte(electionsHead), text...), 0o644, 0o755)
 }
 
 // checkElections refuses if another drop-in takes precedence.
@@ -47,7 +43,7 @@ func checkElections(l layout.Layout, c *config.Cluster) error {
 	}
 	if fields := plan.Departures(c, installed); len(fields) > 0 {
 		return exitcode.Errorf(exitcode.Refused, "a file in %s overrides %s", l.ConfigDropIns(), strings.Join(fields, ", ")).
-			WithHint("give it a name that sorts before %s", filepath.Base(electionsFile(l)))
+			WithHint("give it a name that sorts before %s", filepath.Base(l.AdoptionDropIn()))
 	}
 	return nil
 }

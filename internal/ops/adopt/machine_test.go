@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/rotate"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 )
@@ -78,7 +79,7 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	ca := filepath.Join(l.PKI(), "ca.crt")
 	put(t, ca, "old")
 	put(t, kube.EncryptionFile(l), noEncryption)
-	var b before
+	b := before{Etcd: plan.EtcdRelease}
 	if err := b.capture(l, nil); err != nil || b.outgrown(l) != nil {
 		t.Fatal(err, b.outgrown(l))
 	}
@@ -174,7 +175,7 @@ func TestTheElectionsAreInADropIn(t *testing.T) {
 }
 
 func TestANewerEtcdEndsTheWayBack(t *testing.T) {
-	b := before{Etcd: "3.6"}
+	b := before{Etcd: "3.5"}
 	if b.outgrown(layout.Layout{Root: t.TempDir()}) == nil {
 		t.Error("kubeadm's etcd would get data that it refuses")
 	}
@@ -197,5 +198,41 @@ func TestNoKeyIsRotatedBeforeTheCommit(t *testing.T) {
 	put(t, l.AdoptionFile(), "{}")
 	if _, err := rotate.Secrets(t.Context(), rotate.Options{Layout: l}); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
+	}
+}
+
+func TestNoJoinTokenIsMadeBeforeTheCommit(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	put(t, l.AdoptionDropIn(), "{}")
+	if err := jointoken.Rotate(t.Context(), jointoken.Options{Layout: l}); exitcode.Of(err) != exitcode.Refused {
+		t.Error(err)
+	}
+}
+
+func TestResetSparesAMasterThatKubeadmHasBack(t *testing.T) {
+	cfg := bootstrap.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+	put(t, filepath.Join(manifestDir(cfg.Layout), "kube-apiserver.yaml"), "{}")
+	if _, err := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: cfg}); exitcode.Of(err) != exitcode.Refused {
+		t.Error(err)
+	}
+}
+
+func TestAnAPIServerWithOneAddressIsAwaitedThere(t *testing.T) {
+	s := session{cluster: config.Default(), self: config.Master{Address: "127.0.1.1"}}
+	s.before = &before{Pods: map[string]staticPod{plan.APIServer: {Argv: []string{plan.APIServer, "--bind-address=127.0.1.1"}}}}
+	if got := s.divertToBridge(); got != "127.0.1.1:6443" {
+		t.Error(got)
+	}
+}
+
+func TestAMemberThatDoesNotStartOnlyReturnsToAnOldCluster(t *testing.T) {
+	for _, c := range []struct {
+		own, peer string
+		may       bool
+	}{{"v3.6", "3.6.0", true}, {"v3.7", "3.6.0", false}, {"v3.6", "3.7.0", false}, {"v3.6", "", false}, {"", "3.6.0", false}} {
+		members := []etcdadmin.MemberStatus{{}, {StorageVersion: "3.6.0"}, {StorageVersion: c.peer}}
+		if neverUpgraded("3.6", c.own, members, 2) != c.may {
+			t.Errorf("%+v", c)
+		}
 	}
 }

@@ -53,13 +53,12 @@ const barrier = "hactl has this member's data. This file keeps an etcd from star
 // moveMember moves a stopped member's data from one of etcd's directories to another, by one rename. It
 // fails unless exactly one of them has data: without any, kubeadm's first member would found a new cluster.
 func moveMember(from, to string) error {
-	has := func(dir string) bool { return exists(filepath.Join(dir, "member", "wal")) }
 	switch {
-	case has(from) && has(to):
+	case hasMember(from) && hasMember(to):
 		return fmt.Errorf("both %s and %s have etcd's data", from, to)
-	case has(to):
+	case hasMember(to):
 		return nil
-	case !has(from):
+	case !hasMember(from):
 		return fmt.Errorf("neither %s nor %s has etcd's data", from, to)
 	}
 	if err := errors.Join(os.MkdirAll(to, 0o700), removeBarrier(to)); err != nil {
@@ -70,6 +69,8 @@ func moveMember(from, to string) error {
 	}
 	return errors.Join(atomicfile.SyncDir(to), atomicfile.SyncDir(from))
 }
+
+func hasMember(dir string) bool { return exists(filepath.Join(dir, "member", "wal")) }
 
 // putBarrier keeps an etcd from using dir, whose data has moved.
 func putBarrier(dir string) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/adopt/divert"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -34,6 +36,7 @@ func Undo(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		begin := steps.Step{Name: "turn", Do: s.turnBack}
 		turn := []steps.Step{
+			{Name: "downgrade", Do: s.downgrade},
 			{Name: "stop", Do: s.stop},
 			{Name: "etcd", Do: s.returnEtcd},
 			{Name: "port", Do: s.returnPort},
@@ -80,6 +83,9 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 	}
 	// An undo that has begun rules out the commit, and can only end with all masters.
 	if err := s.awaitMembers(ctx, s.self.Name); err != nil {
+		return "", err
+	}
+	if _, err := s.prepareDowngrade(ctx); err != nil {
 		return "", err
 	}
 	return "it is this master's", s.enter(ctx, returning)
@@ -136,6 +142,9 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 	if err := s.awaitMembers(ctx, ""); err != nil {
 		return "", err
 	}
+	if err := s.endDowngrade(ctx); err != nil {
+		return "", err
+	}
 	return "kubeadm's pod runs the member", s.lead(ctx)
 }
 
@@ -156,14 +165,35 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 	if _, err := s.bridgeBack(ctx); err != nil { // unless stop has done it
 		return "", err
 	}
+	direct := s.divertToBridge()
 	if err := units.StopInstalled(ctx, s.cfg.Host, bootstrap.Socket, master.Balancer); err != nil {
 		return "", err
 	}
 	if err := s.before.restore(s.before.Pods[plan.APIServer].File); err != nil {
 		return "", err
 	}
-	address := s.cluster.BalancerAddress(s.self)
-	return "kubeadm's API server serves at " + address, s.awaitReady(ctx, address)
+	if err := s.awaitReady(ctx, direct); err != nil {
+		return "", err
+	}
+	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert.Lift()
+}
+
+// divertToBridge spares clients the start of kubeadm's API server, which first lets them wait, and then
+// answers 403 until it has read the roles. It returns an address of that server which is not diverted.
+func (s *session) divertToBridge() (direct string) {
+	if s.alone() || !plan.ListensEverywhere(s.before.Pods[plan.APIServer].Argv) {
+		return s.cluster.BalancerAddress(s.self)
+	}
+	var from []netip.AddrPort
+	for _, address := range append(s.cluster.VirtualAddresses(), s.cluster.BalancerAddress(s.self)) {
+		a, _ := netip.ParseAddrPort(address) // the configuration is valid
+		from = append(from, a)
+	}
+	to, _ := netip.ParseAddrPort(s.cluster.APIServerAddress(s.self))
+	if err := divert.Set(to, from...); err != nil {
+		s.Say("requests to this master may fail while its API server starts: %v", err)
+	}
+	return fmt.Sprint("127.0.0.1:", s.cluster.FrontDoor.Port)
 }
 
 // returnControllers keeps the turn until they work, so that the last working ones are not stopped.
@@ -208,7 +238,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(s.remove(ctx, names...), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKey()); err != nil {
+	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKey()); err != nil {
 		return "", err
 	}
 	if err := s.before.removeAdded(s.layout); err != nil {
@@ -217,7 +247,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := s.reach(ctx, clean); err != nil {
 		return "", err
 	}
-	kept := s.dir() + ".undone"
+	kept := s.layout.AdoptionUndone()
 	return "hactl's units and keys are removed; the snapshot from before, and the key of hactl's backups, are in " + kept, s.finish(kept)
 }
 
@@ -232,7 +262,7 @@ func (b *before) removeAdded(l layout.Layout) error {
 
 // added lists what hactl writes, whether kubeadm had it or not.
 func added(l layout.Layout) []string {
-	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), electionsFile(l), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile)), l.State()})
+	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile)), l.State()})
 }
 
 // keepRecoveryKey saves the key without which the backups made meanwhile cannot be opened.

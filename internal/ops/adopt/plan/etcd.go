@@ -6,19 +6,28 @@ import (
 	"slices"
 	"strings"
 
-	etcdversion "go.etcd.io/etcd/api/v3/version"
 	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
-// EtcdRelease is the minor release of hactl's etcd, such as 3.7.
-func EtcdRelease() string { return semver.MajorMinor("v" + etcdversion.Version)[1:] }
+// etcd upgrades and downgrades by one minor release at a time.
+const (
+	EtcdRelease = "3.7"    // hactl's
+	oldestEtcd  = "3.6.11" // from which etcd supports a rolling upgrade to that
+)
 
-// members refuses unless the masters' members, and no others, are healthy voters of hactl's minor
-// release. Only within one can a member's data go to hactl and back: once all members are newer, etcd
-// raises the cluster's version, and the older program refuses the data.
+// ReleaseOf returns the minor release of a version of etcd, such as 3.7.
+func ReleaseOf(version string) string { return strings.TrimPrefix(semver.MajorMinor("v"+version), "v") }
+
+// CanReturnTo reports whether hactl's members can give their data to that minor release of etcd.
+func CanReturnTo(release string) bool {
+	return release == EtcdRelease || release == ReleaseOf(oldestEtcd)
+}
+
+// members refuses unless the masters' members, and no others, are healthy voters of one minor release, whose
+// data can go to hactl and back.
 func (p *Plan) members(masters []master, members []etcdadmin.MemberStatus) {
 	const repair = "repair etcd first: etcdctl endpoint status --cluster"
 	for _, m := range members {
@@ -27,10 +36,17 @@ func (p *Plan) members(masters []master, members []etcdadmin.MemberStatus) {
 			p.Refuse(repair, "etcd has the member %q at %s, which no master runs", m.Name, strings.Join(m.PeerURLs, ", "))
 		case !m.Reachable || m.LeaderID == "" || m.Role == etcdadmin.Learner || len(m.Alarms)+len(m.ClusterAlarms) > 0:
 			p.Refuse(repair, "the etcd member %s is not a healthy voter", m.Name)
-		case semver.MajorMinor("v"+m.Version) != "v"+EtcdRelease():
-			p.Refuse("let kubeadm upgrade etcd first, one minor release at a time; from 3.6 to 3.7 it needs 3.6.11 or later",
-				"the etcd member %s is %s: only data of %s can go to hactl and back", m.Name, m.Version, EtcdRelease())
+		case !CanReturnTo(ReleaseOf(m.Version)) || semver.Compare("v"+m.Version, "v"+oldestEtcd) < 0:
+			p.Refuse("upgrade etcd first: to a newer patch by the image in /etc/kubernetes/manifests/etcd.yaml, one master at a time, otherwise by kubeadm upgrade",
+				"the etcd member %s is %s: only data of %s to %s.x can go to hactl and back", m.Name, m.Version, oldestEtcd, EtcdRelease)
+		case p.Etcd != "" && p.Etcd != ReleaseOf(m.Version):
+			p.Refuse("finish kubeadm upgrade on all masters", "the etcd member %s is %s, and another is of %s", m.Name, m.Version, p.Etcd)
+		default:
+			p.Etcd = ReleaseOf(m.Version)
 		}
+	}
+	if p.Etcd == ReleaseOf(oldestEtcd) {
+		p.differs("etcd is upgraded from %s to %s. hactl adopt undo downgrades it again.", p.Etcd, EtcdRelease)
 	}
 	for _, m := range masters {
 		peer := config.Master{Address: m.address()}.EtcdPeerURL()

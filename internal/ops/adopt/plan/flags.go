@@ -159,3 +159,10 @@ func (e Elections) Join(c *config.Cluster) {
 		c.Singletons[i].ExtraArgs = flags
 	}
 }
+
+// ListensEverywhere reports whether an API server with that command line serves at all addresses of its machine.
+func ListensEverywhere(argv []string) bool {
+	flags, _ := parseFlags(argv)
+	a, err := netip.ParseAddr(flags["bind-address"])
+	return err != nil || a.IsUnspecified()
+}

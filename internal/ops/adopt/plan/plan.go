@@ -43,6 +43,7 @@ type Facts struct {
 type Plan struct {
 	Cluster     *config.Cluster `json:"-"` // nil if the facts do not add up to one
 	Elections   Elections       `json:"-"`
+	Etcd        string          `json:"-"`      // the minor release of kubeadm's
 	Master      string          `json:"master"` // the one whose facts these are
 	Differences []string        `json:"differences"`
 	Refusals    []Refusal       `json:"refusals"`

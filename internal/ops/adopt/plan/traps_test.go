@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/version"
+
 	"github.com/hactl/hactl/internal/config"
 )
 
@@ -27,14 +29,24 @@ func TestOurControllersTakePartInKubeadmsElections(t *testing.T) {
 	refuses(t, written(t, args("controllerManager", "leader-elect=false")), "--leader-elect=false")
 }
 
-func TestEtcdMustBeOfOurMinorRelease(t *testing.T) {
-	f := written(t, "")
-	for _, version := range []string{"3.5.21", "3.6.8", "3.6.11", "3.8.0"} {
-		f.Members[1].Version = version
-		refuses(t, f, "m2 is "+version)
+func TestEtcdsRulesForVersions(t *testing.T) {
+	if ReleaseOf(version.Version) != EtcdRelease {
+		t.Fatalf("hactl has etcd %s: take EtcdRelease and oldestEtcd from its upgrade guide", version.Version)
 	}
-	f.Members[1].Version = "3.7.99"
-	keeps(t, f)
+	f := written(t, "")
+	allAre := func(v string) Facts {
+		for i := range f.Members {
+			f.Members[i].Version = v
+		}
+		return f
+	}
+	for _, v := range []string{"3.5.21", "3.6.8", "3.8.0", ""} {
+		refuses(t, allAre(v), "m2 is "+v)
+	}
+	keeps(t, allAre("3.6.11"), "etcd is upgraded from 3.6 to 3.7")
+	keeps(t, allAre("3.7.99"))
+	f.Members[1].Version = "3.6.11"
+	refuses(t, f, "another is of 3.7")
 }
 
 func TestSelfSignedKubeletsStayTrusted(t *testing.T) {

@@ -1,0 +1,97 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/server/v3/storage/datadir"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
+)
+
+// memberStartTime limits the start of hactl's member, which waits for ever if it cannot reach its peers.
+const memberStartTime = 2 * time.Minute
+
+// downgrade prepares etcd for kubeadm's older release, which refuses the data of a newer cluster. etcd has
+// raised its version if hactl has run all members; then the first master to return lowers it for all.
+func (s *session) downgrade(ctx context.Context) (string, error) {
+	if needed, err := s.prepareDowngrade(ctx); !needed {
+		return "", err
+	}
+	admin, err := s.admin()
+	if err != nil {
+		return "", err
+	}
+	return "etcd " + s.before.Etcd + " can use the data", s.until(ctx, func(ctx context.Context) error {
+		members, err := admin.Members(ctx)
+		if err != nil || heldAt(s.before.Etcd, members) {
+			return err
+		}
+		return admin.Downgrade(ctx, s.before.Etcd)
+	})
+}
+
+// prepareDowngrade reports whether one may be needed, and then starts hactl's member for it. If that fails,
+// the undo can only go on if nothing has been upgraded.
+func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error) {
+	release := s.before.Etcd
+	if release == plan.EtcdRelease || !hasMember(s.layout.EtcdData()) {
+		return false, nil
+	}
+	admin, err := s.admin()
+	if err != nil {
+		return false, err
+	}
+	if members, _ := admin.Members(ctx); heldAt(release, members) {
+		return false, nil
+	}
+	short, cancel := context.WithTimeout(ctx, memberStartTime)
+	defer cancel()
+	failed := s.cfg.Host.Start(short, systemd.FileName(master.Etcd))
+	if failed == nil {
+		return true, nil
+	}
+	if err := units.StopInstalled(ctx, s.cfg.Host, master.Etcd); err != nil { // the version only rises while all members answer
+		return false, err
+	}
+	own, err := etcddata.Release(datadir.ToBackendFileName(s.layout.EtcdData()))
+	if members, _ := admin.Members(ctx); neverUpgraded(release, own, members, len(s.cluster.Masters)-1) {
+		return false, nil
+	}
+	return false, exitcode.Errorf(exitcode.Failed, "hactl's member must run for the downgrade to etcd %s: %w", release, errors.Join(failed, err)).
+		WithHint("journalctl -u %s, and hactl etcd member replace if its data is damaged; then hactl adopt undo again", master.Etcd)
+}
+
+// endDowngrade follows the return of an older member, which holds the version from then on. During a
+// downgrade, etcd would not let a damaged member of hactl join again.
+func (s *session) endDowngrade(ctx context.Context) error {
+	admin, err := s.admin()
+	if err != nil || s.before.Etcd == plan.EtcdRelease {
+		return err
+	}
+	return s.until(ctx, admin.EndDowngrade)
+}
+
+// heldAt reports whether a member runs that release, above which the cluster's version then cannot rise.
+func heldAt(release string, members []etcdadmin.MemberStatus) bool {
+	return slices.ContainsFunc(members, func(m etcdadmin.MemberStatus) bool { return plan.ReleaseOf(m.Version) == release })
+}
+
+// neverUpgraded reports whether a stopped member's data, which needs etcd own, and that of all its peers is
+// of that release. The member may have stopped before it heard of the upgrade.
+func neverUpgraded(release, own string, members []etcdadmin.MemberStatus, peers int) bool {
+	for _, m := range members {
+		if plan.ReleaseOf(m.StorageVersion) == release {
+			peers--
+		}
+	}
+	return own == "v"+release && peers == 0
+}
