@@ -460,7 +460,7 @@ func (s site) leaveInPods() {
 
 func (s site) rotateInPods() {
 	pid := s.pid("m2", apiServer)
-	s.hactl("m1", "cert", "rotate-sa", "--yes", "--at-once")
+	s.measure("rotate-sa", func() { s.hactl("m1", "cert", "rotate-sa", "--yes", "--at-once") })
 	s.replaced("m2", pid)
 	s.kubectl("create", "token", "default")
 }
@@ -499,7 +499,9 @@ func (s site) upgradeInPods() {
 			}
 		}
 	}
-	s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	s.measure("upgrade", func() {
+		s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	})
 	runs(young)
 	s.measure("rollback", func() { s.hactl("m1", "upgrade", "rollback", "--yes") })
 	runs(old)
