@@ -24,7 +24,7 @@ func leaveCommand(e *env) *cli.Command {
 			"On a worker: stops its pods, deletes the node, and disables what would start at the next boot.",
 		Flags: []cli.Flag{
 			&cli.DurationFlag{Name: "timeout", Value: leaveTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
-			&cli.BoolFlag{Name: "drain", EnvVars: []string{"HACTL_DRAIN"}, Usage: "on a worker: first move its pods to other nodes, as far as their disruption budgets allow"},
+			&cli.BoolFlag{Name: "drain", EnvVars: []string{"HACTL_DRAIN"}, Usage: "on a node: first move its pods to other nodes, as far as their disruption budgets allow"},
 			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
 		},
 		Action: func(c *cli.Context) error { return runLeave(c, e) },

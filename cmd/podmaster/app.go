@@ -130,7 +130,7 @@ func flags() []cli.Flag {
 		yes("retry", true, "campaign again after a lost lease; else exit with code 10"),
 		&cli.DurationFlag{Name: "wait", EnvVars: envName("wait"), DefaultText: "for ever", Usage: "give up with code 6, and run nothing, if another one still holds the lock after this time; 0s: immediately"},
 		yes("oneshot", false, "exit when the command does, with its exit code"),
-		dur("stop-grace", singleton.DefaultStopGrace, "from SIGTERM to SIGKILL when there is time; manifest: how long its pod may take to stop (default 40s)"),
+		dur("stop-grace", singleton.DefaultStopGrace, "from SIGTERM to SIGKILL when there is time; if it is not given, a manifest's pod gets 40s"),
 		num("crash-budget", singleton.DefaultCrashBudget, "restarts allowed within --crash-window before the lease is handed over"),
 		dur("crash-window", singleton.DefaultCrashWindow, "see --crash-budget"),
 		str("health-url", "`URL` that answers 2xx while the work is healthy; when it fails, the work is restarted"),
