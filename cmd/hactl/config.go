@@ -35,7 +35,7 @@ func configCommand(e *env) *cli.Command {
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins. Exit code 2 if it is not valid.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
-				Flags:  []cli.Flag{rootFlag(), jsonFlag("text")},
+				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
 			},
 			configMigrateCommand(e),
@@ -108,8 +108,11 @@ func configValidate(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	l := layoutOf(c)
-	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: c.Args().Slice(), Member: etcddata.MayHaveIntent(l.State())})
+	l, files := layoutOf(c), c.Args().Slice()
+	if c.IsSet("config") {
+		files = append([]string{c.String("config")}, files...)
+	}
+	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: etcddata.MayHaveIntent(l.State())})
 	if err != nil {
 		return err
 	}
