@@ -69,8 +69,9 @@ func commands(block string) (lines []string) {
 // This also tells an editor of the pages, without a lab, that the journey no longer finds a block.
 func TestTheJourneyRunsTheREADME(t *testing.T) {
 	m := readManual(t)
-	run := commands(m.apply + m.applyRestore)
-	for _, line := range commands(block(t, "README.md", "hactl apply")) {
+	run := commands(m.apply + m.deploy + m.applyRestore)
+	shown := block(t, "README.md", "hactl apply") + block(t, "README.md", "--image=nginx") + block(t, "README.md", "--restore")
+	for _, line := range commands(shown) {
 		if !slices.Contains(run, line) {
 			t.Errorf("README.md has %q, which is not among the commands that the journey runs", line)
 		}
