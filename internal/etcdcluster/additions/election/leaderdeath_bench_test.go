@@ -38,20 +38,21 @@ func BenchmarkLostLeader(b *testing.B) {
 				}
 				leader := membertest.LeaderOfProcesses(b, ms)
 				cl := ms[(slices.Index(ms, leader)+1)%len(ms)].Client()
-				if _, err := cl.Put(b.Context(), "warm", "up"); err != nil {
-					b.Fatal(err)
+				create := func(n int) {
+					key := fmt.Sprint(fault, b.N, len(took), n)
+					resp, err := cl.Txn(b.Context()).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).Then(clientv3.OpPut(key, "v")).Commit()
+					if err != nil || !resp.Succeeded {
+						b.Fatal(resp, err)
+					}
 				}
+				create(-1) // a member's very first one also writes its fence, which takes 0.5 s if it is lost
 				began := time.Now()
 				if err := procs[leader].Cmd.Process.Signal(fault); err != nil {
 					b.Fatal(err)
 				}
 				var longest time.Duration
 				for n := 0; n == 0 || fault == syscall.SIGTERM && !procs[leader].Ended(); n++ {
-					key := fmt.Sprint(fault, b.N, len(took), n)
-					resp, err := cl.Txn(b.Context()).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).Then(clientv3.OpPut(key, "v")).Commit()
-					if err != nil || !resp.Succeeded {
-						b.Fatal(resp, err)
-					}
+					create(n)
 					longest, began = max(longest, time.Since(began)), time.Now()
 				}
 				took = append(took, longest)
