@@ -188,13 +188,11 @@ func keyDirs(l layout.Layout) []string {
 
 // recoveryKeyWarning warns if keys that open backups are removed: they may be the last copies.
 func recoveryKeyWarning(l layout.Layout) string {
-	var files []string
-	for _, dir := range keyDirs(l) {
-		file := filepath.Join(dir, pki.RecoveryKeyFile)
-		if _, err := os.Stat(file); err == nil {
-			files = append(files, file)
-		}
+	files := []string{filepath.Join(l.AdoptionUndone(), filepath.Base(pki.RecoveryKeyFile))}
+	for _, dir := range append(keyDirs(l), filepath.Join(l.Adopted(), "pki"), filepath.Join(filepath.Dir(l.AdoptionFile()), "pki")) {
+		files = append(files, filepath.Join(dir, pki.RecoveryKeyFile))
 	}
+	files = slices.DeleteFunc(files, func(file string) bool { _, err := os.Stat(file); return err != nil })
 	if len(files) == 0 {
 		return ""
 	}

@@ -101,3 +101,15 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 		t.Errorf("after a no: %v", err)
 	}
 }
+
+func TestResetWarnsOfAnAdoptionsRecoveryKeys(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	for _, file := range []string{filepath.Join(l.AdoptionUndone(), filepath.Base(pki.RecoveryKeyFile)), filepath.Join(l.Adopted(), "pki", pki.RecoveryKeyFile)} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if got := recoveryKeyWarning(l); !strings.Contains(got, file) {
+			t.Errorf("the warning lacks %s: %q", file, got)
+		}
+	}
+}
