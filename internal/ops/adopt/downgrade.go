@@ -56,7 +56,7 @@ func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error)
 	short, cancel := context.WithTimeout(ctx, memberStartTime)
 	defer cancel()
 	failed := s.cfg.Host.Start(short, systemd.FileName(master.Etcd))
-	if failed == nil {
+	if failed == nil || s.active(ctx, systemd.FileName(master.Etcd)) { // one that serves only stops in its turn
 		return true, nil
 	}
 	if err := units.StopInstalled(ctx, s.cfg.Host, master.Etcd); err != nil { // the version only rises while all members answer
