@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/bench/internal/page"
@@ -46,6 +47,9 @@ func sizingTable(r *results, sizes []size) string {
 	}
 	fmt.Fprintf(&w, " %d/%d, extrapolated |\n|---|%s\n", largest.nodes, largest.pods, strings.Repeat("--:|", len(sizes)+1))
 	for _, name := range rows {
+		if !slices.ContainsFunc(sizes, func(s size) bool { _, measured := r.median(s, name); return measured }) {
+			continue
+		}
 		fmt.Fprintf(&w, "| %s |", name)
 		for _, s := range sizes {
 			fmt.Fprintf(&w, " %s |", cell(r.median(s, name)))
