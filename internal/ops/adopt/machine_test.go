@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -22,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/rotate"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 func put(t *testing.T, path, text string) {
@@ -233,6 +235,27 @@ func TestAMemberThatDoesNotStartOnlyReturnsToAnOldCluster(t *testing.T) {
 		members := []etcdadmin.MemberStatus{{}, {StorageVersion: "3.6.0"}, {StorageVersion: c.peer}}
 		if neverUpgraded("3.6", c.own, members, 2) != c.may {
 			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func TestEveryUndoKeepsItsRecoveryKey(t *testing.T) {
+	s := &session{layout: layout.Layout{Root: t.TempDir()}}
+	undone := s.layout.AdoptionUndone()
+	for undos := 1; undos <= 3; undos++ {
+		key, err := backup.NewRecoveryKey("prod")
+		if err != nil {
+			t.Fatal(err)
+		}
+		put(t, s.layout.AdoptionFile(), "{}")
+		put(t, filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile), string(key))
+		// It is interrupted, and runs again, after each of its removals.
+		err = errors.Join(s.keepRecoveryKeys(), os.RemoveAll(s.layout.PKI()), s.keepRecoveryKeys(), os.RemoveAll(undone), s.keepRecoveryKeys(), s.finish(undone))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ids, err := backup.ReadIdentities(filepath.Join(undone, "recovery.key")); len(ids) != undos {
+			t.Fatalf("%d keys after %d undos: %v", len(ids), undos, err)
 		}
 	}
 }

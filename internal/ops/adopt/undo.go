@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -238,7 +239,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKey()); err != nil {
+	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
 		return "", err
 	}
 	if err := s.before.removeAdded(s.layout); err != nil {
@@ -265,14 +266,23 @@ func added(l layout.Layout) []string {
 	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile)), l.State()})
 }
 
-// keepRecoveryKey saves the key without which the backups made meanwhile cannot be opened.
-func (s *session) keepRecoveryKey() error {
-	key, err := os.ReadFile(filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile))
-	if errors.Is(err, fs.ErrNotExist) {
+// keepRecoveryKeys saves the key without which the backups made meanwhile cannot be opened. The same
+// file gets the keys of earlier undos, whose directory this one replaces.
+func (s *session) keepRecoveryKeys() error {
+	name := filepath.Base(pki.RecoveryKeyFile)
+	kept := filepath.Join(s.dir(), name) // exists if this undo was interrupted
+	var keys []byte
+	for _, file := range []string{kept, filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile), filepath.Join(s.layout.AdoptionUndone(), name)} {
+		text, err := os.ReadFile(file)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if text = bytes.TrimSpace(text); !bytes.Contains(keys, text) {
+			keys = fmt.Appendf(keys, "%s\n", text)
+		}
+	}
+	if keys == nil {
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(s.dir(), filepath.Base(pki.RecoveryKeyFile)), key, 0o600)
+	return atomicfile.Write(kept, keys, 0o600)
 }
