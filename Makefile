@@ -140,16 +140,10 @@ fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
 	test -z "$$failed" || { echo "these fail on what is now in their testdata/fuzz:$$failed" >&2; exit 1; }
 
 .PHONY: nightly
-nightly: packages-lab upgrade rotate year alerts fuzz faults-mutants ## more faults than CI has time for: podmaster's 50 times each, on hosts 25 times, the model 20,000 times; the balancer's long ones; every fuzz target (a night; root)
-	@$(KUBEBIN) peers >/dev/null
-	@$(KUBEBIN) node >/dev/null
-	HACTL_MODEL_RUNS=20000 $(GO) test -count=1 -timeout 4h -run TestModel ./internal/lease
+nightly: build kube ## what CI has no time for: packages, upgrades, rotations, fuzzing, each fault many times; goes on where it stopped (a night; root); PARTS='upgrade fuzz'
 	@deploy/vagrant/lxc/packages nftables haproxy
-	HACTL_FAULT_LONG=1 $(GO) test -tags faults -count=1 -timeout 2h -p 1 ./test/faults/lb ./test/faults/vip
-	HACTL_FAULT_REPEATS=50 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
-	HACTL_FAULT_QUICK=1 HACTL_FAULT_REPEATS=25 $(GO) test -tags faults -count=1 -timeout 8h ./test/faults/lease
-	HACTL_FAULT_REPEATS=25 $(GO) test -tags lab -count=1 -timeout 16h ./test/faults/lease
-	HACTL_FAULT_QUICK=1 $(GO) test -tags lab -count=1 -timeout 2h ./test/faults/lease
+	@for set in peers node; do $(KUBEBIN) $$set >/dev/null; done
+	@test/nightly $(PARTS)
 
 .PHONY: journey
 journey: ## hactl apply on systemd hosts, an application, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
@@ -240,7 +234,7 @@ packages: ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, pod
 
 .PHONY: packages-lab
 packages-lab: build kube ## go install, completion in zsh and fish, the packages on systemd hosts, and hactl apply on later days (root, Debian packages)
-	$(GO) test -tags lab -count=1 -timeout 100m ./test/packages
+	$(GO) run ./test/suite $(LAB) ./test/packages
 
 .PHONY: release
 release: ## the packages of a tag, and dist/repository for apt and dnf, after a proof that go install takes it; SIGNING_KEY=FINGERPRINT BASE_URL=https://…

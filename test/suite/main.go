@@ -24,9 +24,15 @@ func main() {
 	tag := flag.String("tag", "lab", "run the tests that exist only with this build `TAG`")
 	only := flag.String("run", "", "only the tests whose names match `REGEXP`")
 	again := flag.Bool("again", false, "also run those that have passed")
+	onlySource := flag.Bool("source", false, "only print the name of the source as it is")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *tag, *only, *again, flag.Args())
+	source, err := sourceID(ctx, ".")
+	if err == nil && *onlySource {
+		fmt.Println(source)
+	} else if err == nil {
+		err = run(ctx, source, *tag, *only, *again, flag.Args())
+	}
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
@@ -34,7 +40,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, tag, only string, again bool, patterns []string) error {
+func run(ctx context.Context, source, tag, only string, again bool, patterns []string) error {
 	wanted, err := regexp.Compile(only)
 	if err != nil {
 		return fmt.Errorf("-run: %w", err)
@@ -46,10 +52,6 @@ func run(ctx context.Context, tag, only string, again bool, patterns []string) e
 	tests = slices.DeleteFunc(tests, func(t test) bool { return !wanted.MatchString(t.name) })
 	if len(tests) == 0 {
 		return fmt.Errorf("no test with the tag %s in %s matches %q", tag, strings.Join(patterns, " "), only)
-	}
-	source, err := sourceID(ctx, ".")
-	if err != nil {
-		return err
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
