@@ -81,10 +81,12 @@ func RecordEmulation(l layout.Layout, e Emulation) error {
 
 // NamesVersion reports whether a file or its drop-ins set kubernetes.version. If not, a machine keeps
 // the version that it has.
-func NamesVersion(files ...string) bool {
+func NamesVersion(files ...string) bool { return namesVersion(os.ReadFile, files) }
+
+func namesVersion(read func(name string) ([]byte, error), files []string) bool {
 	var sources []source
 	for _, name := range files {
-		if data, err := os.ReadFile(name); err == nil {
+		if data, err := read(name); err == nil {
 			sources = append(sources, source{name, data})
 		}
 	}
@@ -102,6 +104,16 @@ func LoadOn(l layout.Layout, file string, dropIns ...string) (*Cluster, error) {
 	c, err := LoadFiles(file, dropIns...)
 	if err == nil {
 		c.Kubernetes.addMachine(l, append([]string{file}, dropIns...))
+	}
+	return c, err
+}
+
+// LoadAsRun is LoadFrom for the files of a machine that ran this version of Kubernetes, which counts if
+// they name none.
+func LoadAsRun(read func(name string) ([]byte, error), files []string, version string) (*Cluster, error) {
+	c, err := LoadFrom(read, files)
+	if err == nil && Supported(version) && !namesVersion(read, files) {
+		c.Kubernetes.Version = version
 	}
 	return c, err
 }

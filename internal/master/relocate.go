@@ -32,16 +32,17 @@ func (l Layers) List(dir string) (paths []string) {
 	return paths
 }
 
-// ConfigIn returns the configuration among a backup's files, with its drop-ins.
-func ConfigIn(files Archived) (*config.Cluster, error) {
+// ConfigIn returns the configuration among a backup's files, with its drop-ins. writtenBy is the
+// version of Kubernetes in the backup's manifest.
+func ConfigIn(files Archived, writtenBy string) (*config.Cluster, error) {
 	var l layout.Layout
 	dropIns := slices.DeleteFunc(files.List(l.ConfigDropIns()), func(path string) bool { return filepath.Ext(path) != ".yaml" })
-	c, err := config.LoadFrom(func(path string) ([]byte, error) {
+	c, err := config.LoadAsRun(func(path string) ([]byte, error) {
 		if data, ok := files.Read(path); ok {
 			return data, nil
 		}
 		return nil, fmt.Errorf("it has no %s", path)
-	}, append([]string{l.ConfigFile()}, dropIns...))
+	}, append([]string{l.ConfigFile()}, dropIns...), writtenBy)
 	if err != nil {
 		return nil, fmt.Errorf("the backup's configuration: %w", err)
 	}

@@ -118,7 +118,7 @@ func (v verifier) verify(ctx context.Context, c unopened) (*Verified, error) {
 
 func (v verifier) testRestore(ctx context.Context, r *backup.Reader) (*TestRestored, error) {
 	files := master.Archived(r.Files)
-	cluster, err := master.ConfigIn(files)
+	cluster, err := master.ConfigIn(files, r.Manifest.Versions.Kubernetes)
 	if err != nil {
 		return nil, err
 	}
