@@ -83,8 +83,8 @@ func TestANodeGetsANewCA(t *testing.T) {
 	m.podAnswers(t, "m2")
 }
 
-// onlyM1 is an API version that only m1 serves, as if it had another release.
-const onlyM1 = "networking.k8s.io/v1beta1"
+// onlyM1 is an API version that only m1 serves, as if it had another release. Kubernetes 1.40 removes it.
+const onlyM1 = "admissionregistration.k8s.io/v1beta1"
 
 // forwarded waits until the other masters' API servers answer a request for it, which they can only
 // forward to m1.
@@ -96,8 +96,8 @@ func (m *masters) forwarded(t *testing.T, others ...string) {
 			t.Fatal(err)
 		}
 		testwait.For(t, n+" to forward a request to m1", patience, func() error {
-			o := m.admin(t, n, "--server", "https://"+h.Address().String()+":6444", "get", "--raw", "/apis/"+onlyM1+"/servicecidrs")
-			if o.code != 0 || !strings.Contains(o.stdout, "ServiceCIDRList") {
+			o := m.admin(t, n, "--server", "https://"+h.Address().String()+":6444", "get", "--raw", "/apis/"+onlyM1+"/mutatingadmissionpolicies")
+			if o.code != 0 || !strings.Contains(o.stdout, "MutatingAdmissionPolicyList") {
 				return fmt.Errorf("%v", o)
 			}
 			return nil
