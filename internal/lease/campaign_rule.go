@@ -52,6 +52,12 @@ func (s observation) observe(rec Record, now time.Duration) observation {
 	return s
 }
 
+// countedFrom makes the record count as if it had arrived only now.
+func (s observation) countedFrom(now time.Duration) observation {
+	s.changedAt, s.freeAt = now, now
+	return s
+}
+
 // delayedUntil records the answer of Config.Delay.
 func (s observation) delayedUntil(t time.Duration) observation {
 	s.delayAsked, s.delayUntil = true, t

@@ -114,8 +114,7 @@ func (e *Elector) Run(ctx context.Context, lead func(context.Context, *Term) err
 			return err
 		}
 		err = e.hold(ctx, held, since, lead)
-		known, _ := e.status.Get()
-		c.observe(known.Record) // the latest record that the holder saw
+		c.seen = c.seen.countedFrom(e.cfg.Clock.Now()) // so the others go first after a lease that is not released
 		if errors.Is(err, ErrUnconfirmed) {
 			e.id = rand.Text() // so that our old claim is not recognised, and we wait until it expires
 		}

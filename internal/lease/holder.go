@@ -281,7 +281,7 @@ func (h *holder) watch(ctx context.Context) <-chan Record {
 
 // observe checks whether the lease is still ours, and obeys orders.
 func (h *holder) observe(rec Record) {
-	h.e.status.Update(func(s *Status) { s.Record = rec })
+	h.e.campaign.observe(rec) // each one: a loss of data may only show between two of them
 	switch {
 	case rec.Token != h.term.Token() || rec.ID != h.e.id || rec.Ended:
 		h.lose(fmt.Errorf("%w: the record is now of token %d", ErrLost, rec.Token))

@@ -245,3 +245,58 @@ func TestSuspendedWorkDoesNotContinueAfterARestore(t *testing.T) {
 		})
 	}
 }
+
+// While its work stops, m1 sees m2's lease, and then a restored store that has only its own. It must
+// remember both when it campaigns again.
+func TestRestoredWhileTheWorkStops(t *testing.T) {
+	inBubble(t, func(b *arena) {
+		lock := &fedLock{Lock: &b.mem, changes: make(chan lease.Record)}
+		show := func() {
+			rec, _ := b.mem.Read(b.ctx)
+			lock.changes <- rec
+			synctest.Wait()
+		}
+		stopped := make(chan struct{})
+		b.run("m1", b.elector("m1", func(c *lease.Config) { c.Lock = lock }), func(ctx context.Context, _ *lease.Term) error {
+			<-ctx.Done()
+			<-stopped
+			return nil
+		})
+		synctest.Wait()
+		restore := b.mem.Backup()
+		rec, _ := b.mem.Read(b.ctx)
+		if _, err := b.mem.Take(b.ctx, rec, lease.Claim{ID: "2", Holder: "m2", TTL: lease.DefaultTTL}); err != nil {
+			b.t.Error(err)
+		}
+		show()
+		restore(1e9, false)
+		show()
+		close(stopped)
+		time.Sleep(lease.DefaultTTL)
+		b.wantDiary("m1 begins", "m1 ends")
+		time.Sleep(time.Second)
+		b.wantDiary("m1 begins", "m1 ends", "m1 begins")
+	})
+}
+
+// fedLock is a lock whose watches deliver what the test sends.
+type fedLock struct {
+	lease.Lock
+	changes chan lease.Record
+}
+
+func (l *fedLock) Watch(ctx context.Context, _ lease.Record) <-chan lease.Record {
+	out := make(chan lease.Record, 2)
+	go func() {
+		defer close(out)
+		for {
+			select {
+			case rec := <-l.changes:
+				out <- rec
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return out
+}
