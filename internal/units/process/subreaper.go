@@ -38,7 +38,7 @@ func KillDescendants(ctx context.Context) error {
 
 func ownDescendants() ([]stat, error) {
 	self := os.Getpid()
-	all, err := scan()
+	all, err := scanBelow(self)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func ownDescendants() ([]stat, error) {
 // reaped.
 func ReapOrphans(own ...*Process) int {
 	self := os.Getpid()
-	all, err := scan()
+	all, err := scanBelow(self)
 	if err != nil {
 		return 0
 	}

@@ -58,6 +58,15 @@ func readStat(pid int) (stat, error) {
 	return parseStat(b)
 }
 
+// readProcess is readStat with the state of the whole process, not of its first thread.
+func readProcess(pid int) (stat, error) {
+	s, err := readStat(pid)
+	if s.State == 'Z' && hasLiveThread(pid) {
+		s.State = 'R'
+	}
+	return s, err
+}
+
 // scan lists every visible process. It ignores those that end meanwhile.
 func scan() ([]stat, error) {
 	dir, err := os.Open("/proc")
@@ -75,10 +84,7 @@ func scan() ([]stat, error) {
 		if err != nil {
 			continue
 		}
-		if s, err := readStat(pid); err == nil {
-			if s.State == 'Z' && hasLiveThread(pid) {
-				s.State = 'R'
-			}
+		if s, err := readProcess(pid); err == nil {
 			all = append(all, s)
 		}
 	}
