@@ -173,15 +173,18 @@ func (c *campaign) read(ctx context.Context) (Record, error) {
 
 // askDelay finds out how long to leave the lock to others, and records it. Config.Delay's answer
 // counts from the call. If the lock has a holder, the record is read once more, because the watch
-// may be late. askDelay returns false if the holder has renewed, so that the record must be observed
-// again.
+// may be late. askDelay returns false if the record has changed, so that it must be watched anew.
 func (c *campaign) askDelay(ctx context.Context) (bool, error) {
 	cfg, wait := c.e.cfg, time.Duration(0)
 	held := !c.seen.rec.free()
 	if held {
 		rec, err := c.read(ctx)
-		if err != nil || rec.Beat != c.seen.rec.Beat || rec.Nonce != c.seen.rec.Nonce {
+		if err != nil {
 			return false, err
+		}
+		if rec.Beat != c.seen.rec.Beat || rec.Nonce != c.seen.rec.Nonce || rec.Forgets(c.seen.rec) {
+			c.observe(rec)
+			return false, nil
 		}
 	}
 	now := cfg.Clock.Now()

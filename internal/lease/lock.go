@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -61,7 +62,7 @@ type Release struct {
 // Record is the state of the lock at one revision of the store.
 type Record struct {
 	Rev   int64 // the store's revision; it only grows, except by a restore
-	Token int64 // of the current lease, or of the last one if Ended; 0: never taken, or the record was deleted
+	Token int64 // of the current lease, or the revision of its release if Ended; 0: never taken, or the record was deleted
 	Beat  int64 // changes with every renewal
 	Order int64 // changes with every order
 
@@ -73,9 +74,10 @@ type Record struct {
 
 	ValidFor time.Duration // how long the lease is valid after Beat, if that is less than the claim's TTL; else 0
 
-	Ended   bool // the holder released the lock
-	Claim        // of the current or last lease
-	Release      // valid when Ended
+	Ended      bool  // the holder released the lock
+	Claim            // of the current or last lease
+	Release          // valid when Ended
+	EndedToken int64 // of the lease that was released; 0 unless Ended
 
 	Paused bool   // an order: nobody may hold the lock
 	MoveTo string // an order: hand over to this candidate; empty: none
@@ -87,12 +89,16 @@ func (r Record) free() bool { return r.Token == 0 || r.Ended }
 // taken returns the record as it is after c has been written, with that token.
 func (r Record) taken(token int64, c Claim) Record {
 	r.Rev, r.Token, r.Beat, r.Nonce, r.ValidFor = token, token, token, "", 0
-	r.Ended, r.Claim, r.Release, r.Order, r.MoveTo = false, c, Release{}, 0, ""
+	r.Ended, r.EndedToken, r.Claim, r.Release, r.Order, r.MoveTo = false, 0, c, Release{}, 0, ""
 	return r
 }
 
 // Forgets reports whether the store has lost data that old, an earlier answer, contained:
 // somebody deleted the record, or restored the store from a backup.
 func (r Record) Forgets(old Record) bool {
-	return r.Token < old.Token || r.Rev < old.Rev || r.Epoch < old.Epoch || r.Store != old.Store
+	return r.Token < old.Token || r.lastLease() < old.lastLease() || r.Rev < old.Rev || r.Epoch < old.Epoch || r.Store != old.Store
 }
+
+// lastLease is the token of the latest lease. Unlike Token, it does not grow when an old lease is
+// released in a restored store.
+func (r Record) lastLease() int64 { return cmp.Or(r.EndedToken, r.Token) }

@@ -300,3 +300,49 @@ func (l *fedLock) Watch(ctx context.Context, _ lease.Record) <-chan lease.Record
 	}()
 	return out
 }
+
+// m3 sees m2's lease in one read, and in the next a restored store, which m1's late release has reached.
+func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
+	for name, lastMoment := range map[string]bool{"seen while waiting": false, "seen in the last read before a take": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(b *arena) {
+				take := func(name string) lease.Held {
+					rec, _ := b.mem.Read(b.ctx)
+					held, err := b.mem.Take(b.ctx, rec, lease.Claim{ID: name, Holder: name, TTL: lease.DefaultTTL})
+					if err != nil {
+						b.t.Error(err)
+					}
+					return held
+				}
+				first := take("m1")
+				restore, restored := b.mem.Backup(), make(chan struct{})
+				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}}
+				lock.read = func(ctx context.Context) (lease.Record, error) {
+					if lastMoment && b.clock.Now() <= lease.DefaultTTL {
+						return b.mem.Read(ctx)
+					}
+					defer close(restored)
+					lock.read = b.mem.Read
+					take("m2")
+					rec, _ := b.mem.Read(ctx)
+					restore(1e9, false)
+					return rec, first.Release(ctx, lease.Release{})
+				}
+				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+				<-restored
+				time.Sleep(lease.DefaultTTL) // for which m2 may work
+				b.wantDiary()
+				time.Sleep(lease.DefaultTTL)
+				b.wantDiary("m3 begins")
+			})
+		})
+	}
+}
+
+// scriptedLock is a lock whose reads the test answers.
+type scriptedLock struct {
+	fedLock
+	read func(context.Context) (lease.Record, error)
+}
+
+func (l *scriptedLock) Read(ctx context.Context) (lease.Record, error) { return l.read(ctx) }

@@ -103,7 +103,7 @@ func apply(rec *lease.Record, key string, kv *mvccpb.KeyValue, deleted bool) err
 			rec.ValidFor = validFor(kv.Value)
 		}
 	case keyTerm:
-		rec.Token, rec.Ended, rec.Claim, rec.Release = 0, false, lease.Claim{}, lease.Release{}
+		rec.Token, rec.Ended, rec.EndedToken, rec.Claim, rec.Release = 0, false, 0, lease.Claim{}, lease.Release{}
 		if !deleted {
 			return applyTerm(rec, kv)
 		}
@@ -148,7 +148,7 @@ func applyTerm(rec *lease.Record, kv *mvccpb.KeyValue) error {
 		TTL: time.Duration(v.TTLMillis) * time.Millisecond, LockDelay: time.Duration(v.DelayMillis) * time.Millisecond,
 	}
 	if v.Ended != nil {
-		rec.Ended = true
+		rec.Ended, rec.EndedToken = true, v.Ended.Token
 		rec.Release = lease.Release{Next: v.Ended.Next, Reason: v.Ended.Reason}
 	}
 	return nil

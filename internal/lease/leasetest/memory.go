@@ -132,7 +132,7 @@ func (m *Memory) Take(ctx context.Context, seen lease.Record, c lease.Claim) (le
 			token = 1
 		}
 		m.rec.Token, m.rec.Beat, m.rec.Ended, m.rec.Claim, m.rec.Release = token, rev, false, c, lease.Release{}
-		m.rec.Nonce, m.rec.ValidFor = m.nonce(), 0
+		m.rec.Nonce, m.rec.ValidFor, m.rec.EndedToken = m.nonce(), 0, 0
 		m.claim, claim = m.nonces, m.nonces
 		if !m.rec.Paused {
 			m.rec.Order, m.rec.MoveTo = 0, ""
@@ -220,7 +220,7 @@ func (h *held) Release(ctx context.Context, r lease.Release) error {
 		if !h.ours() && h.m.Broken != ReleaseAnybody {
 			return false
 		}
-		h.m.rec.Token, h.m.rec.Ended, h.m.rec.Release = rev, true, r
+		h.m.rec.Token, h.m.rec.Ended, h.m.rec.EndedToken, h.m.rec.Release = rev, true, h.m.rec.Token, r
 		if r.Next != "" {
 			h.m.rec.Order, h.m.rec.MoveTo = 0, ""
 		}

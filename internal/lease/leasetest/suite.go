@@ -120,7 +120,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 		}
 	}
 	rec := read(t, l)
-	if !rec.Ended || rec.Release != want || rec.Holder != "a" {
+	if !rec.Ended || rec.EndedToken != held.Token() || rec.Release != want || rec.Holder != "a" {
 		t.Fatalf("after the release: %+v", rec)
 	}
 	if err := held.Renewal(0)(t.Context()); !errors.Is(err, lease.ErrLost) {
@@ -133,7 +133,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 	if err := held.Release(t.Context(), want); err != nil {
 		t.Fatal(err)
 	}
-	if rec := read(t, l); rec.Ended || rec.Token != second.Token() {
+	if rec := read(t, l); rec.Ended || rec.EndedToken != 0 || rec.Token != second.Token() {
 		t.Fatalf("the first holder's late release ended the second's lease: %+v", rec)
 	}
 }
