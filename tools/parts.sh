@@ -5,8 +5,8 @@
 # run_parts DIR [PART…] runs these parts, or all, one after the other, also after one has failed.
 # A part's output is in DIR/PART.log. One that has DIR/PART.done is not repeated.
 run_parts() {
-	local dir=$1 limit command out status result group='' failed=''
-	local -x part
+	local dir=$1 command out status result group='' failed=''
+	local -x part limit
 	shift
 	for part; do
 		if ! parts | cut -d' ' -f1 | grep -xF -- "$part" >/dev/null; then
@@ -17,7 +17,7 @@ run_parts() {
 	mkdir -p "$dir"
 	echo "the output is in $dir"
 
-	trap 'stop_group "$group"; exit 130' INT TERM
+	trap 'stop_group "$group"; exit 130' HUP INT TERM
 	while read -r part limit command; do
 		[[ $# == 0 || " $* " == *" $part "* ]] || continue
 		out=$dir/$part
@@ -64,8 +64,10 @@ stop_group() {
 	kill -KILL -- "-$1" || true
 } 2>/dev/null
 
-# For the parts' commands. Go compiles as in the Makefile.
-gotest() { go test -vet=off -count=1 -timeout 0 -v "$@"; }
+# gotest is for the parts' commands. A test that hangs prints its goroutines before the part's time is over.
+gotest() { go test -vet=off -count=1 -timeout "$((limit * 57))s" -v "$@"; }
+
+# Go compiles as in the Makefile.
 GOFLAGS="$(go env GOFLAGS) -trimpath"
 export CGO_ENABLED=0 GOFLAGS
 export -f gotest
