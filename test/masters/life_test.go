@@ -187,21 +187,16 @@ func (m *masters) knock(t *testing.T, address string) (stop func()) {
 	})
 }
 
-// ask does what clients with a list of front doors do: it takes the first one that accepts the
-// connection, which then has to answer with an API server's certificate.
-func (m *masters) ask(t *testing.T, doors ...string) (stop func()) {
+// ask connects to a master's balancer again and again, which has to answer with an API server's
+// certificate.
+func (m *masters) ask(t *testing.T, host string) (stop func()) {
 	return m.untilStopped(t, func(ctx context.Context) error {
-		var refused []error
-		for _, door := range doors {
-			conn, err := m.DialContext(ctx, "tcp", door+":6443")
-			if err != nil {
-				refused = append(refused, err)
-				continue
-			}
-			defer hangUp(conn)
-			return tls.Client(conn, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}).HandshakeContext(ctx)
+		conn, err := m.DialContext(ctx, "tcp", host+":6443")
+		if err != nil {
+			return err
 		}
-		return errors.Join(refused...)
+		defer hangUp(conn)
+		return tls.Client(conn, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}).HandshakeContext(ctx)
 	})
 }
 

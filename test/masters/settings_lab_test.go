@@ -12,8 +12,8 @@ import (
 
 // A running master gets another address. After bootstrap has run on all masters, everything on it
 // listens there. Then the health checks are changed, which the balancers apply without a restart and
-// without refusing a client. If the units themselves change, the front doors close one after the other,
-// while the others answer. In the end, the front door's address moves from master to master.
+// without refusing a client. If the units themselves change, the balancers restart, and still
+// refuse nobody. In the end, the front door's address moves from master to master.
 func TestANewAddressAndNewChecks(t *testing.T) {
 	m, at, all := up(t, 3), map[string]string{}, []string{"m1", "m2", "m3"}
 	for _, h := range m.Hosts() {
@@ -48,7 +48,7 @@ func TestANewAddressAndNewChecks(t *testing.T) {
 		before[n] = started(n)
 	}
 
-	stop = m.ask(t, "m2", "m3", "m1")
+	stop = m.ask(t, "m2")
 	m.configureAt(t, at, "etcd: {backup: {s3: {credentialsFile: /etc/hactl/s3}}}\n", all...) // a file that only the agent may see
 	m.bootstrap(t, all)
 	stop()

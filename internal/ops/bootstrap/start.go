@@ -114,28 +114,32 @@ func (r *run) bringUp(ctx context.Context, name string) error {
 
 // restart stops a unit and starts it with its current file.
 func (r *run) restart(ctx context.Context, name string) error {
-	service := systemd.FileName(master.Balancer)
-	// A balancer that stops first finishes its connections, for up to ten seconds. Its socket
-	// would keep accepting new ones, which would wait that long.
-	otherEndpoints := len(r.cluster.Masters) > 1
-	if name == master.Egress+".socket" { // systemd does not start a socket whose service runs
+	switch name {
+	case master.Egress + ".socket": // systemd does not start a socket whose service runs
 		if err := r.stop(ctx, name, systemd.FileName(master.Egress)); err != nil {
 			return err
 		}
-	}
-	if name != Socket && (name != service || !otherEndpoints) {
-		if err := r.cfg.Host.Restart(ctx, name, false); err != nil {
-			return r.unitError(ctx, name, err)
+	case Socket, systemd.FileName(master.Balancer):
+		if r.canPassVIP(ctx) { // it has come here during the wait for this turn, and its clients have no other address
+			if err := r.cfg.Host.Restart(ctx, vipUnit, false); err != nil {
+				return r.unitError(ctx, vipUnit, err)
+			}
 		}
-		return r.journal.restarted(name)
-	}
-	if r.canPassVIP(ctx) { // it has come here during the wait for this turn, and its clients have no other address
-		if err := r.cfg.Host.Restart(ctx, vipUnit, false); err != nil {
-			return r.unitError(ctx, vipUnit, err)
+		// An unchanged socket stays open: closing it resets the connections in its queue.
+		if slices.Contains(r.journal.Restart, Socket) {
+			return r.reopenSocket(ctx)
 		}
 	}
-	// So the socket is stopped as well, as it must be if its own address changed. Refused clients
-	// go to another master's balancer immediately.
+	if err := r.cfg.Host.Restart(ctx, name, false); err != nil {
+		return r.unitError(ctx, name, err)
+	}
+	return r.journal.restarted(name)
+}
+
+// reopenSocket restarts the balancer and its socket. Meanwhile clients are refused, and go to
+// another master's balancer.
+func (r *run) reopenSocket(ctx context.Context) error {
+	service := systemd.FileName(master.Balancer)
 	for _, step := range []struct {
 		do   func(context.Context, string) error
 		unit string

@@ -194,7 +194,7 @@ func (r *runner) Reload(_ context.Context, name string) error {
 }
 
 // If possible, a balancer reloads a changed configuration. If it must restart, its socket
-// closes in the meantime, unless it is the only one.
+// stays open, unless that has changed, too.
 func TestBalancersAreUpgradedInPlace(t *testing.T) {
 	const (
 		service = "hactl-lb.service"
@@ -209,9 +209,9 @@ func TestBalancersAreUpgradedInPlace(t *testing.T) {
 		want     string
 	}{
 		{"the configuration changed", 3, service, true, false, "reload hactl-lb.service"},
-		{"the unit changed", 3, service, false, false, closed},
+		{"the unit changed", 3, service, false, false, "restart hactl-lb.service"},
 		{"the unit changed, and there is no other front door", 1, service, false, false, "restart hactl-lb.service"},
-		{"its successor does not serve", 3, service, true, true, "reload hactl-lb.service, " + closed},
+		{"its successor does not serve", 3, service, true, true, "reload hactl-lb.service, restart hactl-lb.service"},
 		{"the address changed", 1, Socket, false, false, closed},
 		{"another unit changed", 3, "hactl-agent.service", false, false, "restart hactl-agent.service"},
 	} {
