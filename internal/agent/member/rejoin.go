@@ -215,11 +215,14 @@ func (r *Rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id 
 	if time.Since(r.doubted) < doubtAgain {
 		return false
 	}
-	if !etcdadmin.RebuiltSince(r.Etcd, time.Now().Add(-rebuildAgain)) && r.Admin.Agree(ctx, ms, id) {
+	why := "no majority confirms the damage"
+	if etcdadmin.RebuiltSince(r.Etcd, time.Now().Add(-rebuildAgain)) {
+		why = "it was rebuilt less than a day ago"
+	} else if r.Admin.Agree(ctx, ms, id) {
 		return true
 	}
 	r.doubted = time.Now()
-	r.Logger.Warn("the etcd member is said to be damaged, but is not replaced automatically: no majority confirms that, or it was replaced recently")
+	r.Logger.Warn("the etcd member is said to be damaged, but is not replaced automatically", "reason", why)
 	return false
 }
 
