@@ -12,7 +12,6 @@ import (
 	"bytes"
 	"debug/elf"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -38,6 +37,21 @@ func (c *Clocks) Move(pid int, ahead time.Duration) error {
 	if c.moved[pid] == now {
 		return nil
 	}
+	if err := patch(pid, base, ahead); err != nil {
+		if current, _ := vdso(pid); current != base { // it has ended or executed another program meanwhile
+			return c.Move(pid, ahead)
+		}
+		return err
+	}
+	if c.moved == nil {
+		c.moved = map[int]moved{}
+	}
+	c.moved[pid] = now
+	return nil
+}
+
+// patch replaces clock_gettime in the vDSO at base.
+func patch(pid int, base uint64, ahead time.Duration) error {
 	code, err := clockGettime(int32(ahead / time.Second))
 	if err != nil {
 		return err
@@ -54,10 +68,6 @@ func (c *Clocks) Move(pid int, ahead time.Duration) error {
 	if _, err := mem.WriteAt(code, at); err != nil {
 		return fmt.Errorf("write its vDSO: %w", err)
 	}
-	if c.moved == nil {
-		c.moved = map[int]moved{}
-	}
-	c.moved[pid] = now
 	return nil
 }
 
@@ -73,7 +83,7 @@ func vdso(pid int) (uint64, error) {
 			return binary.NativeEndian.Uint64(aux[8:]), nil
 		}
 	}
-	return 0, errors.New("it has no vDSO")
+	return 0, fmt.Errorf("its vDSO: %w", os.ErrNotExist) // as in the middle of an exec
 }
 
 func symbol(mem *os.File, base uint64, name string) (int64, error) {
