@@ -143,15 +143,16 @@ func (c *cluster) client(tb testing.TB) (server string, cfg *tls.Config) {
 	return admin.Server, admin.TLS
 }
 
-// keepLogs copies the logs of a failed test to a directory that is not removed.
+// keepLogs copies the logs and events of a failed test to a directory that is not removed.
 func (c *cluster) keepLogs(tb testing.TB) {
 	logs, _ := filepath.Glob(filepath.Join(c.Dir, "*", "var", "log", "hactl", "*.log"))
 	if len(logs) == 0 {
 		return // the test has removed the cluster
 	}
+	events, _ := filepath.Glob(filepath.Join(c.Dir, "*", "var", "lib", "hactl", "events.jsonl"))
 	keep := filepath.Join(os.TempDir(), "hactl-e2e-logs", strings.ReplaceAll(tb.Name(), "/", "_"))
 	_ = os.RemoveAll(keep)
-	for _, path := range logs {
+	for _, path := range append(logs, events...) {
 		rel, err := filepath.Rel(c.Dir, path)
 		if err != nil {
 			continue
