@@ -19,7 +19,8 @@ import (
 func TestAlerts(t *testing.T) {
 	c := newCluster(t, "127.0.62.0")
 	dropIn := filepath.Join(t.TempDir(), "drop-in.yaml")
-	if err := os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi}\n"), 0o600); err != nil {
+	// A test restore would fail while the backups are gone, and keep its alert for ten more minutes.
+	if err := os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi, backup: {rehearse: never}}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.up(t, "--drop-in", dropIn)
