@@ -67,3 +67,20 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 	}
 	meant("if the data are lost")
 }
+
+// A new machine has no adoption to commit.
+func TestAnAdoptionsSettingsAreNotRestored(t *testing.T) {
+	var zero layout.Layout
+	r := run{session: session{layout: layout.Layout{Root: t.TempDir()}}, src: &Source{close: func() {}, Files: map[string][]byte{
+		zero.ConfigFile()[1:]:                  []byte("name: prod\n"),
+		zero.ConfigDropIns()[1:] + "/own.yaml": []byte("watchdog: {every: 2s}\n"),
+		zero.AdoptionDropIn()[1:]:              []byte("singletons: []\n"),
+	}}}
+	defer r.src.Close()
+	if err := r.chooseConfig(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadDir(r.configFile + ".d"); err != nil || len(got) != 1 || got[0].Name() != "own.yaml" {
+		t.Errorf("drop-ins: %v, %v; want own.yaml", got, err)
+	}
+}

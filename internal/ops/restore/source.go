@@ -221,6 +221,9 @@ func (s *Source) unpackConfig() (file string, err error) {
 	}
 	file = filepath.Join(s.unpacked, "cluster.yaml")
 	for name, text := range s.Files {
+		if "/"+name == zero.AdoptionDropIn() { // it keeps new masters out, and nothing would remove it on this machine
+			continue
+		}
 		to := file
 		if dropIn, is := strings.CutPrefix(name, more); is {
 			to = filepath.Join(file+".d", filepath.Base(dropIn))
