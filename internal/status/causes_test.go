@@ -146,13 +146,17 @@ func TestTexts(t *testing.T) {
 		change           func(*Report)
 		code, text, hint string
 	}{
-		"full a moment ago":           {full(time.Minute), CodeEtcdAlarm, "hactl is dropping old revisions", "hactl etcd usage"},
-		"full for long":               {full(3 * time.Minute), CodeEtcdAlarm, "Delete something", "hactl etcd usage"},
-		"a machine that is off":       {silent("no answer within 1s", 1), CodeMasterUnreachable, "powered off, or cut off from the network", switchOn},
-		"a machine that is on":        {silent("connection refused", 1), CodeMasterUnreachable, "the machine is on", "on m2: systemctl list-units --failed"},
-		"most machines off":           {silent("no answer within 1s", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", switchOn},
-		"most machines on":            {silent("connection refused", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", "on another master: hactl status; on m2 and m3: systemctl start hactl-etcd"},
-		"a certificate to renew":      {expiring(), CodeCertificateExpiring, "in 5 days", "on m1: hactl cert renew"},
+		"full a moment ago":      {full(time.Minute), CodeEtcdAlarm, "hactl is dropping old revisions", "hactl etcd usage"},
+		"full for long":          {full(3 * time.Minute), CodeEtcdAlarm, "Delete something", "hactl etcd usage"},
+		"a machine that is off":  {silent("no answer within 1s", 1), CodeMasterUnreachable, "powered off, or cut off from the network", switchOn},
+		"a machine that is on":   {silent("connection refused", 1), CodeMasterUnreachable, "the machine is on", "on m2: systemctl list-units --failed"},
+		"most machines off":      {silent("no answer within 1s", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", switchOn},
+		"most machines on":       {silent("connection refused", 1, 2), CodeEtcdNoQuorum, "1 of 3 voters", "on another master: hactl status; on m2 and m3: systemctl start hactl-etcd"},
+		"a certificate to renew": {expiring(), CodeCertificateExpiring, "in 5 days", "on m1: hactl cert renew"},
+		"a CA, which renewal keeps": {func(r *Report) {
+			end := r.Time.Add(5*24*time.Hour + time.Hour)
+			r.Masters[0].Certificates = []Certificate{{File: "apiserver-etcd-client.crt", NotAfter: end}, {File: "etcd/ca.crt", NotAfter: end}}
+		}, CodeCertificateExpiring, "etcd/ca.crt (and 1 more)", "on m1: hactl cert rotate-ca etcd"},
 		"one that cannot be":          {expiring(WatchNotice{Name: "certificates", Code: CodeCertificateOverdue}), CodeCertificateExpiring, "in 5 days", ""},
 		"a member cut off":            {func(r *Report) { r.Etcd.Members[2].Leader = "" }, CodeEtcdNoLeader, "losing one more", "on m3: journalctl -u hactl-etcd -n 50"},
 		"a program that just started": {func(r *Report) { r.Masters[0].Processes[3].Active = "activating" }, CodeProcessNotActive, "kube-scheduler of m1 is starting", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},

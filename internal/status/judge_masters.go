@@ -88,6 +88,9 @@ func inactive(p *Process) string {
 	}
 }
 
+// caNames has the argument of hactl cert rotate-ca for each CA's file.
+var caNames = map[string]string{"ca.crt": "kubernetes", "etcd/ca.crt": "etcd", "front-proxy-ca.crt": "front-proxy"}
+
 // certificates adds one reason for each kind of problem, not for each file.
 func (j *judge) certificates(m *Master) {
 	var broken, expired, critical, soon []*Certificate
@@ -126,7 +129,12 @@ func (j *judge) certificates(m *Master) {
 	}{{LevelDegraded, critical}, {Warning, soon}} {
 		if len(g.list) > 0 {
 			first := slices.MinFunc(g.list, func(a, b *Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-			j.add(g.level, CodeCertificateExpiring, object, renew,
+			hint := renew
+			if i := slices.IndexFunc(g.list, func(c *Certificate) bool { return caNames[c.File] != "" }); i >= 0 {
+				g.list[0], g.list[i] = g.list[i], g.list[0] // it is the cause: no certificate outlasts its CA
+				hint = j.hint.hactl(m.Name, "cert rotate-ca "+caNames[g.list[0].File])
+			}
+			j.add(g.level, CodeCertificateExpiring, object, hint,
 				"%s of %s expires in %d days", files(g.list), m.Name, first.DaysLeft)
 		}
 	}
