@@ -14,6 +14,7 @@ import (
 type campaign struct {
 	e           *Elector
 	seen        observation
+	takenFrom   Record        // what the last take was to replace
 	yieldUntil  time.Duration // leave the lock to others until then, after a hand-over
 	giveUpAt    time.Duration // when this campaign ends without the lock; valid if Config.Wait is set
 	maxToken    int64         // the greatest token ever seen
@@ -203,6 +204,9 @@ func (c *campaign) askDelay(ctx context.Context) (bool, error) {
 
 func (c *campaign) observe(rec Record) {
 	now := c.e.cfg.Clock.Now()
+	if c.isLateTake(rec) {
+		c.seen = c.seen.forgotten(now)
+	}
 	c.seen = c.e.rules.observe(c.seen, rec, now)
 	c.maxToken = max(c.maxToken, rec.Token)
 	if now >= c.yieldUntil || (!rec.free() && rec.ID != c.e.id) {
@@ -211,10 +215,18 @@ func (c *campaign) observe(rec Record) {
 	c.e.status.Update(func(s *Status) { s.Record = c.seen.rec })
 }
 
+// isLateTake reports whether rec has a new claim of ours, although the record had changed since our
+// last take. Only a restored store accepts that take.
+func (c *campaign) isLateTake(rec Record) bool {
+	last := c.seen.rec
+	return !rec.free() && rec.ID == c.e.id && rec.Token > last.Token && (last.Token != c.takenFrom.Token || last.Beat != c.takenFrom.Beat)
+}
+
 func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	cfg := c.e.cfg
 	call, cancel := context.WithTimeout(ctx, cfg.CallTimeout)
 	defer cancel()
+	c.takenFrom = c.seen.rec
 	sent := cfg.Clock.Now()
 	held, err := cfg.Lock.Take(call, c.seen.rec, c.e.claim())
 	if err != nil {

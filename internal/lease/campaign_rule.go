@@ -41,14 +41,20 @@ func (s observation) observe(rec Record, now time.Duration) observation {
 		// backup. There may be a holder that the store no longer knows, perhaps from a
 		// lease that we never saw. It stops when its next renewal is refused, or when its
 		// time runs out.
-		s.lost, s.before, s.lostAt, s.changedAt, s.freeAt = true, old, now, now, now
-		s.holderAlive, s.delayAsked = false, false
-		s.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
+		s = s.forgotten(now)
 	case rec.Token != old.Token || rec.Beat != old.Beat || rec.Nonce != old.Nonce || rec.Ended != old.Ended:
 		s.changedAt, s.freeAt, s.delayAsked = now, now, false
 		s.holderAlive = !rec.free()
 	}
 	s.rec, s.started = rec, true
+	return s
+}
+
+// forgotten notes that the store has lost the record which was seen last.
+func (s observation) forgotten(now time.Duration) observation {
+	s.lost, s.before, s.lostAt, s.changedAt, s.freeAt = true, s.rec, now, now, now
+	s.holderAlive, s.delayAsked = false, false
+	s.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
 	return s
 }
 

@@ -316,7 +316,7 @@ func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
 				}
 				first := take("m1")
 				restore, restored := b.mem.Backup(), make(chan struct{})
-				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}}
+				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, take: b.mem.Take}
 				lock.read = func(ctx context.Context) (lease.Record, error) {
 					if lastMoment && b.clock.Now() <= lease.DefaultTTL {
 						return b.mem.Read(ctx)
@@ -339,10 +339,43 @@ func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
 	}
 }
 
-// scriptedLock is a lock whose reads the test answers.
+// m3's take gets no answer, and m3 sees m2's lease. Then the take reaches a restored store.
+func TestALateTakeReachesTheRestoredStore(t *testing.T) {
+	inBubble(t, func(b *arena) {
+		restore, restored := b.mem.Backup(), make(chan struct{})
+		lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
+		lock.take = func(_ context.Context, free lease.Record, late lease.Claim) (lease.Held, error) {
+			lock.read = func(ctx context.Context) (lease.Record, error) {
+				defer close(restored)
+				lock.read, lock.take = b.mem.Read, b.mem.Take
+				_, err := b.mem.Take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL})
+				rec, _ := b.mem.Read(ctx)
+				restore(1e9, false)
+				if _, lateErr := b.mem.Take(ctx, free, late); err != nil || lateErr != nil {
+					b.t.Error(err, lateErr)
+				}
+				return rec, nil
+			}
+			return nil, context.DeadlineExceeded
+		}
+		b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+		<-restored
+		time.Sleep(lease.DefaultTTL) // for which m2 may work
+		b.wantDiary()
+		time.Sleep(lease.DefaultTTL)
+		b.wantDiary("m3 begins")
+	})
+}
+
+// scriptedLock is a lock whose reads and takes the test answers.
 type scriptedLock struct {
 	fedLock
 	read func(context.Context) (lease.Record, error)
+	take func(context.Context, lease.Record, lease.Claim) (lease.Held, error)
 }
 
 func (l *scriptedLock) Read(ctx context.Context) (lease.Record, error) { return l.read(ctx) }
+
+func (l *scriptedLock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
+	return l.take(ctx, seen, c)
+}
