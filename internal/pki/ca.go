@@ -301,7 +301,8 @@ func (s *Store) authority(name string) (*authority, error) {
 			certFile, cert.NotBefore.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
 			WithHint("set the clock: timedatectl")
 	case now.After(cert.NotAfter):
-		return nil, broken(certFile, fmt.Errorf("it expired on %s", cert.NotAfter.UTC().Format(time.RFC3339)))
+		return nil, exitcode.Errorf(exitcode.Refused, "%s cannot be used: it expired on %s", certFile, cert.NotAfter.UTC().Format(time.RFC3339)).
+			WithHint("check the clock; if it is right, the CA needs a new certificate: see docs/certificates.md")
 	}
 	return &authority{name: name, cert: cert, key: key}, nil
 }

@@ -157,9 +157,12 @@ func TestTexts(t *testing.T) {
 			end := r.Time.Add(5*24*time.Hour + time.Hour)
 			r.Masters[0].Certificates = []Certificate{{File: "apiserver-etcd-client.crt", NotAfter: end}, {File: "etcd/ca.crt", NotAfter: end}}
 		}, CodeCertificateExpiring, "etcd/ca.crt (and 1 more)", "on m1: hactl cert rotate-ca etcd"},
-		"one that cannot be":          {expiring(WatchNotice{Name: "certificates", Code: CodeCertificateOverdue}), CodeCertificateExpiring, "in 5 days", ""},
-		"a member cut off":            {func(r *Report) { r.Etcd.Members[2].Leader = "" }, CodeEtcdNoLeader, "losing one more", "on m3: journalctl -u hactl-etcd -n 50"},
-		"a program that just started": {func(r *Report) { r.Masters[0].Processes[3].Active = "activating" }, CodeProcessNotActive, "kube-scheduler of m1 is starting", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
+		"a certificate that ends before a CA": {func(r *Report) {
+			r.Masters[0].Certificates = []Certificate{{File: "apiserver.crt", NotAfter: r.Time.Add(time.Hour)}, {File: "ca.crt", NotAfter: r.Time.Add(48 * time.Hour)}}
+		}, CodeCertificateExpiring, "apiserver.crt (and 1 more)", "on m1: hactl cert renew"},
+		"a certificate that cannot be renewed": {expiring(WatchNotice{Name: "certificates", Code: CodeCertificateOverdue}), CodeCertificateExpiring, "in 5 days", ""},
+		"a member cut off":                     {func(r *Report) { r.Etcd.Members[2].Leader = "" }, CodeEtcdNoLeader, "losing one more", "on m3: journalctl -u hactl-etcd -n 50"},
+		"a program that just started":          {func(r *Report) { r.Masters[0].Processes[3].Active = "activating" }, CodeProcessNotActive, "kube-scheduler of m1 is starting", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
 		"one that always ends": {func(r *Report) {
 			r.Masters[0].Processes[3].Active, r.Masters[0].Processes[3].Restarts = "activating", 9
 		}, CodeProcessNotActive, "exits at every start", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},

@@ -130,7 +130,7 @@ func (j *judge) certificates(m *Master) {
 		if len(g.list) > 0 {
 			first := slices.MinFunc(g.list, func(a, b *Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 			hint := renew
-			if i := slices.IndexFunc(g.list, func(c *Certificate) bool { return caNames[c.File] != "" }); i >= 0 {
+			if i := slices.IndexFunc(g.list, func(c *Certificate) bool { return caNames[c.File] != "" && c.NotAfter.Equal(first.NotAfter) }); i >= 0 {
 				g.list[0], g.list[i] = g.list[i], g.list[0] // it is the cause: no certificate outlasts its CA
 				hint = j.hint.hactl(m.Name, "cert rotate-ca "+caNames[g.list[0].File])
 			}
