@@ -97,3 +97,16 @@ func TestEditsAreNoFailures(t *testing.T) {
 	}
 	m.healthy(t, "m1")
 }
+
+func TestARenamedSingletonRunsOnce(t *testing.T) {
+	m := up(t, 1)
+	for _, name := range []string{"first", "second"} {
+		m.configureAt(t, map[string]string{"m1": m.Host(1).Address().String()},
+			"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: "+name+", command: [/bin/sleep, 9d]}]\n", "m1")
+		m.bootstrap(t, []string{"m1"})
+		m.healthy(t, "m1")
+	}
+	if got := m.shell(t, "m1", "pgrep -cf '^/bin/sleep 9d'; find /etc/systemd -name '*@first*'").stdout; got != "1\n" {
+		t.Errorf("its processes, and the old unit's files: %s", got)
+	}
+}

@@ -23,6 +23,9 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.dropVIP(ctx); err != nil {
 		return "", err
 	}
+	if err := r.dropSingletons(ctx); err != nil { // another may need its metrics port
+		return "", err
+	}
 	// First restart the running units that changed, one after the other; then start the rest
 	// together.
 	for _, name := range r.order {
