@@ -31,7 +31,7 @@ func TestAlerts(t *testing.T) {
 	fires := func(alerts ...string) {
 		t.Helper()
 		for _, a := range alerts {
-			p.firing(t, a, true, 3*time.Minute)
+			p.firing(t, a, true, 8*time.Minute) // HactlBackupLate needs five
 			t.Logf("after %.0f s: %s fires", time.Since(began).Seconds(), a)
 		}
 	}
