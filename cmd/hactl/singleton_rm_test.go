@@ -45,9 +45,7 @@ func TestSingletonRm(t *testing.T) {
 	if err := h.Release(t.Context(), lease.Release{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waited.Enlist(t.Context(), etcdlock.Candidate{Name: "m2\nfake", ID: "2"}, nil); err != nil {
-		t.Fatal(err)
-	}
+	enlist(t, waited, "m2\nfake")
 	paused, h := take("paused")
 	if err := errors.Join(h.Release(t.Context(), lease.Release{}), paused.Pause(t.Context(), "test")); err != nil {
 		t.Fatal(err)

@@ -20,6 +20,22 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 )
 
+// enlist lists a candidate until the test ends. An entry that is not refreshed expires.
+func enlist(t *testing.T, lock *etcdlock.Lock, name string) {
+	t.Helper()
+	presence, err := lock.Enlist(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- presence.Run(t.Context()) }()
+	t.Cleanup(func() {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestSingletonCommands(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
@@ -35,9 +51,7 @@ func TestSingletonCommands(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := lock.Enlist(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil); err != nil {
-			t.Fatal(err)
-		}
+		enlist(t, lock, name)
 		e, err := lease.New(lease.Config{Lock: lock, Holder: name})
 		if err != nil {
 			t.Fatal(err)
