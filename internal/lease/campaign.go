@@ -14,7 +14,8 @@ import (
 type campaign struct {
 	e           *Elector
 	seen        observation
-	takenFrom   Record        // what the last take was to replace
+	takenFrom   Record        // what the first unanswered take was to replace, or else the last take
+	unanswered  bool          // a take got no answer, and may arrive at any time
 	yieldUntil  time.Duration // leave the lock to others until then, after a hand-over
 	giveUpAt    time.Duration // when this campaign ends without the lock; valid if Config.Wait is set
 	maxToken    int64         // the greatest token ever seen
@@ -203,10 +204,15 @@ func (c *campaign) askDelay(ctx context.Context) (bool, error) {
 }
 
 func (c *campaign) observe(rec Record) {
-	now := c.e.cfg.Clock.Now()
 	if c.isLateTake(rec) {
-		c.seen = c.seen.forgotten(now)
+		c.seen = c.seen.forgotten(c.e.cfg.Clock.Now())
 	}
+	c.accept(rec)
+}
+
+// accept is observe for a record whose origin is known.
+func (c *campaign) accept(rec Record) {
+	now := c.e.cfg.Clock.Now()
 	c.seen = c.e.rules.observe(c.seen, rec, now)
 	c.maxToken = max(c.maxToken, rec.Token)
 	if now >= c.yieldUntil || (!rec.free() && rec.ID != c.e.id) {
@@ -215,8 +221,8 @@ func (c *campaign) observe(rec Record) {
 	c.e.status.Update(func(s *Status) { s.Record = c.seen.rec })
 }
 
-// isLateTake reports whether rec has a new claim of ours, although the record had changed since our
-// last take. Only a restored store accepts that take.
+// isLateTake reports whether rec has a new claim of ours, although the record had changed since a take
+// that may have written it. Only a restored store accepts that take.
 func (c *campaign) isLateTake(rec Record) bool {
 	last := c.seen.rec
 	return !rec.free() && rec.ID == c.e.id && rec.Token > last.Token && (last.Token != c.takenFrom.Token || last.Beat != c.takenFrom.Beat)
@@ -226,17 +232,20 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	cfg := c.e.cfg
 	call, cancel := context.WithTimeout(ctx, cfg.CallTimeout)
 	defer cancel()
-	c.takenFrom = c.seen.rec
+	if !c.unanswered {
+		c.takenFrom = c.seen.rec
+	}
 	sent := cfg.Clock.Now()
 	held, err := cfg.Lock.Take(call, c.seen.rec, c.e.claim())
 	if err != nil {
+		c.unanswered = c.unanswered || !errors.Is(err, ErrChanged)
 		return nil, 0, fmt.Errorf("take: %w", err)
 	}
 	if held.Token() <= c.maxToken {
 		cfg.Logger.Warn("tokens went back: the store was restored without raising its revision; whoever checks tokens refuses this lease",
 			"token", held.Token(), "earlier", c.maxToken)
 	}
-	c.observe(c.seen.rec.taken(held.Token(), c.e.claim()))
+	c.accept(c.seen.rec.taken(held.Token(), c.e.claim()))
 	return held, c.e.rules.validFrom(sent, cfg.Clock.Now()), nil
 }
 

@@ -367,6 +367,45 @@ func TestALateTakeReachesTheRestoredStore(t *testing.T) {
 	})
 }
 
+// As above, but m3 sends a second take in between, and loses that race to m1.
+func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
+	for name, answer := range map[string]error{"refused": lease.ErrChanged, "unanswered": context.DeadlineExceeded} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(b *arena) {
+				restore, restored := b.mem.Backup(), make(chan struct{})
+				take := func(ctx context.Context, seen lease.Record, c lease.Claim) lease.Held {
+					held, err := b.mem.Take(ctx, seen, c)
+					if err != nil {
+						b.t.Error(err)
+					}
+					return held
+				}
+				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
+				lock.take = func(ctx context.Context, free lease.Record, late lease.Claim) (lease.Held, error) {
+					if err := take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL}).Release(ctx, lease.Release{}); err != nil {
+						b.t.Error(err)
+					}
+					lock.take = func(ctx context.Context, released lease.Record, _ lease.Claim) (lease.Held, error) {
+						defer close(restored)
+						lock.take = b.mem.Take
+						take(ctx, released, lease.Claim{ID: "m1", Holder: "m1", TTL: lease.DefaultTTL})
+						restore(1e9, false)
+						take(ctx, free, late)
+						return nil, answer
+					}
+					return nil, context.DeadlineExceeded
+				}
+				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+				<-restored
+				time.Sleep(lease.DefaultTTL) // for which m1 may work
+				b.wantDiary()
+				time.Sleep(lease.DefaultTTL)
+				b.wantDiary("m3 begins")
+			})
+		})
+	}
+}
+
 // scriptedLock is a lock whose reads and takes the test answers.
 type scriptedLock struct {
 	fedLock
