@@ -34,13 +34,13 @@ func (r *run) start(ctx context.Context) (string, error) {
 				return "", err
 			}
 		}
-		s, err := r.cfg.Host.State(ctx, name)
+		s, err := r.stateForRestart(ctx, name)
 		if err != nil {
 			return "", err
 		}
 		switch {
 		case !slices.Contains(r.journal.Restart, name):
-		case s.Active == units.Active || s.Active == units.Activating:
+		case isUp(s):
 			err := r.bringUp(ctx, name)
 			if err != nil && r.lacksSpace(ctx, name) {
 				err = r.journal.restarted(name) // systemd keeps trying to start it, with the new file
@@ -85,14 +85,13 @@ func (r *run) settleRestore() error {
 
 // bringUp makes one unit run with its current file, and returns when it is active.
 func (r *run) bringUp(ctx context.Context, name string) error {
-	s, err := r.cfg.Host.State(ctx, name)
+	s, err := r.stateForRestart(ctx, name)
 	if err != nil {
 		return err
 	}
 	stopPrinting := r.printStatus(ctx, name)
 	defer stopPrinting()
-	// A unit that is still starting uses the old file, and may never become active.
-	if !slices.Contains(r.journal.Restart, name) || s.Active != units.Active && s.Active != units.Activating {
+	if !slices.Contains(r.journal.Restart, name) || !isUp(s) {
 		if err := r.cfg.Host.Start(ctx, name); err != nil {
 			return r.unitError(ctx, name, err)
 		}
@@ -113,6 +112,19 @@ func (r *run) bringUp(ctx context.Context, name string) error {
 	defer release()
 	r.Say("restarting %s, whose settings changed", name)
 	return r.restart(ctx, name)
+}
+
+// isUp includes a unit that is still starting: it uses the old file, and may never become active.
+func isUp(s units.State) bool { return s.Active == units.Active || s.Active == units.Activating }
+
+// stateForRestart returns a unit's state, but for a closed socket that of its service. systemd does not
+// start a socket whose service runs, and an interrupted restart can leave the two like that.
+func (r *run) stateForRestart(ctx context.Context, name string) (units.State, error) {
+	s, err := r.cfg.Host.State(ctx, name)
+	if unit, isSocket := strings.CutSuffix(name, ".socket"); err == nil && isSocket && !isUp(s) {
+		return r.cfg.Host.State(ctx, systemd.FileName(unit))
+	}
+	return s, err
 }
 
 // restart stops a unit and starts it with its current file.

@@ -1,0 +1,97 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/units"
+)
+
+var errKilled = errors.New("the command was killed")
+
+// sockets is a fake systemd that, like the real one, does not start a socket whose service runs.
+type sockets struct {
+	units.Host
+	files  map[string]string // of the units that run: "old" or "new"
+	killAt int               // which start or stop, counted from 1, the command does not live to make
+}
+
+func (s *sockets) killed() bool {
+	s.killAt--
+	return s.killAt == 0
+}
+
+func (s *sockets) Rendered() ([]string, error) { return nil, nil }
+
+func (s *sockets) State(_ context.Context, name string) (units.State, error) {
+	if s.files[name] == "" {
+		return units.State{Active: units.Inactive}, nil
+	}
+	return units.State{Active: units.Active}, nil
+}
+
+func (s *sockets) Start(_ context.Context, name string) error {
+	unit, isSocket := strings.CutSuffix(name, ".socket")
+	switch {
+	case s.killed():
+		return errKilled
+	case s.files[name] != "":
+	case isSocket && s.files[unit+".service"] != "":
+		return errors.New("socket service already active, refusing")
+	default:
+		s.files[name] = "new"
+	}
+	return nil
+}
+
+func (s *sockets) Stop(_ context.Context, name string) error {
+	if s.killed() {
+		return errKilled
+	}
+	delete(s.files, name)
+	return nil
+}
+
+func (s *sockets) Restart(ctx context.Context, name string, _ bool) error {
+	if err := s.Stop(ctx, name); err != nil {
+		return err
+	}
+	return s.Start(ctx, name)
+}
+
+// Wherever a command is killed while it reopens a socket, the next one finishes that.
+func TestASocketIsReopenedAfterAKill(t *testing.T) {
+	for _, unit := range []string{master.Balancer, master.Egress} {
+		for killAt := 1; killAt <= 4; killAt++ {
+			synctest.Test(t, func(t *testing.T) {
+				socket, service := unit+".socket", unit+".service"
+				sd := &sockets{files: map[string]string{socket: "old", service: "old"}, killAt: killAt}
+				l := layout.Layout{Root: t.TempDir()}
+				r := newRun(Config{Layout: l, Host: sd})
+				r.cluster = &config.Cluster{Masters: make([]config.Master, 3)}
+				r.takeTurn = func(context.Context, string) (func(), error) { return func() {}, nil }
+				j, _ := open(t, l, CommandBootstrap)
+				defer j.close()
+				r.journal, r.order = j, []string{socket, service}
+				if err := j.mustRestart(socket, false); err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				if _, err := r.start(ctx); !errors.Is(err, errKilled) {
+					t.Fatalf("%s, killed at %d: %v", socket, killAt, err)
+				}
+				if _, err := r.start(ctx); err != nil || sd.files[socket] != "new" || sd.files[service] != "new" {
+					t.Errorf("%s, after a kill at %d: %v; running: %v", socket, killAt, err, sd.files)
+				}
+			})
+		}
+	}
+}
