@@ -74,6 +74,7 @@ func (a *Agent) wireShared() error {
 	if err != nil {
 		return err
 	}
+	keys.RegisterCAExpiry(a.registry, store)
 	a.key, err = store.ReadGossipKey()
 	return err
 }

@@ -78,6 +78,19 @@ func (s *Store) Certs(kubeconfigs ...string) ([]Cert, error) {
 	return all, nil
 }
 
+// CAExpiry returns when each readable CA expires, by its name in hactl cert rotate-ca. During a
+// rotation that is the earlier of its two dates.
+func (s *Store) CAExpiry() map[string]time.Time {
+	ends := map[string]time.Time{}
+	for _, ca := range cas {
+		if certs, err := readCerts(s.file(ca.name + ".crt")); err == nil {
+			first := slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+			ends[strings.TrimSuffix(ca.commonName, "-ca")] = first.NotAfter
+		}
+	}
+	return ends
+}
+
 // MarkOutdated marks the certificates in certs, which Certs has returned, that are valid but differ
 // from l.
 func (s *Store) MarkOutdated(certs []Cert, l Leaves) error {

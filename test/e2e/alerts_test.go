@@ -78,6 +78,8 @@ func TestAlerts(t *testing.T) {
 	p.notice = fmt.Sprintf("(%d - time())", time.Now().Add(365*24*time.Hour-5*time.Second).Unix())
 	p.noticeEarly(t)
 	fires("HactlReaderCertificateEnds")
+	p.change(t, `90 \* 86400`, "4000 * 86400") // more than a CA's ten years
+	fires("HactlCAExpires")
 	c.render(t, p)
 
 	fires("HactlCertificatesFail", "HactlBackupsFail")
@@ -105,7 +107,7 @@ func TestAlerts(t *testing.T) {
 var allAlerts = []string{
 	"HactlClusterSilent", "HactlMasterSilent", "HactlProgramSilent", "HactlEtcdNoLeader", "HactlNoAPIServer", "HactlSingletonStopped",
 	"HactlWatchdogHolds", "HactlProgramFlaps", "HactlEtcdFull", "HactlCertificatesFail", "HactlBackupsFail", "HactlBackupLate",
-	"HactlReaderCertificateEnds",
+	"HactlReaderCertificateEnds", "HactlCAExpires",
 }
 
 func rename(t *testing.T, from, to string) {

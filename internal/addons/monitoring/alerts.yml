@@ -90,6 +90,13 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.master }} cannot issue certificates that are due"
           description: "No certificate has expired yet. hactl status shows the reason, and hactl cert ls how long each one is still valid"
 
+      - alert: HactlCAExpires
+        expr: min by (cluster, ca) (hactl_ca_end_timestamp_seconds{job="hactl"}) - time() < 90 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the {{ $labels.ca }} CA expires in {{ $value | humanizeDuration }}"
+          description: "After that, its certificates are refused, and it can no longer be rotated. On a master: hactl cert rotate-ca {{ $labels.ca }}"
+
       - alert: HactlBackupsFail
         expr: max by (cluster) (hactl_backup_places_failing{job="hactl"}) > 0 or max by (cluster) (hactl_backup_rehearsal_failing{job="hactl"}) > 0
         for: 10m

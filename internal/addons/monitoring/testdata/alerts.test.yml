@@ -185,3 +185,14 @@ tests:
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 4m}
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 14m, exp_samples: [{labels: '{alertname="HactlReaderCertificateEnds"}', value: 1}]}
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 24m}
+
+  - name: a CA expires in 90 days, and is rotated on one master after the other
+    interval: 15s
+    input_series: # the test's clock begins at 0
+      - {series: 'hactl_ca_end_timestamp_seconds{job="hactl",cluster="c",master="m1",ca="etcd"}', values: '7776600x47 300000000x51'}
+      - {series: 'hactl_ca_end_timestamp_seconds{job="hactl",cluster="c",master="m2",ca="etcd"}', values: '7776600x59 300000000x39'}
+      - {series: 'hactl_ca_end_timestamp_seconds{job="hactl",cluster="c",master="m1",ca="kubernetes"}', values: '300000000x99'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 4m}
+      - {expr: 'count by (alertname, ca) (ALERTS)', eval_time: 14m, exp_samples: [{labels: '{alertname="HactlCAExpires",ca="etcd"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 24m}
