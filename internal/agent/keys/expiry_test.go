@@ -21,7 +21,7 @@ func TestCAExpiryFollowsARotation(t *testing.T) {
 		_, store, _ := newIssuer(t, l)
 		registry := prometheus.NewRegistry()
 		RegisterCAExpiry(registry, store)
-		check := func(when string, etcdCA []byte, want map[string]time.Duration) {
+		check := func(when string, etcdCA []byte, want map[string]int) {
 			t.Helper()
 			if err := os.WriteFile(filepath.Join(l.PKI(), "etcd/ca.crt"), etcdCA, 0o600); err != nil {
 				t.Fatal(err)
@@ -30,12 +30,12 @@ func TestCAExpiryFollowsARotation(t *testing.T) {
 			if err != nil || len(families) != 1 {
 				t.Fatalf("%s: %v, %v", when, families, err)
 			}
-			years := map[string]time.Duration{}
+			years := map[string]int{}
 			for _, m := range families[0].GetMetric() {
-				years[m.GetLabel()[0].GetValue()] = time.Until(time.Unix(int64(m.GetGauge().GetValue()), 0)).Round(year) / year
+				years[m.GetLabel()[0].GetValue()] = int(time.Until(time.Unix(int64(m.GetGauge().GetValue()), 0)).Round(year) / year)
 			}
 			if !maps.Equal(years, want) {
-				t.Errorf("%s: years left: %d, want %d", when, years, want)
+				t.Errorf("%s: years left: %v, want %v", when, years, want)
 			}
 		}
 		time.Sleep(9 * year)
@@ -43,8 +43,8 @@ func TestCAExpiryFollowsARotation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		check("during the rotation", stages.Issue["etcd/ca.crt"], map[string]time.Duration{"kubernetes": 1, "etcd": 1, "front-proxy": 1})
-		check("after it", stages.Alone["etcd/ca.crt"], map[string]time.Duration{"kubernetes": 1, "etcd": 10, "front-proxy": 1})
-		check("damaged", []byte("x"), map[string]time.Duration{"kubernetes": 1, "front-proxy": 1})
+		check("during the rotation", stages.Issue["etcd/ca.crt"], map[string]int{"kubernetes": 1, "etcd": 1, "front-proxy": 1})
+		check("after it", stages.Alone["etcd/ca.crt"], map[string]int{"kubernetes": 1, "etcd": 10, "front-proxy": 1})
+		check("damaged", []byte("x"), map[string]int{"kubernetes": 1, "front-proxy": 1})
 	})
 }
