@@ -267,13 +267,18 @@ func TestAnOrderedMove(t *testing.T) {
 	l.must(errors.Join(<-answer, slow(0), idle(0)))
 }
 
-// Only packets from the API servers are lost, so that the others have no reason to take the address.
+// A fifth of the packets to and from the API servers are lost, and no others, so that the other masters have
+// no reason to take the address.
 func TestAHolderThatLosesPacketsYields(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
 	first := l.settled()
-	first.sh(fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; "+
-		"add rule ip t c tcp sport %d-%d numgen random mod 5 0 drop'", firstAPIPort, firstAPIPort+2))
+	lose := func(match string) string { // at the receiver: TCP does not count what its own machine drops as sent
+		return fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; "+
+			"add rule ip t c %s %d-%d numgen random mod 5 0 drop'", match, firstAPIPort, firstAPIPort+2)
+	}
+	first.sh(lose("tcp sport"))
+	l.sh(lose("ip saddr " + l.ip4(first.host) + " tcp dport"))
 	l.holder(first)
 	l.await("the reason", func() error {
 		if !strings.Contains(l.read("log"), `reason="this master loses packets"`) {
