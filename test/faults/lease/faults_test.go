@@ -4,9 +4,11 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -199,8 +201,19 @@ func (w *world) happen(f fault, row *row) {
 	w.forget()
 }
 
-// allThere waits until one candidate has the lock and the other two are listed as waiting, so that
-// none is stuck.
+// takesPart returns an error unless the named candidate has the lock or waits for it. A dead process
+// stays listed for a while, so commandLine is asked, which is empty for such a one.
+func takesPart(info etcdlock.Info, name string, commandLine func(pid int) string) error {
+	waits := func(c etcdlock.Candidate) bool {
+		return c.Name == name && strings.Contains(commandLine(c.PID), "podmaster")
+	}
+	if info.Holder != name && !slices.ContainsFunc(info.Waiting, waits) {
+		return fmt.Errorf("%s neither holds nor waits", name)
+	}
+	return nil
+}
+
+// allThere waits until one candidate has the lock and the other two wait, so that none is stuck.
 func (w *world) allThere() {
 	w.t.Helper()
 	testwait.For(w.t, "all candidates to be there", 60*time.Second, func() error {
@@ -210,16 +223,13 @@ func (w *world) allThere() {
 		if err != nil {
 			return err
 		}
-		there := map[string]bool{info.Holder: true}
-		for _, c := range info.Waiting {
-			there[c.Name] = true
-		}
 		for _, h := range w.hosts {
-			if !there[h.name] {
-				return fmt.Errorf("%s neither holds nor waits", h.name)
-			}
+			err = errors.Join(err, takesPart(info, h.name, func(pid int) string {
+				text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+				return string(text)
+			}))
 		}
-		return nil
+		return err
 	})
 }
 

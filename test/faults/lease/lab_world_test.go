@@ -349,16 +349,13 @@ func (w *labWorld) allThere() {
 		if err != nil {
 			return err
 		}
-		there := map[string]bool{info.Holder: true}
-		for _, c := range info.Waiting {
-			there[c.Name] = true
-		}
 		for _, h := range w.hosts {
-			if !there[h.Name()] {
-				return fmt.Errorf("%s neither holds nor waits", h.Name())
-			}
+			err = errors.Join(err, takesPart(info, h.Name(), func(pid int) string {
+				text, _ := w.try(h, fmt.Sprintf("cat /proc/%d/cmdline", pid))
+				return text
+			}))
 		}
-		return nil
+		return err
 	})
 }
 
