@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +73,7 @@ func (w *podWorld) setUp(m podMode) {
 		w.sh(h, "systemctl stop --no-block "+podmaster+" 2>/dev/null; rm -f "+podFolder+"/*")
 	}
 	for _, h := range w.hosts {
-		w.stopped(h)
+		w.stopped(h, "failed") // the last fault may have killed it
 		w.podGone(h)
 		_ = os.Remove(h.log)
 	}
@@ -99,11 +100,11 @@ kubelet-keyfile: %[8]s
 	w.forget()
 }
 
-// stopped waits until podmaster has ended on h.
-func (w *podWorld) stopped(h *labHost) {
+// stopped waits until podmaster has ended on h: cleanly, or in one of the other states.
+func (w *podWorld) stopped(h *labHost, others ...string) {
 	w.t.Helper()
 	testwait.For(w.t, "podmaster to end on "+h.Name(), 90*time.Second, func() error {
-		if out, _ := w.try(h, "systemctl is-active "+podmaster); out != "inactive" {
+		if out, _ := w.try(h, "systemctl is-active "+podmaster); out != "inactive" && !slices.Contains(others, out) {
 			return errors.New(out)
 		}
 		return nil
@@ -313,7 +314,7 @@ func unconfirmedFaults() []podFault {
 	}
 	return []podFault{
 		{name: "kill podmaster", renews: true, unconfirmed: true, hit: plain(signalMain("KILL"))},
-		{name: "kill podmaster and guard", renews: true, unconfirmed: true, hit: func(w *podWorld, h *labHost) { w.sh(h, "systemctl kill -s KILL 'podmaster-guard-*' "+podmaster) }},
+		{name: "kill podmaster and guard", renews: true, unconfirmed: true, hit: plain(killPodmasterAndGuard)},
 		{name: "freeze podmaster", renews: true, unconfirmed: true, hit: plain(signalMain("STOP"))},
 		{name: "freeze podmaster's whole unit", renews: true, unconfirmed: true, hit: plain(freezeUnit)},
 		{name: "cut from etcd", moves: true, unconfirmed: true, hit: plain(cutFromOthers), mend: plain(heal)},

@@ -34,7 +34,8 @@ func unitFaults() []labFault {
 		// Without the drop-in, the unit is no longer bound to podmaster's. Only podmaster's will (see
 		// cmd/podmaster/cleanup.go) still names it.
 		{name: "the drop-in is deleted, podmaster and guard are killed at once", renews: true, hit: func(w *labWorld, h *labHost) {
-			w.sh(h, "rm -r /run/systemd/system/work.service.d && systemctl daemon-reload && kill -KILL $(systemctl show -P MainPID 'podmaster-guard-*' "+podmaster+")")
+			w.sh(h, "rm -r /run/systemd/system/work.service.d && systemctl daemon-reload")
+			killPodmasterAndGuard(w, h)
 		}},
 		{name: "kill the guard", renews: true, hit: func(w *labWorld, h *labHost) {
 			w.sh(h, "systemctl kill -s KILL 'podmaster-guard-*'")
@@ -103,6 +104,12 @@ func signalMain(sig string) func(*labWorld, *labHost) {
 
 // freezeUnit freezes podmaster's whole unit, so that only systemd's watchdog can react.
 func freezeUnit(w *labWorld, h *labHost) { w.sh(h, "systemctl freeze "+podmaster) }
+
+// killPodmasterAndGuard does not use systemctl kill: that takes one unit after the other, and the guard
+// may have ended in between.
+func killPodmasterAndGuard(w *labWorld, h *labHost) {
+	w.sh(h, "kill -KILL $(systemctl show -P MainPID 'podmaster-guard-*' "+podmaster+")")
+}
 
 func killWorkUnit(w *labWorld, h *labHost) { w.sh(h, "systemctl kill -s KILL "+workUnit) }
 
