@@ -175,11 +175,13 @@ func (p *Prober) Run(ctx context.Context) error {
 		)
 		select {
 		case <-ctx.Done():
-			return nil
 		case ended = <-outcomes:
 		case <-p.kick:
 			kick = true
 		case <-timer.C:
+		}
+		if ctx.Err() != nil { // it has cut the probes short, which says nothing about the backend
+			return nil
 		}
 		now := time.Now()
 		if now.Sub(due) > lateBy {
@@ -259,7 +261,8 @@ func (p *Prober) probe(ctx, run context.Context, a *attempt, fresh bool, outcome
 	if a.patience > 0 {
 		defer time.AfterFunc(a.patience/2, func() { p.doubt(ctx, a) }).Stop()
 	}
-	if r := p.cfg.Check(ctx, fresh); inTime() {
+	// ctx ends a moment before it calls that function, so a check can return in between.
+	if r := p.cfg.Check(ctx, fresh); ctx.Err() == nil && inTime() {
 		end(r)
 	}
 }

@@ -317,7 +317,7 @@ func TestLaterProbesShareTheFirstOnesSilence(t *testing.T) {
 		reports := 0
 		_ = New(Config{
 			Timeout: 3 * time.Second,
-			Check:   func(context.Context, bool) Result { <-ctx.Done(); return Result{} },
+			Check:   func(ctx context.Context, _ bool) Result { <-ctx.Done(); return Result{} },
 			Report: func(r Result) {
 				if reports++; r.Answer != pool.Silent || r.Took != 3*time.Second {
 					t.Errorf("report %d: %+v", reports, r)
