@@ -103,7 +103,13 @@ func TestOnlyMembersOfTheSameClusterStandIn(t *testing.T) {
 				Cluster: func() (uint64, error) { return machine(own), nil },
 			}}
 		}
-		answers := func(s *others) bool { _, err := s.find(t.Context()); return err == nil }
+		answers := func(s *others) bool {
+			o, err := s.find(t.Context())
+			if err == nil {
+				o.calls.Done()
+			}
+			return err == nil
+		}
 		strangers, mates := among(3), among(1)
 		defer strangers.forget()
 		defer mates.forget()
