@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,7 +74,9 @@ func NewRawKV(t *testing.T, m *Master) clientv3.KV {
 func (m *Master) Hold() (release func()) {
 	m.TB.Helper()
 	s := m.Server().Backend().Snapshot()
-	return func() { _ = s.Close() }
+	release = sync.OnceFunc(func() { _ = s.Close() })
+	m.TB.Cleanup(release) // or the member of a failed test never stops
+	return release
 }
 
 // Defragment starts a defragmentation like any client, and returns when the database is locked.

@@ -49,7 +49,7 @@ const (
 	detourMark = "hactl-detour"
 	// clusterMark is beside it, with the ID of the cluster that the call is for.
 	clusterMark = "hactl-cluster"
-	// detourTry is how long another member may take to show that it works, and how long to wait
+	// detourTry is how long another member gets at least to show that it works, and how long to wait
 	// until other members no longer need this one.
 	detourTry = time.Second
 	// detourPatience is how long to wait for calls that are under way before the
@@ -412,7 +412,7 @@ func connect(at []resolver.Address, creds credentials.TransportCredentials) (*gr
 }
 
 func (d *Detour) tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, detourTry)
+	ctx, cancel := context.WithTimeout(ctx, max(detourTry, d.cfg.Election)) // a slow network has a longer election timeout
 	defer cancel()
 	resp, err := etcdserverpb.NewKVClient(conn).Range(d.marked(ctx), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
 	if err == nil && resp.GetHeader().GetClusterId() != uint64(d.server().Cluster().ID()) { // older releases ignore clusterMark
