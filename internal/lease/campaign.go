@@ -14,8 +14,7 @@ import (
 type campaign struct {
 	e           *Elector
 	seen        observation
-	takenFrom   Record        // what the first unanswered take was to replace, or else the last take
-	unanswered  bool          // a take got no answer, and may arrive at any time
+	firstFrom   *Record       // what the first take was to replace; a copy of any take may arrive at any time
 	yieldUntil  time.Duration // leave the lock to others until then, after a hand-over
 	giveUpAt    time.Duration // when this campaign ends without the lock; valid if Config.Wait is set
 	maxToken    int64         // the greatest token ever seen
@@ -224,21 +223,21 @@ func (c *campaign) accept(rec Record) {
 // isLateTake reports whether rec has a new claim of ours, although the record had changed since a take
 // that may have written it. Only a restored store accepts that take.
 func (c *campaign) isLateTake(rec Record) bool {
-	last := c.seen.rec
-	return !rec.free() && rec.ID == c.e.id && rec.Token > last.Token && (last.Token != c.takenFrom.Token || last.Beat != c.takenFrom.Beat)
+	last, from := c.seen.rec, c.firstFrom
+	newClaim := !rec.free() && rec.ID == c.e.id && (rec.Token > last.Token || rec.ID != last.ID)
+	return newClaim && from != nil && (last.Token != from.Token || last.Beat != from.Beat)
 }
 
 func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	cfg := c.e.cfg
 	call, cancel := context.WithTimeout(ctx, cfg.CallTimeout)
 	defer cancel()
-	if !c.unanswered {
-		c.takenFrom = c.seen.rec
+	if c.firstFrom == nil {
+		c.firstFrom = new(c.seen.rec)
 	}
 	sent := cfg.Clock.Now()
 	held, err := cfg.Lock.Take(call, c.seen.rec, c.e.claim())
 	if err != nil {
-		c.unanswered = c.unanswered || !errors.Is(err, ErrChanged)
 		return nil, 0, fmt.Errorf("take: %w", err)
 	}
 	if held.Token() <= c.maxToken {

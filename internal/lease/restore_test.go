@@ -341,35 +341,44 @@ func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
 
 // m3's take gets no answer, and m3 sees m2's lease. Then the take reaches a restored store.
 func TestALateTakeReachesTheRestoredStore(t *testing.T) {
-	inBubble(t, func(b *arena) {
-		restore, restored := b.mem.Backup(), make(chan struct{})
-		lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
-		lock.take = func(_ context.Context, free lease.Record, late lease.Claim) (lease.Held, error) {
-			lock.read = func(ctx context.Context) (lease.Record, error) {
-				defer close(restored)
-				lock.read, lock.take = b.mem.Read, b.mem.Take
-				_, err := b.mem.Take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL})
-				rec, _ := b.mem.Read(ctx)
-				restore(1e9, false)
-				if _, lateErr := b.mem.Take(ctx, free, late); err != nil || lateErr != nil {
-					b.t.Error(err, lateErr)
+	for name, raise := range map[string]int64{"revisions raised": 1e9, "the token of m2 is used again": -1} { // the restore takes a revision
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(b *arena) {
+				restore, restored := b.mem.Backup(), make(chan struct{})
+				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
+				lock.take = func(_ context.Context, free lease.Record, late lease.Claim) (lease.Held, error) {
+					lock.read = func(ctx context.Context) (lease.Record, error) {
+						defer close(restored)
+						lock.read, lock.take = b.mem.Read, b.mem.Take
+						_, err := b.mem.Take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL})
+						rec, _ := b.mem.Read(ctx)
+						restore(raise, false)
+						if _, lateErr := b.mem.Take(ctx, free, late); err != nil || lateErr != nil {
+							b.t.Error(err, lateErr)
+						}
+						return rec, nil
+					}
+					return nil, context.DeadlineExceeded
 				}
-				return rec, nil
-			}
-			return nil, context.DeadlineExceeded
-		}
-		b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
-		<-restored
-		time.Sleep(lease.DefaultTTL) // for which m2 may work
-		b.wantDiary()
-		time.Sleep(lease.DefaultTTL)
-		b.wantDiary("m3 begins")
-	})
+				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+				<-restored
+				time.Sleep(lease.DefaultTTL) // for which m2 may work
+				b.wantDiary()
+				time.Sleep(lease.DefaultTTL)
+				b.wantDiary("m3 begins")
+			})
+		})
+	}
 }
 
-// As above, but m3 sends a second take in between, and loses that race to m1.
+// As above, but m3 sends a second take in between, and loses that race to m1. A take that was refused
+// can arrive late, too: it may have been sent to several members.
 func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
-	for name, answer := range map[string]error{"refused": lease.ErrChanged, "unanswered": context.DeadlineExceeded} {
+	for name, answers := range map[string]struct{ first, second error }{
+		"unanswered, then refused": {context.DeadlineExceeded, lease.ErrChanged},
+		"both unanswered":          {context.DeadlineExceeded, context.DeadlineExceeded},
+		"both refused":             {lease.ErrChanged, lease.ErrChanged},
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {
 				restore, restored := b.mem.Backup(), make(chan struct{})
@@ -391,9 +400,9 @@ func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
 						take(ctx, released, lease.Claim{ID: "m1", Holder: "m1", TTL: lease.DefaultTTL})
 						restore(1e9, false)
 						take(ctx, free, late)
-						return nil, answer
+						return nil, answers.second
 					}
-					return nil, context.DeadlineExceeded
+					return nil, answers.first
 				}
 				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
 				<-restored
