@@ -118,11 +118,13 @@ func (r *run) bringUp(ctx context.Context, name string) error {
 func isUp(s units.State) bool { return s.Active == units.Active || s.Active == units.Activating }
 
 // stateForRestart returns a unit's state, but for a closed socket that of its service. systemd does not
-// start a socket whose service runs, and an interrupted restart can leave the two like that.
+// start a socket whose service runs or still drains, and an interrupted restart can leave the two like that.
 func (r *run) stateForRestart(ctx context.Context, name string) (units.State, error) {
 	s, err := r.cfg.Host.State(ctx, name)
 	if unit, isSocket := strings.CutSuffix(name, ".socket"); err == nil && isSocket && !isUp(s) {
-		return r.cfg.Host.State(ctx, systemd.FileName(unit))
+		if s, err = r.cfg.Host.State(ctx, systemd.FileName(unit)); s.Active == units.Deactivating {
+			s.Active = units.Active
+		}
 	}
 	return s, err
 }

@@ -19,8 +19,9 @@ var errKilled = errors.New("the command was killed")
 // sockets is a fake systemd that, like the real one, does not start a socket whose service runs.
 type sockets struct {
 	units.Host
-	files  map[string]string // of the units that run: "old" or "new"
+	files  map[string]string // of the units that run: "old", "new" or "stopping"
 	killAt int               // which start or stop, counted from 1, the command does not live to make
+	drains bool              // that stop has begun, and takes a while
 }
 
 func (s *sockets) killed() bool {
@@ -31,8 +32,11 @@ func (s *sockets) killed() bool {
 func (s *sockets) Rendered() ([]string, error) { return nil, nil }
 
 func (s *sockets) State(_ context.Context, name string) (units.State, error) {
-	if s.files[name] == "" {
+	switch s.files[name] {
+	case "":
 		return units.State{Active: units.Inactive}, nil
+	case "stopping":
+		return units.State{Active: units.Deactivating}, nil
 	}
 	return units.State{Active: units.Active}, nil
 }
@@ -53,6 +57,9 @@ func (s *sockets) Start(_ context.Context, name string) error {
 
 func (s *sockets) Stop(_ context.Context, name string) error {
 	if s.killed() {
+		if s.drains {
+			s.files[name] = "stopping"
+		}
 		return errKilled
 	}
 	delete(s.files, name)
@@ -69,10 +76,10 @@ func (s *sockets) Restart(ctx context.Context, name string, _ bool) error {
 // Wherever a command is killed while it reopens a socket, the next one finishes that.
 func TestASocketIsReopenedAfterAKill(t *testing.T) {
 	for _, unit := range []string{master.Balancer, master.Egress} {
-		for killAt := 1; killAt <= 4; killAt++ {
+		for _, kill := range []sockets{{killAt: 1}, {killAt: 2}, {killAt: 2, drains: true}, {killAt: 3}, {killAt: 4}} {
 			synctest.Test(t, func(t *testing.T) {
 				socket, service := unit+".socket", unit+".service"
-				sd := &sockets{files: map[string]string{socket: "old", service: "old"}, killAt: killAt}
+				sd := &sockets{files: map[string]string{socket: "old", service: "old"}, killAt: kill.killAt, drains: kill.drains}
 				l := layout.Layout{Root: t.TempDir()}
 				r := newRun(Config{Layout: l, Host: sd})
 				r.cluster = &config.Cluster{Masters: make([]config.Master, 3)}
@@ -86,10 +93,10 @@ func TestASocketIsReopenedAfterAKill(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				if _, err := r.start(ctx); !errors.Is(err, errKilled) {
-					t.Fatalf("%s, killed at %d: %v", socket, killAt, err)
+					t.Fatalf("%s, killed at %d: %v", socket, kill.killAt, err)
 				}
 				if _, err := r.start(ctx); err != nil || sd.files[socket] != "new" || sd.files[service] != "new" {
-					t.Errorf("%s, after a kill at %d: %v; running: %v", socket, killAt, err, sd.files)
+					t.Errorf("%s, after a kill at %d: %v; running: %v", socket, kill.killAt, err, sd.files)
 				}
 			})
 		}
