@@ -58,7 +58,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("again", "with --restore: also if the cluster already comes from that backup"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			yes("prune", "remove the machines that the file no longer has"),
-			yes("finalize", "end a minor upgrade, after which there is no rollback, and upgrade the kubelets"),
+			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
