@@ -105,23 +105,32 @@ func (l *Lock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (leas
 	if err != nil {
 		return nil, fmt.Errorf("etcd: %w", err)
 	}
+	token, taken := l.tokenOf(resp, v.Claim)
+	if !taken {
+		return nil, lease.ErrChanged
+	}
+	h := l.held(token, v, storeOf(resp))
+	if storeOf(resp).Forgets(lease.Record{Rev: seen.Rev, Store: seen.Store, Epoch: seen.Epoch}) {
+		// etcd was restored while the request was on its way. There may have been leases
+		// that the backup does not contain.
+		_ = h.Release(ctx, lease.Release{Reason: "etcd was restored"}) // else it expires
+		return nil, lease.ErrChanged
+	}
+	return h, nil
+}
+
+// tokenOf returns the revision at which a take wrote its claim, in this copy or an earlier one.
+func (l *Lock) tokenOf(resp *etcdserverpb.TxnResponse, claim string) (token int64, taken bool) {
 	if resp.Succeeded {
-		h := l.held(resp.Header.GetRevision(), v, storeOf(resp))
-		if storeOf(resp).Forgets(lease.Record{Rev: seen.Rev, Store: seen.Store, Epoch: seen.Epoch}) {
-			// etcd was restored while the request was on its way. There may have been leases
-			// that the backup does not contain.
-			_ = h.Release(ctx, lease.Release{Reason: "etcd was restored"}) // else it expires
-			return nil, lease.ErrChanged
-		}
-		return h, nil
+		return resp.Header.GetRevision(), true
 	}
 	for _, kv := range l.keyValues(resp) {
 		var now termValue
-		if string(kv.Key) == string(l.key(keyTerm)) && json.Unmarshal(kv.Value, &now) == nil && now.Claim == v.Claim && now.Ended == nil {
-			return l.held(kv.ModRevision, v, storeOf(resp)), nil
+		if string(kv.Key) == string(l.key(keyTerm)) && json.Unmarshal(kv.Value, &now) == nil && now.Claim == claim && now.Ended == nil {
+			return kv.ModRevision, true
 		}
 	}
-	return nil, lease.ErrChanged
+	return 0, false
 }
 
 func valueOf(c lease.Claim) termValue {

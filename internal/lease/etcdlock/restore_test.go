@@ -1,9 +1,13 @@
 package etcdlock
 
 import (
+	"context"
 	"errors"
 	"os"
 	"testing"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
@@ -78,4 +82,41 @@ func TestRestoredEtcd(t *testing.T) {
 	if err := second.Renewal(0)(t.Context()); err != nil {
 		t.Errorf("the current holder: %v", err)
 	}
+}
+
+// A take that reaches another etcd than the one that was read is given back, whichever copy of it
+// is answered.
+func TestATakeThatReachesARestoredEtcdIsGivenBack(t *testing.T) {
+	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	for _, answered := range []string{"first", "second"} {
+		c := dial(t, cluster)
+		l, err := c.Lock(answered)
+		if err != nil {
+			t.Fatal(err)
+		}
+		seen, err := l.Read(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if answered == "second" {
+			c.endpoints[0].kv = twice{c.endpoints[0].kv}
+		}
+		seen.Store++
+		if _, err := l.Take(t.Context(), seen, claim("late")); !errors.Is(err, lease.ErrChanged) {
+			t.Errorf("the %s copy is answered: %v, want %v", answered, err, lease.ErrChanged)
+		}
+		if rec, err := l.Read(t.Context()); err != nil || !rec.Ended {
+			t.Errorf("after the %s copy: %+v, %v", answered, rec, err)
+		}
+	}
+}
+
+// twice sends each transaction twice, and loses the first answer.
+type twice struct{ etcdserverpb.KVClient }
+
+func (k twice) Txn(ctx context.Context, req *etcdserverpb.TxnRequest, opts ...grpc.CallOption) (*etcdserverpb.TxnResponse, error) {
+	if _, err := k.KVClient.Txn(ctx, req, opts...); err != nil {
+		return nil, err
+	}
+	return k.KVClient.Txn(ctx, req, opts...)
 }
