@@ -119,10 +119,10 @@ func (p *planner) upgrades() (tasks []Task) {
 	switch {
 	case p.Finalize && (emulates || p.finalizing() || !sameMinor(p.running, p.wanted)):
 		tasks = append(tasks, Task{Machine: p.lead, Action: Finalize, About: "finalize the upgrade to " + p.wanted})
-	case p.served != p.wanted && emulates:
+	case p.served != p.wanted && sameMinor(p.running, p.wanted):
 		p.note("the masters emulate %s, and the kubelets stay: hactl apply --finalize goes on, hactl upgrade rollback goes back", p.served)
 	case p.served != p.wanted:
-		p.note("the kubelets stay at %s until hactl apply --finalize; hactl upgrade rollback goes back until then, unless the check Emulation warns of one step", p.served)
+		p.note("unless the check Emulation warns of one step, the masters will emulate %s, and the kubelets stay: hactl apply --finalize goes on, hactl upgrade rollback goes back", p.served)
 	}
 	return tasks
 }
