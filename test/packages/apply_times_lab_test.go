@@ -16,6 +16,7 @@ import (
 // TestApplyTimes prints how long it takes from bare hosts to a pod that answers, and how busy the processors are.
 // All hosts share those, and one processor carries about seven idle nodes: twenty workers need four.
 func TestApplyTimes(t *testing.T) {
+	const apply = applyAll + "--parallel 5 " // a starved worker fails its check, and is joined again
 	dist := allPackages(t)
 	for _, n := range []int{2, min(20, 5*runtime.NumCPU())} {
 		t.Run(fmt.Sprint(n, " workers"), func(t *testing.T) {
@@ -28,12 +29,12 @@ func TestApplyTimes(t *testing.T) {
 			j.trustedDesk(s)
 			s.must("desk", atDesk(s.listWorkers(workers...)+"sed -i /^mastersAsNodes:/d cluster.yaml"))
 			s.measure("to a pod that answers", func() {
-				s.must("desk", atDesk("set -o pipefail; "+applyAll+`--parallel 5 2>&1 | while read -r line; do echo "$SECONDS $line"; done`))
+				s.must("desk", atDesk("set -o pipefail; "+apply+`2>&1 | while read -r line; do echo "$SECONDS $line"; done`))
 				s.deploy("m1", "first")
 				s.says("m1", kubectl+"get --raw /api/v1/namespaces/default/services/first:80/proxy/", "this is first")
 			})
 			s.healthy("m1")
-			s.measure("an unchanged run", func() { s.says("desk", atDesk(applyAll), "nothing to do") })
+			s.measure("an unchanged run", func() { s.says("desk", atDesk(apply), "nothing to do") })
 		})
 	}
 }
