@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
@@ -37,13 +36,31 @@ func inWindow(ws []window, now time.Duration) (end time.Duration, in bool) {
 type world struct {
 	start time.Time
 	mem   *leasetest.Memory
-	away  []window     // the lock does not answer
-	lives atomic.Int32 // counts the restores that do not change the store's ID
+	away  []window // the lock does not answer
 	judge *judge
 	fence bool // a dead man's switch kills the work at the deadline
 	deaf  bool // watches never send anything
 	loss  int  // one in this many answers is lost
 	cfg   lease.Config
+
+	mu    sync.Mutex
+	takes []sentTake
+}
+
+// sentTake is a take, with a backup from the moment at which it was sent.
+type sentTake struct {
+	restore func(raise int64, another bool)
+	arrive  func() // one more copy, whose answer nobody awaits
+}
+
+// anyTake returns one of the takes that have been sent, if there is one.
+func (w *world) anyTake(rng *rand.Rand) (sentTake, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.takes) == 0 {
+		return sentTake{}, false
+	}
+	return w.takes[rng.IntN(len(w.takes))], true
 }
 
 func (w *world) now() time.Duration { return time.Since(w.start) }
@@ -193,19 +210,19 @@ func (l link) Read(ctx context.Context) (lease.Record, error) {
 }
 
 func (l link) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
+	w := l.p.w
+	w.mu.Lock()
+	w.takes = append(w.takes, sentTake{w.mem.Backup(), func() { _, _ = w.mem.Take(context.Background(), seen, c) }})
+	w.mu.Unlock()
 	var first sync.Mutex
 	var won lease.Held
-	life := l.p.w.lives.Load()
 	h, err := send(ctx, l.p, func() (lease.Held, error) {
 		first.Lock()
 		defer first.Unlock()
-		if l.p.w.lives.Load() != life {
-			return nil, errLink // sent before the store was restored
-		}
 		if won != nil { // a repeated request finds the claim of the first one
 			return won, nil
 		}
-		h, err := l.p.w.mem.Take(context.Background(), seen, c)
+		h, err := w.mem.Take(context.Background(), seen, c)
 		if err == nil {
 			won = h
 		}

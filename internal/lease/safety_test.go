@@ -166,14 +166,16 @@ func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []
 		now, _ := w.mem.Read(context.Background())
 		return knows.Rev != 0 && (another || knows.Token == now.Token && now.Token != 0)
 	}) {
-		w.judge.event(fmt.Sprintf("a backup %v old is restored, raised by %d, as another store: %v", age, raise, another))
+		backup, arrive := fmt.Sprint(age, " old"), func() {}
+		if take, sent := w.anyTake(rng); sent && rng.IntN(2) == 0 {
+			backup, restore, arrive = "as old as a take that then arrives", take.restore, take.arrive
+		}
+		w.judge.event(fmt.Sprintf("a backup %s is restored, raised by %d, as another store: %v", backup, raise, another))
 		if raise == 0 {
 			w.judge.tokensWentBack()
 		}
-		if !another {
-			w.lives.Add(1)
-		}
 		restore(raise, another)
+		arrive()
 	}
 }
 
