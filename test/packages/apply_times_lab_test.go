@@ -5,6 +5,7 @@ package packages
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,11 +15,11 @@ import (
 )
 
 // TestApplyTimes prints how long it takes from bare hosts to a pod that answers, and how busy the processors are.
-// All hosts share those, and one processor carries about seven idle nodes: twenty workers need four.
+// All hosts share those, and a slow processor carries three workers and its part of the masters.
 func TestApplyTimes(t *testing.T) {
 	const apply = applyAll + "--parallel 5 " // a starved worker fails its check, and is joined again
 	dist := allPackages(t)
-	for _, n := range []int{2, min(20, 5*runtime.NumCPU())} {
+	for _, n := range []int{2, min(20, 3*runtime.NumCPU())} {
 		t.Run(fmt.Sprint(n, " workers"), func(t *testing.T) {
 			var workers []string
 			for i := range n {
@@ -34,7 +35,11 @@ func TestApplyTimes(t *testing.T) {
 				s.says("m1", kubectl+"get --raw /api/v1/namespaces/default/services/first:80/proxy/", "this is first")
 			})
 			s.healthy("m1")
-			s.measure("an unchanged run", func() { s.says("desk", atDesk(apply), "nothing to do") })
+			s.measure("an unchanged run", func() {
+				if out := s.must("desk", atDesk(apply)); !strings.Contains(out, "nothing to do") {
+					t.Errorf("an unchanged run did something:\n%s", out)
+				}
+			})
 		})
 	}
 }
