@@ -237,6 +237,9 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	}
 	sent := cfg.Clock.Now()
 	held, err := cfg.Lock.Take(call, c.seen.rec, c.e.claim())
+	if errors.Is(err, ErrRestored) {
+		c.seen = c.seen.forgotten(cfg.Clock.Now())
+	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("take: %w", err)
 	}

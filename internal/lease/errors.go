@@ -19,8 +19,8 @@ var (
 	// ErrChanged is returned by Lock.Take when the record is no longer as the candidate saw it.
 	// The lock was not taken. Held.Renewal returns it, too.
 	ErrChanged = errors.New("the record changed meanwhile")
-	// ErrRestored is returned by a renewal that has succeeded, although the store has lost data
-	// since the lock was taken. It may no longer know a later holder.
+	// ErrRestored is returned by a take or a renewal that was written, although the store has lost
+	// data since the lock was read or taken. It may no longer know a later holder.
 	ErrRestored = errors.New("the store was restored")
 	// ErrNotTaken is wrapped by Run's error when the lock could not be taken within
 	// Config.Wait. No work was started.

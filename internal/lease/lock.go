@@ -15,9 +15,9 @@ type Lock interface {
 	// meanwhile. It closes the channel when ctx ends or the watch breaks.
 	Watch(ctx context.Context, after Record) <-chan Record
 	// Take writes the claim in one step, provided that the record's Token, Beat, Nonce and Order
-	// are still those of seen and that, as far as can be told, the store was not restored
-	// since. If they are not, it returns ErrChanged. After any other error the claim may or may
-	// not have been written; a later Read tells.
+	// are still those of seen. If they are not, it returns ErrChanged. If it has written the claim
+	// to a store that was restored since, as far as can be told, it returns ErrRestored. After any
+	// other error the claim may or may not have been written; a later Read tells.
 	Take(ctx context.Context, seen Record, c Claim) (Held, error)
 }
 

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -413,6 +414,26 @@ func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Only the answer to m3's take shows the restore: other writes hide it from the next read.
+func TestARestoreThatOnlyTheTakeNoticed(t *testing.T) {
+	inBubble(t, func(b *arena) {
+		restored := make(chan struct{})
+		lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
+		lock.take = func(ctx context.Context, free lease.Record, c lease.Claim) (lease.Held, error) {
+			defer close(restored)
+			lock.take = b.mem.Take
+			_, err := b.mem.Take(ctx, free, c)
+			return nil, cmp.Or(err, lease.ErrRestored)
+		}
+		b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+		<-restored
+		time.Sleep(lease.DefaultTTL) // for which a forgotten holder may work
+		b.wantDiary()
+		time.Sleep(lease.DefaultTTL)
+		b.wantDiary("m3 begins")
+	})
 }
 
 // scriptedLock is a lock whose reads and takes the test answers.

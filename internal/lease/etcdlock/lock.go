@@ -109,14 +109,12 @@ func (l *Lock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (leas
 	if !taken {
 		return nil, lease.ErrChanged
 	}
-	h := l.held(token, v, storeOf(resp))
-	if storeOf(resp).Forgets(lease.Record{Rev: seen.Rev, Store: seen.Store, Epoch: seen.Epoch}) {
-		// etcd was restored while the request was on its way. There may have been leases
-		// that the backup does not contain.
-		_ = h.Release(ctx, lease.Release{Reason: "etcd was restored"}) // else it expires
-		return nil, lease.ErrChanged
+	if token <= seen.Rev || storeOf(resp).Forgets(lease.Record{Store: seen.Store, Epoch: seen.Epoch}) {
+		// etcd was restored while the request was on its way, and may have forgotten a lease. The
+		// claim stays, so that the other candidates wait, too.
+		return nil, lease.ErrRestored
 	}
-	return h, nil
+	return l.held(token, v, storeOf(resp)), nil
 }
 
 // tokenOf returns the revision at which a take wrote its claim, in this copy or an earlier one.

@@ -84,29 +84,35 @@ func TestRestoredEtcd(t *testing.T) {
 	}
 }
 
-// A take that reaches another etcd than the one that was read is given back, whichever copy of it
-// is answered.
-func TestATakeThatReachesARestoredEtcdIsGivenBack(t *testing.T) {
+// A take that reaches a restored etcd says so, whichever copy of it is answered. Its claim stays: a
+// release would hide the restore from the other candidates.
+func TestATakeThatReachesARestoredEtcd(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	for _, answered := range []string{"first", "second"} {
-		c := dial(t, cluster)
-		l, err := c.Lock(answered)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seen, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if answered == "second" {
-			c.endpoints[0].kv = twice{c.endpoints[0].kv}
-		}
-		seen.Store++
-		if _, err := l.Take(t.Context(), seen, claim("late")); !errors.Is(err, lease.ErrChanged) {
-			t.Errorf("the %s copy is answered: %v, want %v", answered, err, lease.ErrChanged)
-		}
-		if rec, err := l.Read(t.Context()); err != nil || !rec.Ended {
-			t.Errorf("after the %s copy: %+v, %v", answered, rec, err)
+	for name, before := range map[string]func(*lease.Record){
+		"another-cluster":    func(seen *lease.Record) { seen.Store++ },
+		"a-later-term":       func(seen *lease.Record) { seen.Epoch++ },
+		"the-takes-revision": func(seen *lease.Record) { seen.Rev++ },
+	} {
+		for _, answered := range []string{"first", "second"} {
+			c := dial(t, cluster)
+			l, err := c.Lock(name + "-" + answered)
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen, err := l.Read(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if answered == "second" {
+				c.endpoints[0].kv = twice{c.endpoints[0].kv}
+			}
+			before(&seen)
+			if _, err := l.Take(t.Context(), seen, claim("late")); !errors.Is(err, lease.ErrRestored) {
+				t.Errorf("%s, the %s copy is answered: %v, want %v", name, answered, err, lease.ErrRestored)
+			}
+			if rec, err := l.Read(t.Context()); err != nil || rec.Ended || rec.Holder != "late" {
+				t.Errorf("%s, after the %s copy: %+v, %v", name, answered, rec, err)
+			}
 		}
 	}
 }

@@ -35,6 +35,24 @@ func (mute) Renewal(time.Duration) func(context.Context) error {
 	return func(context.Context) error { return context.DeadlineExceeded }
 }
 
+// Such a take has written its claim, but has no token to record.
+func TestATakeInARestoredStoreHasAnUnknownAnswer(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "h")
+	out, err := Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	l := New(Config{Who: "m1", Out: out, Clock: &tick{}}).Lock(&leasetest.Memory{})
+	if _, err := l.Take(t.Context(), lease.Record{Store: 1}, lease.Claim{ID: "x"}); !errors.Is(err, lease.ErrRestored) {
+		t.Fatal(err)
+	}
+	tail := Tail{Name: file}
+	if ops, err := tail.Next(); err != nil || len(ops) != 1 || ops[0].Answer != Unknown {
+		t.Errorf("%+v, %v", ops, err)
+	}
+}
+
 func TestRecorderWritesEveryCall(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "h")
 	out, err := Open(file)

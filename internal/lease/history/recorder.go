@@ -73,7 +73,7 @@ func (r *Recorder) call(op *Op, f func() error) error {
 	err := f()
 	op.Return = r.cfg.Clock.Now()
 	switch {
-	case err == nil, errors.Is(err, lease.ErrRestored):
+	case err == nil, errors.Is(err, lease.ErrRestored) && op.Kind != Take: // such a take has no token
 		op.Answer = OK
 	case errors.Is(err, lease.ErrLost):
 		op.Answer = Lost

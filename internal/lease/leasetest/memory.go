@@ -123,11 +123,12 @@ func (m *Memory) Take(ctx context.Context, seen lease.Record, c lease.Claim) (le
 		return nil, err
 	}
 	var token, claim int64
+	var restored bool
 	if !m.change(func(rev int64) bool {
-		if m.rec.Token != seen.Token || m.rec.Beat != seen.Beat || m.rec.Nonce != seen.Nonce || m.rec.Order != seen.Order || m.rec.Store != seen.Store {
+		if m.rec.Token != seen.Token || m.rec.Beat != seen.Beat || m.rec.Nonce != seen.Nonce || m.rec.Order != seen.Order {
 			return false
 		}
-		token = rev
+		token, restored = rev, rev <= seen.Rev || m.rec.Store != seen.Store
 		if m.Broken == TokenReused {
 			token = 1
 		}
@@ -140,6 +141,9 @@ func (m *Memory) Take(ctx context.Context, seen lease.Record, c lease.Claim) (le
 		return true
 	}) {
 		return nil, lease.ErrChanged
+	}
+	if restored {
+		return nil, lease.ErrRestored
 	}
 	return &held{m: m, store: seen.Store, token: token, claim: claim, beat: token}, nil
 }
