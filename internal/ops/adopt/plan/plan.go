@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config/frontdoor"
 	"github.com/hactl/hactl/internal/config/kubeadm"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/kube"
 )
 
 // Facts are what one master knows of the cluster.
@@ -114,7 +115,11 @@ func Make(f Facts) Plan {
 	p.differs("Scheduling and controllers pause for 15 s whenever their leader stops, as with kubeadm, until hactl adopt commit.")
 	p.differs("hactl renews the masters' certificates, and rewrites admin.conf. Copies of admin.conf stay valid.")
 	p.differs("etcd no longer listens on 127.0.0.1:2379, needs TLS 1.3, and lets only the API servers' certificate write Kubernetes' keys.")
-	if c.APIServer.ExtraArgs[EncryptionFlag] == "" {
+	switch {
+	case c.APIServer.ExtraArgs[EncryptionFlag] != "":
+	case c.Kubernetes.Minor() < kube.ReportsEncryption:
+		p.differs("Secrets stay unencrypted in etcd until you upgrade Kubernetes to 1.%d, and run hactl secrets rotate.", kube.ReportsEncryption)
+	default:
 		p.differs("hactl adopt commit encrypts the Secrets in etcd.")
 	}
 	p.differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")

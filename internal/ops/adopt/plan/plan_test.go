@@ -176,6 +176,13 @@ func TestWhatIsKept(t *testing.T) {
 			want: []string{"host: 192.0.2.9", "virtual: true", "- api.example.test", "door.conf stays in use"},
 		},
 		{name: "a balancer elsewhere", kubeadm: "controlPlaneEndpoint: 192.0.2.9", want: []string{"host: 192.0.2.9"}},
+		{name: "too old to encrypt", change: func(f *Facts) {
+			for _, pod := range f.Mirrors {
+				if c := &pod.Spec.Containers[0]; strings.Contains(c.Image, "/kube-") {
+					c.Image = c.Image[:strings.LastIndex(c.Image, ":")] + ":v1.33.5"
+				}
+			}
+		}, want: []string{"Secrets stay unencrypted"}},
 		{name: "one master", change: func(f *Facts) { f.Mirrors, f.Members = f.Mirrors[:4], f.Members[:1] }, want: []string{"the API is down"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
