@@ -181,7 +181,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 test: build kube check vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
 
 .PHONY: figures
-figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (2 h; root, Debian packages); PARTS='build failover' FIGURES_DIR=
+figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (90 min; root, Debian packages); PARTS='build failover' FIGURES_DIR=
 	@bench/figures $(PARTS)
 
 .PHONY: bench

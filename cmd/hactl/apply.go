@@ -44,7 +44,7 @@ func applyCommand(e *env) *cli.Command {
 		Usage: "make the machines what cluster.yaml says, over SSH",
 		Description: "Creates the cluster, rolls out a changed file, adds and replaces machines, and upgrades. It checks all machines\n" +
 			"before it changes one, and writes a kubeconfig. If it is interrupted, run it again. See docs/apply.md\n" +
-			"On a master, with a file that has no ssh section, it is hactl bootstrap, for that master alone.\n\n" +
+			"On a master, without an ssh section, --ssh, --packages or the like, it is hactl bootstrap, for that master alone.\n\n" +
 			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, or the rest is done and a worker was skipped;\n" +
 			"5 a master does not answer.\n\n" +
 			"    hactl apply -f cluster.yaml --packages dist\n" +

@@ -19,8 +19,7 @@ const (
 	KubeControllerManager = "kube-controller-manager"
 )
 
-// DefaultTokenFile is the default of token.file. It moves with --root; a path from the user does
-// not.
+// DefaultTokenFile is the default of token.file.
 const DefaultTokenFile = "/etc/hactl/token"
 
 // DefaultTTL is a singleton's default TTL: the shortest that survives the loss of etcd's leader
