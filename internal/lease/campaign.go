@@ -46,7 +46,7 @@ func (c *campaign) acquire(ctx context.Context) (Held, time.Duration, error) {
 		case errors.Is(err, ErrNotTaken):
 			cfg.Logger.Info("not taken in time", "wait", *cfg.Wait, "err", err)
 			return nil, 0, err
-		case err != nil && !errors.Is(err, ErrChanged) && c.waitIsOver(cfg.Clock.Now()):
+		case err != nil && !wasAnswered(err) && c.waitIsOver(cfg.Clock.Now()):
 			return nil, 0, fmt.Errorf("%w: %w", ErrNotTaken, err)
 		}
 		// Pause after every short attempt, successful or not, so that this never becomes a busy
@@ -137,7 +137,7 @@ func (c *campaign) logWaiting() {
 	switch {
 	case rec.Paused && !c.loggedPause:
 		log.Info("waiting: it is paused")
-	case !rec.Paused && !rec.free() && rec.Token != c.loggedToken:
+	case !rec.Paused && !rec.free() && rec.ID != c.e.id && rec.Token != c.loggedToken:
 		log.Info("waiting: another one holds the lock", "holder", rec.Holder, "address", rec.Address, "token", rec.Token)
 		c.loggedToken = rec.Token
 	}
@@ -238,6 +238,7 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	sent := cfg.Clock.Now()
 	held, err := cfg.Lock.Take(call, c.seen.rec, c.e.claim())
 	if errors.Is(err, ErrRestored) {
+		cfg.Logger.Warn("waiting: the store was restored, and may have forgotten a holder")
 		c.seen = c.seen.forgotten(cfg.Clock.Now())
 	}
 	if err != nil {
@@ -250,6 +251,9 @@ func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {
 	c.accept(c.seen.rec.taken(held.Token(), c.e.claim()))
 	return held, c.e.rules.validFrom(sent, cfg.Clock.Now()), nil
 }
+
+// wasAnswered reports whether err is the store's answer to a take, rather than a failure to reach it.
+func wasAnswered(err error) bool { return errors.Is(err, ErrChanged) || errors.Is(err, ErrRestored) }
 
 func sleepOn(ctx context.Context, clock Clock, d time.Duration) {
 	fired, stop := clock.At(clock.Now() + d)

@@ -163,7 +163,7 @@ func (e *Elector) read(ctx context.Context) (Record, error) {
 // progressed updates the status after each step of the loop. err says why the store did not
 // answer; it is logged only when that changes.
 func (e *Elector) progressed(err error) {
-	if errors.Is(err, ErrChanged) || errors.Is(err, ErrNotTaken) || errors.Is(err, context.Canceled) {
+	if wasAnswered(err) || errors.Is(err, ErrNotTaken) || errors.Is(err, context.Canceled) {
 		err = nil
 	}
 	old, _ := e.status.Get()

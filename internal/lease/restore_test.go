@@ -427,8 +427,13 @@ func TestARestoreThatOnlyTheTakeNoticed(t *testing.T) {
 			_, err := b.mem.Take(ctx, free, c)
 			return nil, cmp.Or(err, lease.ErrRestored)
 		}
-		b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
+		m3 := b.elector("m3", func(c *lease.Config) { c.Lock, c.Wait = lock, new(time.Duration) }) // it waits all the same
+		b.run("m3", m3, nil)
 		<-restored
+		synctest.Wait()
+		if s, _ := m3.Status(); s.Err != nil {
+			b.t.Errorf("the store counts as down: %v", s.Err)
+		}
 		time.Sleep(lease.DefaultTTL) // for which a forgotten holder may work
 		b.wantDiary()
 		time.Sleep(lease.DefaultTTL)
