@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -22,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker/kernel"
 	"github.com/hactl/hactl/internal/ops/worker/nodeip"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -318,6 +321,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 			}
 		}
 	}
+	if err := r.repointKubelet(ctx); err != nil {
+		return "", err
+	}
 	host, err := os.Hostname()
 	if err != nil {
 		return "", err
@@ -346,6 +352,27 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	}
 	r.record.Pending = false
 	return note, r.record.write(l)
+}
+
+// repointKubelet makes the kubelet follow its balancer to a new address or port. It stops the kubelet
+// first, so that an interrupted run does not leave it running with the old one.
+func (r *run) repointKubelet(ctx context.Context) error {
+	file, want := r.cfg.Layout.Kubeconfig("kubelet"), "https://"+r.endpoint()
+	k, err := pki.ReadKubeconfig(file)
+	if err != nil || k.Server == want {
+		return nil //nolint:nilerr // the kubelet has yet to create it
+	}
+	if r.cfg.master == nil && !strings.HasPrefix(k.Server, "https://127.0.0.1:") {
+		return nil // somebody else has chosen that server
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if err := units.StopInstalled(ctx, r.cfg.Host, kubeletUnit); err != nil {
+		return err
+	}
+	return atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600)
 }
 
 // runKubelet starts the kubelet, or restarts it if it is out of date. Its pods keep running.

@@ -330,6 +330,24 @@ func TestAllMastersHaveNewAddresses(t *testing.T) {
 	}
 }
 
+func TestTheKubeletFollowsItsBalancer(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	file := w.cfg.Layout.Kubeconfig("kubelet")
+	want, err := os.ReadFile(file)
+	w.ok(err)
+	w.ok(os.WriteFile(file, bytes.Replace(want, fmt.Appendf(nil, ":%d", w.port), []byte(":1"), 1), 0o600))
+	w.cfg.NoWait = true
+	w.ok(w.join())
+	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
+		t.Errorf("%v\n%s", err, have)
+	}
+	if !slices.Contains(w.calls, "stop "+kubeletUnit) || w.active[kubeletUnit].IsZero() {
+		t.Errorf("the kubelet was not restarted: %v", w.calls)
+	}
+}
+
 // If it is interrupted at any step, running the command again continues.
 func TestJoinCutAnywhere(t *testing.T) {
 	for _, cut := range []string{StepPreflight, StepRuntime, StepCluster, StepBalancer, StepKubelet, StepReady} {
@@ -587,6 +605,21 @@ func TestLeaveAndReset(t *testing.T) {
 	}))
 	if !slices.Equal(left, []string{"/etc/hactl/kubelet.yaml"}) {
 		t.Errorf("files are left: %v", left)
+	}
+}
+
+// A clone of a node's disk, or a machine that was replaced, leaves the node of that name alone.
+func TestResetDeletesOnlyThisMachinesNode(t *testing.T) {
+	for address, left := range map[string]int{"127.0.0.1": 0, "192.0.2.7": 1} {
+		w := newWorld(t)
+		w.quick()
+		w.ok(w.join())
+		w.nodes["w1"]["status"] = map[string]any{"addresses": []map[string]string{{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": address}}}
+		r, err := Reset(t.Context(), w.cfg)
+		w.ok(err)
+		if len(w.nodes) != left || strings.Contains(fmt.Sprint(r.Steps), "kubectl delete") {
+			t.Errorf("the node is at %s: %d are left, %+v", address, len(w.nodes), r.Steps)
+		}
 	}
 }
 

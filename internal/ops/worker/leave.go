@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -11,12 +12,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -99,15 +102,21 @@ const removedWithin = 30 * time.Second
 // remove asks the masters to delete the node, which a node may not do itself.
 func (r *run) remove(ctx context.Context) (string, error) {
 	byHand := fmt.Sprintf("on a master: kubectl delete node %s", r.record.Node)
+	notDeleted := func(err error) string {
+		if errors.Is(err, errAnothersNode) {
+			return "node " + r.record.Node + " stays: " + err.Error()
+		}
+		return "the node was not deleted (" + err.Error() + "); " + byHand
+	}
 	if r.record.Configured {
 		if err := r.deleteMaster(ctx); err != nil {
-			return "the node was not deleted (" + err.Error() + "); " + byHand, nil
+			return notDeleted(err), nil
 		}
 		return "node " + r.record.Node + " is deleted", nil
 	}
 	who, err := asNode(r.cfg.Layout)
 	if err != nil {
-		return "the node was not deleted (" + err.Error() + "); " + byHand, nil
+		return notDeleted(err), nil
 	}
 	api, _, err := who.ask(ctx)
 	if err != nil {
@@ -116,6 +125,9 @@ func (r *run) remove(ctx context.Context) (string, error) {
 	defer api.Close()
 	ctx, cancel := context.WithTimeout(ctx, removedWithin)
 	defer cancel()
+	if err := r.checkOwnNode(ctx, api); err != nil {
+		return notDeleted(err), nil
+	}
 	path := nodes + url.PathEscape(r.record.Node)
 	wish := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
 	var n joining.Node
@@ -131,6 +143,35 @@ func (r *run) remove(ctx context.Context) (string, error) {
 		}
 	}
 	return "node " + r.record.Node + " is deleted", nil
+}
+
+// errAnothersNode is returned, wrapped, if the Node of this machine's name has none of its addresses.
+var errAnothersNode = errors.New("it is another machine")
+
+// checkOwnNode keeps the clone of a disk, or a machine that was replaced, from deleting the node that runs.
+func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
+	var n node
+	if err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
+		return err
+	}
+	own, err := nodeip.Own()
+	if err != nil {
+		return err
+	}
+	var others []string
+	for _, a := range n.Status.Addresses {
+		if a.Type != "InternalIP" {
+			continue
+		}
+		if slices.ContainsFunc(own, func(o nodeip.Address) bool { return o.Addr().String() == a.Address }) {
+			return nil
+		}
+		others = append(others, plain.Word(a.Address))
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w, at %s", errAnothersNode, strings.Join(others, " and "))
 }
 
 // stopBalancer stops the remaining units, except a master's balancer.

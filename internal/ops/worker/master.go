@@ -240,6 +240,9 @@ func (r *run) labelMaster(ctx context.Context) error {
 // deleteMaster deletes the master's node, which its label keeps the other masters from doing.
 func (r *run) deleteMaster(ctx context.Context) error {
 	return asAdmin(r.cfg.Layout, func(api *apiclient.Client) error {
+		if err := r.checkOwnNode(ctx, api); err != nil {
+			return err
+		}
 		if err := api.Write(ctx, http.MethodDelete, nodes+url.PathEscape(r.record.Node), nil, nil); !apiclient.Is(err, http.StatusNotFound) {
 			return err
 		}

@@ -32,6 +32,7 @@ type node struct {
 		Labels map[string]string `json:"labels"`
 	} `json:"metadata"`
 	Status struct {
+		Addresses  []struct{ Type, Address string } `json:"addresses"`
 		Conditions []struct {
 			Type    string `json:"type"`
 			Status  string `json:"status"`
