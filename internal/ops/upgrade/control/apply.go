@@ -35,7 +35,7 @@ func Apply(ctx context.Context, o Options) error {
 		if err := s.resume(ctx, now); err != nil {
 			return err
 		}
-		if err := s.follow(ctx); err != nil || !now.Final || o.From == "" { // else that only came first
+		if err := s.follow(ctx); err != nil || !o.asksForMoreThan(now) {
 			return err
 		}
 	}
@@ -49,6 +49,11 @@ func Apply(ctx context.Context, o Options) error {
 		return nil
 	}
 	return err
+}
+
+// asksForMoreThan reports whether r only comes before the upgrade of Kubernetes that o asks for.
+func (o Options) asksForMoreThan(r upgrade.Record) bool {
+	return o.From != "" && (r.Final || r.Program == upgrade.ProgramHactl && !r.WayBack)
 }
 
 // errDeclined ends Apply when the user has answered no.

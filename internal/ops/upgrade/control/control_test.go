@@ -51,6 +51,25 @@ func TestPauseResumeAndTheirDryRuns(t *testing.T) {
 	}
 }
 
+func TestWhatFollowsAnUpgradeThatWasContinued(t *testing.T) {
+	both := Options{Hactl: true, From: "dir"}
+	for name, c := range map[string]struct {
+		o    Options
+		r    upgrade.Record
+		more bool
+	}{
+		"hactl, before Kubernetes": {both, upgrade.Record{Program: upgrade.ProgramHactl}, true},
+		"a rollback of hactl":      {both, upgrade.Record{Program: upgrade.ProgramHactl, WayBack: true}, false},
+		"only hactl":               {Options{Hactl: true}, upgrade.Record{Program: upgrade.ProgramHactl}, false},
+		"finalize, before another": {Options{From: "dir"}, upgrade.Record{Final: true}, true},
+		"Kubernetes itself":        {Options{From: "dir"}, upgrade.Record{}, false},
+	} {
+		if got := c.o.asksForMoreThan(c.r); got != c.more {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
 func TestWhatCanBeRolledBack(t *testing.T) {
 	ended := time.Unix(1, 0)
 	for name, c := range map[string]struct {
