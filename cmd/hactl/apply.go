@@ -45,7 +45,7 @@ func applyCommand(e *env) *cli.Command {
 		Description: "Creates the cluster, rolls out a changed file, adds and replaces machines, and upgrades. It checks all machines\n" +
 			"before it changes one, and writes a kubeconfig. If it is interrupted, run it again. See docs/apply.md\n" +
 			"On a master, without an ssh section, --ssh, --packages or the like, it is hactl bootstrap, for that master alone.\n\n" +
-			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, or the rest is done and a worker was skipped;\n" +
+			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, a worker was skipped, or the cluster is down;\n" +
 			"5 a master does not answer.\n\n" +
 			"    hactl apply -f cluster.yaml --packages dist\n" +
 			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key",
@@ -65,7 +65,7 @@ func applyCommand(e *env) *cli.Command {
 			&cli.IntFlag{Name: "parallel", Value: apply.DefaultParallel, EnvVars: []string{"HACTL_PARALLEL"}, Usage: "work on at most `N` machines at a time; new masters always start together"},
 			&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "in an upgrade: how long the other masters wait after the first"},
 			deleteUnmanagedFlag(),
-			yes("force", "upgrade or remove a node even if some of its pods cannot move"),
+			yes("force", "upgrade or remove a node even if pods have no controller, or no other node"),
 			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
 			ignorePreflightFlag(),
 			yes("allow-even", "accept an even number of masters"),
@@ -159,6 +159,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	}
 	pass := func(names ...string) (args []string) {
 		for _, name := range names {
+			warnIfForwarded(c, e, name)
 			switch flagOf(c.Command.Flags, "--"+name).(type) {
 			case *cli.StringSliceFlag:
 				for _, v := range c.StringSlice(name) {

@@ -92,7 +92,7 @@ func backupCommand(e *env) *cli.Command {
 			},
 			{
 				Name: "key", Usage: "print the recovery key, which opens every backup", Flags: flags(),
-				Description: "Keep it somewhere other than the masters: if they are lost, nothing else opens the backups.",
+				Description: "Keep it somewhere other than the masters: without it, only etcd.backup.recipients can open the backups.",
 				Action: withBackups(e, func(ctx context.Context, _ *cli.Context, client *backups.Client, _ bool) error {
 					return client.PrintKey(ctx, e.stdout)
 				}),

@@ -86,7 +86,7 @@ func joinCommand(e *env) *cli.Command {
 
 func bootstrapFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there"},
+		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there, or for a restore the backup's"},
 		&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: found by this machine's addresses, then its host name"},
 		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
 		ignorePreflightFlag(),

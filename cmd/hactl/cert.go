@@ -36,7 +36,7 @@ func certCommand(e *env) *cli.Command {
 					rootFlag(),
 					&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; default: the name in its certificates"},
 					&cli.BoolFlag{Name: "due", EnvVars: []string{"HACTL_DUE"}, Usage: "only what is missing, expires soon or differs from the configuration; the agent does this regularly"},
-					&cli.BoolFlag{Name: "new-keys", EnvVars: []string{"HACTL_NEW_KEYS"}, Usage: "make new keys too, in case one has leaked"},
+					&cli.BoolFlag{Name: "new-keys", EnvVars: []string{"HACTL_NEW_KEYS"}, Usage: "make new keys too; a leaked one works until you rotate its CA"},
 					dryRunFlag(),
 				},
 				Action: func(c *cli.Context) error { return certRenew(c, e) },

@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/preview"
@@ -35,7 +37,7 @@ func configCommand(e *env) *cli.Command {
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins. Exit code 2 if it is not valid.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
-				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, as other commands take it"}},
+				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
 			},
 			configMigrateCommand(e),
@@ -110,7 +112,7 @@ func configValidate(c *cli.Context, e *env) error {
 	}
 	l, files := layoutOf(c), c.Args().Slice()
 	if c.IsSet("config") {
-		files = append([]string{c.String("config")}, files...)
+		files = slices.Concat([]string{c.String("config")}, contexts.Context{File: c.String("config")}.DropIns(), files)
 	}
 	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: etcddata.MayHaveIntent(l.State())})
 	if err != nil {

@@ -56,6 +56,13 @@ func overrides(c *cli.Context, e *env, flag string) bool {
 	return true
 }
 
+// warnIfForwarded warns of such a switch before it is sent to a master, which cannot tell where it came from.
+func warnIfForwarded(c *cli.Context, e *env, flag string) {
+	if slices.Contains([]string{"yes", "force", "delete-unmanaged"}, flag) {
+		overrides(c, e, flag)
+	}
+}
+
 func (e *env) onTerminal() bool {
 	f, ok := e.stdin.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd())) || strings.Contains(os.Getenv(terminalEnv), "stdin")

@@ -46,7 +46,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 				Name: "run", Usage: "cause a failure, repair it, and report what clients noticed", ArgsUsage: "NAME|random",
 				Description: "Clients read, write, watch and create pods in their own namespace; then the failure hits one master. It is repaired after\n" +
 					"--for, even if this command is killed. Exit code 3: refused, since the cluster is not healthy or has no redundancy\n" +
-					"left; 1: a write was lost, a client waited longer than --max-gap, or the cluster was not healthy again within 3 minutes.\n" +
+					"left; 1: a write was lost, a client waited longer than --max-gap, or the cluster did not heal in 3 minutes (cut-power: 15).\n" +
 					"random causes one failure after another, each on a healthy cluster.",
 				Flags: []cli.Flag{
 					where,

@@ -24,7 +24,7 @@ func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOption
 		Usage: "show what happened on the masters, and why",
 		Description: "Asks the agents of all masters and prints their events chronologically: decisions of the watchdog and\n" +
 			"their results, processes that exited or started, and who typed which command, with its --reason. Each master\n" +
-			"keeps its own last 4000 to 8000 events in its /var/lib/hactl/events.jsonl. Unreachable masters are named\n" +
+			"keeps its own last 4000 to 8000 events in its /var/lib/hactl/events.jsonl*. Unreachable masters are named\n" +
 			"on stderr; this machine's own events are read even without its agent.\n\n" +
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{

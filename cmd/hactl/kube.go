@@ -25,7 +25,7 @@ func kubeCommand(e *env) *cli.Command {
 				Name:      "get",
 				Usage:     "download kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, and verify them",
 				ArgsUsage: "[VERSION]",
-				Description: "VERSION defaults to that of cluster.yaml, or else to the one that this hactl was tested with. The official release comes\n" +
+				Description: "VERSION defaults to that of cluster.yaml, or else to that of hactl/v1alpha1. The official release comes\n" +
 					"from dl.k8s.io, and each binary's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
 					"or a directory: one with the binaries, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +

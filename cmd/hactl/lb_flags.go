@@ -61,7 +61,7 @@ func lbRunCommand(e *env) *cli.Command {
 			str("check-key-file", "", "its key"),
 			str("check-token-file", "", "file with a bearer token for the checks"),
 			dur("check-interval", 500*time.Millisecond, "time between two probes of a backend"),
-			dur("check-timeout", time.Second, "a probe that takes longer has failed"),
+			dur("check-timeout", time.Second, "time limit of a probe; a slow backend gets up to five times as long"),
 			num("rise", 1, "good probes in a row that make a backend ready"),
 			num("fall", 2, "bad probes in a row that take it out"),
 			str("algorithm", "least-conn", "least-conn, round-robin, random2 or local-first"),

@@ -22,7 +22,7 @@ func logsCommand(e *env) *cli.Command {
 			rootFlag(),
 			&cli.StringFlag{Name: "name", Usage: "in a dev cluster: the master's `NAME`; default: the first one that runs"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new lines until Ctrl-C"},
-			&cli.IntFlag{Name: "lines", Aliases: []string{"n"}, Value: 100, EnvVars: []string{"HACTL_LINES"}, DefaultText: "100, with --since all", Usage: "only the last `N` lines (in a dev cluster: of each unit); 0: all"},
+			&cli.IntFlag{Name: "lines", Aliases: []string{"n"}, Value: 100, EnvVars: []string{"HACTL_LINES"}, DefaultText: "100; 0 with --since", Usage: "only the last `N` lines (in a dev cluster: of each unit); 0: all"},
 			&cli.StringFlag{Name: "since", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, or a time (RFC 3339)"},
 		},
 		Action: func(c *cli.Context) (err error) {

@@ -34,7 +34,7 @@ func maintenanceCommand(e *env) *cli.Command {
 					"and hands over singletons, the virtual IP and etcd's leadership. This lasts until hactl maintenance end, also\n" +
 					"across reboots. Run it on any master; if it is interrupted, run it again.\n\n" +
 					"Refused (exit code 3) if the cluster cannot do without the machine, or another master is in maintenance.",
-				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), force("accept an outage, and leave the pods that cannot move; never for a second master"), dryRunFlag()),
+				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), force("accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.Begin, func(r *maintenance.Result) string {
 						if !r.MayGoDown {

@@ -27,7 +27,7 @@ func recoverCommand(e *env) *cli.Command {
 			"back. Refused (exit code 3) while a quorum is still possible. The old data is kept. If the command is\n" +
 			"interrupted, run it again to continue. See docs/disaster.md\n\n" +
 			"With --keep it makes one cluster of two, as hactl status suggests.\n\n" +
-			"    hactl recover --dry-run\n" +
+			"    hactl recover --dry-run --lost m1,m2\n" +
 			"    hactl recover --lost m1,m2",
 		Flags: append(recoverFlags(), rootFlag(), etcdNameFlag()),
 		Action: func(c *cli.Context) error {

@@ -133,9 +133,8 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 			hint = "hactl apply, which uploads the version in cluster.yaml; or " + hint
 		}
 		return nil, exitcode.Errorf(exitcode.Usage, "--%s means files on this machine, which are not copied to a master", name).WithHint("%s", hint)
-	case slices.Contains([]string{"yes", "force", "delete-unmanaged"}, name):
-		overrides(c, e, name) // the master will not know that it came from the environment
 	}
+	warnIfForwarded(c, e, name)
 	for _, v := range values {
 		words = append(words, "--"+name+"="+v)
 	}

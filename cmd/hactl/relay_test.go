@@ -60,6 +60,11 @@ func (d desk) write(path, text string) {
 }
 
 func (d desk) run(ctx context.Context, stdin string, args ...string) (string, error) {
+	stdout, _, err := d.runWithStderr(ctx, stdin, args...)
+	return stdout, err
+}
+
+func (d desk) runWithStderr(ctx context.Context, stdin string, args ...string) (string, string, error) {
 	var stdout, stderr strings.Builder
 	vars := map[string]string{"HOME": d.dir, "HACTL_CONTEXTS": d.dir + "/contexts.yaml"}
 	app := newApp(&env{
@@ -67,7 +72,7 @@ func (d desk) run(ctx context.Context, stdin string, args ...string) (string, er
 		getenv: func(name string) string { return vars[name] }, machine: layout.Layout{Root: d.dir + "/self"},
 	})
 	err := app.RunContext(ctx, flagsFirst(app, append([]string{"hactl"}, args...)))
-	return stdout.String(), err
+	return stdout.String(), stderr.String(), err
 }
 
 func (d desk) want(code int, stdout string, args ...string) {

@@ -34,7 +34,7 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "force-foreign", EnvVars: []string{"HACTL_FORCE_FOREIGN"}, Usage: "restore another cluster's backup here; this machine's keys are moved aside"},
 			&cli.BoolFlag{Name: "again", EnvVars: []string{"HACTL_AGAIN"}, Usage: "restore the same backup again; everything written since is lost"},
 			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},
-			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo the last restore, finished or not: stop the services, and put back etcd's data, the keys and the configuration"},
+			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo an unfinished restore, or one of the last 24 hours: stop the services, and put back etcd's data, the keys and the configuration"},
 			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `DIR`, with the keys and the configuration that belong to it"},
 			skipTestFlag(), yesFlag()),
 		Action: func(c *cli.Context) error { return runRestore(c, e) },

@@ -38,7 +38,7 @@ func certRotateTokensCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:        "rotate-sa",
 		Usage:       "sign service account tokens with a new key",
-		Description: rotateHelp + "\nRun the same command again a day later to drop the old key.",
+		Description: rotateHelp + "\nRun the same command again 25 hours later to drop the old key.",
 		Flags: append(rotateFlags(time.Hour),
 			&cli.DurationFlag{
 				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"},

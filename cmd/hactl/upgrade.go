@@ -112,7 +112,7 @@ func planFlags() []cli.Flag {
 			Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true,
 			Usage: "`DIR` with Kubernetes' new binaries, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get",
 		},
-		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this binary; with --from, before Kubernetes"},
+		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this binary; upgrade apply takes --from, too, and upgrades Kubernetes afterwards"},
 		&cli.StringFlag{
 			Name: "package", EnvVars: []string{"HACTL_PACKAGE"}, TakesFile: true,
 			Usage: "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too",

@@ -116,7 +116,7 @@ func (c *Client) PrintKey(ctx context.Context, w io.Writer) (err error) {
 		return err
 	}
 	c.say("Keep this key somewhere other than the masters: in a password manager, or on paper.")
-	c.say("It opens every backup, and with it every secret of the cluster. If the masters are lost, nothing else opens the backups.")
+	c.say("It opens every backup, and with it every secret of the cluster. Without it, only etcd.backup.recipients can open them.")
 	if down != nil {
 		c.say("etcd does not respond: this is this master's own copy of the key. hactl status will keep asking you to save it.")
 		return nil

@@ -30,7 +30,7 @@ type Options struct {
 
 	NodeOnly        bool // of a master, only move the pods
 	DeleteUnmanaged bool // also evict pods that no controller would replace
-	// Force makes Begin accept an outage, and leave the pods that cannot move. It makes End skip its waits.
+	// Force makes Begin accept an outage, and leave pods that nothing would replace. It makes End skip its waits.
 	Force  bool
 	DryRun bool
 

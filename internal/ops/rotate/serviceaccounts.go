@@ -15,7 +15,7 @@ import (
 const tokensPlan = `A new key for the tokens of service accounts, in stages that every master confirms:
   trust   tokens signed with either key are accepted, and /openid/v1/jwks has both
   issue   new tokens are signed with the new key, from then on for a day
-  alone   by the same command, a day later: tokens of the old key are refused
+  alone   by the same command, 25 hours later: tokens of the old key are refused
 In each stage the API servers restart, one at a time. With a single master nobody can reach the API meanwhile.
 What users have to do within that day:
   pods               nothing: their kubelet renews the token

@@ -32,7 +32,7 @@ func (p *planner) adopt() {
 	case p.Adopt == AdoptCommit && !underWay:
 		p.refuse(p.machines[0].Name, "hactl apply --adopt apply", "hactl has not taken it over")
 	case p.Adopt == AdoptCommit:
-		together(Task{Action: AdoptCommit, About: "give up the way back, and encrypt the Secrets"})
+		together(Task{Action: AdoptCommit, About: "give up the way back; from Kubernetes 1.34 on, encrypt the Secrets"})
 		p.Question = "After this, kubeadm cannot have cluster " + p.Cluster.Name + " back. Commit?"
 	case underWay || taken: // after a commit, the masters refuse
 		together(Task{Action: AdoptUndo, About: "give it back to kubeadm"})
