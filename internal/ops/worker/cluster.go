@@ -38,21 +38,12 @@ type credential struct {
 // errNotNode is returned, wrapped, if this machine has no certificate as a node.
 var errNotNode = errors.New("this machine has no certificate as a node")
 
-// asNode returns the credential of this machine's kubelet. It uses the API servers' own
+// credentialOf returns the credential in one of this machine's kubeconfigs. It uses the API servers' own
 // addresses, so that it needs no balancer.
-func asNode(l layout.Layout) (credential, error) {
-	k, err := pki.ReadKubeconfig(l.Kubeconfig("kubelet"))
+func credentialOf(l layout.Layout, user string) (credential, error) {
+	k, err := pki.ReadKubeconfig(l.Kubeconfig(user))
 	if err != nil {
-		return credential{}, fmt.Errorf("%w: %w", errNotNode, err)
-	}
-	pair, err := tls.X509KeyPair(k.Cert, k.Key)
-	if err != nil {
-		return credential{}, fmt.Errorf("%w: %w", errNotNode, err)
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(k.CA)
-	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
-		return credential{}, fmt.Errorf("%w that is valid: %w", errNotNode, err)
+		return credential{}, err
 	}
 	c := credential{Config: apiclient.Config{CA: k.CA, Cert: k.Cert, Key: k.Key}}
 	if cluster, err := config.Load(l); err == nil {
@@ -62,6 +53,24 @@ func asNode(l layout.Layout) (credential, error) {
 	}
 	if u, err := url.Parse(k.Server); err == nil {
 		c.servers = append(c.servers, u.Host)
+	}
+	return c, nil
+}
+
+// asNode returns the credential of this machine's kubelet, if it is valid.
+func asNode(l layout.Layout) (credential, error) {
+	c, err := credentialOf(l, "kubelet")
+	if err != nil {
+		return credential{}, fmt.Errorf("%w: %w", errNotNode, err)
+	}
+	pair, err := tls.X509KeyPair(c.Cert, c.Key)
+	if err != nil {
+		return credential{}, fmt.Errorf("%w: %w", errNotNode, err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(c.CA)
+	if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+		return credential{}, fmt.Errorf("%w that is valid: %w", errNotNode, err)
 	}
 	return c, nil
 }

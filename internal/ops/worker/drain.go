@@ -22,6 +22,9 @@ func (r *run) drain(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer api.Close()
+	if err := r.checkOwnNode(ctx, api); err != nil {
+		return "", err
+	}
 	if err := drain.Cordon(ctx, api, r.record.Node, true); err != nil {
 		return "", fmt.Errorf("cordon node %s: %w", r.record.Node, err)
 	}

@@ -609,15 +609,20 @@ func TestLeaveAndReset(t *testing.T) {
 }
 
 // A clone of a node's disk, or a machine that was replaced, leaves the node of that name alone.
-func TestResetDeletesOnlyThisMachinesNode(t *testing.T) {
+func TestOnlyThisMachinesNodeIsDrainedAndDeleted(t *testing.T) {
 	for address, left := range map[string]int{"127.0.0.1": 0, "192.0.2.7": 1} {
 		w := newWorld(t)
 		w.quick()
 		w.ok(w.join())
 		w.nodes["w1"]["status"] = map[string]any{"addresses": []map[string]string{{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": address}}}
+		w.pods, w.cfg.Drain = []string{"web"}, true
+		if _, err := Leave(t.Context(), w.cfg); len(w.pods) != left || (err != nil) != (left > 0) {
+			t.Errorf("the node is at %s: pods %v are left: %v", address, w.pods, err)
+		}
+		w.cfg.Drain = false
 		r, err := Reset(t.Context(), w.cfg)
 		w.ok(err)
-		if len(w.nodes) != left || strings.Contains(fmt.Sprint(r.Steps), "kubectl delete") {
+		if len(w.nodes) != left {
 			t.Errorf("the node is at %s: %d are left, %+v", address, len(w.nodes), r.Steps)
 		}
 	}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -99,36 +98,38 @@ func (r *run) stopStaticPods(ctx context.Context) error {
 // removedWithin is how long the masters may take to delete a node.
 const removedWithin = 30 * time.Second
 
-// remove asks the masters to delete the node, which a node may not do itself.
+// remove deletes the node. A worker may not do that itself, and asks the masters; a master's label keeps them
+// from doing it.
 func (r *run) remove(ctx context.Context) (string, error) {
-	byHand := fmt.Sprintf("on a master: kubectl delete node %s", r.record.Node)
-	notDeleted := func(err error) string {
-		if errors.Is(err, errAnothersNode) {
-			return "node " + r.record.Node + " stays: " + err.Error()
-		}
-		return "the node was not deleted (" + err.Error() + "); " + byHand
-	}
-	if r.record.Configured {
-		if err := r.deleteMaster(ctx); err != nil {
-			return notDeleted(err), nil
-		}
-		return "node " + r.record.Node + " is deleted", nil
+	byHand := "on a master: kubectl delete node " + r.record.Node
+	ifOurs := "unless another machine has that name now, " + byHand
+	notDeleted := func(err error) (string, error) {
+		return "the node was not deleted (" + err.Error() + "); " + ifOurs, nil
 	}
 	who, err := asNode(r.cfg.Layout)
+	if r.record.Configured {
+		who, err = credentialOf(r.cfg.Layout, "super-admin")
+	}
 	if err != nil {
-		return notDeleted(err), nil
+		return notDeleted(err)
 	}
 	api, _, err := who.ask(ctx)
 	if err != nil {
-		return "no master answers, so the node is still listed; " + byHand, nil //nolint:nilerr // the note says so
+		return "no master answers, so the node is still listed; " + ifOurs, nil //nolint:nilerr // the note says so
 	}
 	defer api.Close()
 	ctx, cancel := context.WithTimeout(ctx, removedWithin)
 	defer cancel()
 	if err := r.checkOwnNode(ctx, api); err != nil {
-		return notDeleted(err), nil
+		return notDeleted(err)
 	}
 	path := nodes + url.PathEscape(r.record.Node)
+	if r.record.Configured {
+		if err := api.Write(ctx, http.MethodDelete, path, nil, nil); err != nil && !apiclient.Is(err, http.StatusNotFound) {
+			return notDeleted(err)
+		}
+		return "node " + r.record.Node + " is deleted", nil
+	}
 	wish := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
 	var n joining.Node
 	for err = api.Write(ctx, http.MethodPatch, path, wish, &n); !apiclient.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
@@ -145,10 +146,7 @@ func (r *run) remove(ctx context.Context) (string, error) {
 	return "node " + r.record.Node + " is deleted", nil
 }
 
-// errAnothersNode is returned, wrapped, if the Node of this machine's name has none of its addresses.
-var errAnothersNode = errors.New("it is another machine")
-
-// checkOwnNode keeps the clone of a disk, or a machine that was replaced, from deleting the node that runs.
+// checkOwnNode keeps the clone of a disk, or a machine that was replaced, from acting on the node that runs.
 func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
 	var n node
 	if err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
@@ -171,7 +169,8 @@ func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w, at %s", errAnothersNode, strings.Join(others, " and "))
+	return exitcode.Errorf(exitcode.Refused, "node %s is at %s, which is no address of this machine", r.record.Node, strings.Join(others, " and ")).
+		WithHint("the same command without --drain leaves that node alone")
 }
 
 // stopBalancer stops the remaining units, except a master's balancer.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
-	"net/url"
 	"runtime"
 	"slices"
 	"strconv"
@@ -237,23 +235,10 @@ func (r *run) labelMaster(ctx context.Context) error {
 	})
 }
 
-// deleteMaster deletes the master's node, which its label keeps the other masters from doing.
-func (r *run) deleteMaster(ctx context.Context) error {
-	return asAdmin(r.cfg.Layout, func(api *apiclient.Client) error {
-		if err := r.checkOwnNode(ctx, api); err != nil {
-			return err
-		}
-		if err := api.Write(ctx, http.MethodDelete, nodes+url.PathEscape(r.record.Node), nil, nil); !apiclient.Is(err, http.StatusNotFound) {
-			return err
-		}
-		return nil
-	})
-}
-
 // serveLoopback makes the master's balancer answer where those of all nodes do. It reads the record when
 // it starts, and its successor takes over without interrupting a client.
 func (r *run) serveLoopback(ctx context.Context) error {
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cluster.FrontDoor.Port))
+	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(r.port()))
 	answers := func() bool {
 		c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address)
 		return err == nil && c.Close() == nil
