@@ -38,8 +38,7 @@ func Apply(ctx context.Context, o Options) error {
 		if err := s.follow(ctx); err != nil || !o.asksForMoreThan(now) {
 			return err
 		}
-	}
-	if o.Hactl {
+	} else if o.Hactl {
 		err = s.run(ctx, s.beginHactl)
 	}
 	if err == nil && (!o.Hactl || o.From != "") {

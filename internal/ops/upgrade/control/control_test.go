@@ -51,6 +51,34 @@ func TestPauseResumeAndTheirDryRuns(t *testing.T) {
 	}
 }
 
+// What was to come after an upgrade must not begin once somebody has rolled it back.
+func TestARollbackEndsTheCommandThatFollows(t *testing.T) {
+	ctx := t.Context()
+	s := &session{store: upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()}}
+	first, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.write(ctx, first); err != nil {
+		t.Fatal(err)
+	}
+	s.Progress = onWrite(func() {
+		if _, err := s.store.Change(ctx, func(r *upgrade.Record) error { r.WayBack, r.Ended = true, time.Now(); return nil }); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := s.follow(ctx); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("the upgrade counts as done: %v", err)
+	}
+	if err := s.follow(ctx); err != nil {
+		t.Errorf("the rollback itself: %v", err)
+	}
+}
+
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
+
 func TestWhatFollowsAnUpgradeThatWasContinued(t *testing.T) {
 	both := Options{Hactl: true, From: "dir"}
 	for name, c := range map[string]struct {

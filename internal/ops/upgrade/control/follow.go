@@ -23,8 +23,12 @@ func (s *session) follow(ctx context.Context) error {
 	}
 	began, told := time.Now(), ""
 	next, since := upgrade.Next{}, began // what is next, and since when
+	forward := false
 	for {
 		r, err := s.store.Read(ctx)
+		if forward = forward || err == nil && !r.WayBack; forward && r.WayBack {
+			return exitcode.Errorf(exitcode.Refused, "the upgrade is being rolled back to %s", plain.Text(r.To)).WithHint("hactl upgrade status")
+		}
 		text := ""
 		switch {
 		case err != nil && ctx.Err() == nil:
