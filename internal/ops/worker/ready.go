@@ -28,8 +28,9 @@ const nodes = "/api/v1/nodes/"
 // node contains the fields of a Node that matter here.
 type node struct {
 	Metadata struct {
-		Name   string            `json:"name"`
-		Labels map[string]string `json:"labels"`
+		Name        string            `json:"name"`
+		Labels      map[string]string `json:"labels"`
+		Annotations map[string]string `json:"annotations"`
 	} `json:"metadata"`
 	Status struct {
 		Addresses  []struct{ Type, Address string } `json:"addresses"`
@@ -76,6 +77,7 @@ func clientFile(l layout.Layout) string {
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	labelled := r.cfg.master == nil || r.settings == nil
+	checkFlannel := r.settings != nil && r.settings.Network
 	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (string, error) {
 		api, err := kube.API(l.Kubeconfig("kubelet"))
 		if err != nil {
@@ -102,6 +104,12 @@ func (r *run) ready(ctx context.Context) (string, error) {
 				return err.Error(), nil //nolint:nilerr // it is the reason for waiting
 			}
 			labelled = true
+		}
+		if checkFlannel && n.flannelIsStale(r.addresses) {
+			if err := r.restartFlannel(ctx, api); err != nil {
+				return "restart flannel, which has the node's old address: " + err.Error(), nil //nolint:nilerr // it is the reason for waiting
+			}
+			checkFlannel = false
 		}
 		if ready, why := n.ready(); !ready && !r.registerOnly {
 			return waitsFor(why, r.settings), nil
