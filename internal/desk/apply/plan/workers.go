@@ -129,7 +129,7 @@ func (p *planner) removal(m config.Machine) Task {
 	} else if slices.ContainsFunc(p.Status.Etcd.Members, func(e status.Member) bool { return e.Name == m.Name && e.Reachable }) {
 		p.refuse(m.Name, "hactl leave on it; then the same command", "its etcd member runs, but ssh does not lead to it")
 	}
-	return Task{Machine: m.Name, Action: Forget, About: "remove what the cluster knows of it; the machine is not touched"}
+	return Task{Machine: m.Name, Action: Forget, About: "remove what the cluster knows of it, once its node is not ready; the machine is not touched"}
 }
 
 // kept returns the departed workers that stay in the masters' cluster.yaml when the tasks have run. That is
