@@ -3,22 +3,18 @@
 package masters
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/programs"
 )
 
 // Backups are in a bucket, and all masters are lost with everything on them. The bucket, its
@@ -26,18 +22,11 @@ import (
 // is recovered from the third. Clients write and read through the API all the time, and the answers
 // they got must fit one order of events.
 func TestRestoreFromABucket(t *testing.T) {
-	server, _, err := programs.Find(t.Context(), programs.S3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := upWith(t, hosts.Config{Hosts: 4, Binds: []hosts.Bind{{Source: server, Target: "/opt/s3"}}})
-	all, s3 := []string{"m1", "m2", "m3"}, m.serveBucket(t, "m4")
-	text := m.configText(t, all...) + "etcd: {backup: {to: [\"" + s3.place + "\"], s3: {endpoint: \"" + s3.endpoint +
-		"\", region: eu-lab-1, caFile: /etc/hactl/s3-ca.crt, credentialsFile: /etc/hactl/s3-credentials, addressing: path}}}\n"
-	for _, n := range all {
-		m.write(t, n, "/etc/hactl/s3-ca.crt", s3.ca, 0o644)
-		m.write(t, n, "/etc/hactl/s3-credentials", "[default]\naws_access_key_id = "+s3Key+"\naws_secret_access_key = "+s3Secret+"\n", 0o600)
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
+	m := upWith(t, hosts.Config{Hosts: 4, Binds: []hosts.Bind{bucket.Program(t)}})
+	all, s3 := []string{"m1", "m2", "m3"}, bucket.Serve(t, m.Lab, m.Host(4))
+	for i, n := range all {
+		s3.Equip(t, m.Host(i+1))
+		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+s3.Setting(), 0o644)
 	}
 	m.bootstrap(t, all)
 	m.healthy(t, all...)
@@ -54,7 +43,6 @@ func TestRestoreFromABucket(t *testing.T) {
 		m.wipe(t, n)
 		m.shell(t, n, "rm -rf /etc/hactl")
 		m.write(t, n, savedKey, key, 0o600)
-		m.write(t, n, "/root/s3-ca.crt", s3.ca, 0o644)
 	}
 	began := time.Now()
 	if err := past.Restored(backup, func() (int64, error) { return m.restoreAll(t, s3, name, all...) }); err != nil {
@@ -85,67 +73,6 @@ func TestRestoreFromABucket(t *testing.T) {
 	past.judge(t)
 }
 
-const s3Key, s3Secret = "hactl", "a secret/with+signs=="
-
-// bucket is a place for backups, and the settings for reaching its server.
-type bucket struct{ place, endpoint, ca string }
-
-// serveBucket runs an S3 server on a host that is no master.
-func (m *masters) serveBucket(t *testing.T, host string) bucket {
-	t.Helper()
-	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := layout.Layout{Root: t.TempDir()}
-	keys, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "s3"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := keys.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: host, Address: h.Address().String()}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
-	var ca string
-	for _, name := range []string{"ca.crt", "apiserver.crt", "apiserver.key"} {
-		text, err := os.ReadFile(filepath.Join(l.PKI(), name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m.write(t, host, "/root/s3/"+name, string(text), 0o600); name == "ca.crt" {
-			ca = string(text)
-		}
-	}
-	address := h.Address().String() + ":7070"
-	m.shell(t, host, "mkdir -p /srv/s3/backups /srv/sidecar")
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	t.Cleanup(stop)
-	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+s3Key, "ROOT_SECRET_KEY="+s3Secret, "HOME=/root",
-		"/opt/s3/versitygw", "--port", address, "--cert", "/root/s3/apiserver.crt", "--key", "/root/s3/apiserver.key", "--region", "eu-lab-1", "--quiet",
-		"posix", "--sidecar", "/srv/sidecar", "/srv/s3")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.Stdout, server.Stderr = t.Output(), t.Output()
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		stop()
-		_ = server.Wait() // always reports that it was killed
-	})
-	testwait.For(t, "the S3 server", patience, func() error {
-		conn, err := m.DialContext(t.Context(), "tcp", address)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
-	return bucket{"s3://backups/größe x", "https://" + address, ca}
-}
-
 // saved makes a backup in the configured place, once no other is being made, and returns its name.
 func (m *masters) saved(t *testing.T, host string) string {
 	t.Helper()
@@ -165,16 +92,15 @@ func (m *masters) saved(t *testing.T, host string) string {
 
 // restoreAll restores the backup on empty hosts, and returns the revision at which the cluster
 // continues. The settings for reaching the server come from the environment.
-func (m *masters) restoreAll(t *testing.T, from bucket, name string, names ...string) (raised int64, err error) {
+func (m *masters) restoreAll(t *testing.T, from bucket.Server, name string, names ...string) (raised int64, err error) {
 	t.Helper()
 	outcomes := make([]outcome, len(names))
 	var each sync.WaitGroup
 	for i, n := range names {
-		each.Go(func() {
-			outcomes[i] = m.command(t.Context(), n, "env", "AWS_ENDPOINT_URL_S3="+from.endpoint, "AWS_REGION=eu-lab-1", "AWS_CA_BUNDLE=/root/s3-ca.crt",
-				"AWS_ACCESS_KEY_ID="+s3Key, "AWS_SECRET_ACCESS_KEY="+s3Secret,
-				hactl, "restore", "--yes", "--identity", savedKey, "-o", "json", from.place+"/"+name)
-		})
+		h, err := m.Named(n)
+		succeeds(t, err)
+		argv := slices.Concat([]string{"env"}, from.Environment(t, h), []string{hactl, "restore", "--yes", "--identity", savedKey, "-o", "json", bucket.Place + "/" + name})
+		each.Go(func() { outcomes[i] = m.command(t.Context(), n, argv...) })
 	}
 	each.Wait()
 	for _, o := range outcomes {

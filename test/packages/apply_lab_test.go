@@ -55,9 +55,7 @@ func TestLaterDays(t *testing.T) {
 		}},
 		{"a worker is pruned", applies("sed -i /^workers:/d cluster.yaml", "--prune --yes", "! "+kubectl+"get node w1")},
 		{"a master loses its disk", func(s site) {
-			s.ok(j.masters[1].Erase(s.t.Context()))
-			s.ok(j.masters[1].PowerOn(s.t.Context()))
-			s.admit(j.masters[1:2])
+			s.erase("m2")
 			applies("", "", "hactl etcd member list | grep m2")(s)
 		}},
 		{"a reboot", func(s site) {

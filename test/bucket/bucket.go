@@ -1,0 +1,121 @@
+// Package bucket runs a real S3 server, with TLS, on a host of a lab.
+package bucket
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/programs"
+)
+
+// Place is the destination for backups.
+const Place = "s3://backups/größe x"
+
+const (
+	key, secret = "hactl", "a secret/with+signs=="
+	region      = "eu-lab-1"
+
+	caFile, credentialsFile = "/etc/hactl/s3-ca.crt", "/etc/hactl/s3-credentials"
+)
+
+// Program returns the bind that a lab needs for Serve.
+func Program(t *testing.T) hosts.Bind {
+	t.Helper()
+	dir, _, err := programs.Find(t.Context(), programs.S3)
+	must(t, err)
+	return hosts.Bind{Source: dir, Target: "/opt/s3"}
+}
+
+// Server has the bucket of Place.
+type Server struct {
+	endpoint string
+	ca       []byte
+}
+
+// Serve runs a server on h until the test ends.
+func Serve(t *testing.T, lab *hosts.Lab, h *hosts.Host) Server {
+	t.Helper()
+	address := h.Address().String() + ":7070"
+	s := Server{endpoint: "https://" + address, ca: issue(t, h)}
+	_, err := h.Exec(t.Context(), "mkdir", "-p", "/srv/s3/backups", "/srv/sidecar")
+	must(t, err)
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	t.Cleanup(stop)
+	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+key, "ROOT_SECRET_KEY="+secret, "HOME=/root",
+		"/opt/s3/versitygw", "--port", address, "--cert", "/root/s3/apiserver.crt", "--key", "/root/s3/apiserver.key", "--region", region, "--quiet",
+		"posix", "--sidecar", "/srv/sidecar", "/srv/s3")
+	must(t, err)
+	server.Stdout, server.Stderr = t.Output(), t.Output()
+	must(t, server.Start())
+	t.Cleanup(func() {
+		stop()
+		_ = server.Wait() // always reports that it was killed
+	})
+	testwait.For(t, "the S3 server", 5*time.Minute, func() error {
+		conn, err := lab.DialContext(t.Context(), "tcp", address)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	return s
+}
+
+// issue gives h a certificate and its key, and returns the CA.
+func issue(t *testing.T, h *hosts.Host) (ca []byte) {
+	t.Helper()
+	dir := layout.Layout{Root: t.TempDir()}.PKI()
+	keys, err := pki.New(pki.Config{Dir: dir, Cluster: "s3"})
+	must(t, err)
+	_, err = keys.EnsureCAs()
+	must(t, err)
+	_, err = keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: h.Name(), Address: h.Address().String()}, ServiceIP: "10.96.0.1"})
+	must(t, err)
+	read := func(name string) []byte {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		must(t, err)
+		return text
+	}
+	for _, name := range []string{"apiserver.crt", "apiserver.key"} {
+		must(t, h.WriteFile(t.Context(), "/root/s3/"+name, read(name), 0o600))
+	}
+	return read("ca.crt")
+}
+
+// Setting is the line of cluster.yaml that sends backups to Place.
+func (s Server) Setting() string {
+	return `etcd: {backup: {to: ["` + Place + `"], s3: {endpoint: "` + s.endpoint + `", region: ` + region +
+		", caFile: " + caFile + ", credentialsFile: " + credentialsFile + ", addressing: path}}}\n"
+}
+
+// Equip gives a master the files that Setting names.
+func (s Server) Equip(t *testing.T, h *hosts.Host) {
+	t.Helper()
+	must(t, h.WriteFile(t.Context(), caFile, s.ca, 0o644))
+	must(t, h.WriteFile(t.Context(), credentialsFile, []byte("[default]\naws_access_key_id = "+key+"\naws_secret_access_key = "+secret+"\n"), 0o600))
+}
+
+// Environment returns the variables with which h reaches the server without those files.
+func (s Server) Environment(t *testing.T, h *hosts.Host) []string {
+	t.Helper()
+	const bundle = "/root/s3-ca.crt"
+	must(t, h.WriteFile(t.Context(), bundle, s.ca, 0o644))
+	return []string{
+		"AWS_ENDPOINT_URL_S3=" + s.endpoint, "AWS_REGION=" + region, "AWS_CA_BUNDLE=" + bundle,
+		"AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=" + secret,
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
