@@ -4,27 +4,46 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 )
 
-// flannelIsStale reports whether flannel has told the other nodes another address than the node's first.
-func (n node) flannelIsStale(addresses string) bool {
-	own := parseAddresses(addresses)
-	if len(own) == 0 {
-		return false
-	}
-	key := "flannel.alpha.coreos.com/public-ip"
-	if own[0].Is6() {
-		key += "v6"
-	}
-	told := parseAddresses(n.Metadata.Annotations[key])
-	return len(told) > 0 && told[0] != own[0]
+// flannelIsStale reports whether flannel has told the other nodes an address that this machine no longer has.
+func (n node) flannelIsStale(own []nodeip.Address) bool {
+	return slices.ContainsFunc([]string{"public-ip", "public-ipv6"}, func(name string) bool {
+		const prefix = "flannel.alpha.coreos.com/"
+		notes := n.Metadata.Annotations
+		chosen := notes[prefix+name+"-overwrite"] != "" || notes[prefix+"node-"+name] != "" // by the user, as behind NAT
+		return notes[prefix+name] != "" && !chosen && !has(own, notes[prefix+name])
+	})
 }
 
-// restartFlannel deletes this node's pod of the built-in network, which reads the node's address only when it starts.
-func (r *run) restartFlannel(ctx context.Context, api *apiclient.Client) error {
+// has reports whether address is among own.
+func has(own []nodeip.Address, address string) bool {
+	return slices.ContainsFunc(own, func(a nodeip.Address) bool { return a.Addr().String() == address })
+}
+
+// restartStaleFlannel deletes this node's pod of the built-in network if the node's address has changed: it reads
+// that only when it starts.
+func (r *run) restartStaleFlannel(ctx context.Context) error {
+	who, err := asNode(r.cfg.Layout)
+	if err != nil || r.settings == nil || !r.settings.Network {
+		return nil //nolint:nilerr // a new node has no pods
+	}
+	api, _, err := who.ask(ctx)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(ctx, removedWithin)
+	defer cancel()
+	n, own, err := r.lookUp(ctx, api)
+	if err != nil || !n.flannelIsStale(own) {
+		return err
+	}
 	pods, err := drain.Pods(ctx, api, r.record.Node)
 	if err != nil {
 		return err

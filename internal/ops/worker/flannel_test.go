@@ -1,16 +1,31 @@
 package worker
 
-import "testing"
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/hactl/hactl/internal/ops/worker/nodeip"
+)
 
 func TestFlannelIsStale(t *testing.T) {
-	var n node
-	if n.flannelIsStale("10.0.0.1") {
-		t.Error("before flannel has started")
-	}
-	n.Metadata.Annotations = map[string]string{"flannel.alpha.coreos.com/public-ip": "10.0.0.1", "flannel.alpha.coreos.com/public-ipv6": "fd00::1"}
-	for addresses, want := range map[string]bool{"": false, "10.0.0.1": false, "10.0.0.1,fd00::2": false, "fd00::1": false, "10.0.0.2": true, "fd00::2,10.0.0.1": true} {
-		if got := n.flannelIsStale(addresses); got != want {
-			t.Errorf("%q: %v", addresses, got)
+	own := []nodeip.Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}, {Prefix: netip.MustParsePrefix("fd00::1/64")}}
+	for _, c := range []struct {
+		notes map[string]string
+		stale bool
+	}{
+		{nil, false},
+		{map[string]string{"public-ip": "10.0.0.1", "public-ipv6": "fd00::1"}, false},
+		{map[string]string{"public-ip": "10.0.0.2"}, true},
+		{map[string]string{"public-ip": "10.0.0.1", "public-ipv6": "fd00::2"}, true},
+		{map[string]string{"public-ip": "192.0.2.1", "public-ip-overwrite": "192.0.2.1"}, false},
+	} {
+		var n node
+		n.Metadata.Annotations = map[string]string{}
+		for name, value := range c.notes {
+			n.Metadata.Annotations["flannel.alpha.coreos.com/"+name] = value
+		}
+		if got := n.flannelIsStale(own); got != c.stale {
+			t.Errorf("%v: %v", c.notes, got)
 		}
 	}
 }

@@ -240,6 +240,9 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := r.closeOldPort(ctx); err != nil {
+		return "", err
+	}
 	changed, err := r.cfg.Host.Outdated(units)
 	if err != nil {
 		return "", err
@@ -262,6 +265,15 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 		}
 	}
 	return "this machine's own at " + r.endpoint(), r.follow(ctx)
+}
+
+// closeOldPort stops the balancer if its port has changed: systemd does not move a socket that is open.
+func (r *run) closeOldPort(ctx context.Context) error {
+	installed, err := r.cfg.Host.Installed(balancerName + ".socket")
+	if err != nil || len(installed) == 0 || bytes.Contains(installed, []byte(r.endpoint()+"\n")) {
+		return err
+	}
+	return errors.Join(units.StopInstalled(ctx, r.cfg.Host, balancerName+".socket"), units.StopInstalled(ctx, r.cfg.Host, balancerName+".service"))
 }
 
 // follow starts the timer that updates the list of masters, the tunnels to them, and the pods' way to the balancer.
@@ -347,8 +359,14 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)
-	if err != nil || !r.record.Pending {
+	if err != nil {
 		return note, err
+	}
+	if err := r.restartStaleFlannel(ctx); err != nil { // pods must not hold up a repair
+		r.Say("if this node's address has changed, delete its pod of flannel in kube-system; hactl could not: %v", err)
+	}
+	if !r.record.Pending {
+		return note, nil
 	}
 	r.record.Pending = false
 	return note, r.record.write(l)

@@ -82,7 +82,7 @@ func newWorld(t *testing.T) *world {
 		Layout: layout.Layout{Root: t.TempDir()}, Ticket: &w.ticket, Name: "w1", Socket: w.runtime(quietRuntime{}), Hactl: "/usr/bin/hactl", Ignore: []string{"all"},
 		Host: w, Progress: &w.talk,
 		Balancer: func(_ context.Context, c *config.Cluster, listen string) (map[string][]byte, error) {
-			return map[string][]byte{"hactl-lb.service": []byte(c.Name + " " + listen), "hactl-lb.socket": []byte(listen)}, nil
+			return map[string][]byte{"hactl-lb.service": []byte(c.Name + " " + listen), "hactl-lb.socket": []byte(listen + "\n")}, nil
 		},
 	}
 	return w
@@ -338,13 +338,15 @@ func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	want, err := os.ReadFile(file)
 	w.ok(err)
 	w.ok(os.WriteFile(file, bytes.Replace(want, fmt.Appendf(nil, ":%d", w.port), []byte(":1"), 1), 0o600))
-	w.cfg.NoWait = true
+	w.units["hactl-lb.socket"], w.cfg.NoWait = []byte("127.0.0.1:1\n"), true
 	w.ok(w.join())
 	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
 		t.Errorf("%v\n%s", err, have)
 	}
-	if !slices.Contains(w.calls, "stop "+kubeletUnit) || w.active[kubeletUnit].IsZero() {
-		t.Errorf("the kubelet was not restarted: %v", w.calls)
+	for _, unit := range []string{kubeletUnit, "hactl-lb.socket"} {
+		if !slices.Contains(w.calls, "stop "+unit) || w.active[unit].IsZero() {
+			t.Errorf("%s was not restarted: %v", unit, w.calls)
+		}
 	}
 }
 
@@ -610,20 +612,27 @@ func TestLeaveAndReset(t *testing.T) {
 
 // A clone of a node's disk, or a machine that was replaced, leaves the node of that name alone.
 func TestOnlyThisMachinesNodeIsDrainedAndDeleted(t *testing.T) {
-	for address, left := range map[string]int{"127.0.0.1": 0, "192.0.2.7": 1} {
+	for _, c := range []struct {
+		address, machine string
+		left             int
+	}{{"127.0.0.1", "ours", 0}, {"192.0.2.7", "ours", 1}, {"127.0.0.1", "another", 1}} {
 		w := newWorld(t)
 		w.quick()
 		w.ok(w.join())
-		w.nodes["w1"]["status"] = map[string]any{"addresses": []map[string]string{{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": address}}}
+		w.ok(os.WriteFile(w.cfg.Layout.Under("/etc/machine-id"), []byte("ours\n"), 0o644))
+		w.nodes["w1"]["status"] = map[string]any{
+			"addresses": []map[string]string{{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": c.address}},
+			"nodeInfo":  map[string]string{"machineID": c.machine},
+		}
 		w.pods, w.cfg.Drain = []string{"web"}, true
-		if _, err := Leave(t.Context(), w.cfg); len(w.pods) != left || (err != nil) != (left > 0) {
-			t.Errorf("the node is at %s: pods %v are left: %v", address, w.pods, err)
+		if _, err := Leave(t.Context(), w.cfg); len(w.pods) != c.left || (err != nil) != (c.left > 0) {
+			t.Errorf("%+v: pods %v are left: %v", c, w.pods, err)
 		}
 		w.cfg.Drain = false
 		r, err := Reset(t.Context(), w.cfg)
 		w.ok(err)
-		if len(w.nodes) != left {
-			t.Errorf("the node is at %s: %d are left, %+v", address, len(w.nodes), r.Steps)
+		if len(w.nodes) != c.left {
+			t.Errorf("%+v: %d nodes are left: %+v", c, len(w.nodes), r.Steps)
 		}
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -148,20 +147,23 @@ func (r *run) remove(ctx context.Context) (string, error) {
 
 // checkOwnNode keeps the clone of a disk, or a machine that was replaced, from acting on the node that runs.
 func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
-	var n node
-	if err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
-		return err
-	}
-	own, err := nodeip.Own()
+	n, own, err := r.lookUp(ctx, api)
 	if err != nil {
 		return err
+	}
+	refuse := func(why string) error {
+		return exitcode.Errorf(exitcode.Refused, "node %s %s", r.record.Node, why).WithHint("the same command without --drain leaves that node alone")
+	}
+	text, _ := os.ReadFile(r.cfg.Layout.Under("/etc/machine-id")) // a machine may have none
+	if id, its := strings.TrimSpace(string(text)), n.Status.NodeInfo.MachineID; id != "" && its != "" && id != its {
+		return refuse("has another machine's ID")
 	}
 	var others []string
 	for _, a := range n.Status.Addresses {
 		if a.Type != "InternalIP" {
 			continue
 		}
-		if slices.ContainsFunc(own, func(o nodeip.Address) bool { return o.Addr().String() == a.Address }) {
+		if has(own, a.Address) {
 			return nil
 		}
 		others = append(others, plain.Word(a.Address))
@@ -169,8 +171,7 @@ func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Refused, "node %s is at %s, which is no address of this machine", r.record.Node, strings.Join(others, " and ")).
-		WithHint("the same command without --drain leaves that node alone")
+	return refuse("is at " + strings.Join(others, " and ") + ", which is no address of this machine")
 }
 
 // stopBalancer stops the remaining units, except a master's balancer.

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/netcheck"
+	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -34,6 +35,7 @@ type node struct {
 	} `json:"metadata"`
 	Status struct {
 		Addresses  []struct{ Type, Address string } `json:"addresses"`
+		NodeInfo   struct{ MachineID string }       `json:"nodeInfo"`
 		Conditions []struct {
 			Type    string `json:"type"`
 			Status  string `json:"status"`
@@ -73,11 +75,19 @@ func clientFile(l layout.Layout) string {
 	return filepath.Join(l.Under("/var/lib/kubelet/pki"), "kubelet-client-current.pem")
 }
 
+// lookUp returns the Node of this machine's name, which is empty if there is none, and this machine's addresses.
+func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []nodeip.Address, err error) {
+	if err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
+		return n, nil, err
+	}
+	own, err = nodeip.Own()
+	return n, own, err
+}
+
 // ready waits until the node is ready. It asks through the control-plane endpoint that the node will use.
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	labelled := r.cfg.master == nil || r.settings == nil
-	checkFlannel := r.settings != nil && r.settings.Network
 	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (string, error) {
 		api, err := kube.API(l.Kubeconfig("kubelet"))
 		if err != nil {
@@ -104,12 +114,6 @@ func (r *run) ready(ctx context.Context) (string, error) {
 				return err.Error(), nil //nolint:nilerr // it is the reason for waiting
 			}
 			labelled = true
-		}
-		if checkFlannel && n.flannelIsStale(r.addresses) {
-			if err := r.restartFlannel(ctx, api); err != nil {
-				return "restart flannel, which has the node's old address: " + err.Error(), nil //nolint:nilerr // it is the reason for waiting
-			}
-			checkFlannel = false
 		}
 		if ready, why := n.ready(); !ready && !r.registerOnly {
 			return waitsFor(why, r.settings), nil
