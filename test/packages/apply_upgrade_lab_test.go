@@ -67,6 +67,7 @@ func TestApplyUpgrades(t *testing.T) {
 		}},
 		{"the first step", func(s site) {
 			s.must("desk", atDesk("ln -sfn /srv/next dist; sed -i s/"+old+"/"+young+"/ cluster.yaml"))
+			s.on(s.named("m1", "w2"), "apt-mark hold hactl hactl-node")
 			s.interrupt(applyAll+quick, "KILL", "m2: upgrades kube-apiserver")
 			applies("", quick, kubectl+"get --raw /version | grep -q 'emulationMinor.*"+strings.Split(old, ".")[1]+"'")(s)
 			s.on(s.named("m1", "m2", "m3", "w1", "w2", "w3"), "hactl version | grep -q v99.0.0")
@@ -77,6 +78,7 @@ func TestApplyUpgrades(t *testing.T) {
 			s.interrupt(applyAll+quick+"--finalize", "KILL", "w1.*installing")
 			s.refuses(applyAll+"--finalize", "w3", "a worker was skipped")
 			s.kubelets(young, "m1", "m2", "m3", "w1", "w2")
+			s.on(s.named("m1", "w2"), "apt-mark showhold | xargs | grep -x 'hactl hactl-node'")
 		}},
 		{"the worker returns", func(s site) {
 			s.ok(s.named("w3")[0].PowerOn(s.t.Context()))
