@@ -19,7 +19,7 @@ func contextCommand(e *env) *cli.Command {
 		Usage: "name the clusters that you manage from this machine, and select one",
 		Description: "A context is a name for a cluster.yaml, which says how to log in to the masters. Commands that take --context act on\n" +
 			"the cluster named there or in " + contextEnv + ". Otherwise they act on the current context, unless this machine is a\n" +
-			"master or a worker, or has a dev cluster (reboot always does). Contexts are in ~/.config/hactl/contexts.yaml, or in $HACTL_CONTEXTS.",
+			"master or a worker, or has a dev cluster; reboot uses it even then. Contexts are in ~/.config/hactl/contexts.yaml, or in $HACTL_CONTEXTS.",
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list the contexts", Flags: []cli.Flag{jsonFlag("table")},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
 	"github.com/hactl/hactl/internal/ops/kubedir"
@@ -25,7 +26,7 @@ func kubeCommand(e *env) *cli.Command {
 				Name:      "get",
 				Usage:     "download kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, and verify them",
 				ArgsUsage: "[VERSION]",
-				Description: "VERSION defaults to that of cluster.yaml, or else to that of hactl/v1alpha1. The official release comes\n" +
+				Description: "VERSION defaults to that of cluster.yaml, or else to " + config.Default().Kubernetes.Version + ", the default of hactl/v1alpha1. The official release comes\n" +
 					"from dl.k8s.io, and each binary's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
 					"or a directory: one with the binaries, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +

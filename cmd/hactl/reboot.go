@@ -19,7 +19,7 @@ func rebootCommand(e *env) *cli.Command {
 		Name: "reboot", Usage: "patch and reboot machines in turn, over SSH", ArgsUsage: "--all | MACHINE...",
 		Description: "For each master, then each worker: begins a maintenance, runs the command, reboots, and ends the maintenance.\n" +
 			"It stops at the first machine that does not come back healthy. For 24 hours, the same command continues there.\n" +
-			"    hactl reboot --all --run 'apt-get update && apt-get -y upgrade'",
+			"    hactl reboot --all --run 'apt-get update && apt-get -y --with-new-pkgs upgrade'",
 		// What is rebooted, and what runs there, never comes from the environment.
 		Flags: append(append(deskFlags(), sshFlags()...),
 			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, instead of a context"},
