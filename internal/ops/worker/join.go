@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -193,117 +192,6 @@ func (r *run) askRuntime(ctx context.Context) (string, error) {
 		return note + "; it uses the cgroupfs driver beside systemd: better set " + about.SystemdSetting() + " in its configuration", nil
 	}
 	return note + "; cgroup driver " + about.CgroupDriver, nil
-}
-
-// Units that keep a worker's list of masters up to date, and every node's certificates.
-const (
-	follower     = "hactl-config"
-	followEvery  = time.Minute
-	balancerName = "hactl-lb"
-)
-
-// endpoint returns the address of this machine's control-plane endpoint.
-func (r *run) endpoint() string {
-	if m := r.cfg.master; m != nil {
-		return m.cluster.BalancerAddress(m.self)
-	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cluster.FrontDoor.Port))
-}
-
-// balancer writes the list of masters, and starts a balancer in front of them.
-func (r *run) balancer(ctx context.Context) (string, error) {
-	l := r.cfg.Layout
-	if r.cfg.master != nil {
-		if err := r.record.write(l); err != nil {
-			return "", err
-		}
-		if err := r.serveLoopback(ctx); err != nil {
-			return "", err
-		}
-		return "this master's own at " + r.endpoint(), r.follow(ctx)
-	}
-	ca, mark := []byte(r.data[joining.KeyCA]), "" // any file begins with this
-	if !r.known || foreignCA(l, ca) {
-		mark = "\x00" // and none with this
-	}
-	if _, err := r.place(caFile(l), ca, 0o644, mark); err != nil {
-		return "", err
-	}
-	if _, err := r.place(l.ConfigFile(), []byte(r.data[joining.KeyCluster]), 0o644, joining.Mark); err != nil {
-		return "", err
-	}
-	if err := r.record.write(l); err != nil {
-		return "", err
-	}
-	r.known = true
-	units, err := r.cfg.Balancer(ctx, r.cluster, r.endpoint())
-	if err != nil {
-		return "", err
-	}
-	if err := r.closeOldPort(ctx); err != nil {
-		return "", err
-	}
-	changed, err := r.cfg.Host.Outdated(units)
-	if err != nil {
-		return "", err
-	}
-	if err := r.cfg.Host.Install(ctx, units); err != nil {
-		return "", err
-	}
-	started := []string{balancerName + ".socket", balancerName + ".service"}
-	if err := r.cfg.Host.Enable(ctx, started...); err != nil {
-		return "", err
-	}
-	for _, name := range started {
-		if name == balancerName+".service" && slices.Contains(changed, name) {
-			err = r.cfg.Host.Restart(ctx, name, false) // no connection is refused, because the socket stays open
-		} else {
-			err = r.cfg.Host.Start(ctx, name)
-		}
-		if err != nil {
-			return "", err
-		}
-	}
-	return "this machine's own at " + r.endpoint(), r.follow(ctx)
-}
-
-// closeOldPort stops the balancer if its port has changed: systemd does not move a socket that is open.
-func (r *run) closeOldPort(ctx context.Context) error {
-	installed, err := r.cfg.Host.Installed(balancerName + ".socket")
-	if err != nil || len(installed) == 0 || bytes.Contains(installed, []byte(r.endpoint()+"\n")) {
-		return err
-	}
-	return errors.Join(units.StopInstalled(ctx, r.cfg.Host, balancerName+".socket"), units.StopInstalled(ctx, r.cfg.Host, balancerName+".service"))
-}
-
-// follow starts the timer that updates the list of masters, the tunnels to them, and the pods' way to the balancer.
-func (r *run) follow(ctx context.Context) error {
-	l := r.cfg.Layout
-	service, timer, err := systemd.RenderTimer(units.Unit{
-		Name: follower, Description: "hactl: update the list of masters of cluster " + r.cluster.Name,
-		Exec: []string{r.cfg.Hactl, "config", "fetch"}, StartTimeout: 2 * time.Minute,
-	}, systemd.Sandbox{ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.PKI(), l.Under("/var/lib/kubelet/pki")}, SystemBus: true}, followEvery)
-	if err != nil {
-		return err
-	}
-	if err := r.cfg.Host.Install(ctx, map[string][]byte{follower + ".service": service, follower + ".timer": timer}); err != nil {
-		return err
-	}
-	if r.settings != nil && r.cfg.master == nil { // a master follows with hactl bootstrap
-		if err := r.installRejoiner(ctx); err != nil {
-			return err
-		}
-	}
-	if err := r.tunnel(ctx); err != nil {
-		return err
-	}
-	if err := r.servePods(ctx); err != nil {
-		return err
-	}
-	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
-		return err
-	}
-	return r.cfg.Host.Start(ctx, follower+".timer")
 }
 
 // startKubelet writes the kubelet's files and starts it, or restarts it if it runs with older
