@@ -1,7 +1,7 @@
 // Command kubebin makes sure that a set of programs exists, and prints the directory that contains
 // it.
 //
-//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|conformance|kubeadm|oldetcd|kwok|peers|s3]
+//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|conformance|kubeadm|oldetcd|kwok|peers|containerd|s3]
 package main
 
 import (
@@ -36,7 +36,8 @@ same release) or cni (the CNI plugins); for tests also before (the components of
 the oldest tested release), between and betweennode (the release before), addons,
 collector and victorialogs (the programs in the lab's images), conformance
 (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and oldetcd (stock
-etcd) or s3 (an S3 server). It is built from source once and kept in the cache.
+etcd), containerd (version 2) or s3 (an S3 server). It is built from source once
+and kept in the cache.
 
   HACTL_KUBE_BIN=DIR           use the programs in DIR (HACTL_NODE_BIN and so on alike)
   KUBE=release                 download the official Kubernetes release instead
@@ -128,9 +129,11 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.OldEtcd(root)
 	case "peers":
 		return programs.Peers(root)
+	case "containerd":
+		return programs.Containerd(root)
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, collector, victorialogs, conformance, kubeadm, oldetcd, kwok, peers or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, collector, victorialogs, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
 	}
 }
