@@ -377,8 +377,8 @@ func TestClaims(t *testing.T) {
 	if len(probe) != arpBytes {
 		t.Fatalf("a probe of %d bytes", len(probe))
 	}
-	if got := claims(probe, addr); got != "02:00:00:00:00:01" {
-		t.Errorf("another's probe for our address: %q", got)
+	if got := claims(probe, addr); got != "" {
+		t.Errorf("another master asks who has our address, and is taken for its owner: %q", got)
 	}
 	if got := claims(probe, other); got != "" {
 		t.Errorf("a probe for another address: %q", got)

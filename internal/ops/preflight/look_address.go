@@ -3,7 +3,6 @@ package preflight
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -164,17 +163,11 @@ func arpProbe(mac net.HardwareAddr, addr netip.Addr) []byte {
 	return append(p, ip[:]...)
 }
 
-// claims returns the hardware address of a machine that says that it has addr, or probes for it
-// because it wants to use it; empty if the packet does neither.
+// claims returns the hardware address of a machine that says that it has addr; empty if the packet does
+// not. A probe for addr is no claim: other masters send one to find out who holds the virtual IP.
 func claims(packet []byte, addr netip.Addr) string {
-	if len(packet) < arpBytes || !bytes.Equal(packet[:6], arpHead) {
+	if len(packet) < arpBytes || !bytes.Equal(packet[:6], arpHead) || [4]byte(packet[14:18]) != addr.As4() {
 		return ""
 	}
-	operation := binary.BigEndian.Uint16(packet[6:])
-	sender, target := [4]byte(packet[14:18]), [4]byte(packet[24:28])
-	ip := addr.As4()
-	if sender == ip || (operation == 1 && sender == [4]byte{} && target == ip) {
-		return net.HardwareAddr(packet[8:14]).String()
-	}
-	return ""
+	return net.HardwareAddr(packet[8:14]).String()
 }
