@@ -37,35 +37,60 @@ func programsOf(name string) []string {
 	}
 }
 
-// modulesOf returns the modules in the programs, sorted, according to the programs themselves, and
-// the Go release that built them.
-func modulesOf(dir string, programs []string) (modules []debug.Module, golang string, err error) {
-	seen := map[string]bool{}
+// modulesOf returns the other projects' modules in the programs, according to the programs themselves, and
+// the Go releases that built them, both sorted. kube is Kubernetes' version, without a "v".
+func modulesOf(dir string, programs []string, kube string) (modules []debug.Module, golang []string, err error) {
 	for _, p := range programs {
 		bi, err := buildinfo.ReadFile(filepath.Join(dir, p))
 		if err != nil {
-			return nil, "", err
+			return nil, nil, err
 		}
-		golang = bi.GoVersion
-		for _, m := range bi.Deps {
-			if m.Replace != nil {
-				m = m.Replace
+		release, _, _ := strings.Cut(bi.GoVersion, " ") // experiments may follow
+		golang = append(golang, strings.TrimPrefix(release, "go"))
+		for _, m := range append(bi.Deps, &bi.Main) {
+			if strings.HasPrefix(m.Path, "github.com/hactl/") {
+				continue
 			}
-			if key := m.Path + "@" + m.Version; !seen[key] {
-				seen[key] = true
-				modules = append(modules, *m)
+			named, err := published(*m, kube)
+			if err != nil {
+				return nil, nil, fmt.Errorf("%s: %w", p, err)
 			}
+			modules = append(modules, named)
 		}
 	}
 	slices.SortFunc(modules, func(a, b debug.Module) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Version, b.Version))
 	})
-	return modules, golang, nil
+	slices.Sort(golang)
+	return slices.Compact(modules), slices.Compact(golang), nil
+}
+
+// published returns the path and the version under which a module can be downloaded. Kubernetes builds
+// its releases in a workspace, so its own modules have no version in them. It publishes those of
+// release 1.X.Y as v0.X.Y.
+func published(m debug.Module, kube string) (debug.Module, error) {
+	unversioned := func(m debug.Module) bool { return m.Version == "" || m.Version == "(devel)" }
+	switch {
+	case m.Replace == nil:
+	case unversioned(*m.Replace): // a directory
+		m.Version = ""
+	default:
+		m = *m.Replace
+	}
+	switch {
+	case m.Path == "k8s.io/kubernetes": // go may have derived another version from git
+		m.Version = "v" + kube
+	case unversioned(m) && strings.HasPrefix(m.Path, "k8s.io/"):
+		m.Version = "v0" + strings.TrimPrefix(kube, "1")
+	case unversioned(m):
+		return m, fmt.Errorf("it contains %s without a version, so its licence cannot be found", m.Path)
+	}
+	return debug.Module{Path: m.Path, Version: m.Version}, nil
 }
 
 // bill returns a package's bill of materials, in the CycloneDX format.
 func (b *build) bill(d nfpm.Config, arch string, programs []string) ([]byte, error) {
-	modules, golang, err := modulesOf(filepath.Join(b.stage, arch), programs)
+	modules, golang, err := modulesOf(filepath.Join(b.stage, arch), programs, b.kube)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +100,8 @@ func (b *build) bill(d nfpm.Config, arch string, programs []string) ([]byte, err
 			BOMRef: purl(path, version), Type: cyclonedx.ComponentTypeLibrary, Name: path, Version: version, PackageURL: purl(path, version),
 		})
 	}
-	if golang != "" {
-		add("std", strings.TrimPrefix(golang, "go"))
+	for _, release := range golang { // an official kubelet has another one than the CNI plugins
+		add("std", release)
 	}
 	for _, m := range modules {
 		add(m.Path, m.Version)
@@ -124,7 +149,7 @@ func (b *build) copyright(ctx context.Context, dir, name string, programs []stri
 	if err != nil {
 		return err
 	}
-	modules, _, err := modulesOf(dir, programs)
+	modules, _, err := modulesOf(dir, programs, b.kube)
 	if err != nil {
 		return err
 	}
@@ -154,29 +179,41 @@ type license struct {
 	modules []string
 }
 
-// licenses reads the modules' licences from go's module cache. home is the folder of the module
-// that requires them.
+// licenses reads the modules' licences from go's module cache. home is the folder of a module
+// whose go.sum knows most of them.
 func (b *build) licenses(ctx context.Context, home string, modules []debug.Module) ([]*license, error) {
 	if len(modules) == 0 {
 		return nil, nil
 	}
-	args := []string{"go", "-C", home, "mod", "download", "-json"}
-	for _, m := range modules {
-		args = append(args, m.Path+"@"+m.Version)
-	}
-	text, err := b.output(ctx, []string{"GOFLAGS=", "GOWORK=off"}, args...)
+	// In home itself, go would follow its replace lines, and add to its go.sum.
+	sums, err := os.ReadFile(filepath.Join(home, "go.sum"))
 	if err != nil {
 		return nil, err
 	}
+	scratch := filepath.Join(b.stage, "licenses")
+	if err := errors.Join(write(filepath.Join(scratch, "go.mod"), []byte("module licenses\n")), write(filepath.Join(scratch, "go.sum"), sums)); err != nil {
+		return nil, err
+	}
+	args := []string{"go", "-C", scratch, "mod", "download", "-json"}
+	for _, m := range modules {
+		args = append(args, m.Path+"@"+m.Version)
+	}
+	text, failed := b.output(ctx, []string{"GOFLAGS=", "GOWORK=off"}, args...)
 	folders := map[string]string{}
 	for dec := json.NewDecoder(strings.NewReader(text)); ; {
-		var m struct{ Path, Version, Dir string }
+		var m struct{ Path, Version, Dir, Error string }
 		if err := dec.Decode(&m); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			return nil, err
 		}
+		if m.Error != "" {
+			return nil, fmt.Errorf("download the licence of %s: %s", m.Path, m.Error)
+		}
 		folders[m.Path+"@"+m.Version] = m.Dir
+	}
+	if failed != nil {
+		return nil, failed
 	}
 	var all []*license
 	for _, m := range modules {

@@ -37,16 +37,16 @@ func (b *build) getenv(name string) string {
 	return os.Getenv(name)
 }
 
-// output runs a program in the repository, and returns its stdout without the last newline.
+// output runs a program in the repository, and returns its stdout without the last newline, also if it fails.
 func (b *build) output(ctx context.Context, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Stderr = b.root, os.Stderr
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", strings.Join(args, " "), err)
+		err = fmt.Errorf("%s: %w", strings.Join(args, " "), err)
 	}
-	return string(bytes.TrimRight(out, "\n")), nil
+	return string(bytes.TrimRight(out, "\n")), err
 }
 
 // findOut gets the versions and the time of the commit from git, and from hactl built for this

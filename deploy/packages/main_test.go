@@ -177,8 +177,8 @@ func TestModulesOf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	modules, golang, err := modulesOf(filepath.Dir(self), []string{filepath.Base(self)})
-	if err != nil || !strings.HasPrefix(golang, "go1.") {
+	modules, golang, err := modulesOf(filepath.Dir(self), []string{filepath.Base(self)}, "1.36.3")
+	if err != nil || len(golang) != 1 || !strings.HasPrefix(golang[0], "1.") {
 		t.Fatalf("%q, %v", golang, err)
 	}
 	if !slices.ContainsFunc(modules, func(m debug.Module) bool { return m.Path == "github.com/goreleaser/nfpm/v2" }) {
