@@ -40,7 +40,7 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	own := filepath.Dir(filepath.Join(l.PKI(), pki.RecoveryKeyFile))
 	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", Shares: true, Nice: 19, OOMScoreAdjust: 500}
 	needs := []string{own}
-	hide := []string{"/run/dbus", "/run/systemd/private", l.Run(), l.Logs(), filepath.Dir(l.BackendsFile())}
+	hide := append(systemd.Powers(), l.Run(), l.Logs(), filepath.Dir(l.BackendsFile()))
 	switch command {
 	case "save":
 		needs = append(needs, etcdconf.ClientFiles(l).Key)

@@ -28,7 +28,7 @@ func TestBackupUnits(t *testing.T) {
 		"save": {
 			theirs + "ca.key": true, theirs + "etcd/ca.key": true, theirs + "sa.key": true, theirs + "hactl": true, theirs + "etcd/healthcheck-client.key": true,
 			"/etc/kubernetes/encryption.yaml": true, "/etc/hactl/token": true, "/var/lib/hactl/etcd": true, // the disk that it checks
-			theirs + "apiserver.key": false, theirs + "etcd/peer.key": false, "/etc/kubernetes/admin.conf": false, "/run/dbus": false, "/var/lib/hactl/rehearsal": false,
+			theirs + "apiserver.key": false, theirs + "etcd/peer.key": false, "/etc/kubernetes/admin.conf": false, "/run/dbus": false, "/run/containerd": false, "/var/lib/hactl/rehearsal": false,
 		},
 		"copy": {
 			theirs + "hactl": true, theirs + "etcd/healthcheck-client.key": true, "/var/lib/hactl/etcd": true,
@@ -37,7 +37,7 @@ func TestBackupUnits(t *testing.T) {
 		"verify": {
 			theirs + "hactl": true, "/var/lib/hactl/rehearsal": true,
 			theirs + "ca.key": false, theirs + "sa.key": false, theirs + "etcd/healthcheck-client.key": false, "/etc/kubernetes/encryption.yaml": false,
-			"/etc/hactl/token": false, "/var/lib/hactl/etcd": false, "/etc/kubernetes/admin.conf": false, "/run/dbus": false,
+			"/etc/hactl/token": false, "/var/lib/hactl/etcd": false, "/etc/kubernetes/admin.conf": false, "/run/dbus": false, "/run/containerd": false,
 		},
 	} {
 		args := unit(command)

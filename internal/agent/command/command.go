@@ -2,18 +2,21 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -44,11 +47,38 @@ func Hactl(underSystemd bool, properties func(self string, args []string) ([]str
 		if err != nil {
 			return nil, err
 		}
-		return output(exec.CommandContext(ctx, "systemd-run", slices.Concat([]string{
-			"--quiet", "--collect", "--wait", "--pipe", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
+		run := slices.Concat([]string{
+			"--quiet", "--collect", "--wait", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
 			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(limit.Seconds())),
-		}, more, []string{self}, args)...))
+		}, more, []string{self}, args)
+		if systemd.SELinux("") {
+			return throughFiles(ctx, layout.Layout{}.Run(), run)
+		}
+		return output(exec.CommandContext(ctx, "systemd-run", append([]string{"--pipe"}, run...)...))
 	}
+}
+
+// throughFiles runs systemd-run, and collects the unit's output in temporary files below dir. With --pipe it
+// would send its pipes over D-Bus, and Red Hat's SELinux policy lets neither the bus nor systemd use a
+// service's pipes.
+func throughFiles(ctx context.Context, dir string, run []string) ([]byte, error) {
+	dir, err := os.MkdirTemp(dir, "command-")
+	if err != nil {
+		return nil, err
+	}
+	stdout, stderr := filepath.Join(dir, "stdout"), filepath.Join(dir, "stderr")
+	defer func() { _, _, _ = os.Remove(stdout), os.Remove(stderr), os.Remove(dir) }()
+	if err := errors.Join(os.WriteFile(stdout, nil, 0o600), os.WriteFile(stderr, nil, 0o600)); err != nil {
+		return nil, err
+	}
+	files := []string{"--property=StandardOutput=append:" + stdout, "--property=StandardError=append:" + stderr}
+	_, err = exec.CommandContext(ctx, "systemd-run", append(files, run...)...).Output()
+	if ended, ok := errors.AsType[*exec.ExitError](err); ok {
+		said, _ := os.ReadFile(stderr) // without it, the exit status is the error
+		ended.Stderr = append(ended.Stderr, said...)
+	}
+	out, unread := os.ReadFile(stdout)
+	return out, cmp.Or(explained(err), unread)
 }
 
 // errorsAsJSON makes hactl print its error in the form that exitcode.Parse reads.
@@ -60,11 +90,15 @@ func output(cmd *exec.Cmd) ([]byte, error) {
 	cmd.Env = append(cmd.Environ(), errorsAsJSON)
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.Output()
-	var ended *exec.ExitError
-	if errors.As(err, &ended) && len(ended.Stderr) > 0 {
-		return out, &failure{exitcode.Parse(ended.ExitCode(), ended.Stderr), ended.Stderr}
+	return out, explained(err)
+}
+
+// explained replaces an exit status by the error that the command has printed, if any.
+func explained(err error) error {
+	if ended, ok := errors.AsType[*exec.ExitError](err); ok && len(ended.Stderr) > 0 {
+		return &failure{exitcode.Parse(ended.ExitCode(), ended.Stderr), ended.Stderr}
 	}
-	return out, err
+	return err
 }
 
 // failure is the error of a command, with everything that it wrote to stderr.

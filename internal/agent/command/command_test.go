@@ -2,7 +2,9 @@ package command
 
 import (
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,5 +25,23 @@ func TestLastLineOfACommand(t *testing.T) {
 	_, err = output(exec.Command("sh", "-c", "echo Failed to connect to bus >&2; exit 1"))
 	if err == nil || err.Error() != "Failed to connect to bus" || Details(err) != err.Error() {
 		t.Error(err)
+	}
+}
+
+func TestOutputThroughFiles(t *testing.T) {
+	bin, dir := t.TempDir(), t.TempDir()
+	script := "#!/bin/sh\necho result >>\"${1#--property=StandardOutput=append:}\"; echo no room >>\"${2#--property=StandardError=append:}\"; exit $3\n"
+	if err := os.WriteFile(filepath.Join(bin, "systemd-run"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", bin)
+	if out, err := throughFiles(t.Context(), dir, []string{"0"}); err != nil || string(out) != "result\n" {
+		t.Errorf("%q, %v", out, err)
+	}
+	if _, err := throughFiles(t.Context(), dir, []string{"3"}); err == nil || err.Error() != "no room" {
+		t.Error(err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left %v, %v", left, err)
 	}
 }

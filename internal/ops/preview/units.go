@@ -36,7 +36,7 @@ func Units(ctx context.Context, o UnitsOptions) (files []units.File, who string,
 		o.SystemdVersion = systemdVersion(ctx)
 	}
 	p := master.Binaries{Hactl: o.Hactl, Podmaster: filepath.Join(filepath.Dir(o.Hactl), "podmaster"), KubeBin: cluster.Kubernetes.BinDir}
-	on := systemd.Options{Version: o.SystemdVersion, NoUserNamespaces: systemd.NoUserNamespaces("")}
+	on := systemd.ThisMachine(o.SystemdVersion)
 	l, listen := o.Layout, o.Listen
 	if o.Worker {
 		if listen == "" {

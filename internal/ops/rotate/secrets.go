@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 const secretsPlan = `A new key for the Secrets in etcd, in stages that every master confirms:
@@ -73,6 +74,9 @@ func beginEncryption(r *session) (rotation.Order, error) {
 		path, unix := strings.CutPrefix(kms, "unix://")
 		if fi, err := os.Stat(path); !unix || err != nil || fi.Mode()&os.ModeSocket == 0 {
 			return rotation.Order{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
+		}
+		if systemd.SELinux("") && systemd.HiddenBySELinux(path) {
+			return rotation.Order{}, exitcode.Errorf(exitcode.Usage, "--kms %s: under SELinux, the API server does not see this part of /run", kms).WithHint("let the plugin listen elsewhere, and use --kms unix:///var/lib/kms/kms.sock")
 		}
 	}
 	if r.cluster.Kubernetes.Served().Minor() < kube.ReportsEncryption {

@@ -27,7 +27,7 @@ func SystemdBalancer(host *systemd.Manager, l layout.Layout, hactl string) func(
 		if err != nil {
 			return nil, err
 		}
-		files, err := bootstrap.RenderWorker(cluster, l, master.Binaries{Hactl: hactl}, listen, systemd.Options{Version: version, NoUserNamespaces: systemd.NoUserNamespaces("")})
+		files, err := bootstrap.RenderWorker(cluster, l, master.Binaries{Hactl: hactl}, listen, systemd.ThisMachine(version))
 		want := map[string][]byte{}
 		for _, f := range files {
 			want[f.Name] = f.Text

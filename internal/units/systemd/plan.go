@@ -13,7 +13,7 @@ func (m *Manager) Render(ctx context.Context, p units.Plan) ([]units.File, error
 	if err != nil {
 		return nil, err
 	}
-	return RenderPlan(p, Options{Version: version, NoUserNamespaces: NoUserNamespaces("")})
+	return RenderPlan(p, ThisMachine(version))
 }
 
 // RenderPlan returns the unit files of p in starting order, for the systemd and kernel that on

@@ -17,7 +17,7 @@ const CommandUnit = "hactl-run-"
 func Confined(box Sandbox, uses ...string) ([]string, error) {
 	r := &renderer{unit: "of systemd-run"}
 	r.resources(box)
-	r.confine(units.Unit{Exec: uses}, box, NoUserNamespaces(""))
+	r.confine(units.Unit{Exec: uses}, box, ThisMachine(0))
 	if err := errors.Join(r.errs...); err != nil {
 		return nil, fmt.Errorf("confine %s: %w", uses[0], err)
 	}

@@ -23,6 +23,8 @@ type Options struct {
 	// NoUserNamespaces means that the kernel has none (see the function of that name), so units
 	// must not use them.
 	NoUserNamespaces bool
+	// SELinux means that the kernel has an SELinux policy, under which systemd cannot hide sockets.
+	SELinux bool
 	// Fingerprint identifies everything else that affects the running unit, such as the part of
 	// the configuration that its program reads. If it changes, so does the file. systemd ignores
 	// it. Empty: none.
@@ -62,7 +64,7 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	r.section("Service")
 	r.life(u, box, opt)
 	r.resources(box)
-	r.confine(u, box, opt.NoUserNamespaces)
+	r.confine(u, box, opt)
 	r.section("Install")
 	target := opt.Target
 	if target == "" {
@@ -245,7 +247,7 @@ func (r *renderer) resources(box Sandbox) {
 }
 
 // confine writes the unit's restrictions.
-func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
+func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	r.set("UMask", "0077")
 	r.set("CapabilityBoundingSet", box.Capabilities)
 	r.set("AmbientCapabilities", "")
@@ -264,7 +266,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
 	} else {
-		if !noUsers && !box.Frames && !box.Namespaces {
+		if !opt.NoUserNamespaces && !box.Frames && !box.Namespaces {
 			r.on("PrivateUsers")
 		}
 		r.set("ProtectProc", "invisible")
@@ -291,6 +293,9 @@ func (r *renderer) confine(u units.Unit, box Sandbox, noUsers bool) {
 		r.words("ReadWritePaths", false, optional...)
 	}
 	r.hide(u, box)
+	if opt.SELinux && slices.Contains(box.Hidden, Hidden{Path: privateSocket}) {
+		r.emptyRun(slices.Concat(box.ReadWrite, box.Destinations), paths)
+	}
 	if box.Memory != "" {
 		// Half of the memory is the kernel's default limit, but systemd's is a tenth.
 		r.words("TemporaryFileSystem", false, box.Memory+":mode=0700,size=50%")

@@ -189,16 +189,18 @@ func (h hiding) data(l layout.Layout) hiding {
 	return append(h, hide(l.EtcdData(), l.TestRestoreDir())...)
 }
 
-// powers adds the sockets of programs that can do anything on the host, and obey root: systemd
+// Powers lists the sockets of programs that can do anything on the host, and obey root: systemd
 // and container runtimes. Every unit runs as root, although without capabilities. If possible
 // these are directories, because a program creates a new socket each time it starts.
-func (h hiding) powers() hiding {
-	return append(h, hide(
-		"/run/dbus", "/run/systemd/private",
+func Powers() []string {
+	return []string{
+		"/run/dbus", privateSocket,
 		"/run/containerd", "/run/crio", "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
 		kubeletDir, // this also contains the pods' Secrets
-	)...)
+	}
 }
+
+func (h hiding) powers() hiding { return append(h, hide(Powers()...)...) }
 
 const kubeletDir = "/var/lib/kubelet"
 

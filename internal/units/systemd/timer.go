@@ -26,7 +26,7 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 		r.span("TimeoutStartSec", u.StartTimeout)
 	}
 	r.resources(box)
-	r.confine(u, box, NoUserNamespaces(""))
+	r.confine(u, box, ThisMachine(0))
 	t := &renderer{unit: u.Name}
 	t.comment(rendered + " Add a drop-in instead: systemctl edit " + u.Name + ".timer")
 	t.section("Unit")

@@ -1,0 +1,71 @@
+package systemd
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// SELinux reports whether the kernel has loaded an SELinux policy. A permissive one counts,
+// because it can become enforcing while the units stay as they are. root is empty, except in tests.
+func SELinux(root string) bool {
+	_, err := os.Stat(filepath.Join(root, "/sys/fs/selinux/enforce"))
+	return err == nil
+}
+
+// privateSocket is where systemd obeys root without D-Bus.
+const privateSocket = "/run/systemd/private"
+
+// everyUnitsRun lists what each unit needs in /run: the socket of sd_notify, the journal, the
+// usual targets of /etc/resolv.conf, and hactl's own sockets.
+func everyUnitsRun() []string {
+	return []string{"/run/systemd/notify", "/run/systemd/journal", "/run/systemd/resolve", "/run/NetworkManager", "/run/resolvconf", "/run/hactl"}
+}
+
+// emptyRun gives a unit an empty /run, and mounts into it what every unit needs and what this one
+// names.
+//
+// systemd hides a path by mounting over it. Red Hat's SELinux policy lets it mount on directories and
+// regular files, but on no socket, so a unit that hides a socket would fail with 226/NAMESPACE. In an
+// empty /run the sockets do not exist, and the mount points are directories and regular files.
+func (r *renderer) emptyRun(writes, reads []string) {
+	r.comment("SELinux does not let systemd hide a socket, so only these parts of /run exist.")
+	r.set("TemporaryFileSystem", "/run:ro")
+	writable := partsOfRun(writes)
+	if len(writable) > 0 {
+		r.words("BindPaths", false, writable...)
+	}
+	readOnly := partsOfRun(slices.Concat(everyUnitsRun(), reads))
+	r.words("BindReadOnlyPaths", false, slices.DeleteFunc(readOnly, func(p string) bool { return slices.Contains(writable, p) })...)
+}
+
+// partsOfRun returns the entries of /run that contain the paths, each once and marked as optional. A
+// whole directory is mounted, so that the unit sees files that are replaced in it. /run/systemd counts
+// like /run itself.
+func partsOfRun(paths []string) (parts []string) {
+	for _, path := range paths {
+		if part := partOfRun(path); part != "" && !slices.Contains(parts, "-"+part) {
+			parts = append(parts, "-"+part)
+		}
+	}
+	return parts
+}
+
+func partOfRun(path string) string {
+	path = strings.TrimPrefix(filepath.Clean(strings.TrimPrefix(path, "unix://")), "/var")
+	for _, dir := range []string{"/run/systemd/", "/run/"} {
+		if rest, ok := strings.CutPrefix(path, dir); ok && path != "/run/systemd" {
+			name, _, _ := strings.Cut(rest, "/")
+			return dir + name
+		}
+	}
+	return ""
+}
+
+// HiddenBySELinux reports whether, on a machine with SELinux, a sandboxed unit sees path only if its
+// command line names it.
+func HiddenBySELinux(path string) bool {
+	part := partOfRun(path)
+	return part != "" && !slices.Contains(everyUnitsRun(), part)
+}
