@@ -59,7 +59,10 @@ type Deprecated struct {
 }
 
 // Node is a machine that runs pods.
-type Node struct{ Name, Kubelet string }
+type Node struct {
+	Name, Kubelet string
+	Runtime       string // such as containerd://2.1.4
+}
 
 // Webhook is an admission webhook without which certain objects cannot be written.
 type Webhook struct {

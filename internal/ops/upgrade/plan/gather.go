@@ -146,13 +146,13 @@ func nodes(ctx context.Context, c *apiclient.Client) ([]Node, error) {
 	type node struct {
 		Metadata struct{ Name string }
 		Status   struct {
-			NodeInfo struct{ KubeletVersion string }
+			NodeInfo struct{ KubeletVersion, ContainerRuntimeVersion string }
 		}
 	}
 	list, err := apiclient.List[node](ctx, c, "/api/v1/nodes", nil)
 	var found []Node
 	for _, n := range list {
-		found = append(found, Node{n.Metadata.Name, n.Status.NodeInfo.KubeletVersion})
+		found = append(found, Node{n.Metadata.Name, n.Status.NodeInfo.KubeletVersion, n.Status.NodeInfo.ContainerRuntimeVersion})
 	}
 	return found, err
 }

@@ -32,7 +32,7 @@ apiserver_request_total{code="200"} 7
 var answers = map[string]string{
 	"/version":                    `{"major": "1", "minor": "35", "gitVersion": "v1.35.4"}`,
 	"/metrics":                    metrics,
-	"/api/v1/nodes?limit=100":     `{"metadata": {"continue": "a b"}, "items": [{"metadata": {"name": "n1"}, "status": {"nodeInfo": {"kubeletVersion": "v1.35.4"}}}]}`,
+	"/api/v1/nodes?limit=100":     `{"metadata": {"continue": "a b"}, "items": [{"metadata": {"name": "n1"}, "status": {"nodeInfo": {"kubeletVersion": "v1.35.4", "containerRuntimeVersion": "containerd://2.1.4"}}}]}`,
 	"/api/v1/nodes?limit=100&a b": `{"metadata": {}, "items": [{"metadata": {"name": "n2"}, "status": {"nodeInfo": {"kubeletVersion": "v1.34.3"}}}]}`,
 	"/apis/a/mutatingwebhookconfigurations?limit=100": `{"items": []}`,
 	"/apis/a/validatingwebhookconfigurations?limit=100": `{"items": [{"metadata": {"name": "checks"}, "webhooks": [
@@ -126,7 +126,7 @@ func TestGather(t *testing.T) {
 	if f.Servers[1].Err == nil || f.Servers[1].AgentErr == nil {
 		t.Errorf("nobody is at m2, and it answers: %+v", f.Servers[1])
 	}
-	if want := []Node{{"n1", "v1.35.4"}, {"n2", "v1.34.3"}}; !reflect.DeepEqual(f.Nodes, want) {
+	if want := []Node{{"n1", "v1.35.4", "containerd://2.1.4"}, {"n2", "v1.34.3", ""}}; !reflect.DeepEqual(f.Nodes, want) {
 		t.Errorf("nodes %v", f.Nodes)
 	}
 	if want := []Webhook{{"dead", "checks", "default/none"}}; !reflect.DeepEqual(f.Webhooks, want) {

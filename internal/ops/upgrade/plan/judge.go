@@ -23,6 +23,7 @@ const (
 	CheckAPIServers = "APIServers"
 	CheckAgents     = "Agents"
 	CheckKubelets   = "Kubelets"
+	CheckRuntimes   = "Runtimes"
 	CheckDeprecated = "DeprecatedAPIs"
 	CheckFlags      = "Flags"
 	CheckWebhooks   = "Webhooks"
@@ -53,6 +54,7 @@ var checks = []check{
 	{CheckAPIServers, judgeServers},
 	{CheckAgents, judgeAgents},
 	{CheckKubelets, judgeKubelets},
+	{CheckRuntimes, judgeRuntimes},
 	{CheckDeprecated, judgeDeprecated},
 	{CheckFlags, judgeFlags},
 	{CheckWebhooks, judgeWebhooks},
@@ -95,6 +97,7 @@ func judgeVersion(f *Facts, v *verdict) {
 	if to == "" {
 		return
 	}
+	warnIfUntested(f, v)
 	told := map[string]bool{}
 	for _, s := range f.Servers {
 		if s.Version == "" || told[s.Version] {

@@ -28,7 +28,7 @@ func readyFacts(version string) Facts {
 			Reasons:    []status.Reason{{Level: status.Warning, Object: "backup", Text: "nobody has taken the recovery key"}},
 			Backups:    &status.Backups{Made: now.Add(-time.Hour), TestRestore: &status.TestRestore{At: now}},
 		},
-		Nodes: []Node{{"n1", "v1.34.3"}, {"n2", "v1.34.1"}},
+		Nodes: []Node{{Name: "n1", Kubelet: "v1.34.3"}, {Name: "n2", Kubelet: "v1.34.1"}},
 	}
 	f.Cluster.Name = "prod"
 	f.Programs.Path = "/srv/new"
@@ -173,7 +173,7 @@ warning  Webhooks  webhook check.example [2J rejects every request: no pod of it
 warning  Backup    the newest backup is 30 hours old (an error, ignored)
                    try: hactl backup save
 
-passed   Programs, Version, Emulation, APIServers, Agents, Kubelets, DeprecatedAPIs, Flags, Cluster
+passed   Programs, Version, Emulation, APIServers, Agents, Kubelets, Runtimes, DeprecatedAPIs, Flags, Cluster
 
 In this order, about 2m30s in all:
   1  m3 gets the binaries of v1.36.1, and checks that they accept its flags

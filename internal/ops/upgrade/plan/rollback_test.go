@@ -7,7 +7,7 @@ import (
 )
 
 func TestRollbackChecksTheKubelets(t *testing.T) {
-	upgraded := []Node{{"n1", "v1.35.4"}, {"n2", "v1.36.3"}}
+	upgraded := []Node{{Name: "n1", Kubelet: "v1.35.4"}, {Name: "n2", Kubelet: "v1.36.3"}}
 	for name, c := range map[string]struct {
 		nodes  []Node
 		err    error
@@ -15,7 +15,7 @@ func TestRollbackChecksTheKubelets(t *testing.T) {
 		errors int
 		says   string
 	}{
-		"a newer patch release": {nodes: []Node{{"n1", "v1.35.9"}}},
+		"a newer patch release": {nodes: []Node{{Name: "n1", Kubelet: "v1.35.9"}}},
 		"a newer minor release": {nodes: upgraded, errors: 1, says: "kubelet of n2 (v1.36.3)"},
 		"ignored":               {nodes: upgraded, ignore: []string{CheckKubelets}, says: "n2"},
 		"the API is down":       {err: errors.New("connection refused"), says: "could not check"},
