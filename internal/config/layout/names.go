@@ -46,6 +46,7 @@ const EncryptionName = "encryption.yaml"
 // Where a node's programs are.
 const (
 	PackagedKubelet    = "/usr/libexec/hactl/node/kubelet" // from the package hactl-node
+	DownloadedKubelets = "/opt/hactl/node"                 // a directory, with others than the package's
 	PackagedCNIPlugins = "/usr/libexec/hactl/node/cni"     // a directory, from that package
 	CNIPlugins         = "/opt/cni/bin"                    // the directory in which network plugins expect them
 )
