@@ -4,7 +4,7 @@
 //	Session ──one for each machine──▶ ssh, ControlMaster ──▶ sshd ──▶ sudo ──▶ sh ──▶ command
 //
 // login.go opens the shared connection, run.go runs a command over it, and script.go has all that a
-// remote shell reads.
+// remote shell reads. route.go asks ssh for the jump host, and errors.go explains its failures.
 //
 // Invariants:
 //

@@ -1,9 +1,12 @@
 package remote
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
@@ -29,33 +32,61 @@ func (e *ExitError) Error() string {
 	return fmt.Sprintf("exit code %d", e.Code)
 }
 
-// sshFailed is the exit code of ssh itself.
-const sshFailed = 255
+const (
+	noLogin   = 254 // the exit code of a session while the machine boots or shuts down
+	sshFailed = 255 // that of ssh itself
+)
 
-// explain returns the error for what ssh said when it failed.
+// explain returns the error for what ssh said when it failed. It always quotes that.
 func (h *Host) explain(stderr string) error {
-	try := "ssh " + shown(SSHArgs(h.machine.SSH))
+	said, has := ending(stderr), func(words string) bool { return strings.Contains(stderr, words) }
 	refused := func(why, hint string) error {
-		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, why).WithHint("%s", hint)
+		return exitcode.Errorf(exitcode.Refused, "%w: %s%s", ErrLogin, why, said).WithHint("%s%s", hint, h.byHand())
 	}
 	switch {
-	case strings.Contains(stderr, "HOST IDENTIFICATION HAS CHANGED"):
-		return refused("its host key, or a jump host's, has changed", "if the machine is new: ssh-keygen -R "+plain.Word(h.machine.SSH.Host)+"; then "+try)
-	case strings.Contains(stderr, "Host key verification failed"):
-		return refused("its host key, or a jump host's, is not known", "compare and accept the key: "+try)
+	case has("HOST IDENTIFICATION HAS CHANGED"):
+		return refused("its host key, or a jump host's, has changed: ", "if the machine is new: ssh-keygen -R "+plain.Word(h.machine.SSH.Host)+"; then ")
+	case has("Host key verification failed"):
+		return refused("its host key, or a jump host's, is not known: ", "compare and accept the key: ")
+	case has(": Permission denied (") && (has("kex_exchange_identification") || has("closed by UNKNOWN")): // the machine was never reached
+		return refused("the jump host refuses: ", "ssh.user and ssh.key are not for the jump host: give it a User and an IdentityFile in ~/.ssh/config, or use ssh-add, until this works: ")
+	case slices.ContainsFunc([]string{"Permission denied", "authentication failures", "Bad configuration", "Bad owner or permissions"}, has):
+		return refused("", "correct ssh.user or ssh.key in cluster.yaml, or ~/.ssh/config, until this works: ")
 	}
-	for line := range strings.Lines(stderr) {
-		for _, words := range []string{"Permission denied", "authentication failures", "Bad configuration", "Bad owner or permissions"} {
-			if strings.Contains(line, words) {
-				return refused(lastLine(line), "correct ssh.user or ssh.key in cluster.yaml, or ~/.ssh/config, until this works: "+try)
-			}
-		}
+	return h.unreachable(stderr)
+}
+
+func (h *Host) unreachable(stderr string) error {
+	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, cmp.Or(ending(stderr), "the connection has ended")).WithHint("%s", h.byHand())
+}
+
+// lost returns the error for a command whose ssh has failed. Only the shared ssh knows why, and ends at the same time.
+func (h *Host) lost(c *connection) error {
+	select {
+	case <-c.ended:
+	case <-time.After(time.Second):
 	}
-	why := strings.Join(strings.Fields(stderr), " ")
-	if why == "" {
-		why = "the connection has ended"
+	return h.unreachable(c.stderr.String())
+}
+
+// endedAtOnce returns the error for a login in which the machine did not run the greeting, as when a cloud's
+// image only tells root which user to take, or a password has expired.
+func (h *Host) endedAtOnce(code int, output string) error {
+	return exitcode.Errorf(exitcode.Refused, "%w: the machine ends the session with exit code %d: %s", ErrLogin, code, cmp.Or(ending(output), "it does not say why")).
+		WithHint("correct ssh.user in cluster.yaml, or that user's account, until this works: %s true", h.byHand())
+}
+
+// byHand returns the command with which a person logs in.
+func (h *Host) byHand() string { return "ssh " + shown(SSHArgs(h.machine.SSH)) }
+
+// ending returns the end of a text as one line, without the frames that ssh draws around warnings. A banner may precede it.
+func ending(text string) string {
+	const limit = 600
+	words := slices.DeleteFunc(strings.Fields(text), func(w string) bool { return strings.Trim(w, "@") == "" })
+	if text = strings.Join(words, " "); len(text) > limit {
+		text = "…" + text[len(text)-limit:]
 	}
-	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, plain.Text(why)).WithHint("%s", try)
+	return plain.Text(text)
 }
 
 // shown returns ssh's arguments as a person would type them.

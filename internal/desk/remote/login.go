@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,7 +25,6 @@ type Host struct {
 	session *Session
 	machine config.Machine
 	socket  string
-	jump    chan struct{} // nil without a jump host
 	running chan struct{} // the commands under way
 
 	mu      sync.Mutex
@@ -34,10 +34,11 @@ type Host struct {
 
 // connection is an ssh that others share.
 type connection struct {
-	end   context.CancelFunc
-	ended chan struct{}
-	sudo  []string // precedes a command
-	input string   // precedes its input
+	end    context.CancelFunc
+	ended  chan struct{}
+	stderr tail     // what ssh has said since the login
+	sudo   []string // precedes a command
+	input  string   // precedes its input
 }
 
 // Name returns the machine's name in cluster.yaml.
@@ -98,10 +99,12 @@ func (h *Host) connect(ctx context.Context) (*connection, error) {
 
 // login starts the shared ssh, and returns its answer to the greeting.
 func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way string, err error) {
-	if h.jump != nil {
+	route := RouteTo(ctx, h.machine.SSH)
+	if route.Jump != "" {
+		logins := h.session.loginsThrough(route.Jump)
 		select {
-		case h.jump <- struct{}{}:
-			defer func() { <-h.jump }()
+		case logins <- struct{}{}:
+			defer func() { <-logins }()
 		case <-ctx.Done():
 			return nil, "", context.Cause(ctx)
 		}
@@ -110,8 +113,9 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	cmd := h.ssh(life, mayAsk, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"}, commandLine("sh", "-c", greeting))
 	output, w := io.Pipe()
-	var stderr tail
-	cmd.Stdout, cmd.Stderr = &afterMark{w: w}, &stderr
+	var stdout tail
+	c = &connection{end: end, ended: make(chan struct{})}
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(&stdout, &afterMark{w: w}), &c.stderr
 	if _, err = cmd.StdinPipe(); err == nil { // it stays open, and closes when this process ends
 		err = cmd.Start()
 	}
@@ -119,15 +123,19 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 		end()
 		return nil, "", fmt.Errorf("start ssh: %w", err)
 	}
-	c = &connection{end: end, ended: make(chan struct{})}
 	go func() {
 		_ = cmd.Wait()
 		_ = w.Close()
 		close(c.ended)
 	}()
 	defer context.AfterFunc(ctx, end)()
+	var late atomic.Bool
 	if !mayAsk { // ConnectTimeout does not cover a jump host, or a login that hangs
-		defer time.AfterFunc(3*h.session.cfg.Connect, func() { _, _ = io.WriteString(&stderr, "no answer"); end() }).Stop()
+		defer time.AfterFunc(3*h.session.cfg.Connect, func() {
+			late.Store(true)
+			_, _ = io.WriteString(&c.stderr, "no answer")
+			end()
+		}).Stop()
 	}
 	way, err = bufio.NewReader(output).ReadString('\n')
 	_ = output.Close()
@@ -136,13 +144,18 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 		if ctx.Err() != nil {
 			return nil, "", context.Cause(ctx)
 		}
-		return nil, "", h.explain(stderr.String())
+		if code := cmd.ProcessState.ExitCode(); code >= 0 && code < noLogin && !late.Load() {
+			return nil, "", h.endedAtOnce(code, c.stderr.String()+" "+stdout.String())
+		}
+		return nil, "", h.explain(c.stderr.String())
 	}
+	c.stderr.reset()
 	return c, strings.TrimSpace(way), nil
 }
 
 // becomeRoot completes c for the way that the greeting has found.
 func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error {
+	way, said, _ := strings.Cut(way, " ")
 	switch way {
 	case "root":
 		return nil
@@ -151,6 +164,9 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 		return nil
 	case "none":
 		return exitcode.Errorf(exitcode.Refused, "%w: the user is not root, and there is no sudo", ErrLogin).WithHint("set ssh.user to root, or install sudo")
+	}
+	if strings.Contains(said, "must have a tty") {
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
 	}
 	password, err := h.session.password()
 	if err != nil {

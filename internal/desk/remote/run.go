@@ -66,11 +66,11 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	case !errors.As(err, &exit):
 		return err
 	case (exit.ExitCode() == sshFailed || exit.ExitCode() < 0) && stdout.seen: // stderr is the command's
-		return h.explain("")
+		return h.lost(conn)
 	case exit.ExitCode() == sshFailed || exit.ExitCode() < 0:
-		return h.explain(stderr.String())
+		return h.explain(conn.stderr.String() + stderr.String())
 	case !stdout.seen:
-		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, lastLine(stderr.String()))
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(stderr.String()))
 	}
 	return &ExitError{Code: exit.ExitCode(), Stderr: stderr.String()}
 }
@@ -100,13 +100,13 @@ func (h *Host) Forward(ctx context.Context, local, remote string) error {
 		return h.ssh(ctx, false, []string{"-O", order, "-L", local + ":" + remote}).CombinedOutput()
 	}
 	if out, err := control(ctx, "forward"); err != nil {
-		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), lastLine(string(out)), err)
+		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), ending(string(out)), err)
 	}
 	select {
 	case <-ctx.Done():
 		_, _ = control(context.WithoutCancel(ctx), "cancel") // it also ends with the connection
 		return nil
 	case <-conn.ended:
-		return h.explain("")
+		return h.lost(conn)
 	}
 }

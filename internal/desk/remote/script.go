@@ -13,9 +13,9 @@ import (
 const mark = "hactl-begins"
 
 const (
-	// greeting reports how to become root, and then holds the connection open.
+	// greeting reports how to become root, with what sudo says without a password, and then holds the connection open.
 	greeting = `echo ` + mark + `; if [ "$(id -u)" = 0 ]; then echo root; elif ! command -v sudo >/dev/null; then echo none; ` +
-		`elif sudo -k -n sh -c : </dev/null >/dev/null 2>&1; then echo free; else echo password; fi; exec cat >/dev/null`
+		`elif said=$(LC_ALL=C sudo -k -n sh -c : </dev/null 2>&1); then echo free; else set -f; echo password $said; fi; exec cat >/dev/null`
 
 	prologue = `while IFS= read -r l || exit 1; [ "$l" != ` + mark + ` ]; do :; done; echo ` + mark + `; ` +
 		`export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
@@ -73,6 +73,12 @@ func (t *tail) Write(p []byte) (int, error) {
 	t.text = append(t.text, p...)
 	t.text = t.text[max(0, len(t.text)-16<<10):]
 	return len(p), nil
+}
+
+func (t *tail) reset() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = nil
 }
 
 func (t *tail) String() string {

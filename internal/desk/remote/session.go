@@ -31,7 +31,9 @@ type Session struct {
 
 	mu    sync.Mutex
 	hosts map[config.Machine]*Host
-	jumps map[string]chan struct{} // the logins under way through each jump host
+
+	jumpsMu sync.Mutex // Close holds mu while it waits for logins
+	jumps   map[string]chan struct{}
 }
 
 // Open returns a Session, which the caller must close.
@@ -64,13 +66,20 @@ func (s *Session) Host(m config.Machine) *Host {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hosts[m] == nil {
-		if m.SSH.Jump != "" && s.jumps[m.SSH.Jump] == nil {
-			s.jumps[m.SSH.Jump] = make(chan struct{}, loginsAtOnce)
-		}
-		s.hosts[m] = &Host{session: s, machine: m, jump: s.jumps[m.SSH.Jump], socket: s.dir + "/" + strconv.Itoa(len(s.hosts))}
+		s.hosts[m] = &Host{session: s, machine: m, socket: s.dir + "/" + strconv.Itoa(len(s.hosts))}
 		s.hosts[m].running = make(chan struct{}, commandsAtOnce)
 	}
 	return s.hosts[m]
+}
+
+// loginsThrough returns the logins under way through a jump host.
+func (s *Session) loginsThrough(jump string) chan struct{} {
+	s.jumpsMu.Lock()
+	defer s.jumpsMu.Unlock()
+	if s.jumps[jump] == nil {
+		s.jumps[jump] = make(chan struct{}, loginsAtOnce)
+	}
+	return s.jumps[jump]
 }
 
 // loginsAtOnce is below the ten of sshd's MaxStartups, beyond which it drops connections.

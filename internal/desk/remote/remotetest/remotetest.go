@@ -8,6 +8,7 @@ import (
 )
 
 const ssh = `#!/bin/sh
+[ "$1" != -G ] || { [ -z "$REMOTE_JUMP" ] || echo "proxyjump $REMOTE_JUMP"; exit; }
 for arg; do shift; [ "$arg" = -- ] && break; done
 export REMOTE_HOST="$1"
 case " $REMOTE_DOWN " in *" $1 "*) echo "ssh: connect to host $1 port 22: Connection refused" >&2; exit 255;; esac
@@ -34,6 +35,7 @@ if [ -n "$REMOTE_PASSWORD" ]; then echo 1000; else echo 0; fi
 // FakeSSH puts an ssh and a sudo into PATH, and returns their directory. They run commands on this machine, with
 // the host's name in $REMOTE_HOST. Hosts listed in $REMOTE_DOWN refuse, those in $REMOTE_SILENT hang, and those
 // in $REMOTE_UNKNOWN have an unknown key. With $REMOTE_PASSWORD, the user is not root, and sudo wants that.
+// $REMOTE_JUMP is the jump host in ~/.ssh/config.
 func FakeSSH(t testing.TB) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
