@@ -67,6 +67,9 @@ func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, e
 	}
 	if f.Contexts[f.CurrentContext] == nil {
 		f.CurrentContext = s.Cluster
+		if written[s.viaSSH()] && !accepts(o.Cluster.EndpointAddress(config.Master{})) {
+			f.CurrentContext = s.viaSSH()
+		}
 	}
 	raw, err := json.Marshal(s)
 	if err != nil {
@@ -74,6 +77,12 @@ func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, e
 	}
 	f.Extensions[extension] = &runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}
 	return clientcmd.Write(*f)
+}
+
+// accepts reports whether this machine can connect to an address.
+func accepts(address string) bool {
+	conn, err := net.DialTimeout("tcp", address, dialLimit)
+	return err == nil && conn.Close() == nil
 }
 
 // entry returns the entry with the name, which it adds if need be.

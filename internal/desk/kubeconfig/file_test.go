@@ -3,6 +3,7 @@ package kubeconfig
 import (
 	"bytes"
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/remote/remotetest"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -32,15 +34,20 @@ func write(t *testing.T, o Options, wantChanged bool) *api.Config {
 
 func TestTheServer(t *testing.T) {
 	k := newKeys(t)
+	endpoint := must(net.Listen("tcp", "127.203.39.9:0"))
+	defer endpoint.Close()
+	open := endpoint.Addr().(*net.TCPAddr).Port
+	remotetest.FakeSSH(t)
 	for name, c := range map[string]struct {
 		change         func(*config.Cluster)
 		server, viaSSH string
 	}{
-		"no endpoint":            {func(*config.Cluster) {}, "https://127.0.0.1:2", ""},
-		"one master":             {func(c *config.Cluster) { c.Masters = c.Masters[:1] }, "https://127.203.39.1:6443", ""},
-		"one behind a jump host": {func(c *config.Cluster) { c.Masters, c.SSH.Jump = c.Masters[:1], "gate" }, "https://127.0.0.1:2", ""},
-		"an endpoint":            {func(c *config.Cluster) { c.FrontDoor.Host = "k8s.test" }, "https://k8s.test:6443", ""},
-		"both":                   {func(c *config.Cluster) { c.FrontDoor.Host, c.SSH.Jump = "k8s.test", "gate" }, "https://k8s.test:6443", "https://127.0.0.1:2"},
+		"no endpoint":              {func(*config.Cluster) {}, "https://127.0.0.1:2", ""},
+		"one master":               {func(c *config.Cluster) { c.Masters = c.Masters[:1] }, "https://127.203.39.1:6443", ""},
+		"one behind a jump host":   {func(c *config.Cluster) { c.Masters, c.SSH.Jump = c.Masters[:1], "gate" }, "https://127.0.0.1:2", ""},
+		"an endpoint":              {func(c *config.Cluster) { c.FrontDoor.Host = "k8s.test" }, "https://k8s.test:6443", ""},
+		"both":                     {func(c *config.Cluster) { c.FrontDoor.Host, c.FrontDoor.Port, c.SSH.Jump = "127.203.39.9", open, "gate" }, "https://127.203.39.9:", "https://127.0.0.1:2"},
+		"an endpoint out of reach": {func(c *config.Cluster) { c.FrontDoor.Host, c.SSH.Jump = "127.203.39.10", "gate" }, "https://127.0.0.1:2", "https://127.0.0.1:2"},
 	} {
 		o := k.options(t)
 		c.change(o.Cluster)
@@ -51,6 +58,18 @@ func TestTheServer(t *testing.T) {
 		if printed := must(Render(o)); bytes.Contains(printed, []byte(Command)) || bytes.Contains(printed, []byte("gate")) {
 			t.Errorf("%s: a printed file needs this machine", name)
 		}
+	}
+}
+
+func TestAJumpHostInTheUsersSSHConfigurationIsEnough(t *testing.T) {
+	remotetest.FakeSSH(t)
+	t.Setenv("REMOTE_JUMP", "gate")
+	o := newKeys(t).options(t)
+	o.Cluster.Masters = o.Cluster.Masters[:1]
+	f := write(t, o, true)
+	_, s, err := load(o.Path)
+	if err != nil || !slices.Equal(s.Masters[0].SSH, []string{"--", "127.203.39.1"}) || f.Contexts[f.CurrentContext].AuthInfo != s.pluginUser() {
+		t.Errorf("%+v, %v", s, err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package kubeconfig
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,12 +43,18 @@ func settingsOf(o Options, user string) settings {
 			continue
 		}
 		m := master{Name: machine.Name, Address: o.Cluster.BalancerAddress(config.Master{Address: machine.Address})}
-		if o.Path != "" && (machine.SSH.Jump != "" || machine.SSH.Host != machine.Address) {
+		if o.Path != "" && indirect(machine) {
 			m.SSH = login(machine.SSH, o.ClusterFile)
 		}
 		s.Masters = append(s.Masters, m)
 	}
 	return s
+}
+
+// indirect reports whether ssh takes another way to m than its address, by cluster.yaml or by ~/.ssh/config.
+func indirect(m config.Machine) bool {
+	route := remote.RouteTo(context.Background(), m.SSH)
+	return route.Jump != "" || m.SSH.Host != m.Address || !strings.EqualFold(route.Host, m.Address)
 }
 
 // login returns ssh's arguments for s, which are valid in any working directory.
