@@ -54,7 +54,10 @@ func upstreams(kubernetes string) []upstream {
 			"+no privilege escalation":                   "it needs none",
 			"-mount /var/run/netns":                      "only a privileged container could enter them",
 			"-host path /var/run/netns":                  "only a privileged container could enter them",
-			"+priority system-node-critical":             "without it, pods with a policy get no connection",
+			"+first /bin/sh":                             "a second container tells whether the rules are loaded",
+			"+arg -c":                                    "that container",
+			"+arg trap exit TERM; while :; do sleep 86400 & wait; done": "that container",
+			"+priority system-node-critical":                            "without it, pods with a policy get no connection",
 		},
 	}, {
 		config.AddonKubeProxy, "DaemonSet/kube-proxy", "k8s.io/kubernetes@" + kubernetes, "cmd/kubeadm/app/phases/addons/proxy/manifests.go",

@@ -1,3 +1,4 @@
+{{define "flannelImage"}}ghcr.io/flannel-io/flannel:v0.28.11{{end -}}
 {{template "account" "flannel"}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -64,7 +65,7 @@ spec:
       serviceAccountName: flannel
       containers:
         - name: flannel
-          image: ghcr.io/flannel-io/flannel:v0.28.11
+          image: {{template "flannelImage"}}
           command: [/opt/bin/flanneld]
           args:
             - --ip-masq
@@ -146,5 +147,30 @@ spec:
             capabilities: {drop: [ALL], add: [NET_ADMIN]}
           volumeMounts:
             - {name: nri, mountPath: /var/run/nri} # a runtime with NRI tells a pod's address before the pod starts
+        # kube-network-policies only logs that the kernel refuses its rules, and has no health check. Its image has no
+        # shell, so this container looks for it: the pod is ready if the rules are loaded, and their queue has a reader.
+        - name: enforcement
+          image: {{template "flannelImage"}}
+          command: [/bin/sh, -c, "trap exit TERM; while :; do sleep 86400 & wait; done"]
+          readinessProbe:
+            exec:
+              command:
+                - /bin/sh
+                - -c
+                - |
+                  for i in 1 2 3 4 5 6 7 8; do
+                    nft list tables inet | grep -q ' kube-network-policies$' && grep -q . /proc/net/netfilter/nfnetlink_queue && exit
+                    sleep 1
+                  done
+                  echo 'NetworkPolicies are not enforced on this node: it needs the kernel modules nft_queue and nfnetlink_queue'
+                  exit 1
+            periodSeconds: 10
+            timeoutSeconds: 20
+          resources:
+            requests: {memory: 4Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [NET_ADMIN]}
       volumes:
         - {name: nri, hostPath: {path: /var/run/nri, type: DirectoryOrCreate}}

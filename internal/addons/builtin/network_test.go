@@ -1,0 +1,38 @@
+package builtin
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+)
+
+// The lab runs the probe with the real nft.
+func TestPoliciesAreOnlyReadyWithRulesAndAReader(t *testing.T) {
+	pod := podIn(t, find(t, rendered(t, config.AddonNetwork, cluster(t, "")), "DaemonSet/kube-network-policies"))
+	probe := pod.Containers[1].ReadinessProbe.Exec.Command
+	const table, reader = "table inet kube-network-policies", "   98   1234     0 2   128     0     0        0  1\n"
+	for name, c := range map[string]struct {
+		tables, queues string
+		ready          bool
+	}{
+		"both":                    {table, reader, true},
+		"the kernel refuses them": {"table inet filter", reader, false},
+		"nobody reads the queue":  {table, "", false},
+	} {
+		dir := t.TempDir()
+		for file, text := range map[string]string{"nft": "#!/bin/sh\necho " + c.tables, "sleep": "#!/bin/sh\n", "nfnetlink_queue": c.queues} {
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		cmd := exec.CommandContext(t.Context(), probe[0], probe[1], strings.ReplaceAll(probe[2], "/proc/net/netfilter", dir))
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
+		if out, err := cmd.CombinedOutput(); (err == nil) != c.ready || strings.Contains(string(out), "not enforced") == c.ready {
+			t.Errorf("%s: %v, %s", name, err, out)
+		}
+	}
+}
