@@ -25,6 +25,7 @@ var errNoName = errors.New("no such name")
 const (
 	apiService  = "kubernetes.default"
 	podsService = "kube-dns-pods.kube-system" // headless, so it has an address of each family for each DNS pod
+	policies    = "kube-network-policies"
 	checksums   = "ethtool -K flannel.1 tx-checksum-ip-generic off"
 )
 
@@ -57,6 +58,11 @@ func check(ctx context.Context, v view) (note string, f *fault) {
 	case f != nil:
 		f.traffic = true
 		return "", f
+	case v.unready[policies] != "":
+		return "", &fault{
+			what: "the pod network works, but this node does not enforce NetworkPolicies: " + policies + " is not ready: " + v.unready[policies], warning: true,
+			hint: "kubectl -n kube-system logs -l k8s-app=" + policies + "; it needs the kernel modules nft_queue and nfnetlink_queue",
+		}
 	case peer.node == v.node:
 		return "a pod reaches another pod, and Services by name; no other node runs DNS yet, so traffic between nodes was not checked", nil
 	}
@@ -76,9 +82,11 @@ func missing(v view) *fault {
 			what: "the test pod does not run yet: " + cmp.Or(v.unready[podName], "the kubelet has not started it"),
 			hint: "journalctl -u kubelet; the container runtime needs the pause image, and the CNI plugins bridge, host-local and portmap",
 		}
+	case len(v.servers) == 0 && v.starting == 0 && v.unready["kube-dns"] == "":
+		return &fault{what: "no DNS pod is ready: none has started on any node", hint: "kubectl -n kube-system describe pods -l k8s-app=kube-dns says why"}
 	case len(v.servers) == 0:
 		return &fault{
-			what: "no DNS pod is ready: " + cmp.Or(v.unready["kube-dns"], "the Service kube-dns has no endpoints"),
+			what: "no DNS pod is ready: " + cmp.Or(v.unready["kube-dns"], "it runs on another node"),
 			hint: "kubectl -n kube-system logs -l k8s-app=kube-dns; if it reports a loop or no name servers, set addons.dns.forward",
 		}
 	}

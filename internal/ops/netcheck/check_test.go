@@ -131,18 +131,21 @@ func TestCheckMutants(t *testing.T) {
 
 func TestItWaitsForImagesButNotForeverForTraffic(t *testing.T) {
 	good := view{node: here.node, servers: []server{there}, pod: network{}}
-	blocked, pulling := good, good
+	blocked, pulling, open := good, good, good
+	open.unready = map[string]string{policies: "starting"}
 	blocked.pod, pulling.pod = network{"udp", "tcp"}, nil
 	for name, c := range map[string]struct {
 		before, after view // five minutes
 		took          time.Duration
 		says          string
 	}{
-		"a slow pull":       {pulling, good, 5 * time.Minute, "a pod on w2"},
-		"then blocked":      {pulling, blocked, 5*time.Minute + patience, "8472"},
-		"blocked":           {blocked, good, patience, "8472"},
-		"never pulled":      {pulling, pulling, 10 * time.Minute, "does not run yet"},
-		"DNS was never put": {view{noService: true}, good, appearWithin, "no DNS Service"},
+		"a slow pull":        {pulling, good, 5 * time.Minute, "a pod on w2"},
+		"then blocked":       {pulling, blocked, 5*time.Minute + patience, "8472"},
+		"blocked":            {blocked, good, patience, "8472"},
+		"no policies":        {open, good, patience, "warning: the pod network works, but this node does not enforce"},
+		"policies, but late": {pulling, open, 5*time.Minute + patience, "warning: "},
+		"never pulled":       {pulling, pulling, 10 * time.Minute, "does not run yet"},
+		"DNS was never put":  {view{noService: true}, good, appearWithin, "no DNS Service"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -10,5 +10,5 @@
 // a node does not have. CoreDNS is the other end, because it answers on both protocols and is
 // spread over the nodes.
 //
-// It checks one pair of nodes, not all of them, and no NetworkPolicy.
+// It checks one pair of nodes, not all of them, and of NetworkPolicies only that their pod is ready.
 package netcheck

@@ -14,10 +14,11 @@ import (
 // Config describes the node on which Run is called.
 type Config struct {
 	Node       string
-	API        *apiclient.Client // a kubelet's rights are enough
-	Image      string            // an image that sleeps: pause
-	StaticPods string            // the kubelet's staticPodPath
-	Waiting    func(what string) // is told what Run waits for, when that changes; may be nil
+	API        *apiclient.Client     // a kubelet's rights are enough
+	Image      string                // an image that sleeps: pause
+	StaticPods string                // the kubelet's staticPodPath
+	Waiting    func(what string)     // is told what Run waits for, when that changes; may be nil
+	Explain    func(context.Context) // is called before each attempt, to say why pods do not run; may be nil
 }
 
 const (
@@ -33,6 +34,7 @@ const (
 type fault struct {
 	what, hint string
 	traffic    bool // everything runs, but packets do not arrive
+	warning    bool // the network works, so the check passes once patience has ended
 }
 
 // Run checks the network of a node that is Ready, and says in a line what it proved. It waits for
@@ -44,6 +46,9 @@ func Run(ctx context.Context, cfg Config) (note string, err error) {
 	}
 	defer func() { err = errors.Join(err, p.remove()) }()
 	return await(ctx, cfg.Waiting, func(ctx context.Context) (view, error) {
+		if cfg.Explain != nil {
+			cfg.Explain(ctx)
+		}
 		v, err := look(ctx, cfg.API, cfg.Node)
 		if err == nil {
 			v.pod, err = p.enter()
@@ -77,7 +82,7 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 		if f.what != last.what && waiting != nil {
 			waiting(plain.Text(f.what))
 		}
-		if !f.traffic || !last.traffic {
+		if !f.traffic && !f.warning || f.traffic != last.traffic || f.warning != last.warning {
 			failing = time.Now()
 		}
 		last = *f
@@ -87,6 +92,9 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return "", ctx.Err()
+	}
+	if last.warning {
+		return "warning: " + plain.Text(last.what) + "\n  try: " + last.hint, nil
 	}
 	return "", exitcode.Errorf(exitcode.Failed, "the node has joined, but its pod network does not work: %s", plain.Text(last.what)).
 		WithHint("%s; then run the same command again", last.hint)

@@ -88,7 +88,7 @@ func whyNotReady(p corev1.Pod) string {
 	}
 	for _, c := range p.Status.ContainerStatuses {
 		if w := c.State.Waiting; w != nil {
-			return strings.TrimSuffix(w.Reason+": "+w.Message, ": ")
+			return w.Reason // Config.Explain has the rest
 		}
 	}
 	return "starting"

@@ -58,7 +58,7 @@ func (n node) ready() (yes bool, why string) {
 func waitsFor(why string, s *joining.Settings) string {
 	if strings.Contains(why, "NetworkPluginNotReady") || strings.Contains(why, "cni ") {
 		if s != nil && s.Network {
-			return "the node is registered; it is ready once the pod network's pod runs here, which may have to pull images (kubectl -n kube-system get pods -o wide)"
+			return "the node is registered; it is ready once the pod network's pod runs here, which may have to pull images"
 		}
 		return "the node is registered; it is ready once the cluster has a network plugin, which is installed once for all nodes (docs/workers.md)"
 	}
@@ -116,6 +116,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 			labelled = true
 		}
 		if ready, why := n.ready(); !ready && !r.registerOnly {
+			r.explainPods(ctx, api)
 			return waitsFor(why, r.settings), nil
 		}
 		if _, asks := n.Metadata.Labels[joining.NewLabel]; asks && r.named.Name != "" && r.cfg.master == nil {
@@ -124,7 +125,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		return "", nil
 	})
 	if err != nil {
-		return "", err
+		return "", r.withPodProblem(err)
 	}
 	if r.registerOnly {
 		return "node " + r.record.Node + " is registered", nil
@@ -157,9 +158,10 @@ func (r *run) prove(ctx context.Context) (string, error) {
 	defer api.Close()
 	note, err := r.cfg.Prove(ctx, netcheck.Config{
 		Node: r.record.Node, API: api, Image: r.settings.Pause, StaticPods: l.Under(kubelet.StaticPodPath), Waiting: r.SayWaiting,
+		Explain: func(ctx context.Context) { r.explainPods(ctx, api) },
 	})
 	if err != nil {
-		return "", err
+		return "", r.withPodProblem(err)
 	}
 	r.record.Checked = true
 	return note, r.record.write(l)

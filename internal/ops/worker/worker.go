@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/kube/podwait"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker/containerd"
@@ -152,6 +153,8 @@ type run struct {
 	unnamed    bool              // the node's name is only the host's, so cluster.yaml may have a better one
 	wasNode    bool              // the machine may already run pods
 	runtimeErr error             // why the runtime does not serve before it is configured
+
+	pods *podwait.Watcher // nil until a step waits for pods
 
 	restart      bool // the kubelet must restart, even if its files are the same
 	registerOnly bool // wait until the node exists, but not until it is ready
