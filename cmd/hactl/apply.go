@@ -72,6 +72,7 @@ func applyCommand(e *env) *cli.Command {
 			text("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
 			yes("ssh", "on a master: act on all machines, although the file has no ssh section"),
 			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap may take on a master"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
 		Action: func(c *cli.Context) error { return runApply(c, e) },
@@ -178,7 +179,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
 			Adopt: adoptSteps[c.String("adopt")],
 		},
-		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
+		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr, Verbose: c.Bool("verbose"),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
 			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"),

@@ -24,11 +24,11 @@ func applies(edit, flags, check string) func(site) {
 	}
 }
 
-// interrupt sends a signal to a command at the desk as soon as it has printed the words.
+// interrupt sends a signal to a command at the desk as soon as it has printed the words, with -v.
 func (s site) interrupt(command, signal, words string) {
 	s.t.Helper()
 	s.must("desk", atDesk(fmt.Sprintf(`set -m; : >progress; trap 'cat progress' EXIT
-		%s >>progress 2>&1 &
+		%s -v >>progress 2>&1 &
 		until grep -q %q progress; do kill -0 $!; sleep 0.1; done
 		kill -%s $!; if wait $!; then exit 1; fi`, command, words, signal)))
 }

@@ -76,8 +76,13 @@ func (j *journey) mistakes(s site) {
 
 func (j *journey) apply(s site) {
 	j.began = time.Now()
-	s.must("desk", atDesk(j.manual.apply))
+	log := s.must("desk", atDesk(j.manual.apply))
 	s.t.Logf("measure: apply: %.1fs", time.Since(j.began).Seconds())
+	// How often it says what it is waiting for depends on the machine's speed.
+	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ")
+	if lines > 24 || strings.Count(log, "KUBECONFIG") != 1 {
+		s.t.Errorf("it has printed %d lines, or not one KUBECONFIG", lines)
+	}
 	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/m1 node/m2 node/m3")
 }
 

@@ -30,6 +30,7 @@ type Config struct {
 	Flags    Flags
 	Confirm  func(question string) (bool, error)
 	Progress io.Writer
+	Verbose  bool // Progress gets every line of every machine, and no summary
 }
 
 // Flags are passed to the commands on the machines.
@@ -59,7 +60,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
 	r := &run{
 		Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish, Machines: map[string]plan.Facts{}},
-		board: newBoard(cfg.Progress, cfg.Cluster), result: newResult(cfg),
+		board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
 	return r.result, r.result.fail(r.apply(ctx))
 }
@@ -84,7 +85,7 @@ func (r *run) apply(ctx context.Context) (err error) {
 		return err
 	}
 	r.result.planned(r.plan)
-	r.board.show(r.plan)
+	r.board.show(r.plan, r.DryRun)
 	r.result.see(r.world.Lead(), r.world.Status)
 	if !r.DryRun && len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
@@ -170,7 +171,8 @@ func (r *run) change(ctx context.Context) error {
 		}
 	}
 	defer r.board.live()() // only now: all questions have been asked
-	if err := r.prepare(ctx); err != nil {
+	err := r.prepare(ctx)
+	if r.board.prepared(err); err != nil {
 		return err
 	}
 	r.masterToken = sync.OnceValues(func() ([]byte, error) { return r.newMasterToken(ctx) })
@@ -195,6 +197,7 @@ var errOthersFailed = errors.New("stopped, because another master has failed")
 func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	defer r.board.stageEnded()
 	parallel := r.Parallel
 	if s.Together {
 		parallel = len(s.Tasks)
@@ -203,7 +206,7 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		finish := r.result.begin(t)
 		r.machines[t.Machine].say("%s", t.About)
 		err := r.do(ctx, t)
-		r.board.finished(t, err)
+		r.board.finished(t, err, ctx.Err() != nil)
 		if finish(err); errors.Is(err, errOthersFailed) {
 			return nil
 		} else if err != nil && s.Together {

@@ -42,7 +42,7 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 				cfg.Cluster.Masters = append(cfg.Cluster.Masters, config.Master{Name: name})
 				stage.Tasks = append(stage.Tasks, plan.Task{Machine: name, Action: plan.Finalize})
 			}
-			r := &run{Config: cfg, machines: map[string]machine{}, board: newBoard(io.Discard, cfg.Cluster), result: newResult(cfg)}
+			r := &run{Config: cfg, machines: map[string]machine{}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg)}
 			r.add(cfg.Cluster.Machines())
 			r.result.planned(&plan.Plan{Stages: []plan.Stage{stage}})
 			if err := r.runStage(t.Context(), stage); err != nil || all.most != want {

@@ -2,12 +2,15 @@ package apply
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -15,81 +18,143 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 )
 
-// board prints the machines' progress: whole lines, each after its machine's name. While it is live, a
-// terminal shows only each machine's last one.
+// board prints the machines' progress: whole lines, each after its machine's name. While it is live, it
+// only prints a summary (board_summary.go), below which a terminal shows what each machine is doing.
 type board struct {
-	mu     sync.Mutex
-	w      io.Writer
-	width  int
-	screen *screen // nil: w is no terminal
-	isLive bool
+	mu      sync.Mutex
+	w       io.Writer
+	width   int
+	verbose bool     // it never becomes live
+	screen  *screen  // nil: w is no terminal
+	summary *summary // nil: it is not live
 }
 
-func newBoard(w io.Writer, c *config.Cluster) *board {
-	b := &board{w: w, screen: screenOf(w)}
+func newBoard(w io.Writer, c *config.Cluster, verbose bool) *board {
+	b := &board{w: w, screen: screenOf(w), verbose: verbose}
 	for _, m := range c.Machines() {
 		b.width = max(b.width, len(m.Name))
 	}
 	return b
 }
 
-func (b *board) show(p *plan.Plan) {
+// show prints the plan: a line for each task if whole is set, or else one for all machines that do the same.
+func (b *board) show(p *plan.Plan, whole bool) {
+	type entry struct {
+		first, last int // stages
+		machines    []string
+		about       string
+	}
+	var entries []*entry
 	for i, s := range p.Stages {
 		for _, t := range s.Tasks {
-			fmt.Fprintf(b.w, "plan %2d  %-*s  %s\n", i+1, b.width, t.Machine, t.About)
+			same := slices.IndexFunc(entries, func(e *entry) bool { return e.about == t.About && e.last >= i })
+			if same < 0 || whole || b.verbose {
+				same, entries = len(entries), append(entries, &entry{first: i + 1, about: t.About})
+			}
+			entries[same].last, entries[same].machines = i+1, append(entries[same].machines, t.Machine)
 		}
 	}
+	for _, e := range entries {
+		if e.last > e.first {
+			e.about += fmt.Sprintf(" (in %d turns)", e.last-e.first+1)
+		}
+		fmt.Fprintf(b.w, "plan %2d  %s\n", e.first, b.line(some(e.machines), e.about))
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.Skipped)) {
-		fmt.Fprintf(b.w, "skip     %-*s  %s\n", b.width, name, p.Skipped[name])
+		fmt.Fprintf(b.w, "skip     %s\n", b.line(name, p.Skipped[name]))
 	}
 }
 
-// live redraws the lines in place until stop is called. Meanwhile nothing else may use the terminal.
+// live summarizes the machines' lines until stop is called. Meanwhile nothing else may use the terminal.
 func (b *board) live() (stop func()) {
-	if b.screen == nil {
+	if b.verbose {
 		return func() {}
 	}
-	draw := func(final bool) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.isLive = !final
-		b.screen.draw(final)
-	}
-	b.screen.machines = map[string]*activity{}
-	draw(false)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.summary = newSummary(b.line, time.Now())
 	ctx, cancel := context.WithCancel(context.Background())
 	var frames sync.WaitGroup
 	frames.Go(func() {
 		for sleep.For(ctx, framePause) {
-			draw(false)
+			b.update(func(s *summary) {
+				if b.screen == nil {
+					s.breakSilence(time.Now())
+				}
+				b.flush()
+			})
 		}
 	})
-	return func() { cancel(); frames.Wait(); draw(true) }
+	return func() {
+		cancel()
+		frames.Wait()
+		b.update(func(s *summary) { s.end(); b.flush(); b.summary = nil })
+	}
 }
 
-// finished makes a task's outcome the live line of its machine.
-func (b *board) finished(t plan.Task, err error) {
+// update calls f if the board is live.
+func (b *board) update(f func(*summary)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	outcome := "done: "
-	if err != nil {
-		outcome = "failed: "
-	}
-	if b.isLive {
-		b.screen.finish(t.Machine, b.line(t.Machine, outcome+t.About), err != nil)
+	if b.summary != nil {
+		f(b.summary)
 	}
 }
+
+// flush prints the summary's new lines.
+func (b *board) flush() {
+	lines := b.summary.take(time.Now())
+	if b.screen != nil {
+		b.screen.draw(lines, b.summary.current())
+		return
+	}
+	for _, line := range lines {
+		fmt.Fprintln(b.w, line)
+	}
+}
+
+// finished ends a machine's task. If it was only interrupted, its lines would explain nothing.
+func (b *board) finished(t plan.Task, err error, interrupted bool) {
+	b.update(func(s *summary) { s.finish(t.Machine, t.About, err, interrupted) })
+}
+
+// prepared ends the uploads and checks. Their errors explain themselves.
+func (b *board) prepared(err error) {
+	b.update(func(s *summary) {
+		for _, name := range s.atWork() {
+			if err == nil {
+				s.finish(name, "upload and check", nil, false)
+			}
+		}
+	})
+	b.stageEnded()
+}
+
+func (b *board) stageEnded() { b.update(func(s *summary) { s.endStage(time.Now()) }) }
 
 func (b *board) line(machine, text string) string {
 	return plain.Line(fmt.Sprintf("%-*s  %s", b.width, machine, text))
 }
 
+// some names a few machines, and counts the others.
+func some(names []string) string {
+	if names = slices.SortedFunc(slices.Values(names), byName); len(names) > 5 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), len(names)-3)
+	}
+	return strings.Join(names, ", ")
+}
+
+// byName puts w9 before w10.
+func byName(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) }
+
 func (b *board) of(machine string) io.Writer { return &row{board: b, machine: machine} }
 
+// row is the progress of one machine.
 type row struct {
 	*board
 	machine string
 	rest    []byte
+	kind    kind // of the last line
 }
 
 func (r *row) Write(p []byte) (int, error) {
@@ -101,12 +166,13 @@ func (r *row) Write(p []byte) (int, error) {
 		if !whole {
 			return len(p), nil
 		}
-		switch r.rest = rest; {
-		case len(line) == 0, bytes.HasPrefix(line, []byte(`{"error":`)): // errors are listed at the end
-		case r.isLive:
-			r.screen.add(r.machine, r.line(r.machine, string(line)))
+		text := string(line)
+		switch r.rest, r.kind = rest, kindOf(text, r.kind); {
+		case r.kind == omitted || r.kind == blank:
+		case r.summary != nil:
+			r.summary.add(r.machine, text, r.kind)
 		default:
-			fmt.Fprintln(r.w, r.line(r.machine, string(line)))
+			fmt.Fprintln(r.w, r.line(r.machine, text))
 		}
 	}
 }

@@ -3,7 +3,6 @@ package apply
 import (
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 )
 
@@ -96,23 +94,6 @@ func onTerminal(t *testing.T, columns, rows int) (*board, *terminal) {
 	return &board{w: plain.Messages(v), width: 2, screen: &screen{out: v, size: func() (int, int) { return columns, rows }}}, v
 }
 
-func TestWithoutATerminalLinesStayPlain(t *testing.T) {
-	f, err := os.Create(t.TempDir() + "/log")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	b := newBoard(plain.Messages(f), &config.Cluster{Masters: []config.Master{{Name: "m1"}, {Name: "long"}}})
-	stop, m1 := b.live(), b.of("m1")
-	io.WriteString(m1, "one\x1b[2J\n\nt")
-	io.WriteString(m1, "wo\n{\"error\":{}}\n")
-	b.finished(plan.Task{Machine: "m1"}, nil)
-	stop()
-	if got, _ := os.ReadFile(f.Name()); string(got) != "m1    one [2J\nm1    two\n" {
-		t.Errorf("%q", got)
-	}
-}
-
 func TestEachMachineHasALiveLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, v := onTerminal(t, 24, 10)
@@ -131,13 +112,15 @@ func TestEachMachineHasALiveLine(t *testing.T) {
 		stay := []string{"m1  early", "m1  warning: swap is on,", " which is long", "m1    try: swapoff"}
 		v.want(append(stay, "m1  next", "m2  a [2J  b")...)
 
-		b.finished(plan.Task{Machine: "m2", About: "install"}, nil)
+		b.finished(plan.Task{Machine: "m2", About: "install"}, nil, false)
+		b.stageEnded()
 		io.WriteString(m2, "why\nit failed\n")
-		b.finished(plan.Task{Machine: "m2", About: "join"}, io.EOF)
-		b.finished(plan.Task{Machine: "m1", About: "join"}, nil)
+		b.finished(plan.Task{Machine: "m2", About: "join"}, io.EOF, false)
+		b.finished(plan.Task{Machine: "m1", About: "join"}, nil, false)
+		b.stageEnded()
 		stop()
 		io.WriteString(m1, "late\n")
-		v.want(append(stay, "m2  why", "m2  it failed", "m1  done: join", "m2  failed: join", "m1  late")...)
+		v.want(append(stay, "m2  done: install (0s)", "m2  why", "m2  it failed", "m2  failed: join", "m1  done: join (0s)", "m1  late")...)
 	})
 }
 
@@ -148,22 +131,18 @@ func TestMoreMachinesThanRows(t *testing.T) {
 			stop := b.live()
 			io.WriteString(b.of("m1"), "slow\n")
 			for i := 1; i < 500; i++ {
-				name := fmt.Sprint("w", i)
-				io.WriteString(b.of(name), "joining\n")
-				if i%25 == 0 {
-					if got := v.look(); len(got) >= rows || rows > 2 && (got[0] != "m1  slow" || !slices.Contains(got, name+"  joining")) {
-						t.Fatalf("%d rows: %q", rows, got)
-					}
-				}
-				b.finished(plan.Task{Machine: name, About: "join"}, nil)
+				io.WriteString(b.of(fmt.Sprint("w", i)), "joining\n")
 			}
-			if got, want := v.look(), fmt.Sprintf("and %d more, ", 502-rows); !strings.HasPrefix(got[len(got)-1], want) {
-				t.Errorf("%q, want %q", got, want)
+			if got := v.look(); len(got) != rows-1 || got[rows-2] != fmt.Sprintf("and %d more at work", 502-rows) {
+				t.Errorf("%d rows: %q", rows, got)
 			}
+			for i := 1; i < 500; i++ {
+				b.finished(plan.Task{Machine: fmt.Sprint("w", i), About: "join"}, nil, false)
+			}
+			v.want("m1  slow")
+			b.stageEnded()
 			stop()
-			if got := v.look(); len(got) != 500 || got[10] != "w10  done: join" {
-				t.Errorf("at the end: %q", got)
-			}
+			v.want("w1, w2, w3 and 496 more  done: join (0s)")
 		})
 	}
 }

@@ -1,0 +1,56 @@
+package apply
+
+import (
+	"regexp"
+	"strings"
+)
+
+// kind is what a line from a machine means to the user. It is read from the words, because the machine may
+// have an older hactl.
+type kind int
+
+const (
+	routine     kind = iota // shown while it is current, after a failure, and with -v
+	blank                   // ends a paragraph
+	omitted                 // of no use at the desk
+	warning                 // always shown
+	warningRest             // a further, indented line of it
+	notice                  // like a warning, but all of its paragraph belongs to it
+	noticeRest
+)
+
+var (
+	elapsed = regexp.MustCompile(`^ *\d+\.\ds  `) // as steps.Runner prints it
+	// Errors are listed at the end, and apply has its own advice on how to go on.
+	omittedLine = regexp.MustCompile(`^(\{"error":|\S+ is a (master|spare) of cluster .* Try:$|Next, once all masters are back)`)
+	noticeLine  = regexp.MustCompile(`^(WARNING|Nothing was restored):`)
+	warningLine = regexp.MustCompile(`\b(warning|WARN)\b|: not checked: |\bnot hactl's|is no node yet|wait for its serving certificate`)
+	numbers     = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f.]*`)
+)
+
+// kindOf takes the kind of the line before.
+func kindOf(line string, before kind) kind {
+	timed := elapsed.MatchString(line)
+	indented := !timed && strings.HasPrefix(line, " ")
+	switch {
+	case strings.TrimSpace(line) == "":
+		return blank
+	case omittedLine.MatchString(line), indented && before == omitted:
+		return omitted
+	case noticeLine.MatchString(line):
+		return notice
+	case warningLine.MatchString(line) && !strings.Contains(line, "  try: "):
+		return warning
+	case indented && (before == warning || before == warningRest):
+		return warningRest
+	case !timed && (before == notice || before == noticeRest):
+		return noticeRest
+	}
+	return routine
+}
+
+// bare returns a line without its time and indentation.
+func bare(line string) string { return strings.TrimSpace(elapsed.ReplaceAllString(line, "")) }
+
+// gist is the same for lines that differ only in sizes, addresses and other numbers.
+func gist(line string) string { return numbers.ReplaceAllString(bare(line), "0") }
