@@ -1,6 +1,5 @@
-// Package pressure tells whether this machine is too busy to restart a program: kube-apiserver
-// needs several seconds of CPU time to start, and meanwhile the other masters must do this
-// one's work as well.
+// Package pressure tells whether this machine is overloaded. A slow answer then says nothing about
+// the process that owes it, and work that can wait should wait.
 package pressure
 
 import (
@@ -12,10 +11,17 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// overloaded is the CPU pressure at which a slow answer says nothing about the process: the
-// percentage of the last ten seconds in which some task waited for a CPU. A busy machine
-// has 5 to 40; three control planes and a compiler on two CPUs had 90 and more.
-const overloaded = 80
+const (
+	// overloaded is the CPU pressure at which a slow answer says nothing about the process: the
+	// percentage of the last ten seconds in which some task waited for a CPU. A busy machine
+	// has 5 to 40; three control planes and a compiler on two CPUs had 90 and more.
+	overloaded = 80
+	// overloadedLoad takes its place on kernels without pressure stall information, such as those of
+	// Red Hat and Raspberry Pi OS by default. It is the load average for each CPU.
+	overloadedLoad = 2
+	// overbooked is the percentage of its CPU time that a virtual machine may lose to its host's other guests.
+	overbooked = 40
+)
 
 // quietWithin is how long a planned restart waits for a busy machine to become quiet. On a
 // machine that is always busy, it could otherwise never happen.
@@ -24,12 +30,20 @@ const quietWithin = time.Minute
 // CPU returns an error if the machine is overloaded.
 func CPU(ctx context.Context) error { return new(Meter).CPU(ctx) }
 
-// Meter also notices an overload that has just begun. The kernel's average needs up to 16 s for that, longer
-// than a watchdog's probes take. The zero value is ready to use.
+// Overloaded reports whether the machine is overloaded.
+func Overloaded() bool { return CPU(context.Background()) != nil }
+
+// Meter also notices an overload that has just begun, and an overbooked host. The kernel's average needs
+// up to 16 s, longer than a watchdog's probes take. The zero value is ready to use.
 type Meter struct {
-	mu     sync.Mutex
-	at     time.Time     // of the last reading
-	waited time.Duration // the kernel's total then
+	mu   sync.Mutex
+	last reading
+}
+
+// reading has the kernel's totals at one moment.
+type reading struct {
+	at             time.Time
+	waited, stolen time.Duration // stolen is the average of the CPUs
 }
 
 // A Meter judges the time between two readings if it is within these bounds.
@@ -41,30 +55,42 @@ const (
 // CPU returns an error if the machine is overloaded, or has been since the last call.
 func (m *Meter) CPU(context.Context) error { return m.read(procfs.DefaultMountPoint, time.Now()) }
 
-func (m *Meter) read(proc string, now time.Time) error {
+func (m *Meter) read(proc string, at time.Time) error {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {
 		return nil // without information, do not hold back
 	}
-	psi, err := fs.PSIStatsForResource("cpu")
-	if err != nil || psi.Some == nil {
-		return nil // the kernel has no pressure stall information
+	now, average, load := reading{at: at}, 0.0, 0.0
+	stat, _ := fs.Stat()
+	cpus := float64(len(stat.CPU))
+	if cpus > 0 {
+		now.stolen = time.Duration(stat.CPUTotal.Steal / cpus * float64(time.Second))
 	}
-	if percent := max(psi.Some.Avg10, m.lately(time.Duration(psi.Some.Total)*time.Microsecond, now)); percent > overloaded {
-		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", min(percent, 100))
+	if psi, err := fs.PSIStatsForResource("cpu"); err == nil && psi.Some != nil {
+		now.waited, average = time.Duration(psi.Some.Total)*time.Microsecond, psi.Some.Avg10
+	} else if l, err := fs.LoadAvg(); err == nil && cpus > 0 {
+		load = l.Load1
+	}
+	switch waited, stolen := m.lately(now); {
+	case max(average, waited) > overloaded:
+		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", min(max(average, waited), 100))
+	case stolen > overbooked:
+		return fmt.Errorf("the host gives %.0f %% of this machine's CPU time to others", min(stolen, 100))
+	case load > overloadedLoad*cpus:
+		return fmt.Errorf("the load is %.1f on %.0f CPUs", load, cpus)
 	}
 	return nil
 }
 
-// lately returns the pressure since the last reading, in percent; 0: unknown.
-func (m *Meter) lately(waited time.Duration, now time.Time) (percent float64) {
+// lately returns the pressure and the stolen time since the last reading, in percent; 0: unknown.
+func (m *Meter) lately(now reading) (waited, stolen float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if span := now.Sub(m.at); span >= leastSpan && span <= mostSpan {
-		percent = 100 * float64(waited-m.waited) / float64(span)
+	if span := now.at.Sub(m.last.at); span >= leastSpan && span <= mostSpan {
+		waited, stolen = 100*float64(now.waited-m.last.waited)/float64(span), 100*float64(now.stolen-m.last.stolen)/float64(span)
 	}
-	m.at, m.waited = now, waited
-	return percent
+	m.last = now
+	return waited, stolen
 }
 
 // Postpone returns an error if a restart that has been due since then should wait a little longer,

@@ -46,6 +46,32 @@ func TestASuddenOverload(t *testing.T) {
 	}
 }
 
+func TestWithoutPressureStallInformation(t *testing.T) {
+	var m Meter
+	now := time.Now()
+	for i, c := range []struct {
+		load   float64
+		stolen int // ticks of both CPUs since the boot
+		busy   bool
+	}{
+		{3.9, 9000, false},
+		{4.1, 9000, true},
+		{1, 9200, false}, // a tenth of ten seconds
+		{1, 10200, true}, // half
+	} {
+		proc := procWith(t, "")
+		stat := fmt.Sprintf("cpu  1 0 1 1 0 0 0 %d 0 0\ncpu0 1 0 1 1 0 0 0 0 0 0\ncpu1 1 0 1 1 0 0 0 0 0 0\n", c.stolen)
+		if err := errors.Join(os.WriteFile(filepath.Join(proc, "stat"), []byte(stat), 0o644),
+			os.WriteFile(filepath.Join(proc, "loadavg"), fmt.Appendf(nil, "%.2f 0.00 0.00 1/100 7\n", c.load), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		now = now.Add(10 * time.Second)
+		if err := m.read(proc, now); (err != nil) != c.busy {
+			t.Errorf("reading %d: %v", i, err)
+		}
+	}
+}
+
 // procWith returns a /proc with that pressure/cpu, or without one.
 func procWith(t *testing.T, file string) string {
 	t.Helper()

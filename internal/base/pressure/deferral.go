@@ -1,0 +1,36 @@
+package pressure
+
+import (
+	"context"
+	"log/slog"
+	"time"
+)
+
+// maxDeferral is how long optional work waits for a calm machine. Then it runs anyway, since some
+// machines are never calm.
+const maxDeferral = time.Hour
+
+// Deferral lets one kind of optional work wait until the machine is calm. With the zero value, the work
+// never waits. It is for one goroutine.
+type Deferral struct {
+	Work   string                      // for the log: "test restore"
+	Busy   func(context.Context) error // says why the work should wait
+	Logger *slog.Logger
+
+	since time.Time // when the work began to wait; zero: it does not
+}
+
+// Waits is called at each check for the work, and reports whether work that is due should wait.
+func (d *Deferral) Waits(ctx context.Context, due bool, now time.Time) bool {
+	if due && d.Busy != nil && (d.since.IsZero() || now.Sub(d.since) < maxDeferral) {
+		if why := d.Busy(ctx); why != nil {
+			if d.since.IsZero() {
+				d.since = now
+				d.Logger.Info("optional work waits until the machine is calm", "work", d.Work, "reason", why.Error(), "limit", maxDeferral)
+			}
+			return true
+		}
+	}
+	d.since = time.Time{}
+	return false
+}
