@@ -121,6 +121,7 @@ func flags() []cli.Flag {
 		unset("quick-ttl", "the ttl", "a shorter --ttl, used while etcd responds quickly (fast failover)"),
 		yes("suspend", false, "if etcd does not answer in time, suspend the program (SIGSTOP) instead of ending it; it continues if etcd answers within the ttl"),
 		yes("warm-scheduler", false, "COMMAND is kube-scheduler: also run it while waiting, unable to write, so that it takes over with full caches"),
+		yes("patient", false, "while the machine is overloaded, give a slow program 30 times --health-fails; if it is killed again and again, stop using --quick-ttl for a day"),
 		num("ttl-secs", 0, "--ttl in seconds (old flag)"),
 		unset("renew-every", "2/15 of the ttl", "interval between renewals"),
 		unset("stop-time", "500ms, or 1/6 of the ttl", "time reserved for killing the program: it is told to stop this long before the lease ends"),

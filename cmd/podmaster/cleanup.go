@@ -63,13 +63,17 @@ func (o *options) cleanup(token int64, unit *systemd.Target) json.RawMessage {
 // cleanupFile returns the path of the cleanup record for the ExecStopPost= of our unit: only that can
 // release the lock if systemd has killed podmaster and the supervisor together. It is empty if we do
 // not run in a unit.
-func cleanupFile() string {
+func cleanupFile() string { return runFile("will") }
+
+// runFile returns the path of a file that outlasts this process but not the boot; empty if we do not
+// run in a unit.
+func runFile(kind string) string {
 	unit := ownUnit()
 	if unit == "" || os.Getenv("INVOCATION_ID") == "" {
 		return ""
 	}
 	dir, _, _ := strings.Cut(os.Getenv("RUNTIME_DIRECTORY"), ":")
-	return filepath.Join(cmp.Or(dir, "/run/podmaster"), "will-"+unit+".json")
+	return filepath.Join(cmp.Or(dir, "/run/podmaster"), kind+"-"+unit+".json")
 }
 
 // forgetCleanup deletes the cleanup record. podmaster calls it when it ends normally.

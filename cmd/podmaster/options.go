@@ -41,6 +41,7 @@ type options struct {
 	crashBudget int
 	crashWindow time.Duration
 	health      singleton.HealthConfig
+	patient     bool
 
 	gateListen, gateTarget string
 	history                string
@@ -182,7 +183,7 @@ func (o *options) timing(c *cli.Context) error {
 	o.dropPresetQuickTTL()
 	errs = append(errs, asFlags(o.lease)...)
 	o.stopGrace, o.oneShot = c.Duration("stop-grace"), c.Bool("oneshot")
-	o.preferAfter = c.Duration("prefer-after")
+	o.preferAfter, o.patient = c.Duration("prefer-after"), c.Bool("patient")
 	if o.preferAfter < 0 {
 		errs = append(errs, fmt.Errorf("--prefer-after %v: must not be negative", o.preferAfter))
 	}

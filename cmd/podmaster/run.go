@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/history"
@@ -125,10 +126,17 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 		}
 		o.lease.Lock = history.New(history.Config{Who: o.whoami, Out: p.history, Logger: o.log}).Lock(lock)
 	}
+	var strain *singleton.Strain
+	if o.patient {
+		strain = singleton.NewStrain(runFile("strain"), lease.Boottime{}, pressure.Overloaded)
+		meter := new(pressure.Meter)
+		o.lease.Slow = strain.Slow
+		o.health.Slow = func() bool { return meter.CPU(c.Context) != nil && !process.DescendantStopped() }
+	}
 	if p.elector, err = lease.New(o.lease); err != nil {
 		return p, usage("%w", err)
 	}
-	p.notifier = &singleton.Notifier{Elector: p.elector}
+	p.notifier = &singleton.Notifier{Elector: p.elector, Strain: strain}
 	if err := p.makeWork(c.Context, e); err != nil {
 		return p, err
 	}

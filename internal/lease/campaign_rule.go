@@ -20,6 +20,7 @@ type observation struct {
 	lost        bool          // the store has lost data that we had seen
 	lostAt      time.Duration // when we noticed
 	before      Record        // what we had seen until then; valid if lost
+	longest     time.Duration // the greatest TTL of all claims seen
 	holderAlive bool          // somebody took or renewed the lock since this campaign began
 	started     bool          // rec is valid
 	delayAsked  bool          // Config.Delay was called since the record last changed
@@ -46,7 +47,7 @@ func (s observation) observe(rec Record, now time.Duration) observation {
 		s.changedAt, s.freeAt, s.delayAsked = now, now, false
 		s.holderAlive = !rec.free()
 	}
-	s.rec, s.started = rec, true
+	s.rec, s.started, s.longest = rec, true, max(s.longest, rec.TTL)
 	return s
 }
 
@@ -55,6 +56,9 @@ func (s observation) forgotten(now time.Duration) observation {
 	s.lost, s.before, s.lostAt, s.changedAt, s.freeAt = true, s.rec, now, now, now
 	s.holderAlive, s.delayAsked = false, false
 	s.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
+	// So may an earlier holder, whose TTL can be longer: a master that was alone keeps its long TTL
+	// until it is reconfigured, although another one has joined.
+	s.before.TTL = s.longest
 	return s
 }
 

@@ -113,6 +113,28 @@ func TestForgottenTermsHaveTheirWholeTTL(t *testing.T) {
 	}
 }
 
+// A master that was alone has a long TTL. A second one joins, holds the lock for a while, and is cut
+// off. The first takes the lock back, and then the store forgets that.
+func TestAForgottenLeaseMayHaveTheLongestTTLSeen(t *testing.T) {
+	me := self{id: "me", name: "m2", own: Claim{TTL: 3 * time.Second}, maxSkew: 0.01}
+	const lostAt, firstWorksUntil = 20 * time.Second, 35 * time.Second
+	overlaps := func(e *Elector) bool {
+		s := observation{}
+		s = e.rules.observe(s, Record{Rev: 10, Token: 5, Beat: 9, Claim: Claim{ID: "first", TTL: 15 * time.Second}}, time.Second)
+		s = e.rules.observe(s, Record{Rev: 20, Token: 15, Beat: 19, Claim: Claim{ID: "me", TTL: me.own.TTL}}, 2*time.Second)
+		s = e.rules.observe(s, Record{Rev: 3}, lostAt)
+		return decide(s, me, firstWorksUntil).at == 0
+	}
+	e := &Elector{rules: rules{observe: observation.observe}}
+	if overlaps(e) {
+		t.Error("the lock is taken while the first master may work")
+	}
+	seeing(func(_ observation, s *observation) { s.longest = s.rec.TTL })(e)
+	if !overlaps(e) {
+		t.Error("the mutant that remembers only the last TTL is not caught")
+	}
+}
+
 // Config.Delay is called once each time the lock becomes available, not at each read.
 func TestLeftToOthersOnce(t *testing.T) {
 	me := self{id: "me", name: "m1", maxSkew: 0.01}

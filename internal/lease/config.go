@@ -41,6 +41,9 @@ type Config struct {
 	// for a full TTL, or another candidate has the lock. Default false: the work must be dead at
 	// the deadline.
 	Suspends bool
+	// Slow reports whether this machine is known to be too slow for QuickTTL. Meanwhile no lease
+	// becomes a short one. nil: it never is.
+	Slow func() bool
 	// RenewEvery is the time between two renewals, each of which is a write. Default 2/15 of
 	// TTL: 400ms of 3s. A renewal is sent whether or not the last one was answered.
 	RenewEvery time.Duration

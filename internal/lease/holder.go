@@ -204,7 +204,7 @@ func (h *holder) answered(a answer) {
 	case restored && !h.term.Valid(): // others may have taken the lock, and the store forgotten that
 		h.lose(fmt.Errorf("%w: %w", ErrLost, a.err))
 	case a.err == nil || restored:
-		if cfg.QuickTTL > 0 && !h.quick && shortLeases.allowed(h.began, a.sent) {
+		if cfg.QuickTTL > 0 && !h.quick && shortLeases.allowed(h.began, a.sent) && (cfg.Slow == nil || !cfg.Slow()) {
 			h.quick = true
 			h.log.Debug("the store answers quickly: the lease gets the quick TTL", "ttl", cfg.QuickTTL)
 		}

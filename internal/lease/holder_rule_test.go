@@ -274,7 +274,9 @@ func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 	for name, c := range map[string]struct {
 		held, late time.Duration // how long the lease has lasted, and the delay of answers
 		want       time.Duration
+		slow       bool // the machine
 	}{
+		"a slow machine":                 {held: 2 * time.Minute, slow: true, want: lease.DefaultTTL},
 		"a quick store":                  {held: 2 * time.Minute, late: 100 * time.Millisecond, want: quick},
 		"a slow store":                   {held: 2 * time.Minute, late: 200 * time.Millisecond, want: lease.DefaultTTL},
 		"a term that has just begun":     {held: 8 * time.Second, want: lease.DefaultTTL},
@@ -283,7 +285,7 @@ func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {
 				lock := &deafLock{Memory: &b.mem}
-				edit := func(c *lease.Config) { c.QuickTTL = quick }
+				edit := func(cfg *lease.Config) { cfg.QuickTTL, cfg.Slow = quick, func() bool { return c.slow } }
 				b.run("m1", b.elector("m1", func(cfg *lease.Config) { edit(cfg); cfg.Lock = late(lock, c.late) }),
 					func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return lease.ErrUnconfirmed })
 				time.Sleep(c.held)

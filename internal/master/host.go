@@ -62,7 +62,7 @@ func (h *Host) Units() ([]units.Unit, error) {
 		Name: APIServer, Description: "Kubernetes API server",
 		Exec:   apiserver,
 		Notify: true, After: []string{Etcd},
-		StopTimeout: kube.StopTimeout(h.config),
+		StartTimeout: apiServerStart, StopTimeout: kube.StopTimeout(h.config),
 	}
 	units := []units.Unit{h.hactl(Etcd, "etcd member", 30*time.Second, "etcd", "run")}
 	if h.config.Tunnels() {
@@ -88,6 +88,10 @@ func (h *Host) Units() ([]units.Unit, error) {
 // take for ever. Restarting it would not help.
 const etcdStart = 10 * 365 * 24 * time.Hour
 
+// apiServerStart is how long an API server may take until it listens. A slow machine needs more than
+// systemd's 90 s, and a restart would make it start over. The agent's watchdog finds one that hangs.
+const apiServerStart = 20 * time.Minute
+
 // hactl returns a unit that runs one of hactl's own commands.
 func (h *Host) hactl(name, description string, watchdog time.Duration, command ...string) units.Unit {
 	args := append([]string{h.programs.Hactl}, command...)
@@ -109,6 +113,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	if err != nil {
 		return units.Unit{}, err
 	}
+	s.TTL = h.ttl(s)
 	args := []string{
 		h.programs.Podmaster,
 		"--etcd-servers", strings.Join(h.etcdServers(), ","),
@@ -127,7 +132,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 			args = append(args, "--health-insecure")
 		}
 	}
-	env := append(h.quickTerms(s), "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName))
+	env := append(h.quickTerms(s), "PODMASTER_PATIENT=true", "PODMASTER_ETCD_MEMBER="+filepath.Join(h.layout.State(), layout.EtcdIntentName))
 	if s.Name == config.KubeScheduler && h.config.WarmScheduler() {
 		env = append(env, "PODMASTER_WARM_SCHEDULER=true") // an older podmaster ignores it, and runs the same command cold
 	}
@@ -141,6 +146,19 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 		WatchdogSec: s.TTL - s.TTL/6,
 		After:       []string{Balancer}, StopTimeout: 30 * time.Second,
 	}, nil
+}
+
+// loneTTL replaces the default TTL of Kubernetes' components on the only master. Nobody waits to take
+// over there, so a short one would only kill them when the machine is slow. It is Kubernetes' own.
+//
+// A master that joins waits for the TTL in the holder's claim, as every release does.
+const loneTTL = 15 * time.Second
+
+func (h *Host) ttl(s config.Singleton) time.Duration {
+	if len(h.config.Masters) == 1 && len(s.Command) == 0 && s.TTL == config.DefaultTTL {
+		return loneTTL
+	}
+	return s.TTL
 }
 
 // quickTTL is how long the other masters wait for a Kubernetes component whose host is lost,

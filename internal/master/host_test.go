@@ -94,6 +94,23 @@ func TestOnlyKubernetesComponentsHaveQuickTerms(t *testing.T) {
 	}
 }
 
+func TestTheOnlyMasterHasALongLease(t *testing.T) {
+	h := testHost(t)
+	h.config.Masters = h.config.Masters[1:2]
+	h.config.Singletons[1].TTL = 5 * time.Second
+	h.config.Singletons = append(h.config.Singletons, config.Singleton{Name: "own", TTL: config.DefaultTTL, Command: []string{"/bin/own"}})
+	units, err := h.Units()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []time.Duration{15 * time.Second, 5 * time.Second, config.DefaultTTL} {
+		u := unit(t, units, Podmaster+h.config.Singletons[i].Name)
+		if ttl := u.Exec[slices.Index(u.Exec, "--ttl")+1]; ttl != want.String() || u.WatchdogSec != want-want/6 || slices.Contains(u.Env, "PODMASTER_SUSPEND=true") {
+			t.Errorf("%s: --ttl %s, WatchdogSec %v, %q; want %v", u.Name, ttl, u.WatchdogSec, u.Env, want)
+		}
+	}
+}
+
 func TestPodmasterAsksItsOwnMemberFirst(t *testing.T) {
 	units, err := testHost(t).Units()
 	if err != nil {

@@ -47,6 +47,7 @@ const (
 	CodeSingletonUnknown    = "singleton-unknown"      // it is unknown who runs it
 	CodeSingletonNoStandby  = "singleton-no-standby"   // no other master could take over
 	CodeSingletonPaused     = "singleton-paused"       // stopped on purpose
+	CodeSingletonTooSlow    = "singleton-too-slow"     // an overloaded master keeps killing it
 	CodeSingletonOutside    = "singleton-outside"      // its holder is not a member of the cluster
 	CodeMasterOutside       = "master-outside"         // a machine runs as a master, but is not a member of the cluster
 	CodeSpareMissing        = "spare-missing"          // a machine that would be a spare does not respond

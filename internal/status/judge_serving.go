@@ -130,6 +130,7 @@ func (j *judge) singletons() {
 			j.extra(&s)
 			continue
 		}
+		j.tooSlow(&s)
 		switch {
 		case s.Known != Linearizable:
 			was := ""

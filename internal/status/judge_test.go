@@ -127,6 +127,9 @@ var rules = []struct {
 	{"a removed backend finishes", 3, func(r *Report) { r.Balancers[0].Backends[1].State = "removed" }, Healthy, nil},
 
 	{"nobody holds", 3, func(r *Report) { r.Singletons[0].Holder = "" }, Degraded, []string{"singleton-no-holder kube-scheduler"}},
+	{"a master too slow for a lease", 3, func(r *Report) {
+		r.Masters[1].Processes = append(r.Masters[1].Processes, Process{Name: "podmaster@kube-scheduler", Active: "active", Status: "waiting" + TooSlow})
+	}, Healthy, []string{"singleton-too-slow kube-scheduler"}},
 	{"nobody waits", 3, func(r *Report) { r.Singletons[0].Waiting = []string{} }, Degraded, []string{"singleton-no-standby kube-scheduler"}},
 	{"who waits is not told", 3, func(r *Report) { r.Singletons[0].Waiting = nil }, Healthy, nil},
 	{"holder silent for its TTL", 3, func(r *Report) { r.Singletons[0].Renewed = now.Add(-9 * time.Second) }, Healthy, nil},

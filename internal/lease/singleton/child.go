@@ -54,6 +54,7 @@ type ChildConfig struct {
 	CrashBudget int
 	CrashWindow time.Duration
 	Health      *Health // nil: the command counts as healthy while it runs
+	Strain      *Strain // may be nil
 
 	// Supervisor is a command line that calls SupervisorMain. Default: this binary with the argument
 	// SupervisorArg.
@@ -225,7 +226,9 @@ func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, 
 	if health != nil {
 		go health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
 	}
+	c.cfg.Strain.started()
 	end, err := c.await(ctx, term, g, sick)
+	c.cfg.Strain.ended(end.why != "" && !strings.HasPrefix(end.why, "stopped"))
 	call(c.cfg.Events.Ended, end.String())
 	return end, err
 }

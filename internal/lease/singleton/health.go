@@ -24,6 +24,9 @@ const (
 	DefaultHealthGrace   = 30 * time.Second
 )
 
+// slowPatience is how many failed probes count as one while the work is only slow.
+const slowPatience = 30
+
 // HealthConfig says how to probe the work.
 type HealthConfig struct {
 	URL     string        // http or https; the work is healthy if it answers 2xx
@@ -35,6 +38,9 @@ type HealthConfig struct {
 	Grace    time.Duration
 	CAFile   string // for https; empty: the machine's CAs
 	Insecure bool   // do not verify https; only for loopback addresses
+	// Slow reports whether the work may only be slow, because the machine is overloaded. It then gets
+	// slowPatience times as many probes to start, or to answer in time. nil: it never is.
+	Slow func() bool
 }
 
 // Health probes a URL.
@@ -116,7 +122,7 @@ func (h *Health) Probe(ctx context.Context) error {
 // suspended, if not nil, returns true.
 func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error), suspended func() bool) {
 	defer h.client.CloseIdleConnections()
-	fails, seen := 0, false
+	fails, excused, seen := 0, 0, false
 	grace := time.Now().Add(h.cfg.Grace)
 	for sleep.For(ctx, h.cfg.Every) {
 		err := h.Probe(ctx)
@@ -126,13 +132,17 @@ func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error
 		call(probed, err)
 		switch {
 		case err == nil:
-			fails, seen = 0, true
+			fails, excused, seen = 0, 0, true
 			continue
 		case !seen && time.Now().Before(grace), suspended != nil && suspended():
 			continue
+		case (!seen || errors.Is(err, context.DeadlineExceeded)) && h.cfg.Slow != nil && h.cfg.Slow():
+			if excused++; excused%slowPatience != 0 {
+				continue
+			}
 		}
 		if fails++; fails >= h.cfg.Fails {
-			sick <- fmt.Errorf("%d probes in a row: %w", fails, err)
+			sick <- fmt.Errorf("%d probes in a row: %w", fails+excused-excused/slowPatience, err)
 			return
 		}
 	}

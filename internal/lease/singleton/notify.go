@@ -23,6 +23,7 @@ type Notifier struct {
 	Elector  *lease.Elector
 	Margin   time.Duration // time between the supervisor's kill and the deadline; default 3/5 of StopTime, so after podmaster's own stop
 	PID      func() int    // of the work, for the status line; may be nil
+	Strain   *Strain       // for the status line; may be nil
 
 	mu        sync.Mutex // of the fields below; held while something is sent
 	suspended bool       // the work is
@@ -116,6 +117,9 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 		out = append(out, "READY=1")
 	}
 	text := n.text(s)
+	if n.Strain.within(strainShown) {
+		text += ", too slow" // status.TooSlow
+	}
 	if n.failures >= failingAfter && now-n.failedAt < failingFor {
 		text += ", keeps failing" // status.KeepsFailing
 	}

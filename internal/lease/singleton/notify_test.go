@@ -157,3 +157,14 @@ func TestNotifierRuns(t *testing.T) {
 		t.Errorf("READY=1 more than once:\n%s", all)
 	}
 }
+
+func TestStatusLineOnASlowMachine(t *testing.T) {
+	n := notifier(t)
+	n.Strain = NewStrain("", &setClock{}, func() bool { return true })
+	for range strainKills {
+		n.Strain.ended(true)
+	}
+	if n.lines(lease.Status{Role: lease.Holding, Token: 7}, 0); n.status != "holding, token 7"+status.TooSlow {
+		t.Errorf("%q", n.status)
+	}
+}

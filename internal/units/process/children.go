@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -67,4 +68,11 @@ func childLists(pid int) (map[string]string, error) {
 		lists[thread.Name()] = string(list)
 	}
 	return lists, nil
+}
+
+// DescendantStopped reports whether a signal has stopped a descendant of this process.
+func DescendantStopped() bool {
+	self := os.Getpid()
+	all, _ := scanBelow(self)
+	return slices.ContainsFunc(descendants(all, func(s stat) bool { return s.PPID == self }), func(s stat) bool { return s.State == 'T' })
 }
