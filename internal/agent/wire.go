@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/upgrades"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
@@ -117,10 +118,20 @@ func (a *Agent) wireMember() error {
 		Client: a.etcd.Cluster, Self: a.self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
 		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: a.probes.MemberGauges,
 		OtherDisks: func() []upkeep.Disk { return p.gossip.Disks() }, // gossip is created later, since it announces this disk
-		Record:     a.events.Record, Logger: log,
+		Calm:       a.deferral("defragmentation"), Record: a.events.Record, Logger: log,
 	}
 	p.loss = &member.PacketLoss{Balancer: a.balancer.StatusAfter, Own: a.etcd.Own(), Others: a.soundMembers, Record: a.events.Record}
 	return nil
+}
+
+// deferral lets optional work wait while the machine is overloaded or its API server is not ready.
+func (a *Agent) deferral(work string) pressure.Deferral {
+	return pressure.Deferral{Work: work, Logger: a.cfg.Logger, Busy: func(ctx context.Context) error {
+		if err := pressure.CPU(ctx); err != nil {
+			return err
+		}
+		return a.probes.APIServerReady(ctx)
+	}}
 }
 
 // soundMembers returns the members of the other masters that do not say that they lose packets.
@@ -204,7 +215,7 @@ func (a *Agent) wireJobs() error {
 	p.backups = &backups.Scheduler{
 		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: a.self.Name, Self: a.etcd.Own(), Hactl: backups.Command(c, l, underSystemd),
 		IsSpare: a.isSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: p.missing.ToReplace,
-		Record: a.events.Record, Logger: log, Metrics: a.registry,
+		Calm: a.deferral("test restore"), Record: a.events.Record, Logger: log, Metrics: a.registry,
 	}
 	store := upgrade.Store{Client: a.etcd.Own()}
 	if a.isSpare {

@@ -147,11 +147,15 @@ func (b *Balancer) returns(m *member, from pool.State, restarted bool, now time.
 }
 
 // pace makes the probes of a long dead backend less frequent, unless no other backend is
-// usable: then its return must be noticed at once.
+// usable: then its return must be noticed at once. So it does with those of the only backend while it
+// is slow: they add to its load, and its clients have nowhere else to go.
 func (b *Balancer) pace(m *member, now time.Time) { m.prober.Slow(b.probeFactor(m, now)) }
 
 func (b *Balancer) probeFactor(m *member, now time.Time) int {
 	if m.health.State == pool.Ejected && now.Sub(m.health.Since) > slowAfter && b.anyUsable(now) {
+		return slowFactor
+	}
+	if len(b.members) == 1 && m.last.Took > b.cfg.Check.Timeout/10 {
 		return slowFactor
 	}
 	return 1

@@ -406,3 +406,20 @@ func TestFamiliesAndHalfClose(t *testing.T) {
 		r.stop()
 	}
 }
+
+func TestTheOnlyBackendIsProbedLessWhileItIsSlow(t *testing.T) {
+	for _, c := range []struct {
+		members map[string]*member
+		took    time.Duration
+		want    int
+	}{
+		{map[string]*member{"a": nil}, 10 * time.Millisecond, 1},
+		{map[string]*member{"a": nil}, 200 * time.Millisecond, slowFactor},
+		{map[string]*member{"a": nil, "b": nil}, 200 * time.Millisecond, 1}, // failover must not get slower
+	} {
+		b := &Balancer{cfg: Config{Check: Check{Timeout: time.Second}}, members: c.members}
+		if got := b.probeFactor(&member{last: probe.Result{Took: c.took}}, time.Now()); got != c.want {
+			t.Errorf("%d backends, an answer after %v: %d", len(c.members), c.took, got)
+		}
+	}
+}

@@ -69,9 +69,12 @@ type Config struct {
 	// Dependencies are checked in every round in which something is wrong with a target, and
 	// otherwise every Policy.Sample.
 	Dependencies map[string]health.Check
-	Supervisor   Supervisor
-	Policy       Policy
-	Permit       Permit // nil: restarts are always permitted
+	// Overload names the dependency that is sick while the machine is overloaded. It must excuse all
+	// targets. The rounds are then further apart, since their probes add load and prove nothing. Empty: none.
+	Overload   string
+	Supervisor Supervisor
+	Policy     Policy
+	Permit     Permit // nil: restarts are always permitted
 	// Notices are checked once in each round. Policy's Fall and Rise apply to them, too.
 	Notices []Notice
 	// Decided is called with each decision, and with the result of each restart, while the
@@ -192,18 +195,30 @@ func (w *Watchdog) Run(ctx context.Context) error {
 	var restarts sync.WaitGroup
 	defer restarts.Wait()
 	p := w.cfg.Policy
-	slack := 2*p.Every + p.Timeout // a round takes Every or Timeout, whichever is longer
-	var before time.Time
+	var lateAt time.Time
 	for ctx.Err() == nil {
 		began, period := time.Now(), beat.Pause(p.Every)
-		late := !before.IsZero() && began.Sub(before) > slack
-		for _, t := range w.round(ctx, late) {
+		for _, t := range w.round(ctx, !lateAt.IsZero() && began.After(lateAt)) {
 			restarts.Go(func() { w.restart(ctx, t) })
 		}
-		before = began
-		w.tick(ctx, period-time.Since(began))
+		every := w.every()
+		lateAt = began.Add(every + p.Every + p.Timeout) // a round takes every or Timeout, whichever is longer
+		w.tick(ctx, period+every-p.Every-time.Since(began))
 	}
 	return nil
+}
+
+// overloadFactor is how much further apart the rounds are on an overloaded machine.
+const overloadFactor = 4
+
+// every returns the time between two rounds. Overload does not slow down the count for a stopped process.
+func (w *Watchdog) every() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.sick[w.cfg.Overload] == "" || slices.ContainsFunc(w.targets, func(t *target) bool { return t.history.Stops > 0 }) {
+		return w.cfg.Policy.Every
+	}
+	return overloadFactor * w.cfg.Policy.Every
 }
 
 // round checks everything once, all at the same time. Then it decides about each unit, and

@@ -99,6 +99,36 @@ func TestDefaultsFindAHungProcessInTime(t *testing.T) {
 	})
 }
 
+func TestOverloadSlowsTheRoundsButHidesNoStoppedProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{procs: map[string]Process{"a": {PID: 1}}, says: map[string]string{}, restart: map[string][]string{}, end: make(chan struct{})}
+		var probes atomic.Int32
+		var stopped atomic.Bool
+		dog, err := New(Config{
+			Supervisor: w, Overload: "cpu", Dependencies: map[string]health.Check{"cpu": func(context.Context) error { return errBad }},
+			Targets: []Target{{Unit: "a", Needs: []string{"cpu"}, Probe: func(context.Context) error { probes.Add(1); return errBad }}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dog.stopped = func(int) Reason { return map[bool]Reason{true: Stopped}[stopped.Load()] }
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); _ = dog.Run(ctx) }()
+		<-time.After(2 * time.Minute)
+		if s, _ := dog.Status(); probes.Load() > 31 || s.Units[0].Action.Reason != Dependency {
+			t.Errorf("%d probes in two minutes; %v", probes.Load(), s.Units[0].Action)
+		}
+		stopped.Store(true)
+		<-time.After(7 * time.Second)
+		if s, _ := dog.Status(); len(s.Units[0].Restarts) != 1 {
+			t.Errorf("a stopped process is not restarted: %v", s.Units[0].Action)
+		}
+		cancel()
+		<-done
+	})
+}
+
 // When a unit is in trouble, its dependencies are checked in the same round. While everything
 // is healthy, they are checked only now and then.
 func TestDependenciesAreAskedWhenTheyMatter(t *testing.T) {

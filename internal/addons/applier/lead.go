@@ -41,7 +41,9 @@ type Applier struct {
 	// Entered is called when an add-on's state changes, Repaired when objects had drifted.
 	Entered  func(name string, s addons.Status)
 	Repaired func(name string, objects []addons.Ref)
-	Logger   *slog.Logger
+	// Overloaded reports whether the machine is, so that passes are made less often. nil: it never is.
+	Overloaded func() bool
+	Logger     *slog.Logger
 
 	mutate func(*rules)              // in tests
 	sends  func(*http.Request) error // in tests: called for each request before the lease is checked
@@ -136,15 +138,27 @@ func (a *Applier) keep(ctx context.Context, l Lease, addon addons.Addon) error {
 			said = err.Error()
 			a.Logger.Warn("an add-on could not be checked", "addon", addon.Name, "err", err)
 		}
-		// A large add-on is checked less often, so that it does not keep an API server busy.
-		pause := max(again.Next(), min(time.Since(began), checkEvery))
-		if err == nil && s.State == addons.Ready {
-			pause = max(checkEvery, min(10*time.Since(began), 10*checkEvery))
-		}
-		if !sleep.For(ctx, pause) {
+		if !a.rest(ctx, time.Since(began), again.Next(), err == nil && s.State == addons.Ready) {
 			return nil
 		}
 	}
+}
+
+// rest waits for the next pass, after one that took some time. It returns false if ctx ends first. A large
+// add-on is checked less often, so that it does not keep an API server busy, and so is each one
+// while the machine is overloaded.
+func (a *Applier) rest(ctx context.Context, took, least time.Duration, ready bool) bool {
+	pause, most := max(least, min(took, checkEvery)), min(5*took, checkEvery)
+	if ready {
+		pause, most = max(checkEvery, min(10*took, 10*checkEvery)), 10*checkEvery
+	}
+	for waited := pause; sleep.For(ctx, pause); waited += pause {
+		if waited >= most || a.Overloaded == nil || !a.Overloaded() {
+			return true
+		}
+		pause = min(pause, most-waited)
+	}
+	return false
 }
 
 // once makes one pass and records its result.

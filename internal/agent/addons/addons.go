@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/settings"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lease"
@@ -86,7 +87,7 @@ func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
 		return err
 	}
 	a := &applier.Applier{
-		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
+		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Overloaded: pressure.Overloaded, Logger: p.Logger,
 	}
 	err = elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
 		err := a.Lead(ctx, term)

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status/collect"
@@ -58,7 +59,9 @@ type Scheduler struct {
 	Urgent  bool             // a spare may wait for a test restore, so that is not throttled
 	// Lost returns the masters that a spare is about to replace. That requires a recent test
 	// restore.
-	Lost    func(ctx context.Context) []string
+	Lost func(ctx context.Context) []string
+	// Calm lets a scheduled test restore wait, since it starts a second etcd and API server.
+	Calm    pressure.Deferral
 	Record  func(event.Event)
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
@@ -124,7 +127,8 @@ func (b *Scheduler) check(ctx context.Context) error {
 	for _, p := range s.Destinations {
 		has = has || p.Master == b.Name && p.Made.Equal(s.Last())
 	}
-	if testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-headStart))) {
+	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-headStart)))
+	if !b.Calm.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)
 		return nil
 	}

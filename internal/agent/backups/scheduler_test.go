@@ -118,10 +118,17 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 		t.Errorf("the leader's agent did not wait: %v", ran)
 	}
 	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - headStart - time.Second) })
+	busy := errors.New("the API server is not ready")
+	b.Calm.Busy, b.Calm.Logger = func(context.Context) error { return busy }, b.Logger
 	check(func(s *ledger.State) {
 		s.Tried = time.Now()
 		s.Destinations = []ledger.Destination{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
 	})
+	if len(ran) != 1 {
+		t.Errorf("a busy machine ran %v", ran)
+	}
+	busy = nil
+	check(func(*ledger.State) {})
 	if len(ran) != 2 || ran[0] != "save" || ran[1] != "verify" || len(told) != 2 || !strings.Contains(told[0].Result, "s3://b: away") || told[1].Result != "the backup is damaged" {
 		t.Errorf("ran %v, told %+v", ran, told)
 	}

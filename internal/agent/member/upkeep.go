@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
@@ -55,6 +56,7 @@ type Upkeep struct {
 	// Gauges reads the member's metrics.
 	Gauges     func(ctx context.Context, names ...string) (map[string]float64, error)
 	OtherDisks func() []upkeep.Disk
+	Calm       pressure.Deferral // lets a defragmentation wait while the quota is far
 	Record     func(event.Event)
 	Logger     *slog.Logger
 
@@ -116,7 +118,8 @@ func (k *Upkeep) check(ctx context.Context) error {
 	// The lock's own writes are among the few that a full etcd accepts. Without any writes, it
 	// does not notice the pages that a compaction has freed.
 	stir := v.Compacted && upkeep.IsOutOfSpace(v.Members)
-	if upkeep.Next(v).Kind == upkeep.Nothing && !stir {
+	next := upkeep.Next(v)
+	if k.Calm.Waits(ctx, canWait(v, next), now) || next.Kind == upkeep.Nothing && !stir {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -134,6 +137,13 @@ func (k *Upkeep) check(ctx context.Context) error {
 	}
 	v.Leading = leading
 	return k.do(ctx, v, upkeep.Next(v))
+}
+
+// canWait reports whether a is a defragmentation that only returns space to the disk.
+func canWait(v upkeep.View, a upkeep.Action) bool {
+	return a.Kind == upkeep.Defragment && !upkeep.IsOutOfSpace(v.Members) && !slices.ContainsFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
+		return m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*upkeep.MaxDataShare
+	})
 }
 
 // view collects the facts for the decision.

@@ -195,3 +195,17 @@ func TestLeadershipLeavesASlowDisk(t *testing.T) {
 		t.Errorf("the others hear of %d ms", told)
 	}
 }
+
+func TestOnlyADefragmentationFarFromTheQuotaWaits(t *testing.T) {
+	for _, c := range []struct {
+		kind  upkeep.Kind
+		size  int64
+		waits bool
+	}{{upkeep.Defragment, 79, true}, {upkeep.Defragment, 80, false}, {upkeep.MoveLeader, 10, false}} {
+		var m etcdadmin.MemberStatus
+		m.DBSize, m.DBQuota = c.size, 100
+		if canWait(upkeep.View{Members: []etcdadmin.MemberStatus{m}}, upkeep.Action{Kind: c.kind}) != c.waits {
+			t.Errorf("%s at %d %% of the quota waits: %v", c.kind, c.size, !c.waits)
+		}
+	}
+}

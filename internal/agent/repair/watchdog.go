@@ -68,6 +68,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 		Decided:      func(d watchdog.Decision) { cfg.Record(decided(d)) },
 		Targets:      all,
 		Dependencies: needs,
+		Overload:     needsCPU,
 		Supervisor:   &w.supervisor,
 		Policy:       watchdog.PolicyOf(w.policy),
 		Permit:       cfg.Permit,

@@ -24,6 +24,7 @@ func (r *run) awaitOthers(ctx context.Context, report *status.Report) {
 	}
 	began, companions := time.Now(), r.companions()
 	var lastStarting time.Time
+	poll := sleep.Poller{Every: pauseTime}
 	if len(companions) > 0 {
 		lastStarting = began
 	}
@@ -33,7 +34,7 @@ func (r *run) awaitOthers(ctx context.Context, report *status.Report) {
 			lastStarting = time.Now()
 			r.SayWaiting("still starting: " + list(r.result.Starting))
 		}
-		if report.ControlPlaneHealthy() || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !sleep.For(ctx, pauseTime) {
+		if report.ControlPlaneHealthy() || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !poll.Pause(ctx) {
 			return
 		}
 		var err error

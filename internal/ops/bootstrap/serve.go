@@ -23,6 +23,7 @@ const settle = 5 * time.Second
 func (r *run) serve(ctx context.Context) (string, error) {
 	var ready time.Time
 	var obstacle *apiclient.Obstacle // the agent goes on trying, so this does not wait for it to go
+	poll := sleep.Poller{Every: pauseTime}
 	for {
 		report, err := r.cfg.Report(ctx, r.cluster)
 		if err != nil {
@@ -40,7 +41,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			if ready.IsZero() {
 				ready = time.Now()
 			}
-			if (notUsedYet(report, r.self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle && sleep.For(ctx, pauseTime) {
+			if (notUsedYet(report, r.self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle && poll.Pause(ctx) {
 				continue
 			}
 			r.awaitOthers(ctx, report)
@@ -58,7 +59,7 @@ func (r *run) serve(ctx context.Context) (string, error) {
 			return "API server, balancer and singletons serve" + addons, nil
 		}
 		r.SayWaiting(strings.Join(waits, "; "))
-		if !sleep.For(ctx, pauseTime) {
+		if !poll.Pause(ctx) {
 			return "", timedOut(ctx, strings.Join(waits, "; "), "hactl status")
 		}
 	}

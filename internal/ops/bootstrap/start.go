@@ -207,7 +207,7 @@ func (r *run) printStatus(ctx context.Context, name string) (stop func()) {
 
 // awaitActive waits until every unit is active, and reports each one.
 func (r *run) awaitActive(ctx context.Context) error {
-	waiting := slices.Clone(r.order)
+	waiting, poll := slices.Clone(r.order), sleep.Poller{Every: pauseTime}
 	for {
 		var last string
 		for _, name := range slices.Clone(waiting) {
@@ -241,7 +241,7 @@ func (r *run) awaitActive(ctx context.Context) error {
 		if len(waiting) == 0 {
 			return nil
 		}
-		if !sleep.For(ctx, pauseTime) {
+		if !poll.Pause(ctx) {
 			return timedOut(ctx, last, "journalctl -u "+waiting[0])
 		}
 	}
