@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -102,7 +102,7 @@ func (f *Directory) dropFailedRestore() error {
 	if !f.created || !f.neverRan() {
 		return nil
 	}
-	return os.RemoveAll(f.Dir)
+	return mounts.Remove(f.Dir)
 }
 
 // mustRestore reports whether the backup has yet to be restored.

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -29,13 +30,13 @@ func save(l layout.Layout, clusterID string) error {
 	next := layout.Layout{Root: dir + ".new"}
 	keys, err := readKeys(l)
 	config, err2 := readConfig(l)
-	if err := errors.Join(err, err2, os.RemoveAll(next.Root), os.MkdirAll(next.Root, 0o700)); err != nil {
+	if err := errors.Join(err, err2, mounts.Remove(next.Root), os.MkdirAll(next.Root, 0o700)); err != nil {
 		return err
 	}
 	if err := errors.Join(keys.write(next, nil), config.write(next, nil)); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(dir); err != nil {
+	if err := mounts.Remove(dir); err != nil {
 		return err
 	}
 	// This also hides it from the services, which run as root without capabilities.
@@ -47,13 +48,13 @@ func save(l layout.Layout, clusterID string) error {
 func Drop(l layout.Layout, clusterID string) error {
 	dir := Dir(l, clusterID)
 	gone := dir + ".new" // a part of a copy must not be taken for one
-	if err := os.RemoveAll(gone); err != nil {
+	if err := mounts.Remove(gone); err != nil {
 		return err
 	}
 	if err := os.Rename(dir, gone); err != nil {
 		return err
 	}
-	return os.RemoveAll(gone)
+	return mounts.Remove(gone)
 }
 
 // Checkpoint is a copy, compared with the machine's present files.

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -87,7 +88,7 @@ func clearScratch(dir string) error {
 		if err != nil {
 			continue // it is in use
 		}
-		if err := errors.Join(os.RemoveAll(path), lock.Close()); err != nil {
+		if err := errors.Join(mounts.Remove(path), lock.Close()); err != nil {
 			return err
 		}
 	}
@@ -102,9 +103,9 @@ func scratchIn(dir string) (path string, remove func(), err error) {
 	}
 	lock, err := lockDirectory(path)
 	if err != nil {
-		return "", nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), os.RemoveAll(path))
+		return "", nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), mounts.Remove(path))
 	}
-	return path, func() { _ = errors.Join(os.RemoveAll(path), lock.Close()) }, nil
+	return path, func() { _ = errors.Join(mounts.Remove(path), lock.Close()) }, nil
 }
 
 // lockDirectory locks a directory until the returned file is closed or the program ends.

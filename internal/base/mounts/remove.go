@@ -2,13 +2,65 @@ package mounts
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
+
+// Remove replaces os.RemoveAll for a tree that hactl has made. It enters no mount point, and returns an error
+// if it meets one.
+func Remove(path string) error {
+	kept, err := RemoveAll(path)
+	if len(kept) > 0 {
+		return errors.Join(err, fmt.Errorf("remove %s: something is mounted at %s, and was left alone; unmount it", path, strings.Join(kept, ", ")))
+	}
+	return err
+}
+
+// Entries returns the paths in a directory that others may use, too: those whose names match one of the
+// patterns of filepath.Match, and the others. A directory that does not exist has none.
+func Entries(dir string, patterns ...string) (own, others []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		if slices.ContainsFunc(patterns, func(p string) bool { match, _ := filepath.Match(p, e.Name()); return match }) {
+			own = append(own, filepath.Join(dir, e.Name()))
+		} else {
+			others = append(others, filepath.Join(dir, e.Name()))
+		}
+	}
+	return own, others, nil
+}
+
+// RemoveMatching removes the entries of dir whose names match one of the patterns, as Remove does.
+func RemoveMatching(dir string, patterns ...string) error {
+	own, _, err := Entries(dir, patterns...)
+	for _, path := range own {
+		err = errors.Join(err, Remove(path))
+	}
+	return err
+}
+
+// RemoveOwn removes the matching entries of a directory that hactl has made, and then the directory, unless others
+// have put something there. A link or a mount point at dir is not hactl's, and stays as it is.
+func RemoveOwn(dir string, patterns ...string) error {
+	if !occupied(unix.Rmdir(dir)) {
+		return nil
+	}
+	err := RemoveMatching(dir, patterns...)
+	_ = unix.Rmdir(dir)
+	return err
+}
+
+func occupied(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
 // RemoveAll is os.RemoveAll for a tree in which others may have mounted something. It enters no
 // mount point, and none of the directories in keep; it returns those that it met.
@@ -45,7 +97,7 @@ func newRemoval(keep []string) *removal {
 // defeat: the kernel refuses to remove a mount point (EBUSY) before it checks that it is empty.
 func (r *removal) remove(parent int, name, path string, ownDisk bool) error {
 	err := unix.Unlinkat(parent, name, 0)
-	if errors.Is(err, unix.EISDIR) {
+	if errors.Is(err, unix.EISDIR) || errors.Is(err, unix.EPERM) && runtime.GOOS == "darwin" {
 		err = unix.Unlinkat(parent, name, unix.AT_REMOVEDIR)
 	}
 	mounted := errors.Is(err, unix.EBUSY)
@@ -53,7 +105,7 @@ func (r *removal) remove(parent int, name, path string, ownDisk bool) error {
 	case mounted && !ownDisk:
 		r.kept = append(r.kept, path)
 		return nil
-	case mounted, errors.Is(err, unix.ENOTEMPTY), errors.Is(err, unix.EEXIST):
+	case mounted, occupied(err):
 		before := len(r.kept)
 		if err := r.empty(parent, name, path); err != nil || mounted || len(r.kept) > before {
 			return err

@@ -45,3 +45,35 @@ func TestRemovalEntersNoMountAndFollowsNoLink(t *testing.T) {
 		t.Errorf("a path that does not exist: %v, %v", kept, err)
 	}
 }
+
+func TestRemoveOwnLeavesWhatOthersHavePutThere(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	root, elsewhere := t.TempDir(), t.TempDir()
+	at := func(name string) string { return filepath.Join(root, name) }
+	mounted := mountstest.Volume(t, at("mount"))
+	err := errors.Join(os.Mkdir(at("ours"), 0o700), os.Mkdir(at("shared"), 0o700), os.Symlink(elsewhere, at("link")))
+	files := map[string]bool{at("ours/data"): false, at("shared/data"): false, at("shared/notes"): true, at("link/data"): true}
+	for file := range files {
+		err = errors.Join(err, os.WriteFile(file, nil, 0o600))
+	}
+	for _, dir := range []string{"ours", "shared", "link", "mount", "missing"} {
+		err = errors.Join(err, RemoveOwn(at(dir), "data"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	files[at("ours")] = false
+	for file, stays := range files {
+		if _, err := os.Stat(file); (err == nil) != stays {
+			t.Errorf("%s exists: %v", file, !stays)
+		}
+	}
+	if Remove(root) == nil {
+		t.Error("Remove does not report the mount")
+	}
+	if _, err := os.Stat(mounted); err != nil {
+		t.Error(err)
+	}
+}

@@ -130,8 +130,12 @@ func (m machine) putConfig(ctx context.Context, path string, c *config.Cluster) 
 func (r *run) tidy(ctx context.Context) {
 	tasks := r.tasksByMachine()
 	_ = each(r.Parallel, slices.Collect(maps.Keys(tasks)), func(name string) (err error) {
-		if len(r.files(tasks[name])) > 0 {
-			_, err = r.machines[name].call(ctx, nil, "tidy")
+		var paths []string
+		for _, f := range r.files(tasks[name]) {
+			paths = append(paths, uploaded(f))
+		}
+		if len(paths) > 0 {
+			_, err = r.machines[name].call(ctx, nil, append([]string{"tidy"}, paths...)...)
 		}
 		return err
 	})

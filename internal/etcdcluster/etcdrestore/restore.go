@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -115,7 +116,7 @@ func (p *Prepared) Discard() error {
 	if p == nil || p.staging == "" {
 		return nil
 	}
-	return os.RemoveAll(p.staging)
+	return mounts.Remove(p.staging)
 }
 
 // Begin starts the new generation on this machine, whose member must not run. It moves the old
@@ -179,7 +180,7 @@ func stagingDir(dir string, trial bool) (string, error) {
 	if trial {
 		staging += ".dry-run"
 	}
-	if err := os.RemoveAll(staging); err != nil { // from an interrupted restore
+	if err := mounts.Remove(staging); err != nil { // from an interrupted restore
 		return "", err
 	}
 	return staging, os.MkdirAll(staging, 0o700)

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -73,11 +74,11 @@ func (p *Prepared) StartCopy(ctx context.Context) (*TestMember, error) {
 		return nil, fmt.Errorf("copy the data for a test restore: %w", err)
 	}
 	if err := os.CopyFS(filepath.Join(dir, etcddata.MemberDir), os.DirFS(from)); err != nil {
-		return nil, errors.Join(fmt.Errorf("copy the data for a test restore: %w", err), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("copy the data for a test restore: %w", err), mounts.Remove(dir))
 	}
 	m, err := StartTestMember(ctx, dir)
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+		return nil, errors.Join(err, mounts.Remove(dir))
 	}
 	m.copy = dir
 	return m, nil
@@ -95,6 +96,6 @@ func (m *TestMember) Serve(ln net.Listener) (stop func()) {
 func (m *TestMember) Close() {
 	m.etcd.Close()
 	if m.copy != "" {
-		_ = os.RemoveAll(m.copy) // or Discard does
+		_ = mounts.Remove(m.copy) // or Discard does
 	}
 }

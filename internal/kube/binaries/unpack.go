@@ -20,6 +20,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 )
 
 // Names returns the names of a master's binaries.
@@ -66,7 +67,7 @@ func tempDir(parent string) (dir string, done func(), err error) {
 	stale, _ := filepath.Glob(filepath.Join(parent, pattern)) // fails only for an invalid pattern
 	for _, dir := range stale {
 		if unlock, err := alone(dir); err == nil {
-			_ = os.RemoveAll(dir) // it may be another user's
+			_ = mounts.Remove(dir) // it may be another user's
 			unlock()
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/mounts"
 )
 
 // A directory of binaries can store complete sets of them by version, and link to one of them:
@@ -111,7 +112,7 @@ func Forget(dir, oldest string) error {
 		if semver.Compare(version, oldest) >= 0 || Uses(dir, version, masterPrograms...) {
 			continue
 		}
-		if err := os.RemoveAll(Kept(dir, version)); err != nil {
+		if err := mounts.RemoveOwn(Kept(dir, version), masterPrograms...); err != nil {
 			return fmt.Errorf("remove old binaries: %w", err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
@@ -135,7 +136,7 @@ func (t *Test) writeFiles(l layout.Layout) (*config.Cluster, error) {
 	}
 	if slices.ContainsFunc(pki.SharedFiles(), func(file string) bool { return pki.Elsewhere(l.PKI(), file) }) {
 		// Nobody is here to sign requests, so temporary CAs issue the certificates.
-		if err := os.RemoveAll(l.PKI()); err != nil {
+		if err := mounts.Remove(l.PKI()); err != nil {
 			return nil, err
 		}
 		if _, err := master.EnsureSecrets(l, t.cfg.Cluster); err != nil {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -321,13 +320,5 @@ func (s *session) awaitOthers(ctx context.Context) (string, error) {
 func (s *session) bootstrap(ctx context.Context) error {
 	s.cfg.File = ""
 	_, err := bootstrap.Run(ctx, s.inner())
-	return err
-}
-
-// removeAll removes files and directories, which need not exist.
-func removeAll(paths ...string) (err error) {
-	for _, path := range paths {
-		err = errors.Join(err, os.RemoveAll(path))
-	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -51,7 +52,7 @@ func (s *session) decide(ctx context.Context) (string, error) {
 }
 
 func (s *session) endElections(ctx context.Context) (string, error) {
-	if err := os.RemoveAll(s.layout.AdoptionDropIn()); err != nil {
+	if err := mounts.Remove(s.layout.AdoptionDropIn()); err != nil {
 		return "", err
 	}
 	if err := atomicfile.SyncDir(s.layout.ConfigDropIns()); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -209,7 +210,7 @@ func (s *session) dir() string { return filepath.Dir(s.layout.AdoptionFile()) }
 
 // finish ends the adoption on this machine, and keeps its directory under another name.
 func (s *session) finish(kept string) error {
-	if err := os.RemoveAll(kept); err != nil {
+	if err := mounts.Remove(kept); err != nil {
 		return err
 	}
 	if err := os.Rename(s.dir(), kept); err != nil {

@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/frontdoor"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -211,9 +212,7 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 		p.Refuse("hactl kube get "+c.Kubernetes.Version, "%s lacks the binaries of Kubernetes %s", bin.Dir, c.Kubernetes.Version)
 	}
 	_, etcd := manifestOf(f.Manifests, plan.Etcd)
-	if dir := l.Under(etcd.Flag("data-dir")); deviceOf(dir) != deviceOf(l.EtcdData()) {
-		p.Refuse("hactl moves the data without copying it: put both on one file system", "%s and %s are on different file systems", dir, l.EtcdData())
-	}
+	checkDataPlace(&p, l, l.Under(etcd.Flag("data-dir")))
 	self, _ := c.MasterByName(p.Master)
 	theirs := []int{c.FrontDoor.Port, config.EtcdClientPort, config.EtcdPeerPort, config.EtcdMetricsPort, config.ControllerManagerPort, config.SchedulerPort}
 	for _, port := range c.Ports(self) {
@@ -229,13 +228,19 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// deviceOf identifies the file system on which path is, or would be.
-func deviceOf(path string) string {
-	var s syscall.Stat_t
-	for syscall.Stat(path, &s) != nil && path != filepath.Dir(path) {
-		path = filepath.Dir(path)
+// checkDataPlace refuses unless a rename can move the member's data from kubeadm's directory to hactl's, and
+// the removal of either would spare the other.
+func checkDataPlace(p *plan.Plan, l layout.Layout, theirs string) {
+	const fix = "hactl moves the data without copying it: keep the two directories apart, on one mount; etcd's disk must not be mounted at either"
+	for _, ours := range []string{l.State(), l.EtcdData()} {
+		if mounts.Within(theirs, ours) || mounts.Within(ours, theirs) {
+			p.Refuse(fix, "%s and %s are the same directory, or one is inside the other", theirs, ours)
+			return
+		}
 	}
-	return fmt.Sprint(s.Dev)
+	if !mounts.Same(theirs, l.EtcdData()) {
+		p.Refuse(fix, "%s and %s are on different file systems, or on different mounts of one", theirs, l.EtcdData())
+	}
 }
 
 // listens reports whether something may listen at one of this machine's addresses: only a refusal says no.

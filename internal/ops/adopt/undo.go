@@ -13,11 +13,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -242,7 +244,8 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
 		return "", err
 	}
-	if err := s.before.removeAdded(s.layout); err != nil {
+	now, _ := config.Load(s.layout) // nil if it cannot be read
+	if err := s.before.removeAdded(s.layout, slices.Concat(bootstrap.BackupDirs(s.layout, s.cluster), bootstrap.BackupDirs(s.layout, now))...); err != nil {
 		return "", err
 	}
 	if err := s.reach(ctx, clean); err != nil {
@@ -252,18 +255,27 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	return "hactl's units and keys are removed; the snapshot from before, and the key of hactl's backups, are in " + kept, s.finish(kept)
 }
 
-// removeAdded removes what hactl has written, or puts back what was there.
-func (b *before) removeAdded(l layout.Layout) error {
+// removeAdded removes what hactl has written, or puts back what was there. It spares mounts, the directories in
+// keep, and that of kubeadm's etcd, wherever they are.
+func (b *before) removeAdded(l layout.Layout, keep ...string) error {
 	paths := added(l)
 	if err := b.restore(paths...); err != nil {
 		return err
 	}
-	return removeAll(slices.DeleteFunc(paths, func(path string) bool { _, existed := b.Files[path]; return existed })...)
+	paths = slices.DeleteFunc(paths, func(path string) bool { _, existed := b.Files[path]; return existed })
+	state, _, err := mounts.Entries(l.State(), layout.StateEntries()...)
+	keep = append(keep, l.Under(b.Pods[plan.Etcd].Data))
+	for _, path := range append(paths, state...) {
+		_, failed := mounts.RemoveAll(path, keep...)
+		err = errors.Join(err, failed)
+	}
+	_ = syscall.Rmdir(l.State()) // it stays if it is a link or a mount point, or if others use it
+	return err
 }
 
-// added lists what hactl writes, whether kubeadm had it or not.
+// added lists what hactl writes outside its state, whether kubeadm had it or not.
 func added(l layout.Layout) []string {
-	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile)), l.State()})
+	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile))})
 }
 
 // keepRecoveryKeys saves the key without which the backups made meanwhile cannot be opened. The same

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -235,16 +236,21 @@ func tokenWarning(file string, now time.Time) string {
 }
 
 // removeAll removes paths, except backups and what is mounted in them; it reports those. Only
-// hactl's own directories are emptied if they are mount points.
+// hactl's own directories are entered if they are mount points.
 func (r *resetting) removeAll(paths []string) error {
 	l := r.cfg.Layout
+	onDisk := map[string][]string{l.EtcdData(): layout.EtcdDataEntries(), l.TestRestoreDir(): {".hactl-*", filepath.Base(l.TestRestoreMemory())}}
 	var errs []error
 	for _, p := range paths {
+		if names, own := onDisk[p]; own && etcddata.IsMount(p) {
+			errs = append(errs, r.removeEntries(p, names))
+			continue
+		}
 		remove := mounts.RemoveAll
-		if slices.Contains([]string{l.EtcdData(), l.TestRestoreDir(), l.PKI(), l.Run()}, p) {
+		if p == l.PKI() || p == l.Run() {
 			remove = mounts.Wipe
 		}
-		kept, err := remove(p, r.backupDirs()...)
+		kept, err := remove(p, BackupDirs(l, r.cluster)...)
 		for _, dir := range kept {
 			r.Say("%s stays: it is a mount point, or has backups", dir)
 		}
@@ -253,14 +259,23 @@ func (r *resetting) removeAll(paths []string) error {
 	return errors.Join(errs...)
 }
 
-// backupDirs are the backups' destinations on this machine.
-func (r *resetting) backupDirs() (dirs []string) {
-	if r.cluster == nil {
+// removeEntries removes what hactl has made in dir, except for the paths in but, and reports what else is there.
+func (r *resetting) removeEntries(dir string, names []string, but ...string) error {
+	own, others, err := mounts.Entries(dir, names...)
+	for _, path := range others {
+		r.Say("%s stays: hactl has not made it", plain.Text(path))
+	}
+	return errors.Join(err, r.removeAll(slices.DeleteFunc(own, func(path string) bool { return slices.Contains(but, path) })))
+}
+
+// BackupDirs returns the backups' destinations on this machine. c may be nil.
+func BackupDirs(l layout.Layout, c *config.Cluster) (dirs []string) {
+	if c == nil {
 		return nil
 	}
-	for _, to := range r.cluster.Etcd.Backup.To {
+	for _, to := range c.Etcd.Backup.To {
 		if u, err := url.Parse(to); err == nil && u.Scheme == "dir" {
-			dirs = append(dirs, r.cfg.Layout.Under(u.Path))
+			dirs = append(dirs, l.Under(u.Path))
 		}
 	}
 	return dirs
@@ -284,18 +299,9 @@ func (r *resetting) removeUnits(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d unit files are removed", len(names)), r.cfg.Host.Remove(ctx, names...)
 }
 
-// removeState removes everything except the journal, which records that.
+// removeState removes all state except the journal, which records that.
 func (r *resetting) removeState(context.Context) (string, error) {
 	l := r.cfg.Layout
-	entries, err := os.ReadDir(l.State())
-	if err != nil {
-		return "", err
-	}
-	var paths []string
-	for _, e := range entries {
-		if p := filepath.Join(l.State(), e.Name()); p != JournalFile(l) && e.Name() != steps.LockFile {
-			paths = append(paths, p)
-		}
-	}
-	return "state is removed", r.removeAll(append(paths, l.Run()))
+	err := r.removeEntries(l.State(), layout.StateEntries(), JournalFile(l), filepath.Join(l.State(), steps.LockFile))
+	return "state is removed", errors.Join(err, r.removeAll([]string{l.Run()}))
 }

@@ -25,9 +25,12 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	share, backup := filepath.Join(l.State(), "share"), filepath.Join(l.EtcdData(), "backups/1")
-	data, shared := mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share)
-	if err := errors.Join(os.Mkdir(filepath.Dir(backup), 0o700), os.WriteFile(backup, nil, 0o600)); err != nil {
-		t.Fatal(err)
+	data := filepath.Join(l.EtcdData(), "member/wal/0")
+	precious := []string{mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share), backup, filepath.Join(l.State(), "notes/1")}
+	for _, file := range append(precious[2:], data) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var said bytes.Buffer
 	if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Host: bare{}, Progress: &said}, Force: true}); err != nil {
@@ -36,7 +39,7 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 	if _, err := os.Stat(data); err == nil {
 		t.Error("etcd's data is left")
 	}
-	for _, file := range []string{shared, backup} {
+	for _, file := range precious {
 		if _, err := os.Stat(file); err != nil {
 			t.Errorf("lost: %v", err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -233,7 +234,7 @@ func Run(ctx context.Context, cfg Config) (Recovered, error) {
 		return done, err
 	}
 	done.Took = time.Since(began).Seconds()
-	return done, errors.Join(os.RemoveAll(scratchDir(r.Layout)), os.Remove(journalFile(r.Layout)))
+	return done, errors.Join(mounts.Remove(scratchDir(r.Layout)), os.Remove(journalFile(r.Layout)))
 }
 
 // resume continues an interrupted recovery. It returns the result, or nothing if everything has
@@ -323,7 +324,7 @@ const startWait = 5 * time.Second
 // startAgain deletes the copies and starts the old member again, even if the user interrupted
 // the command.
 func (r *run) startAgain(ctx context.Context) error {
-	err := os.RemoveAll(scratchDir(r.Layout))
+	err := mounts.Remove(scratchDir(r.Layout))
 	r.Say("the old data is unchanged; starting etcd on %s with it", r.Self)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
 	defer cancel()
@@ -358,7 +359,7 @@ func (r *run) prepare(context.Context) (string, error) {
 		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
 	})
 	if err == nil {
-		err = os.RemoveAll(scratchDir(r.Layout)) // the new member needs the space
+		err = mounts.Remove(scratchDir(r.Layout)) // the new member needs the space
 	}
 	return "", err
 }
@@ -391,7 +392,7 @@ func Elsewhere(cfg Config, f Finding) error {
 // replay applies the whole log to a copy of the database, and makes a backup from that.
 func (r *run) replay(ctx context.Context) (string, error) {
 	dir := scratchDir(r.Layout)
-	if err := os.RemoveAll(dir); err != nil {
+	if err := mounts.Remove(dir); err != nil {
 		return "", err
 	}
 	r.Say("reading the whole log of %s", r.Self)

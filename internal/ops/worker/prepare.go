@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -199,7 +200,7 @@ func (r *run) unprepare(ctx context.Context) (string, error) {
 func (r *run) removeNetwork(ctx context.Context) error {
 	l := r.cfg.Layout
 	for _, path := range []string{linkFile, networkDir + "/10-hactl.conflist", "/run/cni/networks/hactl"} {
-		if err := os.RemoveAll(l.Under(path)); err != nil {
+		if err := mounts.Remove(l.Under(path)); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // kubeletEntries are what the kubelet and Join create in the kubelet's directory.
@@ -22,11 +23,11 @@ var kubeletEntries = []string{
 	"cpu_manager_state", "memory_manager_state", "dra_manager_state", "allocated_pods_state", "actuated_pods_state",
 }
 
-// kubeletFiles is the kubelet's directory. If that is a link, it is the kubelet's entries behind
-// it: the link may lead to a directory that others use, too.
+// kubeletFiles is the kubelet's directory. If that is a link or a mount point, it is the kubelet's entries
+// there: others may use that directory, too.
 func kubeletFiles(l layout.Layout) (paths []string) {
 	dir := l.Under("/var/lib/kubelet")
-	if info, err := os.Lstat(dir); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+	if info, err := os.Lstat(dir); err != nil || info.Mode()&fs.ModeSymlink == 0 && !etcddata.IsMount(dir) {
 		return []string{dir}
 	}
 	for _, name := range kubeletEntries {
@@ -43,8 +44,21 @@ func removeFiles(l layout.Layout, paths []string) error {
 			return err
 		}
 	}
+	at := slices.Index(paths, l.State())
+	if at >= 0 { // it may be a disk with other uses, or a link to one
+		own, _, err := mounts.Entries(l.State(), layout.StateEntries()...)
+		if err != nil {
+			return err
+		}
+		own = slices.DeleteFunc(own, func(path string) bool { return path == recordFile(l) })
+		paths = slices.Concat(paths[:at], own, []string{recordFile(l)}, paths[at+1:])
+	}
 	for _, path := range paths {
-		kept, err := mounts.Wipe(path)
+		remove := mounts.RemoveAll
+		if path == l.Run() || slices.Contains(kubeletFiles(l), path) {
+			remove = mounts.Wipe
+		}
+		kept, err := remove(path)
 		if err != nil {
 			return err
 		}
@@ -52,6 +66,9 @@ func removeFiles(l layout.Layout, paths []string) error {
 			return exitcode.Errorf(exitcode.Refused, "remove %s: something is mounted at %s, and was left alone", path, strings.Join(kept, ", ")).
 				WithHint("unmount it; then run the same command again")
 		}
+	}
+	if at >= 0 {
+		_ = unix.Rmdir(l.State()) // it stays if it is a link or a mount point, or if others use it
 	}
 	return nil
 }

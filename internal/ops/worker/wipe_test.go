@@ -42,3 +42,21 @@ func TestResetKeepsWhatIsOnVolumes(t *testing.T) {
 		})
 	}
 }
+
+func TestResetSparesWhatOthersKeepOnItsDisks(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	w := newWorld(t)
+	w.quick()
+	l := w.cfg.Layout
+	precious := []string{mountstest.Volume(t, l.State()), mountstest.Volume(t, l.Under("/var/lib/kubelet"))}
+	w.ok(w.join())
+	_, err := Reset(t.Context(), w.cfg)
+	w.ok(err)
+	for _, file := range precious {
+		if left, _ := os.ReadDir(filepath.Dir(file)); len(left) != 1 || left[0].Name() != filepath.Base(file) {
+			t.Errorf("the disk has %v, want only the file that was there before", left)
+		}
+	}
+}

@@ -15,7 +15,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/version"
 )
 
@@ -94,7 +97,7 @@ func (s HactlStore) putPackage(version, name, want string, get func(to string) e
 	}
 	to := filepath.Join(s.Path(version), name)
 	tmp := to + ".new"
-	if err := os.RemoveAll(tmp); err != nil { // left by a process that was killed
+	if err := mounts.Remove(tmp); err != nil { // left by a process that was killed
 		return "", err
 	}
 	defer os.Remove(tmp)
@@ -134,14 +137,8 @@ func (s HactlStore) Keep(ctx context.Context, version string, files map[string]s
 // put stores the binaries that get writes, if they are complete, run, and have that version.
 func (s HactlStore) put(ctx context.Context, version string, sums map[string]string, get func(binary, to string) error) error {
 	const prefix = ".new-"
-	left, err := filepath.Glob(filepath.Join(s.Dir, prefix+"*"))
-	if err != nil {
+	if err := mounts.RemoveMatching(s.Dir, prefix+"*"); err != nil { // left by a process that was killed
 		return err
-	}
-	for _, dir := range left { // left by a process that was killed
-		if err := os.RemoveAll(dir); err != nil {
-			return err
-		}
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
@@ -150,7 +147,7 @@ func (s HactlStore) put(ctx context.Context, version string, sums map[string]str
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return err
 	}
-	defer os.RemoveAll(tmp)
+	defer func() { _ = mounts.Remove(tmp) }()
 	for _, binary := range HactlBinaries() {
 		if err := get(binary, filepath.Join(tmp, binary)); err != nil {
 			return err
@@ -162,7 +159,7 @@ func (s HactlStore) put(ctx context.Context, version string, sums map[string]str
 	if is, err := HactlVersion(ctx, filepath.Join(tmp, "hactl")); err != nil || is != version {
 		return errors.Join(err, fmt.Errorf("its hactl reports version %s, not %s", is, version))
 	}
-	if err := os.RemoveAll(s.Path(version)); err != nil {
+	if err := mounts.Remove(s.Path(version)); err != nil {
 		return err
 	}
 	if err := os.Rename(tmp, s.Path(version)); err != nil {
@@ -203,8 +200,8 @@ func (s HactlStore) Forget(but ...string) error {
 		return err
 	}
 	for _, e := range entries {
-		if !slices.Contains(but, e.Name()) {
-			if err := os.RemoveAll(filepath.Join(s.Dir, e.Name())); err != nil {
+		if semver.IsValid(e.Name()) && !slices.Contains(but, e.Name()) { // Dir lies in a directory that the user chooses
+			if err := mounts.RemoveOwn(s.Path(e.Name()), append(HactlBinaries(), "hactl.*")...); err != nil {
 				return err
 			}
 		}

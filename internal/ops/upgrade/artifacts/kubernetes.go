@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
@@ -53,14 +54,8 @@ func (l KubeStore) Gather(ctx context.Context, version string, sums map[string]s
 	} else if have, err := binaries.Sums(kept); err == nil && maps.Equal(have, sums) {
 		return nil
 	}
-	old, err := filepath.Glob(filepath.Join(l.Dir, ".fetched-*"))
-	if err != nil {
+	if err := mounts.RemoveMatching(l.Dir, ".fetched-[0-9]*"); err != nil { // left by a process that was killed
 		return err
-	}
-	for _, dir := range old { // left by a process that was killed
-		if err := os.RemoveAll(dir); err != nil {
-			return err
-		}
 	}
 	errs := []error{fmt.Errorf("no other master has Kubernetes %s; to download it: hactl kube get %s --to %s", version, version, kept)}
 	for _, name := range slices.Sorted(maps.Keys(l.Others)) {
