@@ -77,7 +77,7 @@ func (w hardwareWatchdog) use() (string, error) {
 	}
 	timeouts, limit := w.timeouts()
 	if len(timeouts) == 0 {
-		return fmt.Sprintf("%s is not used, because it waits for %v at most", name, limit), nil
+		return fmt.Sprintf("warning: %s is not used, because it waits for %v at most", name, limit), nil
 	}
 	for _, timeout := range timeouts {
 		when := ""
@@ -91,7 +91,7 @@ func (w hardwareWatchdog) use() (string, error) {
 		err := atomicfile.MkdirWrite(filepath.Join(w.root, hardwareWatchdogFile), renderHardwareWatchdog(timeout, limit), 0o644, 0o755)
 		return fmt.Sprintf("%s resets this host when systemd hangs for %v%s", name, timeout, when), err
 	}
-	return name + " is not used, because systemd could not arm it: journalctl -b _PID=1 --grep atchdog", w.apply(0)
+	return "warning: " + name + " is not used, because systemd could not arm it: journalctl -b _PID=1 --grep atchdog", w.apply(0)
 }
 
 // due reports whether the watchdog is to be armed: nobody uses it, or it has refused the timeout in
