@@ -224,11 +224,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err := r.repointKubelet(ctx); err != nil {
 		return "", err
 	}
-	host, err := os.Hostname()
-	if err != nil {
-		return "", err
-	}
-	if _, err := r.place(dropInFile(l), service(l, r.kubelet, r.record, host, r.kubeletFlags()...), 0o644, kubeletMark); err != nil {
+	if err := r.placeDropIn(); err != nil {
 		return "", err
 	}
 	all := map[string][]byte{}

@@ -176,15 +176,14 @@ func mayLabelItself(key string) bool {
 	return slices.Contains(kubernetesLabels, key)
 }
 
-// service returns the systemd drop-in that tells kubelet where its files are, on the machine
-// called host.
-func service(l layout.Layout, program string, r Record, host string, flags ...string) []byte {
+const nameFlag = "--hostname-override="
+
+// service returns the systemd drop-in that tells kubelet where its files are. It always has the node's
+// name, because cloud-init or DHCP may rename the host, and the kubelet's certificate would no longer fit.
+func service(l layout.Layout, program string, r Record, flags ...string) []byte {
 	args := []string{
 		program, "--bootstrap-kubeconfig=" + l.Kubeconfig("bootstrap-kubelet"), "--kubeconfig=" + l.Kubeconfig("kubelet"),
-		"--config=" + kubeletConfigFile(l),
-	}
-	if r.Node != strings.ToLower(host) {
-		args = append(args, "--hostname-override="+r.Node)
+		"--config=" + kubeletConfigFile(l), nameFlag + r.Node,
 	}
 	if len(r.Labels) > 0 {
 		args = append(args, "--node-labels="+strings.Join(r.Labels, ","))
@@ -200,6 +199,22 @@ EnvironmentFile=-/etc/sysconfig/kubelet
 ExecStart=
 ExecStart=%s $KUBELET_EXTRA_ARGS
 `, kubeletMark, strings.Join(append(args, flags...), " "))
+}
+
+// placeDropIn writes the drop-in. Earlier releases left out the node's name if it was the host's. Adding it
+// changes nothing for the running kubelet, so the file keeps its time, and the kubelet is not restarted.
+func (r *run) placeDropIn() error {
+	file, text := dropInFile(r.cfg.Layout), service(r.cfg.Layout, r.kubelet, r.record, r.kubeletFlags()...)
+	old, _ := os.ReadFile(file)
+	before, missing := os.Stat(file)
+	if _, err := r.place(file, text, 0o644, kubeletMark); err != nil {
+		return err
+	}
+	host, _ := os.Hostname()
+	if missing == nil && strings.EqualFold(host, r.record.Node) && string(old) == strings.Replace(string(text), " "+nameFlag+r.record.Node, "", 1) {
+		return os.Chtimes(file, before.ModTime(), before.ModTime())
+	}
+	return nil
 }
 
 // unit returns a unit file for machines that only have the program.

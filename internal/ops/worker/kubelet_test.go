@@ -88,13 +88,13 @@ func TestLabelsAndTaints(t *testing.T) {
 
 func TestService(t *testing.T) {
 	l := layout.Layout{}
-	text := string(service(l, "/usr/bin/kubelet", Record{Node: "w1", Labels: []string{"a=b", "c=d"}}, "host"))
+	text := string(service(l, "/usr/bin/kubelet", Record{Node: "w1", Labels: []string{"a=b", "c=d"}}))
 	want := "\nExecStart=\nExecStart=/usr/bin/kubelet --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf" +
 		" --config=/var/lib/kubelet/config.yaml --hostname-override=w1 --node-labels=a=b,c=d $KUBELET_EXTRA_ARGS\n"
 	if !strings.Contains(text, want) {
 		t.Errorf("no %q in\n%s", want, text)
 	}
-	if text := string(service(l, "/k", Record{Node: "w1"}, "W1")); strings.Contains(text, "hostname") || strings.Contains(text, "labels") {
+	if text := string(service(l, "/k", Record{Node: "w1"})); strings.Contains(text, "labels") {
 		t.Errorf("flags that nobody asked for:\n%s", text)
 	}
 }
