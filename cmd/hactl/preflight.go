@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/preflight/probe"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -48,6 +50,7 @@ func preflightCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "check whether this machine can become a worker"},
 			ignorePreflightFlag(),
 			&cli.BoolFlag{Name: "firewall", EnvVars: []string{"HACTL_FIREWALL"}, Usage: "check nothing; print the rules that open a master's ports in firewalld, nftables and ufw"},
+			&cli.BoolFlag{Name: "probe", Hidden: true, Usage: "let hactl apply try ports from and to this machine"},
 			jsonFlag("table"),
 		},
 		Action: func(c *cli.Context) error { return runPreflight(c, e) },
@@ -57,6 +60,12 @@ func preflightCommand(e *env) *cli.Command {
 func runPreflight(c *cli.Context, e *env) error {
 	if err := noArguments(c); err != nil {
 		return err
+	}
+	if c.Bool("probe") {
+		return probe.Serve(c.Context, struct {
+			io.ReadCloser
+			io.Writer
+		}{io.NopCloser(e.stdin), e.stdout})
 	}
 	asJSON, err := wantsJSON(c, "table")
 	if err != nil {
@@ -73,14 +82,18 @@ func runPreflight(c *cli.Context, e *env) error {
 	}
 	var report *preflight.Report
 	if c.Bool("worker") || c.String("config")+cfg.Name == "" && worker.IsOnlyWorker(cfg.Layout) {
-		report, err = worker.Preflight(c.Context, cfg.Layout, ignore)
+		report, err = workerPreflight(c, cfg, ignore)
 	} else {
 		report = preflight.NewReport(preflight.Gather(c.Context, cfg), ignore)
-		if cfg.Cluster != nil && cfg.Cluster.MastersAreNodes() && systemdRuns(cfg.Layout) {
-			var node *preflight.Report
-			node, err = worker.OnMaster{Layout: cfg.Layout}.Check(c.Context, cfg.Cluster, ignore)
-			report.Merge(node)
+		var node *preflight.Report
+		switch on := (worker.OnMaster{Layout: cfg.Layout}); {
+		case cfg.Cluster == nil || !cfg.Cluster.MastersAreNodes():
+		case systemdRuns(cfg.Layout):
+			node, err = on.Check(c.Context, cfg.Cluster, ignore)
+		default:
+			node, err = on.CheckFiles(cfg.Cluster, ignore)
 		}
+		report.Merge(node)
 	}
 	if err := cmp.Or(c.Err(), err); err != nil {
 		return err // an interrupted check is not the machine's fault
@@ -94,6 +107,21 @@ func runPreflight(c *cli.Context, e *env) error {
 		return err
 	}
 	return report.Err()
+}
+
+// workerPreflight only uses a configuration that --config names: a worker's own file lacks the add-ons. One
+// that cannot be read is only a warning, because a worker joins without it.
+func workerPreflight(c *cli.Context, cfg preflight.Config, ignore []string) (*preflight.Report, error) {
+	if c.String("config") == "" {
+		cfg.Cluster, cfg.ClusterErr = nil, nil
+	}
+	report, err := worker.Preflight(c.Context, worker.Config{Layout: cfg.Layout, Name: cfg.Name, Ignore: ignore}, cfg.Cluster)
+	if err == nil && cfg.ClusterErr != nil {
+		report.Findings = append(report.Findings, preflight.Finding{
+			Check: preflight.CheckConfig, Level: preflight.Warning, Problem: cfg.ClusterErr.Error(), Fix: "hactl config validate; until then, the add-ons' needs are not checked",
+		})
+	}
+	return report, err
 }
 
 // printFirewall prints the rules for the masters of the configuration.

@@ -16,5 +16,6 @@
 //     a running master.
 //
 // This package does not find the other masters. The caller passes them as Peers, and ClosedWays
-// reports which of their ports a firewall blocks.
+// reports which of their ports a firewall blocks. Flows lists the ports that package probe tries before
+// anything is installed.
 package preflight

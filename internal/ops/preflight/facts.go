@@ -125,6 +125,7 @@ type Fsync struct {
 // Volume is a file system, and the space that the directories on it need.
 type Volume struct {
 	Paths    []string
+	Size     uint64 // bytes
 	Free     uint64 // bytes for root
 	Own      uint64 // bytes that etcd's data already use
 	Need     uint64 // bytes, including Own, that are always enough

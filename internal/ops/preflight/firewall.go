@@ -1,8 +1,10 @@
 package preflight
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +18,43 @@ const vxlanPort = 8472
 // and ufw. The API is open to everybody, and the other ports to the machines that use them. Only if the
 // configuration names no node are the masters' ports for nodes open to everybody, too.
 func FirewallRules(c *config.Cluster) string {
-	masters, nodes := source{name: "master"}, source{name: "node"}
+	masters, nodes := sources(c)
+	forMasters, forNodes := masterRules(c, masters, nodes), nodeRules(c, masters, nodes)
+	return forMasters.String() + forNodes.String()
+}
+
+// firewalls have the rules' syntax, by the names that ActiveFirewall returns.
+var firewalls = map[string]func(rules) string{"firewalld": rules.firewalld, "nftables": rules.nftables, "ufw": rules.ufw}
+
+// ActiveFirewall returns firewalld, ufw or nftables if that manages this machine's firewall, and otherwise nothing.
+func ActiveFirewall(ctx context.Context) string {
+	for _, name := range []string{"firewalld", "ufw", "nftables"} {
+		on := name != "ufw" || strings.Contains(files("").text("/etc/ufw/ufw.conf"), "ENABLED=yes") // its unit is always active
+		if on && exec.CommandContext(ctx, "systemctl", "--quiet", "is-active", name).Run() == nil {
+			return name
+		}
+	}
+	return ""
+}
+
+// RulesFor returns the part of FirewallRules for a master or a worker with that firewall; empty: it is unknown.
+func RulesFor(c *config.Cluster, master bool, firewall string) (text string) {
+	syntax, known := firewalls[firewall]
+	if !known {
+		return ""
+	}
+	masters, nodes := sources(c)
+	if master {
+		text = syntax(masterRules(c, masters, nodes))
+	}
+	if !master || c.MastersAreNodes() {
+		text += syntax(nodeRules(c, masters, nodes))
+	}
+	return text
+}
+
+func sources(c *config.Cluster) (masters, nodes source) {
+	masters, nodes = source{name: "master"}, source{name: "node"}
 	for _, m := range c.Masters {
 		masters.addresses = append(masters.addresses, m.Address)
 		if c.MastersAreNodes() {
@@ -26,10 +64,10 @@ func FirewallRules(c *config.Cluster) string {
 	for _, w := range c.Workers {
 		nodes.addresses = append(nodes.addresses, strings.Split(w.NodeIP(), ",")...)
 	}
-	return masterRules(c, masters, nodes) + nodeRules(c, masters, nodes)
+	return masters, nodes
 }
 
-func masterRules(c *config.Cluster, masters, nodes source) string {
+func masterRules(c *config.Cluster, masters, nodes source) rules {
 	var api []int
 	for _, m := range c.Masters {
 		for _, p := range c.Ports(m) {
@@ -61,27 +99,27 @@ func masterRules(c *config.Cluster, masters, nodes source) string {
 	default:
 		head += fmt.Sprintf("# Nodes need %s, too. These rules admit only the nodes that cluster.yaml names.\n", join(nodes.tcp, ", "))
 	}
-	return head + "# Run the part for your firewall on every master, and again when a master is added.\n" +
-		rules{all: api, sources: []source{masters, nodes}}.String()
+	head += "# Run the part for your firewall on every master, and again when a master is added.\n"
+	return rules{head: head, all: api, sources: []source{masters, nodes}}
 }
 
 // nodeRules returns what every node needs, also a master that is one.
-func nodeRules(c *config.Cluster, masters, nodes source) string {
+func nodeRules(c *config.Cluster, masters, nodes source) rules {
 	if len(nodes.addresses) == 0 {
 		if c.Addons.Network.Enabled {
-			return "\n# For the rules that nodes need, name them under workers in cluster.yaml.\n"
+			return rules{head: "\n# For the rules that nodes need, name them under workers in cluster.yaml.\n"}
 		}
-		return ""
+		return rules{}
 	}
 	nodes.tcp, nodes.udp = []int{kubeletPort}, []int{vxlanPort}
 	if !c.MastersAreNodes() {
 		masters.tcp = nodes.tcp
 	}
 	pods := strings.FieldsFunc(c.Kubernetes.ClusterCIDR, func(r rune) bool { return r == ',' })
-	return "\n# Run this on every node, and again when one is added; it admits only the machines that cluster.yaml names.\n" +
+	head := "\n# Run this on every node, and again when one is added; it admits only the machines that cluster.yaml names.\n" +
 		"# It opens the kubelet and VXLAN, and passes the pods' traffic. NodePorts are open to everybody: they are\n" +
-		"# translated to pods' addresses before the firewall sees them.\n" +
-		rules{sources: []source{masters, nodes}, pods: pods}.String()
+		"# translated to pods' addresses before the firewall sees them.\n"
+	return rules{head: head, sources: []source{masters, nodes}, pods: pods}
 }
 
 func join(ports []int, by string) string {
@@ -94,12 +132,18 @@ func join(ports []int, by string) string {
 
 // rules is what one kind of machine accepts.
 type rules struct {
-	all     []int // TCP, from everybody
+	head    string // comments for all firewalls
+	all     []int  // TCP, from everybody
 	sources []source
 	pods    []string // ranges whose traffic is accepted and forwarded
 }
 
-func (r rules) String() string { return r.firewalld() + r.nftables() + r.ufw() }
+func (r rules) String() string {
+	if len(r.sources) == 0 {
+		return r.head
+	}
+	return r.head + r.firewalld() + r.nftables() + r.ufw()
+}
 
 // source is a group of machines, with the ports that it may reach.
 type source struct {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (f *Facts) others() []Peer {
 func judgeAddress(f *Facts, v *verdict) {
 	m := f.Master
 	if !isLocal(m.Address, f.Addresses) {
-		fix := fmt.Sprintf("ip address add %s/… dev …, or correct masters in the configuration", m.Address)
+		fix := cmp.Or(translated(m.Address, f.Addresses), fmt.Sprintf("ip address add %s/… dev …, or correct masters in the configuration", m.Address))
 		if f.member() { // a copy must not get the original's address, which would take both down
 			fix = fmt.Sprintf("if the address of %s has changed, correct masters in the configuration; if this disk is a copy of its disk, give this machine its own name and address there, then hactl reset", m.Name)
 		}

@@ -149,6 +149,7 @@ func lookVolume(dir string) (device uint64, v Volume) {
 		return 0, v
 	}
 	v.Free = fs.Bavail * uint64(fs.Bsize) //nolint:gosec // a block's size is positive
+	v.Size = fs.Blocks * uint64(fs.Bsize) //nolint:gosec // likewise
 	v.ReadOnly = fs.Flags&linux.ST_RDONLY != 0
 	return uint64(st.Dev), v //nolint:unconvert // its type differs between machines
 }

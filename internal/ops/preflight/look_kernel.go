@@ -19,10 +19,7 @@ import (
 // lookKernel reads the kernel's configuration from proc and sys below root, which is only set in
 // tests.
 func lookKernel(root string) Kernel {
-	text := func(path string) string {
-		b, _ := os.ReadFile(filepath.Join(root, path)) // a missing file means that the feature is missing
-		return strings.TrimSpace(string(b))
-	}
+	text := files(root).text // a missing file means that the feature is missing
 	k := Kernel{
 		Release:          text("/proc/sys/kernel/osrelease"),
 		NoUserNamespaces: systemd.NoUserNamespaces(root),

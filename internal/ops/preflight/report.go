@@ -59,14 +59,15 @@ func (r *Report) judge(f *Facts, checks []check, ignore []string) {
 	r.Ready = r.Findings.Count(Error) == 0
 }
 
-// Merge adds the report on the same machine as a node; nil: it is none. Where both have a check, the
-// node's findings replace the master's warnings.
+// Merge adds the report on the same machine as a node; nil: it is none. The node's findings about swap
+// and control groups replace the master's warnings, which say the same.
 func (r *Report) Merge(node *Report) {
 	if node == nil {
 		return
 	}
 	all := slices.DeleteFunc(r.Findings, func(f Finding) bool {
-		return slices.Contains(node.Findings, f) || f.Level == Warning && !f.Ignored && node.Findings.Has(f.Check)
+		same := f.Check == CheckSwap || f.Check == CheckCgroups
+		return slices.Contains(node.Findings, f) || same && f.Level == Warning && !f.Ignored && node.Findings.Has(f.Check)
 	})
 	r.Findings, r.Ready = finding.NewList(append(all, node.Findings...), nil), r.Ready && node.Ready
 	for _, name := range node.Passed {

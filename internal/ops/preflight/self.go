@@ -56,6 +56,25 @@ func isLocal(address string, addresses []netip.Addr) bool {
 	return false
 }
 
+// carrierNAT is the range of RFC 6598, which some clouds use like a private one.
+var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
+
+// translated returns the fix for a public address that is not on this machine, if that has a private one:
+// clouds translate between them. Otherwise it returns nothing.
+func translated(address string, own []netip.Addr) string {
+	private := func(a netip.Addr) bool { return a.IsPrivate() || carrierNAT.Contains(a) }
+	public, err := netip.ParseAddr(address)
+	if err != nil || private(public) {
+		return ""
+	}
+	for _, a := range own {
+		if private(a) && a.Is4() == public.Is4() {
+			return fmt.Sprintf("give the machine its private address in cluster.yaml, and keep the public one for ssh: address: %s, ssh: {host: %s}", a, public)
+		}
+	}
+	return ""
+}
+
 func mastersInWords(c *config.Cluster) string {
 	words := make([]string, 0, len(c.Masters))
 	for _, m := range c.Masters {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -20,18 +21,33 @@ const (
 	CheckRuntime    = "Runtime"
 	CheckPlugins    = "CNIPlugins"
 	CheckKubeProxy  = "KubeProxy"
+	CheckModules    = "Modules"
+	CheckResolver   = "Resolver"
+	CheckPackages   = "Packages" // only hactl apply has it; see Unresolved
 )
 
 // WorkerConfig describes the machine that should become a worker.
 type WorkerConfig struct {
-	Kubelet string // path of the program; empty: there is none
-	Port    int    // of its balancer, on the loopback address
+	Layout layout.Layout
+	// Joined says that the machine is a node already. It runs with its problems, so most are only warnings.
+	Joined bool
+	// Settings are those of the kubelet's configuration that depend on the machine, with the user's own.
+	Settings map[string]any
+	Kubelet  string // path of the program; empty: there is none
+	Port     int    // of its balancer, on the loopback address
 	// Swap and Cgroup1 say that kubelet is configured to work with them.
 	Swap, Cgroup1 bool
 	// Prepares says that hactl will turn forwarding on.
 	Prepares bool
 	// NFTables says that kube-proxy is known to run in that mode.
 	NFTables bool
+	// Network says that the pod network is known to be the built-in one.
+	Network bool
+	// AsksLater leaves out the checks of ForAddons, which the caller runs once it has asked the cluster.
+	AsksLater bool
+	// Cluster is the configuration; nil: it is not known. Addresses are those that it gives this node.
+	Cluster   *config.Cluster
+	Addresses []string
 	// Master is the cluster whose master the machine is, or will be; nil: it is only a worker. A master
 	// joins last, so it also checks now what that would find missing.
 	Master *config.Cluster
@@ -67,6 +83,32 @@ type worker struct {
 	forwards bool
 	runtime  bool     // a container runtime is installed
 	missing  []string // CNI plugins
+
+	containerd   string // its version; empty: unknown
+	distribution distribution
+	container    bool
+	modules      modules
+	cgroups      cgroups
+	bootSwap     []bootSwap
+	disks        []disk
+	resolver     resolver
+}
+
+// lookWorker gathers the facts that are in files.
+func lookWorker(cfg WorkerConfig) worker {
+	root := files(cfg.Layout.Root)
+	return worker{
+		cfg: cfg, distribution: root.distribution(), container: root.container(), modules: lookModules(root, cfg.neededModules()),
+		cgroups: lookCgroups(root), bootSwap: lookBootSwap(root), disks: lookDisks(root), resolver: lookResolver(root, cfg),
+	}
+}
+
+// unlessJoined is the level of a problem that must not keep a running node from being upgraded or repaired.
+func (w worker) unlessJoined() string {
+	if w.cfg.Joined {
+		return Warning
+	}
+	return Error
 }
 
 // Worker checks whether this machine can become a worker, like NewReport does for masters, and
@@ -74,7 +116,7 @@ type worker struct {
 func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, kubelet string) {
 	ctx, cancel := context.WithTimeout(ctx, 3*gatherTimeout)
 	defer cancel()
-	f := Facts{UID: os.Geteuid(), Kernel: lookKernel(""), Systemd: lookSystemd(ctx)}
+	f := Facts{UID: os.Geteuid(), Kernel: lookKernel(""), Systemd: lookSystemd(ctx), Addresses: addresses()}
 	f.Unsynchronised, f.ClockErr = lookClock()
 	f.Memory, f.Swap, f.MemoryErr = lookMemory()
 	for _, p := range []config.Port{
@@ -85,7 +127,13 @@ func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, 
 		f.Ports = append(f.Ports, PortUse{Port: p, Net: "tcp"})
 	}
 	findHolders(ctx, f.Ports)
-	w := worker{cfg: cfg}
+	w := lookWorker(cfg)
+	// It prints "containerd github.com/containerd/containerd v1.7.24 COMMIT".
+	if path, err := exec.LookPath("containerd"); err == nil {
+		if words := strings.Fields(lookProgram(ctx, path, false).Version); len(words) > 1 {
+			w.containerd = strings.TrimPrefix(words[1], "v")
+		}
+	}
 	if cfg.Kubelet != "" {
 		w.kubelet = lookProgram(ctx, cfg.Kubelet, true)
 	}
@@ -113,20 +161,34 @@ func (w worker) checks() []check {
 		{CheckForwarding, nil, w.judgeForwarding},
 		{CheckClock, nil, judgeClock},
 		{CheckSwap, nil, w.judgeSwap},
+		{CheckMemory, nil, w.judgeMemory},
+		{CheckSpace, nil, w.judgeDisks},
+		{CheckRuntime, nil, w.judgeRuntime},
+	}
+	if len(w.cfg.Addresses) > 0 {
+		all = append(all, check{CheckAddress, nil, w.judgeAddresses})
 	}
 	if w.cfg.Master != nil {
-		all = append(all, check{CheckRuntime, nil, w.judgeRuntime}, check{CheckPlugins, nil, w.judgePlugins})
+		all = append(all, check{CheckPlugins, nil, w.judgePlugins})
 	}
+	if w.cfg.AsksLater {
+		return all
+	}
+	return append(all, w.addonChecks()...)
+}
+
+func (w worker) addonChecks() []check {
+	all := []check{{CheckModules, nil, w.judgeModules}, {CheckResolver, nil, w.judgeResolver}}
 	if w.cfg.NFTables {
 		all = append(all, check{CheckKubeProxy, nil, judgeKubeProxy})
 	}
 	return all
 }
 
-// KubeProxy is the check that WorkerConfig.NFTables adds, for a worker that has since asked its cluster.
-func KubeProxy(ignore []string) *Report {
+// ForAddons runs only those checks of Worker that depend on the cluster's add-ons. They read nothing but files.
+func ForAddons(cfg WorkerConfig, ignore []string) *Report {
 	r := &Report{}
-	r.judge(&Facts{Kernel: lookKernel("")}, []check{{CheckKubeProxy, nil, judgeKubeProxy}}, ignore)
+	r.judge(&Facts{Kernel: lookKernel(cfg.Layout.Root)}, lookWorker(cfg).addonChecks(), ignore)
 	return r
 }
 
@@ -143,8 +205,23 @@ func judgeKubeProxy(f *Facts, v *verdict) {
 const noNode = "; or set mastersAsNodes: none in cluster.yaml"
 
 func (w worker) judgeRuntime(_ *Facts, v *verdict) {
-	if !w.runtime {
+	if !w.runtime && w.cfg.Master != nil {
 		v.Add(Error, "install the package hactl-node, which brings containerd"+noNode, "there is no container runtime on this machine")
+	}
+	const fix = "install containerd 2, such as containerd.io from Docker's repository (https://docs.docker.com/engine/install/)"
+	if config.RuntimeTooOld(w.kubelet.Version, "containerd://"+w.containerd) {
+		v.Add(w.unlessJoined(), fix, "kubelet %s does not support containerd %s", w.kubelet.Version, w.containerd)
+	} else if strings.HasPrefix(w.containerd, "1.") {
+		v.Add(Warning, "before you upgrade to it, "+fix, "containerd is %s, which Kubernetes 1.38 will not support", w.containerd)
+	}
+}
+
+func (w worker) judgeAddresses(f *Facts, v *verdict) {
+	for _, address := range w.cfg.Addresses {
+		if !isLocal(address, f.Addresses) {
+			v.Add(w.unlessJoined(), cmp.Or(translated(address, f.Addresses), "correct it in cluster.yaml; if it is only where ssh connects, it belongs in ssh.host"),
+				"%s, this node's address, is on no interface of this machine (it has %s)", address, addressesInWords(f.Addresses))
+		}
 	}
 }
 
@@ -179,27 +256,9 @@ func (w worker) judgeKubelet(_ *Facts, v *verdict) {
 	}
 }
 
-// lastCgroup1 is the last minor release whose kubelet starts with control groups of version 1 by
-// default.
-const lastCgroup1 = 34
-
-func (w worker) judgeCgroups(f *Facts, v *verdict) {
-	if f.Kernel.CgroupV1 && !w.cfg.Cgroup1 && minor(w.kubelet.Version) > lastCgroup1 {
-		v.Add(Error, "boot with systemd.unified_cgroup_hierarchy=1, or set failCgroupV1: false in /etc/hactl/kubelet.yaml",
-			"this machine uses control groups of version 1, with which kubelet %s does not start", w.kubelet.Version)
-	}
-}
-
 func (w worker) judgeForwarding(_ *Facts, v *verdict) {
 	if !w.forwards && !w.cfg.Prepares {
 		v.Add(Warning, "echo net.ipv4.ip_forward=1 > /etc/sysctl.d/90-kubernetes.conf && sysctl --system",
 			"the machine forwards no packets (net.ipv4.ip_forward): with most network plugins, pods have no network")
-	}
-}
-
-func (w worker) judgeSwap(f *Facts, v *verdict) {
-	if f.MemoryErr == nil && f.Swap > 0 && !w.cfg.Swap {
-		v.Add(Error, "swapoff -a, and remove it from /etc/fstab; or set failSwapOn: false in /etc/hactl/kubelet.yaml",
-			"swap is on (%s), with which kubelet does not start", size(f.Swap))
 	}
 }

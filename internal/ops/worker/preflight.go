@@ -2,35 +2,84 @@ package worker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
-// Preflight runs the checks with which Join begins. Errors of those named in ignore become warnings.
-func Preflight(ctx context.Context, l layout.Layout, ignore []string) (*preflight.Report, error) {
-	r := &run{cfg: Config{Layout: l, Ignore: ignore}, kubelet: preflight.FindKubelet()}
-	r.record, _ = Read(l) // a machine that has not joined has none
-	return r.check(ctx)
+// Preflight runs the checks of Join. Errors of those named in cfg.Ignore become warnings. With the cluster's
+// configuration c, which may be nil, it also checks what the add-ons need, and the addresses of worker cfg.Name.
+func Preflight(ctx context.Context, cfg Config, c *config.Cluster) (*preflight.Report, error) {
+	r := &run{cfg: cfg, kubelet: preflight.FindKubelet()}
+	r.record, _ = Read(cfg.Layout) // a machine that has not joined has none
+	if r.settings = r.record.Settings; c != nil {
+		r.settings = joining.SettingsOf(c)
+	}
+	checks, err := r.checks()
+	if err != nil {
+		return nil, err
+	}
+	if checks.Cluster = c; c != nil {
+		if w, listed := c.WorkerByName(cfg.Name); listed {
+			checks.Addresses = strings.Split(w.NodeIP(), ",")
+		}
+	}
+	report, _ := preflight.Worker(ctx, checks, cfg.Ignore)
+	return report, nil
+}
+
+// CheckFiles is the part of Check that only reads files, for a machine that is mounted below a root.
+func (o OnMaster) CheckFiles(c *config.Cluster, ignore []string) (*preflight.Report, error) {
+	o.Ignore, o.master = ignore, &asMaster{cluster: c}
+	return (&run{cfg: Config(o), settings: joining.SettingsOf(c)}).checkForAddons()
 }
 
 // check checks the machine, and finds out the kubelet's version.
 func (r *run) check(ctx context.Context) (report *preflight.Report, err error) {
-	own, err := readOwn(r.cfg.Layout)
+	checks, err := r.checks()
 	if err != nil {
 		return nil, err
 	}
-	cfg := preflight.WorkerConfig{
-		Kubelet: r.kubelet, Port: r.port(), Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),
-		NFTables: r.settings != nil && r.settings.NFTables,
+	checks.AsksLater = r.cfg.master == nil
+	report, r.version = preflight.Worker(ctx, checks, r.cfg.Ignore)
+	return report, nil
+}
+
+// checkForAddons runs the checks that a worker must postpone until it has asked its cluster.
+func (r *run) checkForAddons() (*preflight.Report, error) {
+	checks, err := r.checks()
+	if err != nil {
+		return nil, err
+	}
+	return preflight.ForAddons(checks, r.cfg.Ignore), nil
+}
+
+// checks describes the node for package preflight.
+func (r *run) checks() (preflight.WorkerConfig, error) {
+	l, machine := r.cfg.Layout, object{}
+	own, err := readOwn(l)
+	saved, _ := Read(l) // r.record already describes the node that this run makes
+	_, notNode := asNode(l)
+	joined := (saved.Node != "" || notNode == nil) && !saved.Left || bootstrap.ReadSpare(l) != nil // a spare is part of the cluster, too
+	c := preflight.WorkerConfig{
+		Layout: l, Joined: joined, Kubelet: r.kubelet, Port: r.port(),
+		Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),
+	}
+	if r.settings != nil {
+		c.NFTables, c.Network = r.settings.NFTables, r.settings.Network
+	}
+	if file := resolvConf(l); file != "" {
+		machine["resolvConf"] = file
 	}
 	if m := r.cfg.master; m != nil && m.cluster.MastersAreNodes() {
-		cfg.Master = m.cluster
+		c.Master, c.Cluster, machine["kubeReserved"] = m.cluster, m.cluster, reservation()
 	}
-	report, r.version = preflight.Worker(ctx, cfg, r.cfg.Ignore)
-	return report, nil
+	c.Settings = merge(machine, own)
+	return c, err
 }
 
 // maxSkew is by how many minor releases a kubelet may be older than the API servers, see

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -34,10 +33,12 @@ func (r *run) learn() error {
 			return err
 		}
 		r.settings = published
-		if published != nil && published.NFTables { // the step preflight could not know
-			if err := r.tell(preflight.KubeProxy(r.cfg.Ignore)); err != nil {
-				return err
-			}
+		report, err := r.checkForAddons()
+		if err == nil {
+			err = r.tell(report)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	if r.settings = cmp.Or(r.settings, r.record.Settings); r.settings == nil {
