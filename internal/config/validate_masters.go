@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// maxMasters is a limit because more than seven etcd members only make writes slower.
-const maxMasters = 7
+// MaxMasters is a limit because more than seven etcd members only make writes slower.
+const MaxMasters = 7
 
 func (k *checker) masters(c *Cluster) {
 	switch {
@@ -17,10 +17,10 @@ func (k *checker) masters(c *Cluster) {
 		k.bad("discovery", "", "either masters or discovery, not both")
 	case len(c.Masters) == 0 && c.Discovery == nil:
 		k.bad("masters", "", "missing: list the masters (or give discovery)")
-	case c.Seats() > maxMasters:
-		k.bad("masters", c.Seats(), "at most %d: each further etcd member makes every write slower", maxMasters)
-	case len(c.Masters)-c.Seats() > maxMasters:
-		k.bad("masters", len(c.Masters)-c.Seats(), "at most %d spares", maxMasters)
+	case c.Seats() > MaxMasters:
+		k.bad("masters", c.Seats(), "at most %d: each further etcd member makes every write slower", MaxMasters)
+	case len(c.Masters)-c.Seats() > MaxMasters:
+		k.bad("masters", len(c.Masters)-c.Seats(), "at most %d spares", MaxMasters)
 	case len(c.Masters) > 0 && c.Seats() == 0:
 		k.bad("masters", "", "all are spares: there must be masters that they could replace")
 	}
@@ -75,8 +75,8 @@ func (k *checker) discovery(d Discovery) {
 			k.bad(fmt.Sprintf("discovery.seeds[%d]", i), s, "must be a host or host:port")
 		}
 	}
-	if d.Expect < 1 || d.Expect > maxMasters {
-		k.bad("discovery.expect", d.Expect, "must be from 1 to %d: how many masters there will be", maxMasters)
+	if d.Expect < 1 || d.Expect > MaxMasters {
+		k.bad("discovery.expect", d.Expect, "must be from 1 to %d: how many masters there will be", MaxMasters)
 	}
 }
 

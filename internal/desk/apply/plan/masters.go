@@ -13,9 +13,7 @@ func (p *planner) masters(c *config.Cluster) {
 	switch {
 	case p.Backup != nil:
 		p.add(Stage{Together: true, Tasks: p.onMasters(Task{Action: Restore, Config: c, About: "restore " + p.Backup.ID})})
-		if slices.ContainsFunc(p.machines, func(m config.Machine) bool { return p.Machines[m.Name].Role == Master }) {
-			p.Question = "Return cluster " + p.Cluster.Name + " to " + p.Backup.ID + "? Everything written since is lost."
-		}
+		p.askToRestore()
 	case p.lead == "":
 		p.add(Stage{Together: true, Tasks: p.onMasters(Task{Action: Bootstrap, Config: c, About: "create the cluster, with Kubernetes " + p.wanted})})
 	default:
@@ -40,24 +38,26 @@ func (p *planner) reconfigureAll(c *config.Cluster) []Task {
 // configuration stops at the first. Those that do not may need each other for a quorum.
 func (p *planner) changeMasters(c *config.Cluster) {
 	var starting, serving []Task
-	joins := false
+	var joining bool
 	for _, t := range p.reconfigureAll(c) {
 		f := p.Machines[t.Machine]
 		if f.DropIns {
 			p.note("%s has drop-ins in /etc/hactl/cluster.yaml.d, which override the file", t.Machine)
 		}
 		switch {
+		case p.joined[t.Machine]:
+			serving = append(serving, t)
 		case !f.inControlPlane():
-			t.Action, t.About, joins = JoinMaster, "join the control plane", true
+			t.Action, t.About, joining = JoinMaster, "join the control plane", true
 			starting = append(starting, t)
-		case !p.Refresh && f.Current && f.Unfinished == "" && same(f.Config, c):
+		case !p.Refresh && len(p.joined) == 0 && f.Current && f.Unfinished == "" && same(f.Config, c):
 		case !p.hasQuorum() || !f.Running || p.moved(t.Machine):
 			starting = append(starting, t)
 		default:
 			serving = append(serving, t)
 		}
 	}
-	upgrades := p.upgrades()
+	upgrades, joins := p.upgrades(), joining || len(p.joined) > 0
 	if len(starting)+len(serving)+len(upgrades) > 0 {
 		p.refuseBusyMasters(joins)
 	}
@@ -68,7 +68,13 @@ func (p *planner) changeMasters(c *config.Cluster) {
 		p.inTurn(1, upgrades[0])
 		upgrades = upgrades[1:]
 	}
-	p.add(Stage{Together: true, Tasks: starting})
+	start := Stage{Together: true, Tasks: starting}
+	for _, t := range slices.Concat(starting, serving) {
+		if joining && t.Action == Reconfigure {
+			start.Share = append(start.Share, t.Machine)
+		}
+	}
+	p.add(start)
 	p.inTurn(1, serving...)
 	p.inTurn(1, upgrades...)
 }

@@ -57,6 +57,9 @@ type Stage struct {
 	Together bool
 	// Optional means that later stages do begin.
 	Optional bool
+	// Share names the running masters that first get the Config of the tasks, because their agents compare it
+	// with that of a master that joins.
+	Share []string
 }
 
 // Plan is what makes the machines what the file says.
@@ -68,6 +71,9 @@ type Plan struct {
 	Notes   []string
 	// Question must be answered with yes first; empty: nothing is destroyed.
 	Question string
+	// Caution is a question for a user at a terminal. A script goes on.
+	Caution string
+	Changes []Change
 }
 
 // Tasks returns all tasks in order.
@@ -103,18 +109,21 @@ type planner struct {
 	machines []config.Machine // those of the file that take part
 	running  string           // Kubernetes' version now; in a new cluster, the wanted one
 	wanted   string
-	served   string // the version of the API when the masters are done, which limits the kubelets
+	served   string          // the version of the API when the masters are done, which limits the kubelets
+	joined   map[string]bool // the masters that join while others have yet to leave
 	faults   []error
 }
 
 // Make returns the plan, or an error that joins a *Fault for each reason why there is none.
 func Make(w World) (*Plan, error) {
-	p := &planner{World: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead()}
+	p := &planner{World: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead(), joined: map[string]bool{}}
 	p.chooseMachines()
 	p.chooseVersions()
 	if p.Adopt == "" {
 		p.refuseKubeadm()
 	}
+	p.refuseLivingCluster()
+	p.refuseMixedPractice()
 	if p.refuseStrangers(); len(p.faults) > 0 {
 		return nil, p.err()
 	}
@@ -131,13 +140,19 @@ func Make(w World) (*Plan, error) {
 
 // converge adds the stages that make the machines what the file says.
 func (p *planner) converge() {
-	first, last := p.removals()
+	first, leaving, last := p.removals()
 	final := p.config(p.wanted, nil)
 	interim := p.config(p.wanted, p.kept(first))
 	p.Check = p.config(p.running, nil)
+	if p.Prune {
+		p.compareSettings(final)
+	} else {
+		p.compareSettings(interim)
+	}
 
 	p.install()
 	p.inTurn(1, first...)
+	fewest := p.replaceMasters(leaving, interim)
 	p.masters(interim)
 	p.joinWorkers(len(last) > 0)
 	p.upgradeNodes()
@@ -145,6 +160,7 @@ func (p *planner) converge() {
 	if len(last) > 0 { // only now, so that an interrupted run still finds them
 		p.inTurn(1, p.reconfigureAll(final)...)
 	}
+	p.askToRemove(fewest)
 }
 
 // chooseMachines leaves out those that cannot take part, and need not.

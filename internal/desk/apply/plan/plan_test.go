@@ -114,6 +114,19 @@ func TestAnAdoptionInstallsTheVersionThatRuns(t *testing.T) {
 	}
 }
 
+// outline returns each stage's action and machines.
+func outline(p *Plan) string {
+	var stages []string
+	for _, s := range p.Stages {
+		text := string(s.Tasks[0].Action)
+		for _, task := range s.Tasks {
+			text += " " + task.Machine
+		}
+		stages = append(stages, text)
+	}
+	return strings.Join(stages, "; ")
+}
+
 func TestPlans(t *testing.T) {
 	const inTurn = "reconfigure m1; reconfigure m2; reconfigure m3"
 	for name, c := range map[string]struct {
@@ -173,15 +186,7 @@ func TestPlans(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		var stages []string
-		for _, s := range p.Stages {
-			text := string(s.Tasks[0].Action)
-			for _, task := range s.Tasks {
-				text += " " + task.Machine
-			}
-			stages = append(stages, text)
-		}
-		if got := strings.Join(stages, "; "); got != c.want {
+		if got := outline(p); got != c.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
 		}
 		if destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget || t.Action == AdoptCommit }); destroys != (p.Question != "") {

@@ -45,6 +45,9 @@ func (p *planner) refuseStrangers() {
 			p.refuse(m.Name, "correct its address, or ssh.host", "ssh leads to the same machine as for %s", twin)
 		case !f.Systemd:
 			p.refuse(m.Name, "docs/install.md lists the supported hosts", "systemd does not run there")
+		case f.Role == None && m.Master && p.votes(m.Name):
+			p.refuse(m.Name, "correct its address; to replace that master, give the new one another name, and add --prune",
+				"it is empty, but the cluster's master of this name runs on another machine")
 		case f.Role == None:
 		case f.Cluster != p.Cluster.Name:
 			p.refuse(m.Name, resetHint, "it is a %s of another cluster, %s", f.Role, plain.Word(f.Cluster))

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/status"
 )
 
 // joinWorkers joins new workers, and again those that do not work, or have a new hactl.
@@ -89,14 +88,15 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// removals returns the tasks for the departed machines: those that must precede the new configuration,
-// and those that wait until new workers can take their pods.
-func (p *planner) removals() (first, last []Task) {
+// removals sorts the departed machines. The tasks in first precede all else: they are for masters that have no
+// vote to lose, and for machines whose address is reused. The leaving masters wait for their successors, and the
+// tasks in last until new workers can take the pods.
+func (p *planner) removals() (first []Task, leaving []config.Master, last []Task) {
 	taken := map[string]bool{}
 	for _, m := range p.Cluster.Machines() {
 		taken[m.Address] = true
 	}
-	var names, staying []string
+	var staying []string
 	for _, m := range p.Departed() {
 		inTheWay := m.Master || taken[m.Address]
 		switch {
@@ -104,32 +104,33 @@ func (p *planner) removals() (first, last []Task) {
 			p.refuse(m.Name, "--prune removes it; or put it back into the file", "it is in the cluster, and not in the file")
 		case !p.Prune:
 			staying = append(staying, m.Name)
+		case m.Master && p.votes(m.Name):
+			leaving = append(leaving, p.installedEntry(m))
 		case inTheWay:
-			first, names = append(first, p.removal(m)), append(names, m.Name)
+			first = append(first, p.removal(m.Name))
 		default:
-			last, names = append(last, p.removal(m)), append(names, m.Name)
+			last = append(last, p.removal(m.Name))
 		}
 	}
 	if len(staying) > 0 {
 		p.note("not in the file, but kept in the cluster: %s; --prune removes them", some(staying))
 	}
-	if len(names) > 0 {
-		p.Question = "Remove " + strings.Join(names, ", ") + " from cluster " + p.Cluster.Name + ", and erase their data?"
-	}
-	return first, last
+	return first, leaving, last
 }
 
-func (p *planner) removal(m config.Machine) Task {
-	f := p.Machines[m.Name]
-	if f.Name == m.Name && f.Cluster == p.Cluster.Name && related(f.CA, p.Machines[p.lead].CA) {
-		return Task{Machine: m.Name, Action: Remove, About: "drain, leave the cluster, reset"}
+func (p *planner) removal(name string) Task {
+	f := p.Machines[name]
+	ours := f.Name == name && f.Cluster == p.Cluster.Name && related(f.CA, p.Machines[p.lead].CA)
+	member, _ := p.member(name)
+	switch {
+	case !p.hasQuorum() && (!ours || f.Role == Master && !f.Left):
+		p.refuse(name, "hactl status; docs/disaster.md", "it cannot be removed from a cluster without a quorum")
+	case ours:
+		return Task{Machine: name, Action: Remove, About: "drain, leave the cluster, reset"}
+	case member.Reachable:
+		p.refuse(name, "hactl leave on it; then the same command", "its etcd member runs, but ssh does not lead to it")
 	}
-	if !p.hasQuorum() {
-		p.refuse(m.Name, "hactl status; docs/disaster.md", "it cannot be removed from a cluster without a quorum")
-	} else if slices.ContainsFunc(p.Status.Etcd.Members, func(e status.Member) bool { return e.Name == m.Name && e.Reachable }) {
-		p.refuse(m.Name, "hactl leave on it; then the same command", "its etcd member runs, but ssh does not lead to it")
-	}
-	return Task{Machine: m.Name, Action: Forget, About: "remove what the cluster knows of it, once its node is not ready; the machine is not touched"}
+	return Task{Machine: name, Action: Forget, About: "remove what the cluster knows of it, once its node is not ready; the machine is not touched"}
 }
 
 // kept returns the departed workers that stay in the masters' cluster.yaml when the tasks have run. That is

@@ -15,6 +15,8 @@ type World struct {
 	Upgrade  *upgrade.Record // the last one; nil: none is known
 	// AwaitsFinalize means that hactl upgrade finalize is the next command.
 	AwaitsFinalize bool
+	// Sightings are only sought before a cluster is created or restored.
+	Sightings []Sighting
 }
 
 // Wish is what the user has asked for.
@@ -45,6 +47,7 @@ type Backup struct {
 	ID, Cluster string
 	Kubernetes  string // the version that made it; may be empty
 	CA          []byte
+	Masters     []string // the addresses of its etcd members
 }
 
 // Role is what a machine is in a cluster.
