@@ -113,6 +113,15 @@ func Unpacked(ctx context.Context, packages []string) (string, error) {
 	})
 }
 
+// Cached returns the directory of that name in the default cache. If there is none, fill makes it.
+func Cached(name string, fill func(dir string) error) (string, error) {
+	cfg, err := Config{}.withDefaults()
+	if err != nil {
+		return "", err
+	}
+	return cached(cfg.Cache, name, fill)
+}
+
 // cached returns the directory of that name in the cache. If there is none, fill makes it.
 func cached(cache, name string, fill func(dir string) error) (string, error) {
 	dir := filepath.Join(cache, name)

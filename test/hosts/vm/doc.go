@@ -1,0 +1,7 @@
+// Package vm adds a machine with its own kernel to a lab: QEMU with emulated processors, a disk, and a
+// hardware watchdog. It shows what the lab's containers cannot: control groups that limit, kernel
+// modules, AppArmor and SELinux, and a power cut that loses what was not synced.
+//
+// The machine is about ten times slower than its host, so it shows behaviour, never times. A lab has
+// room for one.
+package vm
