@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/hactl/hactl/internal/base/proxy"
 )
 
 // s3Transport returns the connections to the server. login is for the proxy.
@@ -22,13 +24,14 @@ func s3Transport(c S3, secure bool, login *url.Userinfo) (http.RoundTripper, err
 	}
 	transport.DialContext = (&net.Dialer{Timeout: 10 * time.Second, KeepAlive: 15 * time.Second}).DialContext
 	transport.ResponseHeaderTimeout = s3Wait
+	transport.Proxy = proxy.Config{}.For
 	if c.Proxy != "" {
-		proxy, err := url.Parse(c.Proxy)
-		if err != nil || proxy.Host == "" {
+		own, err := url.Parse(c.Proxy)
+		if err != nil || own.Host == "" {
 			return nil, errors.New("proxy: want http://HOST:PORT")
 		}
-		proxy.User = login
-		transport.Proxy = http.ProxyURL(proxy)
+		own.User = login
+		transport.Proxy = http.ProxyURL(own)
 	}
 	if secure {
 		if transport.TLSClientConfig.RootCAs, err = trustedCAs(c.CAFile); err != nil {

@@ -19,6 +19,7 @@ var owned = []struct {
 	{"internal/config/layout", `l.Under("/var/lib/hactl/x.json")`, regexp.MustCompile(`\("/?var/lib/hactl/`)},
 	{"internal/base/flock", `unix.Flock(fd, how)`, regexp.MustCompile(`\.Flock\(`)},
 	{"internal/base/etcdclient", `clientv3.New(cfg)`, regexp.MustCompile(`clientv3\.New(FromURLs?)?\(`)},
+	{"internal/base/proxy", `Proxy: http.ProxyFromEnvironment`, regexp.MustCompile(`ProxyFromEnvironment|httpproxy\.`)}, // which finds none
 	{"internal/base/majority", `healthy >= voters/2+1`, regexp.MustCompile(`/ ?2 ?\+ ?1\b`)},
 }
 

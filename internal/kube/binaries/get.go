@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
 
@@ -33,7 +34,7 @@ type Config struct {
 	Name   string
 	// Terminal shows progress in one line that changes.
 	Terminal bool
-	// HTTP downloads releases; default http.DefaultClient.
+	// HTTP downloads releases; default: Go's default client, with the environment's proxy.
 	HTTP *http.Client
 }
 
@@ -45,7 +46,7 @@ type Store struct {
 
 // New returns the store that cfg describes.
 func New(cfg Config) *Store {
-	cfg.Arch, cfg.HTTP = cmp.Or(cfg.Arch, runtime.GOARCH), cmp.Or(cfg.HTTP, http.DefaultClient)
+	cfg.Arch, cfg.HTTP = cmp.Or(cfg.Arch, runtime.GOARCH), cmp.Or(cfg.HTTP, proxy.Config{}.Client())
 	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}
 }
 

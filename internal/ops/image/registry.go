@@ -19,6 +19,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/credentials"
 	"oras.land/oras-go/v2/registry/remote/retry"
 
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/version"
 )
 
@@ -49,7 +50,7 @@ func newClient() (*auth.Client, error) {
 	client.SetUserAgent("hactl/" + version.Release)
 	dialer := net.Dialer{Timeout: 15 * time.Second}
 	client.Client = &http.Client{Transport: retry.NewTransport(&http.Transport{
-		Proxy: http.ProxyFromEnvironment,
+		Proxy: proxy.Config{}.For,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := dialer.DialContext(ctx, network, address)
 			if err != nil {
