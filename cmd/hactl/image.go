@@ -54,12 +54,17 @@ func imageCommand(e *env) *cli.Command {
 }
 
 // selectedImages returns the configuration that the flags describe, and its images with the user's own.
-func selectedImages(c *cli.Context, own []string) (*config.Cluster, []image.Image, error) {
+func selectedImages(c *cli.Context, e *env, own []string) (*config.Cluster, []image.Image, error) {
 	cluster, err := loadCluster(c.String("config"), layoutOf(c))
 	if err != nil {
 		return nil, nil, err
 	}
 	all, err := image.List(cluster, image.Selection{Addons: c.StringSlice("addon"), Images: own, Kubernetes: c.String("kube")})
+	if !c.Bool("no-mirror") {
+		for _, text := range image.Collisions(all) {
+			fmt.Fprintln(e.stderr, "warning:", text)
+		}
+	}
 	return cluster, all, err
 }
 
@@ -68,20 +73,20 @@ func imageLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	cluster, all, err := selectedImages(c, c.Args().Slice())
+	cluster, all, err := selectedImages(c, e, c.Args().Slice())
 	switch {
 	case err != nil:
 		return err
 	case asJSON:
 		return writeJSON(e.stdout, map[string]any{"images": all})
-	case c.Bool("mirrored") && cluster.Images.Mirror == "":
+	case c.Bool("mirrored") && cluster.Images.Mirror == "" && len(cluster.Images.Mirrors) == 0:
 		return exitcode.Errorf(exitcode.Usage, "the configuration names no mirror").WithHint("set images.mirror in cluster.yaml")
 	}
 	for _, i := range all {
-		if c.Bool("mirrored") {
-			fmt.Fprintln(e.stdout, i.Name, i.Mirrored)
-		} else {
+		if !c.Bool("mirrored") {
 			fmt.Fprintln(e.stdout, i.Name)
+		} else if i.Mirrored != "" {
+			fmt.Fprintln(e.stdout, i.Name, i.Mirrored)
 		}
 	}
 	return nil
@@ -91,7 +96,7 @@ func imageBundle(c *cli.Context, e *env) error {
 	if !c.Args().Present() {
 		return exitcode.Errorf(exitcode.Usage, "want the file to write").WithHint("hactl image bundle images.tar")
 	}
-	cluster, all, err := selectedImages(c, c.Args().Tail())
+	cluster, all, err := selectedImages(c, e, c.Args().Tail())
 	if err != nil {
 		return err
 	}
@@ -100,9 +105,7 @@ func imageBundle(c *cli.Context, e *env) error {
 		Confirm: confirmer(c, e, refuseUnattended), Progress: plain.Messages(e.stderr),
 	}
 	if !c.Bool("no-mirror") {
-		if o.Mirror, err = cluster.Images.MirrorURL(); err != nil {
-			return err
-		}
+		o.From = cluster.Images
 	}
 	bytes, err := image.Bundle(c.Context, o)
 	if err != nil || e.declined {

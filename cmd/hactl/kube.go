@@ -72,7 +72,9 @@ func kubeGet(c *cli.Context, e *env) error {
 			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From), o.To)
 		return nil
 	}
-	store := binaries.New(binaries.Config{Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv)})
+	store := binaries.New(binaries.Config{
+		Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv), HTTP: m.Cluster.ProxyConfig().Client(),
+	})
 	version, err := store.Get(c.Context, o)
 	if err != nil {
 		return err

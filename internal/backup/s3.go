@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -28,7 +29,9 @@ type S3 struct {
 	Endpoint string // https://HOST[:PORT]; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL; default Amazon's
 	Region   string // AWS_REGION, AWS_DEFAULT_REGION; default: ask the server
 	CAFile   string // PEM, in addition to the system's CAs; AWS_CA_BUNDLE
-	Proxy    string // http://HOST:PORT; HTTPS_PROXY, HTTP_PROXY, NO_PROXY
+	Proxy    string // http://HOST:PORT; default: DefaultProxy
+	// DefaultProxy is the cluster's; HTTPS_PROXY, HTTP_PROXY, NO_PROXY.
+	DefaultProxy proxy.Config
 	// PathStyle is ENDPOINT/BUCKET, HostStyle is BUCKET.ENDPOINT. Default: what the server is
 	// known to support.
 	PathStyle, HostStyle bool

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/hactl/hactl/internal/base/proxy"
 )
 
 // s3Transport returns the connections to the server. login is for the proxy.
@@ -24,7 +22,7 @@ func s3Transport(c S3, secure bool, login *url.Userinfo) (http.RoundTripper, err
 	}
 	transport.DialContext = (&net.Dialer{Timeout: 10 * time.Second, KeepAlive: 15 * time.Second}).DialContext
 	transport.ResponseHeaderTimeout = s3Wait
-	transport.Proxy = proxy.Config{}.For
+	transport.Proxy = c.DefaultProxy.For
 	if c.Proxy != "" {
 		own, err := url.Parse(c.Proxy)
 		if err != nil || own.Host == "" {

@@ -87,6 +87,17 @@ masters:
 
 #- images:
 #-   mirror: registry.example.com # [http://]HOST[:PORT][/PREFIX]: nodes pull every image from there
+#-   mirrors: # instead of mirror: tried in this order, and then the registry itself; "*" is every other registry
+#-     docker.io: [harbor.example.com/hub, mirror.gcr.io]
+#-   noFallback: false # true: never try a registry that has mirrors
+#-   caFile: ca.crt # hactl apply copies these files to the machines
+#-   credentialsFile: auth.json # logins, as in Docker's config.json
+
+# For images and downloads. The cluster's own addresses never use it.
+#- proxy:
+#-   url: http://proxy.example.com:3128
+#-   noProxy: [example.com, 10.0.0.0/8]
+#-   credentialsFile: proxy-login # one line, USER:PASSWORD
 
 # Where clients reach the API: the load balancers.
 frontDoor:

@@ -74,6 +74,7 @@ func TestTheManualsFieldsExist(t *testing.T) {
 	exists := func(name string) bool {
 		name, _, _ = strings.Cut(strings.ReplaceAll(name, "[]", ""), "extraArgs.")
 		name, _, _ = strings.Cut(name, ".labels.")
+		name, _, _ = strings.Cut(name, ".mirrors.")
 		name = strings.TrimSuffix(name, ".") + "."
 		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
 	}

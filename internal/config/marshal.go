@@ -114,7 +114,11 @@ func encode(v reflect.Value, defaults ...reflect.Value) (*yaml.Node, error) {
 		keys := v.MapKeys()
 		slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
 		for _, key := range keys {
-			n.Content = append(n.Content, scalarNode("!!str", key.String()), scalarNode("!!str", v.MapIndex(key).String()))
+			item, err := encode(v.MapIndex(key))
+			if err != nil {
+				return nil, err
+			}
+			n.Content = append(n.Content, scalarNode("!!str", key.String()), item)
 		}
 		return n, nil
 	case reflect.Int:

@@ -30,6 +30,7 @@ type Cluster struct {
 	Supervisor   string       `yaml:"supervisor,omitdefault"`
 	Addons       Addons       `yaml:"addons,omitdefault"`
 	Images       Images       `yaml:"images,omitempty"`
+	Proxy        Proxy        `yaml:"proxy,omitempty"`
 	FrontDoor    FrontDoor    `yaml:"frontDoor"`
 	Kubernetes   Kubernetes   `yaml:"kubernetes"`
 	APIServer    APIServer    `yaml:"apiServer"`
@@ -258,7 +259,7 @@ type S3 struct {
 	Endpoint string `yaml:"endpoint,omitempty"` // https://HOST[:PORT]; default Amazon's
 	Region   string `yaml:"region,omitempty"`   // default: ask the server
 	CAFile   string `yaml:"caFile,omitempty"`   // CA of the server's certificate, PEM
-	Proxy    string `yaml:"proxy,omitempty"`    // http://HOST:PORT; default: HTTPS_PROXY, which scheduled backups do not have
+	Proxy    string `yaml:"proxy,omitempty"`    // http://HOST:PORT; default: the cluster's Proxy, else HTTPS_PROXY
 	// Addressing says where the bucket's name goes: path (HOST/BUCKET) or host (BUCKET.HOST);
 	// default: what the server is known to support.
 	Addressing      string `yaml:"addressing,omitempty"`

@@ -61,6 +61,8 @@ func (c *Cluster) validate() []*FieldError {
 	k.supervisor(c)
 	k.logins(c)
 	k.addons(c)
+	k.images(c.Images)
+	k.proxy(c.Proxy)
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
 	k.vip(c)

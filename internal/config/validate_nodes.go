@@ -147,13 +147,6 @@ func (k *checker) addons(c *Cluster) {
 			k.patch(fmt.Sprintf("addons.%s.patches[%d]", name, i), p)
 		}
 	}
-	if _, err := c.Images.MirrorURL(); err != nil {
-		value := c.Images.Mirror
-		if strings.Contains(value, "@") {
-			value = "" // it may be a password
-		}
-		k.bad("images.mirror", value, "%w", err)
-	}
 	kube := c.Kubernetes
 	services, pods := kube.ServiceRanges(), kube.PodRanges()
 	if services == nil || pods == nil {

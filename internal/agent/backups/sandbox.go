@@ -76,6 +76,9 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	} else {
 		files = append(files, filepath.Join(c.Kubernetes.BinDir, master.APIServer))
 	}
+	if file := c.ProxyConfig().CredentialsFile; file != "" {
+		files = append(files, file)
+	}
 	named := slices.Clone(box.Destinations)
 	for _, file := range files {
 		named = append(named, backup.FollowLinks(file)...)

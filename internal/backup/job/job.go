@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -52,11 +53,15 @@ func New(cfg Config) *Job { return &Job{cfg} }
 // Options returns the options for destinations, from the configuration.
 func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	s := c.Etcd.Backup.S3
+	var via proxy.Config
+	if _, err := os.Stat(l.ConfigFile()); err == nil { // the administrator's machine may be in another network
+		via = c.ProxyConfig()
+	}
 	return backup.Options{
 		Memory: l.BackupDirsFile(), KeepFree: []string{l.EtcdData(), l.State()},
 		S3: backup.S3{
 			Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, Proxy: s.Proxy, CredentialsFile: s.CredentialsFile,
-			PathStyle: s.Addressing == config.S3PathStyle, HostStyle: s.Addressing == config.S3HostStyle,
+			PathStyle: s.Addressing == config.S3PathStyle, HostStyle: s.Addressing == config.S3HostStyle, DefaultProxy: via,
 		},
 	}
 }

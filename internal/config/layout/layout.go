@@ -35,6 +35,9 @@ func (l Layout) ConfigFile() string { return l.path("etc/hactl/cluster.yaml") }
 // names.
 func (l Layout) ConfigDropIns() string { return l.path("etc/hactl/cluster.yaml.d") }
 
+// AppliedFiles is the directory into which hactl apply copies the files that cluster.yaml names.
+func (l Layout) AppliedFiles() string { return l.path("etc/hactl/files") }
+
 // TokenFile is the default path of the token.
 func (l Layout) TokenFile() string { return l.path("etc/hactl/token") }
 

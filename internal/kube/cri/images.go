@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -32,6 +33,23 @@ func Pinned(ctx context.Context, socket, image string) (pinned bool) {
 		return err
 	})
 	return err == nil && pinned
+}
+
+// pullTime is enough for a small image, after a mirror that does not answer.
+const pullTime = 75 * time.Second
+
+// Pull makes the runtime pull a small image, unless it has it.
+func Pull(ctx context.Context, socket, image string) error {
+	return askImages(ctx, socket, func(short context.Context, c runtime.ImageServiceClient) error {
+		spec := &runtime.ImageSpec{Image: image}
+		if s, err := c.ImageStatus(short, &runtime.ImageStatusRequest{Image: spec}); err != nil || s.GetImage() != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, pullTime)
+		defer cancel()
+		_, err := c.PullImage(ctx, &runtime.PullImageRequest{Image: spec})
+		return err
+	})
 }
 
 func askImages(ctx context.Context, socket string, f func(context.Context, runtime.ImageServiceClient) error) error {

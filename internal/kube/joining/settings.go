@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/images"
 )
@@ -31,6 +32,17 @@ type Settings struct {
 	// Service is where pods reach the API, and Pods are their ranges, if the node's balancer is to serve them.
 	Service netip.AddrPort `json:"service,omitzero"`
 	Pods    []netip.Prefix `json:"pods,omitempty"`
+	// These are as in images. Only the paths of files are published, never their content.
+	Mirrors         map[string][]string `json:"mirrors,omitempty"`
+	NoFallback      bool                `json:"noFallback,omitempty"`
+	CAFile          string              `json:"caFile,omitempty"`
+	CredentialsFile string              `json:"credentialsFile,omitempty"`
+	Proxy           proxy.Config        `json:"proxy,omitzero"`
+}
+
+// Images returns where the node gets images.
+func (s Settings) Images() config.Images {
+	return config.Images{Mirror: s.Mirror, Mirrors: s.Mirrors, NoFallback: s.NoFallback, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
 }
 
 // Machine is a node that cluster.yaml names.
@@ -54,13 +66,15 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 // of the fields for nodes: its administrator prepares them.
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
-	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.Mirror == "" &&
+	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" &&
 		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer {
 		return nil
 	}
 	s := &Settings{
 		Ranges: k.PodRanges(), Domain: k.ClusterDomain, Pause: images.Pause, Mirror: c.Images.Mirror,
 		Network: on(config.AddonNetwork), Complete: on(config.AddonNetwork) && on(config.AddonKubeProxy) && on(config.AddonDNS),
+		Mirrors: c.Images.Mirrors, NoFallback: c.Images.NoFallback, Proxy: c.ProxyConfig(),
+		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })

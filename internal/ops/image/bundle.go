@@ -21,15 +21,16 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // BundleOptions says what to pull, and where to write it.
 type BundleOptions struct {
 	File   string
 	Images []Image
-	Mirror *url.URL // nil: each image's own registry
-	Arch   string   // amd64 or arm64
-	DryRun bool     // only look the images up
+	From   config.Images // its mirrors are used, not its files
+	Arch   string        // amd64 or arm64
+	DryRun bool          // only look the images up
 	// Confirm is asked before an existing File is replaced.
 	Confirm  func(question string) (bool, error)
 	Progress io.Writer
@@ -74,7 +75,7 @@ func (o BundleOptions) findAll(ctx context.Context) (all []*found, size int64, e
 		if err != nil {
 			return nil, 0, err
 		}
-		f, err := find(ctx, client, o.Mirror, ref, o.Arch)
+		f, err := findAnywhere(ctx, client, o.From, ref, o.Arch)
 		if ctx.Err() != nil {
 			return nil, 0, ctx.Err()
 		}
@@ -99,7 +100,7 @@ func (o BundleOptions) findAll(ctx context.Context) (all []*found, size int64, e
 		return all, size, nil
 	}
 	hint := "check the names and HTTPS_PROXY; for a private registry: docker login"
-	if o.Mirror != nil {
+	if o.From.Mirror != "" || len(o.From.Mirrors) > 0 {
 		hint = "--no-mirror pulls from the images' own registries; hactl image ls --mirrored says what the mirror must have"
 	}
 	return nil, 0, exitcode.Errorf(exitcode.Failed, "%w", errors.Join(faults...)).WithHint("%s", hint)

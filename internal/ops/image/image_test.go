@@ -123,10 +123,26 @@ func newRegistry(t *testing.T) *registry {
 	r.bundle = BundleOptions{
 		File: filepath.Join(t.TempDir(), "images.tar"), Arch: runtime.GOARCH, Progress: io.Discard,
 		Images:  []Image{{Name: "example.test/app:1"}, {Name: "example.test/app@" + r.index.Digest.String()}},
-		Mirror:  must(config.Images{Mirror: server.URL + "/k8s"}.MirrorURL()),
+		From:    config.Images{Mirror: server.URL + "/k8s"},
 		Confirm: func(string) (bool, error) { return true, nil },
 	}
 	return r
+}
+
+func TestABundleComesFromTheNextMirror(t *testing.T) {
+	r, empty := newRegistry(t), httptest.NewServer(http.NotFoundHandler())
+	defer empty.Close()
+	r.bundle.From = config.Images{Mirrors: map[string][]string{"example.test": {empty.URL, r.bundle.From.Mirror}}, NoFallback: true}
+	if size := must(Bundle(t.Context(), r.bundle)); size == 0 {
+		t.Error("the bundle is empty")
+	}
+}
+
+func TestCollisions(t *testing.T) {
+	got := Collisions([]Image{{"a.test/app:1", "m/app:1"}, {"b.test/app:1", "m/app:1"}, {"b.test/app:2", "m/app:2"}, {"c.test/x", ""}, {"d.test/x", ""}})
+	if len(got) != 1 || !strings.HasPrefix(got[0], "a.test/app:1 and b.test/app:1 are both m/app:1") {
+		t.Error(got)
+	}
 }
 
 func write(t *testing.T, name string, data []byte) string {

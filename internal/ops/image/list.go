@@ -1,6 +1,7 @@
 package image
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ type Selection struct {
 // Image is an entry of `hactl image ls -o json`.
 type Image struct {
 	Name     string `json:"name"`               // as the runtime knows it
-	Mirrored string `json:"mirrored,omitempty"` // its name in images.mirror
+	Mirrored string `json:"mirrored,omitempty"` // its name in the first mirror of its registry
 }
 
 // List returns the images that the nodes of c need, sorted.
@@ -44,10 +45,6 @@ func List(c *config.Cluster, s Selection) ([]Image, error) {
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl config validate")
 	}
-	mirror, err := c.Images.MirrorURL()
-	if err != nil {
-		return nil, err
-	}
 	var all []Image
 	for _, name := range slices.Concat(names, []string{images.Pause}, s.Images) {
 		ref, err := parse(name)
@@ -55,13 +52,30 @@ func List(c *config.Cluster, s Selection) ([]Image, error) {
 			return nil, err
 		}
 		i := Image{Name: ref.String()}
-		if mirror != nil {
-			i.Mirrored = mirrored(ref, mirror)
+		mirrors, _, err := c.Images.Sources(reference.Domain(ref))
+		if err != nil {
+			return nil, err
+		}
+		if len(mirrors) > 0 {
+			i.Mirrored = mirrored(ref, mirrors[0])
 		}
 		all = append(all, i)
 	}
 	slices.SortFunc(all, func(a, b Image) int { return strings.Compare(a.Name, b.Name) })
 	return slices.Compact(all), nil
+}
+
+// Collisions describes the images that have the same name in a mirror, which can only serve one of them.
+func Collisions(all []Image) (warnings []string) {
+	first := map[string]string{}
+	for _, i := range all {
+		if other, taken := first[i.Mirrored]; taken {
+			warnings = append(warnings, fmt.Sprintf("%s and %s are both %s: unless they are the same image, give each registry its own prefix in images.mirrors", other, i.Name, i.Mirrored))
+		} else if i.Mirrored != "" {
+			first[i.Mirrored] = i.Name
+		}
+	}
+	return warnings
 }
 
 // parse completes a name as container runtimes do: busybox is docker.io/library/busybox:latest, and

@@ -21,6 +21,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/config"
 )
 
 const (
@@ -84,6 +85,22 @@ type found struct {
 	repo  *remote.Repository
 	root  oci.Descriptor   // for the archive's index
 	blobs []oci.Descriptor // all that it consists of
+}
+
+// findAnywhere tries an image's sources in the order in which nodes do.
+func findAnywhere(ctx context.Context, client *auth.Client, from config.Images, ref reference.Named, arch string) (*found, error) {
+	sources, itself, err := from.Sources(reference.Domain(ref))
+	if itself {
+		sources = append(sources, nil)
+	}
+	for _, mirror := range sources {
+		f, failed := find(ctx, client, mirror, ref, arch)
+		if failed == nil {
+			return f, nil
+		}
+		err = errors.Join(err, failed)
+	}
+	return nil, err
 }
 
 // find looks up what an image consists of on one architecture.

@@ -232,7 +232,7 @@ func (r *run) ownFiles() (paths []string) {
 	l := r.cfg.Layout
 	all := append([]string{dropInFile(l), l.TunnelFile(), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
 	if !r.record.Master {
-		all = append(all, caFile(l))
+		all = append(all, caFile(l), l.AppliedFiles())
 		if text, err := os.ReadFile(l.ConfigFile()); err == nil && strings.HasPrefix(string(text), joining.Mark) {
 			all = append(all, l.ConfigFile())
 		}

@@ -55,8 +55,12 @@ func (r *run) prepare(ctx context.Context) (string, error) {
 	if err == nil && r.settings.Network {
 		_, err = r.place(l.Under(linkFile), []byte(flannelLink), 0o644, kubeletMark)
 	}
+	var edit *containerd.Edit
 	if err == nil {
-		err = r.configureRuntime(ctx)
+		edit, err = r.planRuntime()
+	}
+	if err == nil {
+		err = r.configureRuntime(ctx, edit)
 	}
 	if err != nil {
 		return "", err
@@ -64,6 +68,7 @@ func (r *run) prepare(ctx context.Context) (string, error) {
 	about, err := r.askRuntime(ctx)
 	if err == nil {
 		r.warnOfCgroupfs()
+		r.pullSandbox(ctx, edit)
 	}
 	return "forwarding and bridge filtering are on; " + about, err
 }
@@ -112,21 +117,20 @@ func (r *run) planRuntime() (*containerd.Edit, error) {
 	}
 	// The pods of a running node keep their cgroup driver, and a network of the administrator's keeps
 	// its plugins.
-	n := containerd.Needs{Pause: r.settings.Pause, Mirror: r.settings.Mirror, SystemdCgroup: !r.wasNode}
+	n := containerd.Needs{Pause: r.settings.Pause, SystemdCgroup: !r.wasNode}
 	if networks, _ := filepath.Glob(filepath.Join(l.Under(networkDir), "*.conf*")); r.settings.Network || len(networks) == 0 {
 		n.PluginDir = layout.CNIPlugins
+	}
+	if err := r.addSources(&n); err != nil {
+		return nil, err
 	}
 	return containerd.Plan(l, n, r.record.Containerd)
 }
 
-func (r *run) configureRuntime(ctx context.Context) error {
-	edit, err := r.planRuntime()
-	if err != nil {
-		return err
-	}
+func (r *run) configureRuntime(ctx context.Context, edit *containerd.Edit) error {
 	if edit == nil {
-		if r.settings.Mirror != "" {
-			r.Say("hactl only configures the distribution's containerd: make this runtime use the mirror %s yourself", r.settings.Mirror)
+		if !r.settings.Images().IsZero() || r.settings.Proxy.URL != "" {
+			r.Say("warning: hactl only configures the distribution's containerd: give this runtime the images and proxy of cluster.yaml yourself")
 		}
 		return nil
 	}
@@ -149,8 +153,11 @@ func (r *run) configureRuntime(ctx context.Context) error {
 // refreshRuntime restarts containerd if it runs with an older configuration. Its containers keep running.
 func (r *run) refreshRuntime(ctx context.Context) error {
 	s, err := r.cfg.Host.State(ctx, containerdUnit)
-	if errors.Is(err, units.ErrNoUnit) || err == nil && (s.Active != units.Active || !changedSince(s.Since, r.cfg.Layout.Under(containerd.ConfigFile))) {
+	if errors.Is(err, units.ErrNoUnit) || err == nil && (s.Active != units.Active || !changedSince(s.Since, r.record.Containerd.ReadAtStart(r.cfg.Layout)...)) {
 		return nil
+	}
+	if err == nil && r.record.Containerd.Proxy {
+		err = r.cfg.Host.Install(ctx, nil) // makes systemd read the drop-ins
 	}
 	if err == nil {
 		err = r.cfg.Host.Restart(ctx, containerdUnit, false)
@@ -181,7 +188,7 @@ func (r *run) unprepare(ctx context.Context) (string, error) {
 		return "", err
 	}
 	kept, err := containerd.Undo(l, r.record.Containerd)
-	if err == nil && r.record.Containerd.Written != "" {
+	if err == nil && r.record.Containerd != (containerd.Record{}) {
 		err = r.refreshRuntime(ctx)
 	}
 	if err != nil {

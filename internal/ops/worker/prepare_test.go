@@ -174,6 +174,25 @@ func TestAWorkerFollowsTheSettings(t *testing.T) {
 	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
 }
 
+func TestAWorkerNeedsTheFilesThatTheSettingsName(t *testing.T) {
+	w := newWhole(t)
+	w.settings.Proxy.URL, w.settings.Proxy.CredentialsFile, w.settings.CredentialsFile = "http://proxy:3128", "/etc/login", "/etc/auth.json"
+	w.publish()
+	if err := w.join(); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "/etc/login") || !strings.Contains(err.Error(), "/etc/auth.json") {
+		t.Errorf("without them: %v", err)
+	}
+	w.write("/etc/login", "me:s3cret\r\n")
+	w.write("/etc/auth.json", `{"auths": {"a.test": {"username": "me", "password": "s3cret"}}}`)
+	if w.ok(w.join()); w.rejoins() {
+		t.Error("it joins again without a change")
+	}
+	w.has("/etc/containerd/hactl-proxy.env", "HTTPS_PROXY=http://me:s3cret@proxy:3128\n")
+	w.has(containerd.ConfigFile, "s3cret")
+	if record, err := os.ReadFile(recordFile(w.cfg.Layout)); err != nil || strings.Contains(string(record), "s3cret") {
+		t.Errorf("%v: %s", err, record)
+	}
+}
+
 func TestTheNameOfAnotherMachineIsRefused(t *testing.T) {
 	w := newWhole(t)
 	w.cfg.Name, w.settings.Machines[0].Addresses = "w1", "192.0.2.1"

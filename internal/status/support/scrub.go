@@ -2,15 +2,20 @@ package support
 
 import (
 	"bytes"
+	"encoding/base64"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -41,6 +46,9 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 		})
 	}
 	var pairs []string
+	for _, secret := range logins(l, c) {
+		pairs = append(pairs, secret, Removed)
+	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -63,6 +71,22 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 		}
 	}
 	return Scrubber{strings.NewReplacer(pairs...)}
+}
+
+// logins returns the passwords for the proxy and the registries, also as they are in a URL or a header.
+func logins(l layout.Layout, c *config.Cluster) (secrets []string) {
+	read := func(file string) []byte {
+		text, _ := os.ReadFile(l.Under(config.OnMachine(file))) // what cannot be read or parsed is in no log
+		return text
+	}
+	registries, _ := images.ParseLogins(read(c.Images.CredentialsFile))
+	user, password, _ := proxy.ParseLogin(read(c.Proxy.CredentialsFile))
+	for _, login := range append(slices.Collect(maps.Values(registries)), images.Login{Username: user, Password: password}) {
+		if secret := login.Password + login.IdentityToken; len(secret) > 3 {
+			secrets = append(secrets, secret, proxy.Escape(secret), base64.StdEncoding.EncodeToString([]byte(login.Username+":"+secret)))
+		}
+	}
+	return secrets
 }
 
 // setting matches the beginning of a line that is not the rest of a wrapped one.

@@ -58,7 +58,7 @@ func TestMerge(t *testing.T) {
 
 func TestMergeRefuses(t *testing.T) {
 	n := all
-	n.Mirror = "registry.example.com"
+	n.Images.Mirror = "registry.example.com"
 	for have, want := range map[string]string{
 		"version = 2\nroot = \n":                                            "line 2",
 		"[plugins.cri]\nsandbox_image = 'x'":                                "version 1",
@@ -117,7 +117,7 @@ func (m *machine) read(path string) string {
 func (m *machine) apply(mirror string) {
 	m.Helper()
 	n := all
-	n.Mirror = mirror
+	n.Images.Mirror = mirror
 	e, err := Plan(m.Layout, n, m.record)
 	if err == nil {
 		m.record, err = e.Record, e.Apply()
@@ -186,7 +186,7 @@ func TestTheMirrorGoes(t *testing.T) {
 	}
 	m.write(hosts, "server = 'https://own.example.com'\n")
 	n := all
-	n.Mirror = "registry.example.com"
+	n.Images.Mirror = "registry.example.com"
 	if _, err := Plan(m.Layout, n, m.record); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("with the administrator's own file: %v", err)
 	}

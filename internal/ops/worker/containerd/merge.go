@@ -8,14 +8,21 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/images"
 )
 
 // Needs is what a node needs of containerd.
 type Needs struct {
 	// Pause is the sandbox image. It only replaces another version of Kubernetes' own.
 	Pause string
-	// Mirror is the URL of the registry for all images; empty: each image's own.
-	Mirror string
+	// Images has the mirrors. CAs and Logins are the content of its files.
+	Images config.Images
+	CAs    []byte
+	Logins map[string]images.Login
+	// Proxy has the variables for an HTTP proxy, as KEY=VALUE.
+	Proxy []string
 	// PluginDir is where containerd must look for CNI plugins; empty: wherever it does now.
 	PluginDir string
 	// SystemdCgroup selects systemd's cgroup driver, unless the configuration names a driver.
@@ -39,6 +46,8 @@ type merged struct {
 	text    []byte
 	changes []string // empty: the configuration had everything
 	hosts   string   // the directory of the registries' settings; empty: there is none
+	plugin  string   // the one that pulls images
+	sandbox string   // the sandbox image
 }
 
 // merge returns the configuration text with n.
@@ -56,19 +65,19 @@ func merge(text []byte, n Needs) (merged, error) {
 	if d.version() >= 3 {
 		runtime, images, sandbox = "io.containerd.cri.v1.runtime", "io.containerd.cri.v1.images", []string{"pinned_images", "sandbox"}
 	}
-	d.usePause(n.Pause, append([]string{"plugins", images}, sandbox...))
+	sandbox = append([]string{"plugins", images}, sandbox...)
+	d.usePause(n.Pause, sandbox)
 	if n.PluginDir != "" {
 		d.usePlugins(n.PluginDir, runtime)
 	}
 	if n.SystemdCgroup {
 		d.useSystemd(runtime)
 	}
-	hosts := d.hostsDir(images, n.Mirror != "")
-	if d.err != nil || len(d.changes) == 0 {
-		return merged{text: text, hosts: hosts}, d.err
+	m := merged{text: text, hosts: d.hostsDir(images, len(n.registries()) > 0), plugin: images, sandbox: d.text(sandbox...)}
+	if m.changes = d.changes; d.err == nil && len(d.changes) > 0 {
+		m.text, d.err = toml.Marshal(d.root)
 	}
-	text, err := toml.Marshal(d.root)
-	return merged{text, d.changes, hosts}, err
+	return m, d.err
 }
 
 // get returns the value at a path, or nil.
@@ -174,7 +183,10 @@ func (d *document) useSystemd(runtime string) {
 func (d *document) hostsDir(images string, needed bool) string {
 	in := func(key string) []string { return []string{"plugins", images, "registry", key} }
 	if dirs := d.text(in("config_path")...); dirs != "" || !needed {
-		first, _, _ := strings.Cut(dirs, ":")
+		first, _, several := strings.Cut(dirs, ":")
+		if several && needed { // from 2.1 on, pulls take a list for one directory, although containerd config default has one
+			d.set(first, in("config_path")...)
+		}
 		return first
 	}
 	mirrors, _ := d.get(in("mirrors")...).(table)
@@ -184,7 +196,7 @@ func (d *document) hostsDir(images string, needed bool) string {
 		conflict = conflict || d.get(append(in("configs"), host, "tls")...) != nil
 	}
 	if conflict {
-		d.err = cmp.Or(d.err, errors.New("images.mirror needs registry.config_path, which containerd refuses beside registry.mirrors and registry.configs.*.tls: move those to "+defaultHosts))
+		d.err = cmp.Or(d.err, errors.New("mirrors and CAs need registry.config_path, which containerd refuses beside registry.mirrors and registry.configs.*.tls: move those to "+defaultHosts))
 	}
 	d.set(defaultHosts, in("config_path")...)
 	return defaultHosts
