@@ -35,7 +35,8 @@ func preflightCommand(e *env) *cli.Command {
 			"errors, which keep bootstrap from starting, and warnings.\n" +
 			"\n" +
 			"Which master this is: --name, or the one with an address of this machine, or else with its host name.\n" +
-			"On a worker, and with --worker, it runs the checks of hactl join --worker instead.\n" +
+			"On a worker, and with --worker, it runs the checks of hactl join --worker instead. With --config and --name, those\n" +
+			"include the worker's address and what the cluster's add-ons need.\n" +
 			"\n" +
 			"Exit code 0: no errors (there may be warnings); 4: errors; 2: usage error.\n" +
 			"\n" +

@@ -71,7 +71,18 @@ func (j *journey) mistakes(s site) {
 	refused(j.manual.apply, "m2: another hactl apply")
 	s.must("m2", "systemctl stop rival")
 	s.says("desk", atDesk("hactl apply --packages dist --dry-run -o json"), `"changed": true`)
-	s.on(j.masters, "! ls -d /usr/bin/hactl /etc/hactl/cluster.yaml /var/lib/hactl /var/cache/hactl 2>/dev/null | grep .")
+	s.on(j.masters, "! ls -d /usr/bin/hactl /etc/hactl/cluster.yaml /var/lib/hactl /var/cache/hactl /usr/lib/hactl-check.* 2>/dev/null | grep .")
+
+	// m2 has a firewall, and apt on m3 knows no containerd.
+	s.must("m2", `set -e; systemctl start nftables; nft add rule inet filter input tcp dport 2380 reject with tcp reset
+		nft add rule inet filter input udp dport 8472 drop`)
+	s.must("m3", `set -e; sed 's/^Package: containerd$/Package: other/' /var/lib/dpkg/status >/run/status; mkdir -p /run/lists/partial /run/sources
+		echo 'Dir::State {status "/run/status"; lists "/run/lists";}; Dir::Etc {sourcelist "/dev/null"; sourceparts "/run/sources";};' >/etc/apt/apt.conf.d/zz`)
+	refused(j.manual.apply, "m2: Firewall: m1, m3 cannot reach its 2380/tcp (rejected), 8472/udp (no answer)\n", "udp dport { 8472 } accept",
+		"m3: Packages: the packages cannot be installed: hactl-node : Depends: containerd", "/etc/apt/sources.list.d/docker.list")
+	s.must("m2", "systemctl stop nftables")
+	s.must("m3", "rm /etc/apt/apt.conf.d/zz")
+	s.on(j.masters, "! ls -d /usr/bin/hactl /usr/lib/hactl-check.* 2>/dev/null | grep . && rm -r /var/cache/hactl")
 }
 
 func (j *journey) apply(s site) {

@@ -87,7 +87,11 @@ func (r *run) apply(ctx context.Context) (err error) {
 	r.result.planned(r.plan)
 	r.board.show(r.plan, r.DryRun)
 	r.result.see(r.world.Lead(), r.world.Status)
-	if !r.DryRun && len(r.plan.Stages) > 0 {
+	if r.DryRun {
+		if err = r.prepare(ctx); err != nil {
+			r.result.Changed = false // the real run would be refused, too
+		}
+	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
 	}
 	return err

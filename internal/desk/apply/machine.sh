@@ -3,6 +3,12 @@ set -eu
 state=/var/lib/hactl cache=/var/cache/hactl scratch=/run/hactl-apply
 has() { command -v "$1" >/dev/null; }
 fail() { echo "$*" >&2; exit 1; }
+apt_get() { # also waits for the locks that DPkg::Lock::Timeout does not cover
+	n=0
+	until LC_ALL=C apt-get "$@" >>"$log" 2>&1; do
+		tail -n 3 "$log" | grep -Eq '^E: Could not get lock .*(lists|archives)/lock' && [ $((n += 1)) -lt 150 ] && sleep 2 || return 1
+	done
+}
 
 # survey BINDIR prints lines of KEY VALUE, and changes nothing.
 survey() {
@@ -72,39 +78,70 @@ put() {
 # holds FILE SHA256 succeeds if the file has that checksum.
 holds() { [ -f "$1" ] && [ "$(sha256sum <"$1" | cut -d' ' -f1)" = "$2" ]; }
 
-# check PACKAGE ARGUMENT… runs hactl preflight: that of the package, without installing it, or the machine's own.
-check() {
-	package=$1 hactl=hactl
-	shift
-	if [ "$package" ]; then
-		dir=$(mktemp -d /usr/lib/hactl-check.XXXXXX) # /var and /tmp may be noexec
-		trap 'rm -rf "$dir"' EXIT
-		trap 'exit 1' HUP PIPE TERM
-		case $package in
-		*.deb) dpkg-deb -x "$package" "$dir" ;;
-		*) rpm2archive - <"$package" | tar -xzC "$dir" ;;
-		esac
-		hactl=$dir/usr/libexec/hactl/hactl
-	fi
-	"$hactl" preflight -o json "$@"
+# workspace PARENT prints the name of a new directory, and removes it when the input ends.
+workspace() {
+	dir=$(mktemp -d "$1/hactl-check.XXXXXX")
+	trap 'rm -rf "$dir"' EXIT
+	trap 'exit 1' HUP PIPE TERM
+	echo "$dir"
+	cat >/dev/null
+}
+
+# unpack PACKAGE DIR extracts a package without installing it. A minimal system with rpm may lack tar.
+unpack() {
+	case $1 in
+	*.deb) dpkg-deb -x "$1" "$2" ;;
+	*)
+		cd "$2"
+		if has tar && has gzip; then rpm2archive - <"$1" | tar -xz
+		elif has cpio; then rpm2cpio "$1" | cpio -id --quiet
+		else fail "it has neither tar nor cpio to unpack a package: dnf install tar gzip"; fi
+		;;
+	esac
+}
+
+# resolve DIR DRY PACKAGE… exits with 4, and prints os-release, if the repositories lack a dependency. If DRY is
+# true, the lists that it downloads go to DIR.
+resolve() {
+	dir=$1 dry=$2 log=$1/resolve.log
+	shift 2
+	case $1 in
+	*.deb)
+		conf=$dir/apt.conf
+		echo 'Dir::Log::Planner "";' >"$conf"
+		! $dry || printf '%s\n' "Dir::Cache \"$dir\";" '#clear APT::Update;' >>"$conf"
+		set -- -c "$conf" install -s -y --no-install-recommends --allow-downgrades --allow-change-held-packages "$@"
+		apt_get "$@" || {
+			! $dry || { mkdir -p "$dir/lists/partial"; echo "Dir::State::Lists \"$dir/lists\";" >>"$conf"; }
+			: >"$log"
+			apt_get -c "$conf" update
+			apt_get "$@"
+		}
+		;;
+	*)
+		! $dry || set -- --setopt=cachedir="$dir/dnf" --setopt=system_cachedir="$dir/dnf" --setopt=logdir="$dir" "$@"
+		LC_ALL=C dnf install --assumeno --setopt=install_weak_deps=False "$@" >"$log" 2>&1 || grep -q 'Operation aborted' "$log"
+		;;
+	esac </dev/null || { cat /etc/os-release || :; cat "$log" >&2; exit 4; }
 }
 
 # install PACKAGE… writes to a log, so that it finishes even if the connection ends.
 install() {
 	trap '' HUP PIPE
 	log=$cache/install.log
+	: >$log
 	case $1 in
 	*.deb)
 		export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
 		set -- -y --no-install-recommends --allow-downgrades --allow-change-held-packages -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@"
 		held=$(apt-mark showhold | grep ^hactl) # against unattended upgrades; dpkg forgets it
-		apt-get install "$@" || { apt-get update; dpkg --configure -a; apt-get install "$@"; }
+		apt_get install "$@" || { apt_get update; dpkg --configure -a; apt_get install "$@"; }
 		code=$?
 		[ -z "$held" ] || apt-mark hold $held
 		[ $code = 0 ]
 		;;
 	*) dnf install -y --setopt=install_weak_deps=False "$@" ;;
-	esac </dev/null >$log 2>&1 || fail "the installation failed ($log): $(tail -n 5 $log | tr '\n' ' ')"
+	esac </dev/null >>$log 2>&1 || fail "the installation failed ($log): $(tail -n 5 $log | tr '\n' ' ')"
 }
 
 # import ARCHIVE SHA256 loads images into containerd.

@@ -2,18 +2,13 @@ package apply
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
-	"github.com/hactl/hactl/internal/ops/finding"
-	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
 // stagedConfig is where a master gets cluster.yaml.
@@ -29,25 +24,70 @@ func (r *run) tasksByMachine() map[string][]plan.Task {
 	return all
 }
 
-// prepare gives every machine the files for its tasks, and checks it.
+// prepare gives every machine the files for its tasks, checks it, and tries its ports. After a dry run, no
+// machine has a file more.
 func (r *run) prepare(ctx context.Context) error {
-	var sums sync.Map // each package is read once
+	var (
+		sums      sync.Map // each package is read once
+		hubsReady sync.WaitGroup
+	)
+	all := r.inspections()
+	ports := r.newPortTrial(all)
+	hubsReady.Add(len(ports.hubs))
+	defer func() { _ = each(r.Parallel, ports.hubs, func(hub *inspection) error { hub.end(); return nil }) }()
+	others := slices.DeleteFunc(slices.Clone(all), func(in *inspection) bool { return slices.Contains(ports.hubs, in) })
+	err := each(r.Parallel, slices.Concat(ports.hubs, others), func(in *inspection) error { // the hubs first, since the others wait for them
+		isHub := slices.Contains(ports.hubs, in)
+		err := r.send(ctx, in, &sums)
+		if err == nil {
+			err = r.inspect(ctx, in, isHub)
+		}
+		if isHub {
+			ports.connect(ctx, in)
+			hubsReady.Done()
+			return fault(in.of.Name, err)
+		}
+		defer in.end()
+		if in.isNew && len(ports.hubs) > 0 {
+			ports.connect(ctx, in)
+			hubsReady.Wait()
+			err = errors.Join(err, ports.try(ctx, in, ports.hubs))
+		}
+		return fault(in.of.Name, err)
+	})
+	return errors.Join(err, ports.finish(ctx, all))
+}
+
+// inspections has the machines that take part, in the order of the file.
+func (r *run) inspections() (all []*inspection) {
 	tasks := r.tasksByMachine()
-	return each(r.Parallel, slices.Sorted(maps.Keys(tasks)), func(name string) error {
-		for _, f := range r.files(tasks[name]) {
-			if f.SHA256 == "" {
-				read, _ := sums.LoadOrStore(f.Path, sync.OnceValues(func() (plan.File, error) { return withChecksum(f) }))
-				var err error
-				if f, err = read.(func() (plan.File, error))(); err != nil {
-					return err
-				}
-			}
-			if err := r.machines[name].upload(ctx, f); err != nil {
-				return fault(name, err)
+	for _, m := range r.Cluster.Machines() {
+		if r.plan.Skipped[m.Name] == "" {
+			in := &inspection{machine: r.machines[m.Name], of: m, tasks: tasks[m.Name]}
+			in.isNew = r.world.Machines[m.Name].Role == plan.None && in.does(plan.Bootstrap, plan.JoinMaster, plan.JoinWorker, plan.Restore)
+			all = append(all, in)
+		}
+	}
+	return all
+}
+
+// send uploads the files for a machine's tasks.
+func (r *run) send(ctx context.Context, in *inspection, sums *sync.Map) (err error) {
+	if r.DryRun {
+		return nil
+	}
+	for _, f := range r.files(in.tasks) {
+		if f.SHA256 == "" {
+			read, _ := sums.LoadOrStore(f.Path, sync.OnceValues(func() (plan.File, error) { return withChecksum(f) }))
+			if f, err = read.(func() (plan.File, error))(); err != nil {
+				return err
 			}
 		}
-		return fault(name, r.check(ctx, name, tasks[name]))
-	})
+		if err := in.upload(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *run) files(tasks []plan.Task) (files []plan.File) {
@@ -60,62 +100,6 @@ func (r *run) files(tasks []plan.Task) (files []plan.File) {
 		}
 	}
 	return files
-}
-
-// later are the checks that depend on what is yet to be installed. The machine's own command runs them.
-var later = []string{"Programs", "KubernetesVersion", "KubernetesFlags", "Kubelet", "Runtime", "CNIPlugins"}
-
-// check runs the preflight checks of a machine that is to become a master or a worker, or to get a new
-// configuration.
-func (r *run) check(ctx context.Context, name string, tasks []plan.Task) error {
-	m, hactl, wanted := r.machines[name], "", false
-	_, master := r.Cluster.MasterByName(name)
-	ignore, empty := []string{"Token"}, r.world.Machines[name].Role == plan.None
-	if u := r.world.Upgrade; u != nil && u.UnderWay() { // the masters' versions differ, and change meanwhile
-		ignore = append(ignore, later...)
-	}
-	for _, t := range tasks {
-		switch t.Action {
-		case plan.Bootstrap, plan.JoinMaster, plan.Reconfigure:
-			wanted = true
-		case plan.JoinWorker:
-			wanted = wanted || empty
-		case plan.Restore: // the backup has the files that the configuration names
-			wanted, ignore = empty, append(ignore, "Config", "KubernetesFlags")
-		default:
-		}
-		if t.Action == plan.Install || t.Action == plan.UpgradeHactl {
-			ignore = append(ignore, later...)
-		}
-		if i := slices.IndexFunc(t.Packages, func(p plan.Package) bool { return p.Name == plan.Hactl }); i >= 0 {
-			hactl = uploaded(t.Packages[i].File)
-		}
-	}
-	oldHactl := master && hactl == "" && slices.ContainsFunc(r.plan.Tasks(), func(t plan.Task) bool { return t.Action == plan.UpgradeHactl })
-	if !wanted || oldHactl { // which may not know all of the file
-		return nil
-	}
-	m.say("checking")
-	args := []string{"check", hactl, "--worker"}
-	if master {
-		args = []string{"check", hactl, "-f", stagedConfig, "--name", name}
-		if err := m.putConfig(ctx, stagedConfig, r.plan.Check); err != nil {
-			return err
-		}
-	}
-	out, err := m.call(ctx, nil, append(args, r.Flags.Preflight...)...)
-	var report preflight.Report
-	if json.Unmarshal(out, &report) != nil {
-		return err
-	}
-	var faults []error
-	for _, f := range report.Findings {
-		if f.Level == finding.Error && !slices.Contains(ignore, f.Check) {
-			faults = append(faults, fault(name, exitcode.Errorf(exitcode.Unhealthy, "%s: %s", f.Check, f.Problem).
-				WithHint("%s; or --ignore-preflight %s", strings.TrimSuffix(f.Fix, "."), f.Check)))
-		}
-	}
-	return errors.Join(faults...)
 }
 
 func (m machine) putConfig(ctx context.Context, path string, c *config.Cluster) error {
