@@ -9,10 +9,15 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
-const kubelet = "kubelet"
+const (
+	kubelet  = "kubelet"
+	incoming = ".new" // the directory of a download that is not verified yet
+)
 
 // Kubelets are the kubelets that hactl has brought to a machine: the package's, and downloaded ones.
 //
@@ -69,6 +74,17 @@ func (k Kubelets) Choose(path string) error {
 	return err
 }
 
+// RemoveDownloads removes all downloaded kubelets, and Dir unless it has other uses.
+func (k Kubelets) RemoveDownloads() {
+	if pinnedTo(k.Dir, kubelet) != "" {
+		_ = os.Remove(filepath.Join(k.Dir, kubelet)) // Chosen ignores a link that leads nowhere
+	}
+	for _, name := range append(versionsNamed(k.Dir), incoming) {
+		removeKubelet(filepath.Join(k.Dir, name))
+	}
+	_ = unix.Rmdir(k.Dir)
+}
+
 // removeKubelet removes a directory that has only a kubelet, and follows no link. What stays only takes up room.
 func removeKubelet(dir string) {
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
@@ -91,7 +107,7 @@ func (s *Store) GetKubelet(ctx context.Context, k Kubelets, o Order) (path strin
 		return "", err
 	}
 	defer unlock()
-	o.To, path = filepath.Join(k.Dir, ".new"), k.stored(o.Version)
+	o.To, path = filepath.Join(k.Dir, incoming), k.stored(o.Version)
 	removeKubelet(o.To) // a command may have been killed
 	if err := os.Mkdir(o.To, 0o755); err != nil {
 		return "", err

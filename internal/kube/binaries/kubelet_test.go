@@ -76,6 +76,9 @@ func TestChooseKeepsTheKubeletBefore(t *testing.T) {
 			t.Fatalf("%s: %v; chosen is %q, stored are %v", step.version, err, k.Chosen(), got)
 		}
 	}
+	if k.RemoveDownloads(); !slices.Equal(versionsNamed(k.Dir), []string{"v1.30.0", "v1.31.0"}) {
+		t.Errorf("at the end, it has %v", versionsNamed(k.Dir))
+	}
 	if _, err := os.Stat(filepath.Join(foreign, "kubelet")); err != nil {
 		t.Error(err)
 	}
