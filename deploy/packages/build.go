@@ -65,7 +65,7 @@ func (b *build) findOut(ctx context.Context) error {
 	if b.kube, err = b.output(ctx, nil, "go", "-C", "kube", "list", "-m", "-f", "{{.Version}}", "k8s.io/kubernetes"); err != nil {
 		return err
 	}
-	b.kube = strings.TrimPrefix(b.kube, "v")
+	b.kube = strings.TrimPrefix(cmp.Or(b.kubernetes, b.kube), "v")
 	if err := b.compile(ctx, runtime.GOARCH); err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (b *build) fill(ctx context.Context, arch string) error {
 		if !b.wants(set.pkg) {
 			continue
 		}
-		built, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch, set.name)
+		built, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch, "--version", b.kubernetes, set.name)
 		if err != nil {
 			return err
 		}

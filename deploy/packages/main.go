@@ -21,6 +21,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 )
@@ -40,14 +41,15 @@ func main() {
 
 // options are the flags.
 type options struct {
-	out     string   // folder
-	arches  []string // in Go's notation; for macOS after "darwin-"
-	formats []string // deb, rpm, tar.gz
-	only    []string // packages; empty: all
-	version string   // instead of the one from git
-	release bool     // refuse to build anything but a tag
-	key     string   // for gpg; empty: no repositories
-	url     string   // where the repositories will be served
+	out        string   // folder
+	arches     []string // in Go's notation; for macOS after "darwin-"
+	formats    []string // deb, rpm, tar.gz
+	only       []string // packages; empty: all
+	version    string   // instead of the one from git
+	kubernetes string   // instead of the pinned version
+	release    bool     // refuse to build anything but a tag
+	key        string   // for gpg; empty: no repositories
+	url        string   // where the repositories will be served
 }
 
 func parse(args []string) (options, error) {
@@ -61,6 +63,7 @@ func parse(args []string) (options, error) {
 	formats := list("formats", "deb,rpm,tar.gz", "kinds of packages")
 	only := list("only", "", "`NAMES` of packages (default: all)")
 	version := fl.String("version", "", "call them `VERSION`, to try an upgrade (default: the tag's, or the commit's)")
+	kubernetes := fl.String("kubernetes", "", "with KUBE=release: pack Kubernetes `VERSION` (default: the one in kube/go.mod)")
 	release := fl.Bool("release", false, "refuse everything but a tagged commit without changes; needs -key and -url")
 	key := fl.String("key", "", "write repositories, signed with this `KEY` of gpg's keyring")
 	url := fl.String("url", "", "the `URL` at which the folder repository will be served")
@@ -72,7 +75,10 @@ func parse(args []string) (options, error) {
 	}
 	o := options{
 		out: *out, arches: arches(), formats: formats(), only: only(), version: *version, release: *release,
-		key: *key, url: strings.TrimRight(*url, "/"),
+		kubernetes: *kubernetes, key: *key, url: strings.TrimRight(*url, "/"),
+	}
+	if o.kubernetes != "" && !regexp.MustCompile(`^v?1\.\d+\.\d+(-[0-9a-z.]+)?$`).MatchString(o.kubernetes) {
+		return options{}, fmt.Errorf("-kubernetes %q: want a full version, such as v1.37.4", o.kubernetes)
 	}
 	return o, o.checkRepository()
 }

@@ -274,3 +274,27 @@ func TestRemoveNode(t *testing.T) {
 		}
 	}
 }
+
+// A downloaded kubelet stays when a package arrives, stops with the package, and goes with a purge.
+func TestADownloadedKubelet(t *testing.T) {
+	const kubelet = "/opt/hactl/node/v1.37.4/kubelet"
+	m := newMachine(t)
+	m.write(t, kubelet, "")
+	m.write(t, "/opt/other/kubelet", "")
+	m.write(t, "/etc/systemd/system/kubelet.service.d/20-hactl.conf", "ExecStart="+kubelet+" --config=x\n")
+	for link, to := range map[string]string{"kubelet": "v1.37.4/kubelet", "v1.37.2": "../../other"} {
+		if err := os.Symlink(to, filepath.Join(m.root, "/opt/hactl/node", link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out := m.run(t, "hactl-node.postinst", "configure"); !strings.Contains(out, "keeps the downloaded kubelet v1.37.4.") {
+		t.Errorf("after an installation: %q", out)
+	}
+	if out := m.run(t, "hactl-node.prerm", "remove"); !strings.Contains(out, "systemctl stop kubelet.service") || !m.has(kubelet) {
+		t.Errorf("at the removal: %q", out)
+	}
+	m.run(t, "hactl.postrm", "purge")
+	if m.has(filepath.Dir(kubelet)) || m.has("/opt/hactl/node/kubelet") || !m.has("/opt/other/kubelet") {
+		t.Error("a purge leaves the download, or follows a link")
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -53,6 +54,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	link := fl.String("link", "", "make `PATH` a symbolic link to the directory")
 	where := fl.Bool("where", false, "only print the directory, build nothing")
 	arch := fl.String("arch", "", "programs for this kind of `MACHINE`, amd64 or arm64 (default: this one's)")
+	version := fl.String("version", "", "with KUBE=release: download Kubernetes `VERSION` instead of the pinned one")
 	root := fl.String("root", "", "hactl's repository (default: the one around the working directory)")
 	if err := fl.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -76,6 +78,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	set, err := setNamed(fl.Arg(0), *root)
 	if err != nil {
 		return err
+	}
+	if *version != "" && set.Released {
+		if getenv("KUBE") != "release" {
+			return exitcode.Errorf(exitcode.Usage, "only Kubernetes %s can be built from source", set.Version).WithHint("KUBE=release downloads any version")
+		}
+		set.Version = "v" + strings.TrimPrefix(*version, "v")
 	}
 	out := progress.Printer{W: stderr, Name: "kubebin", Terminal: progress.IsTerminal(stderr, getenv)}
 	store, err := programs.New(programs.Config{Arch: *arch, Progress: out, Getenv: getenv})

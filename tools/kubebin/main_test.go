@@ -31,6 +31,7 @@ func TestRun(t *testing.T) {
 		{"where", []string{"--where"}, exitcode.OK, filepath.Join("cache", "kube", "v"), ""},
 		{"help", []string{"--help"}, exitcode.OK, "", ""},
 		{"unknown set", []string{"etcd"}, exitcode.Usage, "", `no set "etcd"`},
+		{"another version from source", []string{"--version", "v1.37.1"}, exitcode.Usage, "", "can be built from source"},
 		{"two sets", []string{"kube", "kwok"}, exitcode.Usage, "", "one set at a time"},
 		{"unknown flag", []string{"--lnk", "x"}, exitcode.Usage, "", "not defined: -lnk"},
 		{"no repository", []string{"--root", t.TempDir(), "kwok"}, exitcode.Failed, "", "go.mod"},
