@@ -43,6 +43,9 @@ func TestJourney(t *testing.T) {
 		{"an application", j.application},
 		{"a worker", j.applyWorker},
 		{"from the desk", j.fromTheDesk},
+		{"the kubeconfig", func(s site) {
+			s.says("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
+		}},
 		{"a network policy", j.policy},
 		{"a webhook", j.webhook},
 		{"kubectl top", j.top},
@@ -67,6 +70,7 @@ func TestByHand(t *testing.T) {
 		{"all masters are lost", j.totalLoss},
 		{"restore", j.restore},
 		{"all is back", j.allIsBack},
+		{"uninstall", j.uninstall},
 	})
 }
 
@@ -97,7 +101,7 @@ func setOut(t *testing.T) (*journey, site) {
 	return setOutWith(t, allPackages(t), hosts.Config{})
 }
 
-func allPackages(t *testing.T) string { return packages(t, clone(t), "hactl,hactl-kube,hactl-node") }
+func allPackages(t *testing.T) string { return officialPackages(t, "deb") }
 
 // setOutWith is setOut with the packages in dist, and with the further hosts, packages and binds of more.
 func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
@@ -132,7 +136,7 @@ func boot(t *testing.T, cfg hosts.Config) site {
 // share one disk, whose speed says nothing about any of them.
 func typed(block string) string {
 	return "set -e; cd /srv/now; export DEBIAN_FRONTEND=noninteractive HACTL_IGNORE_PREFLIGHT=DiskFsync\n" +
-		strings.ReplaceAll(block, "apt install ", "apt install --yes ")
+		strings.NewReplacer("apt install ", "apt install --yes ", "apt remove ", "apt remove --yes ", "apt purge ", "apt purge --yes ").Replace(block)
 }
 
 // registry serves the images of a cluster with the defaults, and those that the manual runs.
@@ -169,13 +173,37 @@ func (j *journey) bootstrap(s site) {
 		configure = strings.ReplaceAll(configure, fmt.Sprintf("10.0.0.%d}", 11+i), fmt.Sprintf("%s}", h.Address()))
 	}
 	s.must("m1", typed(strings.Replace(configure, "\nEND\n", fmt.Sprintf("\nimages: {mirror: %q}\nEND\n", images.Mirror), 1)))
-	for _, name := range []string{"/etc/hactl/cluster.yaml", "/etc/hactl/token"} {
-		s.write(j.masters[1:], name, s.read(j.masters[0], name), 0o600)
-	}
+	j.copyFiles(s)
 	j.began = time.Now()
 	s.on(j.masters, typed(j.manual.bootstrap))
 	s.t.Logf("measure: bootstrap: %.1fs", time.Since(j.began).Seconds())
 	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/m1 node/m2 node/m3")
+}
+
+// copyFiles lets root log in from the first master, as the manual assumes, and copies its files.
+func (j *journey) copyFiles(s site) {
+	s.must("m1", "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519; echo StrictHostKeyChecking accept-new >/root/.ssh/config")
+	s.write(j.masters[1:], "/run/key.pub", s.read(j.masters[0], "/root/.ssh/id_ed25519.pub"), 0o644)
+	s.on(j.masters[1:], "install -D -m 600 /run/key.pub /root/.ssh/authorized_keys; systemctl start ssh")
+	addresses := strings.NewReplacer("10.0.0.12", j.masters[1].Address().String(), "10.0.0.13", j.masters[2].Address().String())
+	s.must("m1", typed(addresses.Replace(j.manual.copyFiles)))
+}
+
+// A master is removed and purged, and goes on afterwards. Then all machines are emptied.
+func (j *journey) uninstall(s site) {
+	for _, command := range []string{j.manual.remove, j.manual.purge} {
+		s.must("m3", typed(command))
+		s.must("m3", "! pgrep -a '^(hactl|podmaster|kube-apiserver|kubelet)' && test -d /var/lib/hactl/etcd/member")
+		s.must("m3", typed(j.manual.installMaster+j.manual.bootstrap))
+		s.healthy("m3")
+	}
+	confirmed := func(commands ...string) string {
+		return typed("export HACTL_YES=true\n" + strings.Join(commands, "\n"))
+	}
+	s.must("w1", confirmed(j.manual.reset, j.manual.purgeAll))
+	s.must("m3", confirmed(j.manual.leave, j.manual.reset, j.manual.purgeAll))
+	s.on(j.masters[:2], confirmed(j.manual.resetLast, j.manual.purgeAll))
+	s.on(s.named("m1", "m2", "m3", "w1"), "! ls -d /etc/hactl /var/lib/hactl /usr/libexec/hactl /usr/bin/hactl 2>/dev/null | grep .")
 }
 
 func (j *journey) application(s site) {

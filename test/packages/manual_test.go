@@ -3,18 +3,23 @@ package packages
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// manual holds the shell blocks that TestJourney runs, as the pages have them.
+// manual holds the commands that the lab's tests run, as the pages have them.
 type manual struct {
-	installMaster, configure, bootstrap, useKubectl string
-	installWorker, workerToken, join, deploy        string
-	save, verify, restore, afterRestore             string
-	file, apply, applyRestore                       string
+	installMaster, configure, bootstrap, useKubectl  string
+	installWorker, workerToken, join, deploy         string
+	save, verify, restore, afterRestore              string
+	file, apply, applyRestore, useKubeconfig         string
+	makeUp, makeUpRelease, useDev, dashboard         string
+	makePackages, makeBuild, copyFiles               string
+	dnf, tar, kubeGet, kubeGetArchive, kubeLs        string
+	remove, purge, leave, reset, resetLast, purgeAll string
 }
 
 func readManual(t *testing.T) manual {
@@ -35,6 +40,26 @@ func readManual(t *testing.T) manual {
 		verify:        block(t, "docs/backup.md", "hactl backup verify"),
 		restore:       block(t, "docs/disaster.md", "hactl restore --yes"),
 		afterRestore:  block(t, "docs/disaster.md", "hactl token rotate"),
+
+		makeUp:         command(t, "README.md", "^make up"),
+		makeUpRelease:  command(t, "README.md", "=release make up"),
+		useDev:         block(t, "README.md", "hactl dev kill"),
+		dashboard:      command(t, "README.md", "^hactl dashboard"),
+		makePackages:   command(t, "README.md", "make packages"),
+		useKubeconfig:  command(t, "README.md", "KUBECONFIG=.*prod"),
+		makeBuild:      command(t, "docs/install.md", "^make build"),
+		copyFiles:      block(t, "docs/install.md", "scp "),
+		dnf:            command(t, "docs/install.md", "^dnf install"),
+		tar:            command(t, "docs/install.md", "^tar "),
+		kubeGet:        command(t, "docs/install.md", "^hactl kube get v"),
+		kubeGetArchive: command(t, "docs/install.md", "^hactl kube get --from"),
+		kubeLs:         command(t, "docs/install.md", "^hactl kube ls"),
+		remove:         command(t, "docs/install.md", "^apt remove"),
+		purge:          command(t, "docs/install.md", "^apt purge hactl$"),
+		leave:          command(t, "docs/install.md", "^hactl leave"),
+		reset:          command(t, "docs/install.md", "^hactl reset$"),
+		resetLast:      command(t, "docs/install.md", "^hactl reset --force"),
+		purgeAll:       command(t, "docs/install.md", "^apt purge hactl.|^apt purge '"),
 	}
 }
 
@@ -44,11 +69,7 @@ var shellBlock = regexp.MustCompile("(?ms)^( *)```sh\n(.*?)^ *```$")
 // the list that it is in.
 func block(t *testing.T, page, text string) string {
 	t.Helper()
-	all, err := os.ReadFile(filepath.Join("..", "..", page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range shellBlock.FindAllStringSubmatch(string(all), -1) {
+	for _, m := range shellBlock.FindAllStringSubmatch(readFile(t, page), -1) {
 		if strings.Contains(m[2], text) {
 			return strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")[1:]
 		}
@@ -66,14 +87,71 @@ func commands(block string) (lines []string) {
 	return lines
 }
 
-// This also tells an editor of the pages, without a lab, that the journey no longer finds a block.
-func TestTheJourneyRunsTheREADME(t *testing.T) {
-	m := readManual(t)
-	run := commands(m.apply + m.deploy + m.applyRestore)
-	shown := block(t, "README.md", "hactl apply") + block(t, "README.md", "--image=nginx") + block(t, "README.md", "--restore")
-	for _, line := range commands(shown) {
-		if !slices.Contains(run, line) {
-			t.Errorf("README.md has %q, which is not among the commands that the journey runs", line)
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// commandSpan matches code that begins with a program or an assignment, and has a further word.
+var commandSpan = regexp.MustCompile(`^([A-Z_]+=\S+ )*(\./)?[a-z][a-z0-9/-]* `)
+
+// commandsOf returns the lines of a page's shell blocks, and the commands in its sentences and tables.
+func commandsOf(page string) (all []string) {
+	for _, m := range shellBlock.FindAllStringSubmatch(page, -1) {
+		all = append(all, commands(m[2])...)
+	}
+	for i, span := range strings.Split(regexp.MustCompile("(?s)```.*?```").ReplaceAllString(page, ""), "`") {
+		if span = strings.Join(strings.Fields(span), " "); i%2 == 1 && commandSpan.MatchString(span) {
+			all = append(all, span)
 		}
+	}
+	return all
+}
+
+// command returns the first command of a page that matches a pattern.
+func command(t *testing.T, page, pattern string) string {
+	t.Helper()
+	all := commandsOf(readFile(t, page))
+	i := slices.IndexFunc(all, regexp.MustCompile(pattern).MatchString)
+	if i < 0 {
+		t.Fatalf("%s has no command that matches %q", page, pattern)
+	}
+	return all[i]
+}
+
+// This also tells an editor of the pages, without a lab, that a test no longer finds its command.
+func TestEveryCommandIsRun(t *testing.T) {
+	tests, err := filepath.Glob("*_lab_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := ""
+	for _, name := range tests {
+		source += readFile(t, filepath.Join("test", "packages", name))
+	}
+	run := []string{"make test", "make journey", "make lab", "make vm"} // these run the tests
+	for field, value := range reflect.ValueOf(readManual(t)).Fields() {
+		if !regexp.MustCompile(`([mM]anual|Manual\(t\))\.` + field.Name + `\b`).MatchString(source) {
+			t.Errorf("no test runs manual.%s", field.Name)
+		}
+		run = append(run, commands(value.String())...)
+	}
+	for _, page := range []string{"README.md", "docs/install.md"} {
+		for _, line := range commandsOf(readFile(t, page)) {
+			if !slices.Contains(run, line) {
+				t.Errorf("%s has %q, which no test runs: add it to readManual, and run it", page, line)
+			}
+		}
+	}
+}
+
+func TestCommandsOf(t *testing.T) {
+	const page = "Run `A=b make x` or `hactl\nstatus`, with `name: prod` and `--from DIR` in `dist`.\n```sh\nls -l # all\n```\n```text\n`no command`\n```\n| a | `apt purge x` |\n"
+	if got, want := commandsOf(page), []string{"ls -l", "A=b make x", "hactl status", "apt purge x"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
