@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
 )
@@ -109,14 +110,8 @@ func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
 		return "", err
 	}
 	defer unlock()
-	old, err := filepath.Glob(filepath.Join(o.To, ".new-*"))
-	if err != nil {
-		return "", err
-	}
-	for _, d := range old {
-		if err := os.RemoveAll(d); err != nil {
-			return "", fmt.Errorf("remove stale temporary files: %w", err)
-		}
+	if err := mounts.RemoveMatching(o.To, ".new-[0-9]*"); err != nil {
+		return "", fmt.Errorf("remove stale temporary files: %w", err)
 	}
 	tmp, err := os.MkdirTemp(o.To, ".new-")
 	if err != nil {
