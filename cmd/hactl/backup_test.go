@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
+	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -43,6 +44,40 @@ func TestRecoveryKeyWithoutEtcd(t *testing.T) {
 	if exitcode.Of(err) != exitcode.Unreachable || out != "" || !strings.Contains(talk, "try: the same command on another master") {
 		t.Errorf("with neither etcd nor a file: %q, %q", out, talk)
 	}
+}
+
+// onLine lets a test act on what a command says.
+type onLine func(line string)
+
+func (f onLine) Write(line []byte) (int, error) { f(string(line)); return len(line), nil }
+
+func TestSaveWaitsForAScheduledBackup(t *testing.T) {
+	m := newOnlyMaster(t)
+	m.run(func(etcd *clientv3.Client) {
+		book, err := ledger.New(etcd, make([]byte, 32), "prod")
+		if err != nil {
+			t.Fatal(err)
+		}
+		release, err := book.Lock(t.Context(), ledger.Saving)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := backups.Open(backups.Config{Layout: m.layout, Master: "m1", Progress: onLine(func(line string) {
+			if strings.HasPrefix(line, "waiting for the backup") {
+				release()
+			}
+		})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Save(t.Context(), backups.SaveOptions{Due: new(time.Time)}); exitcode.ReasonOf(err) != exitcode.BackupBusy {
+			t.Errorf("another scheduled one: %v", err)
+		}
+		if _, err := c.Save(t.Context(), backups.SaveOptions{}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // prune first shows what it will remove, and keeps a backup that a master is restoring.

@@ -68,6 +68,7 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 		return l.RootHints(etcdadmin.Explain(f(ctx, etcdTool{
 			Admin: etcdadmin.New(etcdadmin.Config{
 				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
+				Waiting: func(why string) { fmt.Fprintln(e.stderr, "waiting for", plain.Text(why)) },
 			}),
 			env: e, cluster: cluster, layout: l, arg: c.Args().First(), json: asJSON, dryRun: c.Bool("dry-run"),
 			confirm: confirmer(c, e, refuseUnattended),

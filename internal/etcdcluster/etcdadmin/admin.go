@@ -51,6 +51,9 @@ type Config struct {
 	// Late is called for each member that takes longer than ObserveTimeout to answer, possibly for
 	// several simultaneously. Default: nobody is told.
 	Late func(endpoint string)
+	// Waiting is called with the reason when Defrag or RepairSpace begins to wait for other work on a member.
+	// Default: nobody is told.
+	Waiting func(why string)
 }
 
 // Admin changes a running cluster, one step at a time. Before each step, Guard checks the

@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -20,6 +22,14 @@ import (
 // defragTimeout is how long the defragmentation of a member may take: enough for 8 GiB on a
 // slow disk.
 const defragTimeout = 10 * time.Minute
+
+// busyPause is the time between two attempts to defragment a member that is busy.
+const busyPause = time.Second
+
+// busyError is a member's refusal of a defragmentation during a snapshot, or during another defragmentation.
+type busyError string
+
+func (e busyError) Error() string { return string(e) }
 
 // Defragmented is the result of a member's defragmentation.
 type Defragmented struct {
@@ -92,7 +102,8 @@ func nameOf(m MemberStatus) string {
 
 // Defrag returns the members' free space to their disks. It defragments the followers one by
 // one, each only while all members are healthy, then moves the leadership and defragments the
-// old leader. It calls done after each member. It returns a *RefusedError as DefragOrder does.
+// old leader. It waits for a member's snapshots and other defragmentations, and calls done after
+// each member. It returns a *RefusedError as DefragOrder does.
 func (a *Admin) Defrag(ctx context.Context, done func(Defragmented)) error {
 	ms, err := a.PlanDefrag(ctx)
 	if err != nil {
@@ -107,7 +118,7 @@ func (a *Admin) defragAll(ctx context.Context, ms []MemberStatus, done func(Defr
 	for _, m := range ms {
 		left[m.ID], all[m.ID] = true, true
 	}
-	for len(left) > 0 {
+	for said := ""; len(left) > 0; {
 		ms, err := a.waitHealthy(ctx, all)
 		if err != nil {
 			return fmt.Errorf("defragment: %w", err)
@@ -123,6 +134,15 @@ func (a *Admin) defragAll(ctx context.Context, ms []MemberStatus, done func(Defr
 			continue
 		}
 		d, err := a.DefragMember(ctx, m)
+		if busy, is := errors.AsType[busyError](err); is {
+			if err.Error() != said && a.cfg.Waiting != nil {
+				a.cfg.Waiting(nameOf(m) + ": " + string(busy))
+			}
+			if said = err.Error(); sleep.For(ctx, busyPause) {
+				continue
+			}
+			return errors.Join(err, ctx.Err())
+		}
 		if err != nil {
 			return err
 		}
@@ -157,6 +177,10 @@ func (a *Admin) DefragMember(ctx context.Context, m MemberStatus) (Defragmented,
 		return err
 	})
 	d.Took = time.Since(began)
+	if why, ours := strings.CutPrefix(status.Convert(err).Message(), "hactl: "); ours && status.Code(err) == codes.FailedPrecondition {
+		why, _, _ = strings.Cut(why, ";")
+		return d, fmt.Errorf("defragment %s: %w", d.Member, busyError(why))
+	}
 	if err != nil {
 		return d, fmt.Errorf("defragment %s: %w", d.Member, plainError(err))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 )
 
@@ -113,13 +114,28 @@ func (c *Client) saveConfigured(ctx context.Context, due *time.Time) (r job.Resu
 	if due != nil {
 		r, err = c.job.SaveDue(ctx, *due)
 	} else {
-		r, err = c.job.Save(ctx)
+		r, err = c.saveInTurn(ctx)
 	}
 	if errors.Is(err, ledger.ErrBusy) {
 		return r, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("hactl backup ls shows it once it is complete").WithReason(exitcode.BackupBusy)
 	}
 	for i := range r.Destinations {
 		r.Destinations[i].Destination = belowRoot(c.cfg.Layout, r.Destinations[i].Destination)
+	}
+	return r, err
+}
+
+// busyLimit is how long a command waits for a backup that is in progress, such as a scheduled one.
+const busyLimit = 2 * time.Minute
+
+// saveInTurn makes a backup after the one that is in progress, which may lack the latest writes.
+func (c *Client) saveInTurn(ctx context.Context) (job.Result, error) {
+	r, err := c.job.Save(ctx)
+	if errors.Is(err, ledger.ErrBusy) {
+		c.say("waiting for the backup that is being made")
+	}
+	for end := time.Now().Add(busyLimit); errors.Is(err, ledger.ErrBusy) && time.Now().Before(end) && sleep.For(ctx, time.Second); {
+		r, err = c.job.Save(ctx)
 	}
 	return r, err
 }
