@@ -2,15 +2,18 @@ package frontdoor
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/hactl/hactl/internal/config"
 )
 
 // ApplyTo changes c according to d. The servers become c's masters; c keeps its other masters if they
-// have an address.
-func (d *Door) ApplyTo(c *config.Cluster) {
+// have an address. It returns what it had to assume. A file with addresses that move should come last, since the
+// others may tell which of these is the API's.
+func (d *Door) ApplyTo(c *config.Cluster) (doubts []string) {
 	if len(d.Servers) > 0 {
 		known := c.Masters
 		c.Masters = nil
@@ -33,7 +36,7 @@ func (d *Door) ApplyTo(c *config.Cluster) {
 	if port := d.serverPort(); port != 0 && port != c.FrontDoor.Port {
 		c.APIServer.Port = port
 	}
-	d.setHost(c)
+	return slices.Concat(d.Doubts, d.setHost(c))
 }
 
 // serverPort returns the port of the API servers; 0: it is unknown, or they have different ones.
@@ -49,14 +52,20 @@ func (d *Door) serverPort() (port int) {
 
 // setHost sets the address that clients use. The previous one, and all other addresses that move
 // between machines, become names in the API servers' certificates.
-func (d *Door) setHost(c *config.Cluster) {
+func (d *Door) setHost(c *config.Cluster) (doubts []string) {
 	f, moves := &c.FrontDoor, len(d.Virtual) > 0
 	if d.Host == "" || masterAt(c.Masters, d.Host) != "" || f.Host != "" && !moves {
-		return
+		return nil
 	}
 	before := f.Host
 	if !slices.Contains(d.Virtual, before) {
+		if _, err := netip.ParseAddr(before); err == nil && d.anyVirtual && masterAt(c.Masters, before) == "" {
+			return []string{fmt.Sprintf("it does not move the API's address %s, so %s is left out", before, strings.Join(d.Virtual, ", "))}
+		}
 		f.Host = d.Host
+		if d.anyVirtual && slices.ContainsFunc(d.Virtual[1:], func(a string) bool { return isIPv6(a) == isIPv6(d.Host) }) {
+			doubts = []string{fmt.Sprintf("it moves %s, and does not say which is the API's; correct frontDoor.host if that is not the first", strings.Join(d.Virtual, ", "))}
+		}
 	}
 	f.Virtual = f.Virtual || moves
 	f.SANs = slices.DeleteFunc(f.SANs, func(name string) bool { return name == f.Host })
@@ -65,6 +74,7 @@ func (d *Door) setHost(c *config.Cluster) {
 			f.SANs = append(f.SANs, name)
 		}
 	}
+	return doubts
 }
 
 // masterAt returns the name of the master with the address; empty: there is none.

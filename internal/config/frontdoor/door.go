@@ -18,6 +18,9 @@ type Door struct {
 	Servers  []Server // the API servers behind it
 	Virtual  []string // addresses that move between machines; if there are any, Host is one of them
 	Ignored  []string // lines that hactl's configuration has no field for: "line 12: …"
+	Doubts   []string // what the file leaves open, and what was assumed
+
+	anyVirtual bool // nothing in the file says that Host is the API's among Virtual
 }
 
 // HostPort is a host and a port, each of which may be missing.
@@ -32,48 +35,91 @@ type Server struct {
 	HostPort
 }
 
-// Read reads a file of either program.
+// Read reads a file of either program, and follows the API's frontend in it.
 func Read(data []byte) (*Door, error) {
-	lines := strings.Split(string(data), "\n")
-	var (
-		d         Door
-		frontends []frontend
-	)
+	d, frontends, err := parse(data)
+	if err != nil {
+		return nil, err
+	}
+	api, err := findAPI(frontends)
+	if err != nil && (len(d.Virtual) == 0 || !errors.Is(err, errNoAPI)) { // keepalived may only move the address of another balancer
+		return nil, err
+	}
+	d.HostPort, d.Servers, d.Ignored = api.at, api.servers, append(d.Ignored, api.ignored...)
+	if err == nil && api.at.Port != apiPort && !api.leadsTo(apiPort) {
+		d.Doubts = append(d.Doubts, fmt.Sprintf("line %d: %s does not use port %d; check that its servers are the masters", api.line, api.name, apiPort))
+	}
+	for _, other := range frontends {
+		if !other.equivalent(api) {
+			d.Ignored = append(d.Ignored, fmt.Sprintf("line %d: %s, which is not the API's", other.line, other.name))
+		}
+	}
+	d.keepOneFamily()
+	if a, err := netip.ParseAddr(d.Host); d.Host == "localhost" || err == nil && a.IsLoopback() {
+		d.Ignored, d.Host = append(d.Ignored, fmt.Sprintf("line %d: the address %s, which no other machine reaches", api.line, d.Host)), ""
+	}
+	if len(d.Virtual) > 0 && !slices.Contains(d.Virtual, d.Host) {
+		d.Host, d.anyVirtual = d.Virtual[0], true
+	}
+	return d, nil
+}
+
+// ReadAll returns the addresses that move, and the servers of all frontends. It is for a caller that knows
+// the masters, and so need not guess.
+func ReadAll(data []byte) (*Door, error) {
+	d, frontends, err := parse(data)
+	for _, f := range frontends {
+		d.Servers = append(d.Servers, f.servers...)
+	}
+	return d, err
+}
+
+func parse(data []byte) (d *Door, frontends []frontend, err error) {
+	d, lines := &Door{}, strings.Split(strings.TrimPrefix(string(data), "\ufeff"), "\n")
 	switch {
 	case anyBeginsWith(lines, "frontend", "listen"):
 		frontends = readHAProxy(lines)
 	case anyBeginsWith(lines, "vrrp_instance", "virtual_server"):
 		frontends, d.Virtual, d.Ignored = readKeepalived(lines)
 	default:
-		return nil, ErrUnknown
+		return nil, nil, ErrUnknown
 	}
-	if len(frontends) > 0 || len(d.Virtual) == 0 { // keepalived may only move the address of another balancer
-		api, err := findAPI(frontends)
-		if err != nil {
-			return nil, err
-		}
-		d.HostPort, d.Servers, d.Ignored = api.at, api.servers, append(d.Ignored, api.ignored...)
-		for _, other := range frontends {
-			if !other.equivalent(api) {
-				d.Ignored = append(d.Ignored, fmt.Sprintf("line %d: %s, which is not the API's", other.line, other.name))
-			}
-		}
-	}
-	if len(d.Virtual) > 0 && !slices.Contains(d.Virtual, d.Host) {
-		d.Host = d.Virtual[0]
-	}
-	return &d, nil
+	return d, frontends, nil
 }
+
+// keepOneFamily leaves out the second address of masters that are listed by IPv4 and by IPv6.
+func (d *Door) keepOneFamily() {
+	var first, second []Server
+	for _, s := range d.Servers {
+		if isIPv6(s.Host) == isIPv6(d.Servers[0].Host) {
+			first = append(first, s)
+		} else {
+			second = append(second, s)
+		}
+	}
+	switch {
+	case len(second) > 1 && len(second) == len(first):
+		d.Servers = first
+		for _, s := range second {
+			d.Ignored = append(d.Ignored, fmt.Sprintf("the server %s, which is taken for a master's address in the other family", s.Host))
+		}
+	case len(second) > 0:
+		d.Doubts = append(d.Doubts, "the servers have both IPv4 and IPv6 addresses; remove a master that is listed twice")
+	}
+}
+
+func isIPv6(host string) bool { return strings.Contains(host, ":") }
 
 // anyBeginsWith reports whether a line begins with one of the words.
 func anyBeginsWith(lines []string, words ...string) bool {
 	return slices.ContainsFunc(lines, func(line string) bool {
-		fields := strings.Fields(strings.TrimPrefix(line, "\ufeff"))
+		fields := strings.Fields(line)
 		return len(fields) > 0 && slices.Contains(words, fields[0])
 	})
 }
 
-// frontend is an address for clients, with the servers behind it. A file may have several.
+// frontend is an address for clients, with the servers behind it. A file may have several, and so does
+// an address that chooses among backends.
 type frontend struct {
 	name    string // such as "frontend kube"
 	line    int
@@ -90,22 +136,42 @@ func (f frontend) equivalent(other frontend) bool {
 // apiPort is kube-apiserver's default port, which kubeadm and its guides use.
 const apiPort = 6443
 
-// findAPI returns the API's frontend: the only one or, of several, the only one that uses apiPort
-// itself or for its servers.
+// errNoAPI is returned by findAPI if no frontend can be the API's.
+var errNoAPI = errors.New("none of its addresses has a server behind it that could be an API server")
+
+func (f frontend) leadsTo(port int) bool {
+	return slices.ContainsFunc(f.servers, func(s Server) bool { return s.Port == port })
+}
+
+// web reports whether f is for plain HTTP or leads to node ports, as the way to an ingress controller does.
+func (f frontend) web() bool {
+	return f.at.Port == 80 || slices.ContainsFunc(f.servers, func(s Server) bool { return s.Port == 80 || s.Port >= 30000 && s.Port <= 32767 })
+}
+
+// findAPI returns the API's frontend: the only one that uses apiPort, itself or for its servers. If none does,
+// it is the only one that leads to no web servers.
 func findAPI(frontends []frontend) (frontend, error) {
-	var candidates []frontend
-	for _, f := range frontends {
-		if f.at.Port == apiPort || slices.ContainsFunc(f.servers, func(s Server) bool { return s.Port == apiPort }) {
-			candidates = append(candidates, f)
+	where := func(is func(frontend) bool) (found []frontend) {
+		for _, f := range frontends {
+			if is(f) && !slices.ContainsFunc(found, f.equivalent) {
+				found = append(found, f)
+			}
 		}
+		return found
 	}
+	candidates := where(func(f frontend) bool {
+		sibling := func(other frontend) bool { return other.line == f.line && other.leadsTo(apiPort) }
+		return f.leadsTo(apiPort) || f.at.Port == apiPort && !slices.ContainsFunc(frontends, sibling)
+	})
 	if len(candidates) == 0 {
-		candidates = frontends
+		web := where(frontend.web)
+		candidates = where(func(f frontend) bool {
+			return !f.web() && !slices.ContainsFunc(web, func(w frontend) bool { return f.at.Port == 443 && w.servers[0].Host == f.servers[0].Host })
+		})
 	}
-	candidates = slices.CompactFunc(slices.Clone(candidates), frontend.equivalent)
 	switch len(candidates) {
 	case 0:
-		return frontend{}, errors.New("none of its addresses has a server behind it")
+		return frontend{}, errNoAPI
 	case 1:
 		return candidates[0], nil
 	}

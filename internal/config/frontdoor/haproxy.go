@@ -11,7 +11,7 @@ import (
 type section struct {
 	frontend
 	hasAddress bool
-	backends   []string // "backend NAME": the sections with its servers
+	backends   []string // the names of the sections with its servers
 }
 
 // ownSettings are about balancing, checking and logging, for which hactl has its own settings.
@@ -64,9 +64,9 @@ func (s *section) add(words []string) bool {
 	case words[0] == "bind":
 		return s.bind(words[1])
 	case words[0] == "default_backend", words[0] == "use_backend":
-		s.backends = append(s.backends, "backend "+words[1])
+		s.backends = append(s.backends, words[1])
 		return true
-	case words[0] == "server" && len(words) > 2:
+	case words[0] == "server" && len(words) > 2 && !slices.Contains(words[3:], "disabled"):
 		at, ok := parseAddress(words[2])
 		if ok {
 			s.servers = append(s.servers, Server{words[1], at})
@@ -88,20 +88,26 @@ func (s *section) bind(list string) bool {
 	return ok && at.Port == s.at.Port // another address of the same machine
 }
 
-// toFrontends adds the servers of the backends to the sections that use them.
+// toFrontends returns a frontend for each way from an address to servers: the section's own, and those of each
+// backend that it uses.
 func toFrontends(sections []*section) (frontends []frontend) {
 	for _, s := range sections {
 		if !s.hasAddress {
 			continue
 		}
-		f := s.frontend
-		for _, b := range sections {
-			if slices.Contains(s.backends, b.name) {
-				f.servers = append(f.servers, b.servers...)
-				f.ignored = append(f.ignored, b.ignored...)
-			}
+		if len(s.servers) > 0 {
+			frontends = append(frontends, s.frontend)
 		}
-		if len(f.servers) > 0 {
+		for _, b := range sections {
+			kind, name, _ := strings.Cut(b.name, " ")
+			if kind == "frontend" || !slices.Contains(s.backends, name) || len(b.servers) == 0 {
+				continue
+			}
+			f := s.frontend
+			f.servers, f.ignored = b.servers, slices.Concat(s.ignored, b.ignored)
+			if len(s.backends) > 1 || len(s.servers) > 0 {
+				f.name += " with " + b.name
+			}
 			frontends = append(frontends, f)
 		}
 	}
@@ -110,7 +116,7 @@ func toFrontends(sections []*section) (frontends []frontend) {
 
 // wordsOf splits a line into words, without quotes and comments.
 func wordsOf(line string) []string {
-	words := strings.Fields(strings.TrimPrefix(line, "\ufeff"))
+	words := strings.Fields(line)
 	for i, w := range words {
 		if strings.HasPrefix(w, "#") {
 			return words[:i]

@@ -24,6 +24,10 @@ func readKeepalived(lines []string) (frontends []frontend, virtual, ignored []st
 				return
 			}
 			before = words
+			if strings.HasPrefix(words[0], "include") {
+				ignored = append(ignored, fmt.Sprintf("line %d: %s: give hactl those files, too", i+1, strings.Join(words, " ")))
+				return
+			}
 			if len(blocks) == 0 || !slices.Contains(addressBlocks, blocks[len(blocks)-1]) {
 				return
 			}

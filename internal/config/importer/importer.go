@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -17,9 +18,14 @@ import (
 // Importer combines files of other tools that describe one cluster.
 type Importer struct {
 	cluster *config.Cluster // from kubeadm's file; nil: none
-	doors   []*frontdoor.Door
+	doors   []door
 	left    []string // settings that cannot be converted
 	notes   []string
+}
+
+type door struct {
+	*frontdoor.Door
+	file string
 }
 
 // AddKubeadm reads a file of kubeadm.
@@ -47,7 +53,7 @@ func (i *Importer) Add(file string, data []byte) error {
 	case err != nil:
 		return exitcode.Errorf(exitcode.Usage, "%s: %w", file, err)
 	}
-	i.doors = append(i.doors, d)
+	i.doors = append(i.doors, door{d, file})
 	for _, line := range d.Ignored {
 		i.left = append(i.left, file+": "+line)
 	}
@@ -60,8 +66,11 @@ func (i *Importer) Print(stdout, stderr io.Writer) error {
 		i.cluster = config.Default()
 		i.cluster.Name = "kubernetes" // kubeadm's default
 	}
+	slices.SortStableFunc(i.doors, func(a, b door) int { return min(len(a.Virtual), 1) - min(len(b.Virtual), 1) })
 	for _, d := range i.doors {
-		d.ApplyTo(i.cluster)
+		for _, doubt := range d.ApplyTo(i.cluster) {
+			i.notes = append(i.notes, d.file+": "+doubt)
+		}
 	}
 	text, err := config.Brief(i.cluster)
 	if err != nil {

@@ -79,3 +79,14 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 		})
 	}
 }
+
+// The plan knows the masters, so a file with several frontends, or with none for the API, leaves it nothing to guess.
+func TestAnyFileOfHAProxyIsRead(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	const file = "/etc/haproxy/haproxy.cfg"
+	put(t, l.Under(file), "listen http\nbind :80\nserver w1 192.0.2.21:30080\nlisten https\nbind :443\nserver w1 192.0.2.21:30443\n")
+	var f plan.Facts
+	if err := readDoors(l, &f); err != nil || len(f.Doors[file].Servers) != 2 {
+		t.Errorf("%+v, %v", f.Doors[file], err)
+	}
+}

@@ -166,13 +166,13 @@ func readNames(l layout.Layout, f *plan.Facts) error {
 	return err
 }
 
-// readDoors adds the files of HAProxy and keepalived that concern the API.
+// readDoors adds the files of HAProxy and keepalived.
 func readDoors(l layout.Layout, f *plan.Facts) error {
 	f.Doors = map[string]*frontdoor.Door{}
 	for _, file := range []string{"/etc/haproxy/haproxy.cfg", "/etc/keepalived/keepalived.conf"} {
 		text, err := os.ReadFile(l.Under(file))
 		if err == nil {
-			f.Doors[file], err = frontdoor.Read(text)
+			f.Doors[file], err = frontdoor.ReadAll(text)
 		}
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, frontdoor.ErrUnknown) {
 			delete(f.Doors, file)

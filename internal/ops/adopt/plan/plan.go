@@ -276,9 +276,12 @@ func (p *Plan) endpoint(f Facts) {
 	targets := map[string]string{f.KubeletServer: "the kubelet"}
 	for _, file := range slices.Sorted(maps.Keys(f.Doors)) {
 		d := f.Doors[file]
-		p.differs("%s stays in use: hactl neither changes nor replaces it.", file)
+		concerned := slices.ContainsFunc(d.Servers, func(s frontdoor.Server) bool { return s.Port == c.FrontDoor.Port })
 		if i := slices.IndexFunc(d.Virtual, func(a string) bool { return a == host || slices.Contains(f.Resolved, a) }); i >= 0 {
-			c.FrontDoor.Host, c.FrontDoor.Virtual = d.Virtual[i], true
+			c.FrontDoor.Host, c.FrontDoor.Virtual, concerned = d.Virtual[i], true, true
+		}
+		if concerned {
+			p.differs("%s stays in use: hactl neither changes nor replaces it.", file)
 		}
 		for _, server := range d.Servers {
 			targets[net.JoinHostPort(server.Host, strconv.Itoa(server.Port))] = file
