@@ -43,7 +43,9 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 		objects, r.Warnings = files.Unstructured(), files.Warnings
 	case !spec.Wanted():
 	case isBuiltIn(s.Name):
-		objects, err = s.builtIns.Render(ctx, s.Name)
+		if objects, err = s.builtIns.Render(ctx, s.Name); err == nil {
+			err = s.checkBalancers(ctx, objects)
+		}
 	default:
 		objects, err = s.store.Objects(ctx, stored)
 	}

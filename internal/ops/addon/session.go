@@ -62,6 +62,8 @@ type session struct {
 	prepared bool
 	builtIns *settings.Settings // nil: this machine is no master
 	dryRun   func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error)
+
+	kubeadmsProxy func(context.Context, layout.Layout) (kubeconfig string, err error)
 }
 
 // connected calls f with a session.
@@ -91,7 +93,7 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled}
+	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled, kubeadmsProxy: kubeadmsProxy}
 	for name := range collect.Locals(cluster, o.Layout) {
 		s.builtIns = settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: cluster})
 	}
