@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -67,6 +68,7 @@ func configCommand(e *env) *cli.Command {
 					if err != nil {
 						return err
 					}
+					warnOfFields(e, config.Misread(layoutOf(c)))
 					data, err := config.Marshal(cluster)
 					if err != nil {
 						return err
@@ -134,13 +136,17 @@ func configValidate(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Usage, "%s is not valid:\n%s", v.File, strings.Join(lines, "\n")).
 			WithHint("hactl config print-defaults shows every field")
 	}
-	for _, w := range v.Warnings {
-		fmt.Fprintf(e.stderr, "warning: %s\n", w)
-	}
+	warnOfFields(e, v.Warnings)
 	if !asJSON {
 		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", v.File, v.Cluster.Name, mastersInWords(v.Cluster))
 	}
 	return nil
+}
+
+func warnOfFields(e *env, warnings []*config.FieldError) {
+	for _, w := range warnings {
+		fmt.Fprintf(e.stderr, "warning: %s\n", plain.Text(w.Error()))
+	}
 }
 
 func mastersInWords(c *config.Cluster) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"reflect"
 	"regexp"
@@ -23,6 +24,7 @@ type decoder struct {
 	defaults func() *Cluster // the values of fields that no file sets
 	file     string
 	faults   []*FieldError
+	doubts   []*FieldError     // about values that are valid, but probably not read as they were meant
 	at       map[string]string // path → file:line of the effective value
 }
 
@@ -110,6 +112,10 @@ func (d *decoder) syntax(err error) {
 
 func (d *decoder) fault(n *yaml.Node, path, value string, err error) {
 	d.faults = append(d.faults, &FieldError{Path: path, Value: value, At: d.pos(n), Err: err})
+}
+
+func (d *decoder) doubt(n *yaml.Node, path, value, text string) {
+	d.doubts = append(d.doubts, &FieldError{Path: path, Value: value, At: d.pos(n), Err: errors.New(text)})
 }
 
 func (d *decoder) pos(n *yaml.Node) string {
@@ -248,6 +254,9 @@ func (d *decoder) stringMap(n *yaml.Node, v reflect.Value, path string) {
 	d.pairs(n, path, func(key, val *yaml.Node, sub string) {
 		elem := reflect.New(v.Type().Elem()).Elem()
 		if val.Kind == yaml.ScalarNode && val.ShortTag() == "!!null" {
+			if !merged.MapIndex(reflect.ValueOf(key.Value)).IsValid() {
+				d.doubt(key, sub, "", `it has no value, so it is left out; for an empty value, write ""`)
+			}
 			merged.SetMapIndex(reflect.ValueOf(key.Value), reflect.Value{})
 			return
 		}
@@ -305,6 +314,9 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 			d.mismatch(n, path, want)
 			return
 		}
+		if decimal, err := strconv.Atoi(n.Value); err == nil && decimal != i {
+			d.doubt(n, path, n.Value, fmt.Sprintf("the leading zero makes it octal, so it is read as %d", i))
+		}
 		v.SetInt(int64(i))
 	case v.Kind() == reflect.Bool:
 		var b bool
@@ -314,6 +326,9 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 		}
 		v.SetBool(b)
 	default:
+		if host, port, err := net.SplitHostPort(n.Value); err == nil && strings.HasSuffix(path, "ssh.host") {
+			d.doubt(n, path, n.Value, fmt.Sprintf("ssh takes all of it for a name; write ssh: {host: %s, port: %s}", host, port))
+		}
 		v.SetString(n.Value)
 	}
 }

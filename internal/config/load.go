@@ -108,8 +108,19 @@ func loadFiles(read func(name string) ([]byte, error), files []string, args stri
 // Locate sets At in faults that were found in a Cluster after it was loaded. It reads files again:
 // a file and its drop-ins, or those of l if there are none.
 func Locate(faults []*FieldError, l layout.Layout, files ...string) {
+	d := decodeAgain(l, files)
+	for _, f := range faults {
+		f.At = d.where(f.Path)
+	}
+}
+
+// Misread lists the values that are valid, but are left out or not read as they were probably meant. It reads
+// the files again, as Locate does.
+func Misread(l layout.Layout, files ...string) []*FieldError { return decodeAgain(l, files).doubts }
+
+func decodeAgain(l layout.Layout, files []string) *decoder {
 	if len(files) == 0 {
-		files, _ = filesOf(l) // without them, the faults still have their paths
+		files, _ = filesOf(l) // without them, faults still have their paths
 	}
 	var sources []source
 	for _, name := range files {
@@ -118,9 +129,7 @@ func Locate(faults []*FieldError, l layout.Layout, files ...string) {
 		}
 	}
 	d, _ := decodeAll(sources)
-	for _, f := range faults {
-		f.At = d.where(f.Path)
-	}
+	return d
 }
 
 // Parse reads the content of one file, which errors call name. See LoadFiles.

@@ -53,6 +53,7 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 			v.Faults = append(v.Faults, faults...)
 		}
 	}
+	v.Warnings = append(v.Warnings, config.Misread(o.Layout, o.Files...)...)
 	if len(o.Files) == 0 {
 		v.Warnings = append(v.Warnings, config.Misnamed(o.Layout.ConfigDropIns())...)
 	}

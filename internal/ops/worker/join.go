@@ -311,6 +311,10 @@ func (r *run) kubeletText() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	text, _ := os.ReadFile(OwnSettings(r.cfg.Layout)) // readOwn has read it, too
+	for _, what := range ignoredSettings(text) {
+		r.Say("warning: %s: %s", OwnSettings(r.cfg.Layout), plain.Text(what))
+	}
 	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout)}
 	taints, err := parseTaints(slices.Concat(r.named.Taints, r.record.Taints))
 	if err != nil {
