@@ -67,6 +67,9 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	index, bits := 0, -1
 	for _, a := range all {
 		in := !p.Beside.IsValid() && a.Contains(p.Address) && a.Addr() != p.Address
+		if in && p.Address.Is4() && a.Bits() < 31 && !a.Contains(p.Address.Next()) {
+			return Link{}, fmt.Errorf("%s is the broadcast address of %s", p.Address, a.Masked())
+		}
 		if (in || a.Addr() == p.Beside) && a.Bits() > bits {
 			index, bits = a.index, a.Bits()
 		}

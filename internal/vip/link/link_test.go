@@ -33,6 +33,9 @@ func misplaced(change func([]net.Interface, []address)) string {
 		{Place{Address: v4}, []address{own, on(1, "10.0.0.10/32", unix.IFA_F_PERMANENT)}, ErrConfigured.Error()},
 		{Place{Address: v4}, []address{on(1, "10.0.0.10/24", 0)}, ErrConfigured.Error()}, // from DHCP
 		{Place{Address: v4, Name: "eth1"}, []address{own, other}, "eth1 false"},
+		{Place{Address: netip.MustParseAddr("10.0.0.255")}, []address{own}, "the broadcast address of 10.0.0.0/24"},
+		{Place{Address: netip.MustParseAddr("10.0.0.255")}, []address{on(1, "10.0.0.11/23", 0)}, "eth0 false"},
+		{Place{Address: netip.MustParseAddr("10.0.0.255")}, []address{on(1, "10.0.0.254/31", 0)}, "eth0 false"},
 		{Place{Address: v4, Name: "eth9"}, []address{own}, "no interface eth9"},
 		{Place{Address: v4, Beside: other.Addr()}, []address{own, other}, "eth1 false"},
 		{Place{Address: v6}, []address{on(1, "fd00::10/128", 0), on(1, "fd00::11/64", 0)}, "eth0 true"},
