@@ -23,6 +23,9 @@ type Node struct {
 		Conditions []Condition
 		NodeInfo   struct{ BootID string }
 		Addresses  []Address
+
+		VolumesInUse    []string
+		VolumesAttached []struct{ Name string }
 	}
 }
 
@@ -66,6 +69,15 @@ func Heartbeat(ctx context.Context, api *apiclient.Client, name string) (string,
 
 // Ready reports whether the node is ready.
 func (n Node) Ready() bool { return ready(n.Status.Conditions) }
+
+// Volumes returns the volumes that the node's kubelet still uses, or that are still attached to it.
+func (n Node) Volumes() []string {
+	names := slices.Clone(n.Status.VolumesInUse)
+	for _, v := range n.Status.VolumesAttached {
+		names = append(names, v.Name)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
 
 // Takes reports whether the node is ready, not cordoned, and has no taint that keeps p away. It does not
 // consider resources, selectors, affinities or volumes.

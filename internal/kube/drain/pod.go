@@ -19,7 +19,7 @@ type Pod struct {
 	Metadata struct {
 		Name, Namespace, UID string
 		DeletionTimestamp    string
-		Annotations          map[string]string
+		Labels, Annotations  map[string]string
 		OwnerReferences      []Owner
 	}
 	Spec   struct{ Tolerations []Toleration }
@@ -48,6 +48,11 @@ func Pods(ctx context.Context, api *apiclient.Client, node string) ([]Pod, error
 	return apiclient.List[Pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
 }
 
+// PodsIn lists the pods in a namespace.
+func PodsIn(ctx context.Context, api *apiclient.Client, namespace string) ([]Pod, error) {
+	return apiclient.List[Pod](ctx, api, "/api/v1/namespaces/"+url.PathEscape(namespace)+"/pods", nil)
+}
+
 func (p Pod) String() string {
 	return fmt.Sprintf("pod %s in %s", p.Metadata.Name, p.Metadata.Namespace)
 }
@@ -59,8 +64,16 @@ func (p Pod) Ready() bool { return ready(p.Status.Conditions) }
 func (p Pod) Leaving() bool { return p.Metadata.DeletionTimestamp != "" }
 
 // Managed reports whether a controller would replace the pod.
-func (p Pod) Managed() bool {
-	return slices.ContainsFunc(p.Metadata.OwnerReferences, func(o Owner) bool { return o.Controller })
+func (p Pod) Managed() bool { return p.Workload() != "" }
+
+// Workload returns the pod's controller as NAMESPACE/KIND/NAME; empty: it has none.
+func (p Pod) Workload() string {
+	for _, o := range p.Metadata.OwnerReferences {
+		if o.Controller {
+			return p.Metadata.Namespace + "/" + o.Kind + "/" + o.Name
+		}
+	}
+	return ""
 }
 
 // DaemonSet returns the pod's DaemonSet as NAMESPACE/NAME; empty: it has none.

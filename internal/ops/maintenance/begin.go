@@ -17,12 +17,13 @@ import (
 
 // The steps of Begin and End.
 const (
-	stepClaim    = "claim"
-	stepDrain    = "drain"
-	stepWithdraw = "withdraw"
-	stepServe    = "serve"
-	stepNode     = "node"
-	stepRelease  = "release"
+	stepClaim     = "claim"
+	stepDrain     = "drain"
+	stepWithdraw  = "withdraw"
+	stepServe     = "serve"
+	stepNode      = "node"
+	stepWorkloads = "workloads"
+	stepRelease   = "release"
 )
 
 // Begin moves everything away from a machine, and returns when it may go down. If the cluster cannot do without
@@ -124,6 +125,9 @@ func (s *session) claim(ctx context.Context, f *facts) (string, error) {
 		r.Maintenance = status.Maintenance{Machine: s.Machine, Role: f.role, State: status.Draining, Reason: s.Reason, By: s.By, Since: time.Now().UTC().Truncate(time.Second)}
 		if !begun && f.node != nil {
 			r.DaemonSets = readyDaemonSets(f.pods)
+			if r.Workloads, err = s.readyWorkloads(ctx, f.pods); err != nil {
+				return "", err
+			}
 		}
 		if f.node != nil {
 			r.BootID = f.node.Status.NodeInfo.BootID

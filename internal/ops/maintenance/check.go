@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -71,12 +72,38 @@ func (s *session) answer(ctx context.Context, f facts, why []string) (*Result, e
 			return nil, s.unreachable(fmt.Errorf("ask whether %s can be evicted: %w", p, err))
 		}
 	}
-	why = slices.Concat(f.conflicts(), why, f.controlPlane(), f.workloads())
+	exceeded, err := s.exceededBudgets(ctx, f.pods)
+	if err != nil {
+		return nil, s.unreachable(err)
+	}
+	why = slices.Concat(f.conflicts(), why, f.controlPlane(), f.workloads(), exceeded)
 	if len(blocked) > 0 {
 		why = append(why, some(blocked))
 	}
 	s.result.MayGoDown = len(why) == 0
 	return &s.result, s.refusal(why, "on a master: hactl status")
+}
+
+// exceededBudgets lists the budgets that allow the loss of each of the pods, but not of all together. Evictions on
+// trial cannot tell, because they use up no budget.
+func (s *session) exceededBudgets(ctx context.Context, pods []drain.Pod) (why []string, err error) {
+	if !slices.ContainsFunc(pods, drain.Pod.Moves) {
+		return nil, nil
+	}
+	budgets, err := drain.Budgets(ctx, s.api)
+	if apiclient.Is(err, http.StatusForbidden) {
+		s.Say("warning: this node may not list disruption budgets, so each pod is only checked alone; see docs/maintenance.md")
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the disruption budgets: %w", err)
+	}
+	for _, b := range budgets {
+		if n, allowed := b.Disruptions(pods), b.Status.DisruptionsAllowed; allowed > 0 && n > allowed {
+			why = append(why, fmt.Sprintf("it has %d pods of the disruption budget %s in %s, which allows the loss of %d", n, b.Metadata.Name, b.Metadata.Namespace, allowed))
+		}
+	}
+	return why, nil
 }
 
 func checkOnWorker(ctx context.Context, o Options) (*Result, error) {

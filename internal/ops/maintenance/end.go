@@ -39,11 +39,14 @@ func (s *session) end(ctx context.Context) (*Result, error) {
 		s.plan(stepRelease, "end the maintenance of "+s.Machine)
 		return &s.result, nil
 	}
-	return &s.result, s.run(ctx,
-		steps.Step{Name: stepServe, Do: func(ctx context.Context) (string, error) { return s.serve(ctx, r.Role) }},
-		steps.Step{Name: stepNode, Do: func(ctx context.Context) (string, error) { return s.awaitNode(ctx, r) }},
-		steps.Step{Name: stepRelease, Do: s.release},
-	)
+	todo := []steps.Step{
+		{Name: stepServe, Do: func(ctx context.Context) (string, error) { return s.serve(ctx, r.Role) }},
+		{Name: stepNode, Do: func(ctx context.Context) (string, error) { return s.awaitNode(ctx, r) }},
+	}
+	if s.AwaitWorkloads && !s.Force && len(r.Workloads) > 0 {
+		todo = append(todo, steps.Step{Name: stepWorkloads, Do: func(ctx context.Context) (string, error) { return s.awaitWorkloads(ctx, r.Workloads) }})
+	}
+	return &s.result, s.run(ctx, append(todo, steps.Step{Name: stepRelease, Do: s.release})...)
 }
 
 // checkExists keeps a mistyped name from passing for a machine in service.
@@ -127,25 +130,34 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 	return note, err
 }
 
-// release uncordons the node if Begin cordoned it, and removes the record.
+// uncordon uncordons the node if Begin cordoned it, and returns the record if there still is one.
+func (s *session) uncordon(ctx context.Context) (r downtime.Record, begun bool, err error) {
+	all, err := downtime.Read(ctx, s.etcd)
+	r, begun = all.Of(s.Machine)
+	switch {
+	case err != nil || !begun:
+		return r, false, err
+	case r.State != status.Ending:
+		return r, true, exitcode.Errorf(exitcode.Failed, "somebody has begun the maintenance of %s again", s.Machine).WithHint("hactl maintenance ls%s", s.Layout.RootFlag())
+	case !r.Cordoned:
+		return r, true, nil
+	}
+	node, err := drain.Find(ctx, s.api, s.Machine)
+	if node != nil && node.Spec.Unschedulable {
+		err = drain.Cordon(ctx, s.api, s.Machine, false)
+	}
+	if err != nil {
+		return r, true, fmt.Errorf("uncordon node %s: %w", s.Machine, err)
+	}
+	return r, true, nil
+}
+
+// release uncordons the node, and removes the record.
 func (s *session) release(ctx context.Context) (string, error) {
 	err := s.until(ctx, s.command("end"), func(ctx context.Context) (string, error) {
-		all, err := downtime.Read(ctx, s.etcd)
-		r, begun := all.Of(s.Machine)
-		switch {
-		case err != nil || !begun:
+		r, begun, err := s.uncordon(ctx)
+		if err != nil || !begun {
 			return "", err
-		case r.State != status.Ending:
-			return "", exitcode.Errorf(exitcode.Failed, "somebody has begun the maintenance of %s again", s.Machine).WithHint("hactl maintenance ls%s", s.Layout.RootFlag())
-		}
-		if r.Cordoned {
-			node, err := drain.Find(ctx, s.api, s.Machine)
-			if node != nil {
-				err = drain.Cordon(ctx, s.api, s.Machine, false)
-			}
-			if err != nil {
-				return "", fmt.Errorf("uncordon node %s: %w", s.Machine, err)
-			}
 		}
 		if removed, err := r.Remove(ctx, s.etcd); !removed {
 			return errChanged.Error(), err

@@ -1,13 +1,17 @@
 package maintenance
 
 import (
+	"context"
 	"strings"
 	"sync"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 )
@@ -67,6 +71,53 @@ var stories = map[string]func(*world){
 		w.must(begin, w1)
 		w.must(end, w1)
 		w.want("network")
+	},
+	"a budget counts the pods together": func(w *world) {
+		var budget drain.Budget
+		budget.Metadata.Name, budget.Metadata.Namespace, budget.Status.DisruptionsAllowed = "quorum", "default", 1
+		budget.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{"app": "db"}}
+		second := pod("db-1", "StatefulSet")
+		second.Metadata.Labels = budget.Spec.Selector.MatchLabels
+		w.change(func() { w.budgets, w.pods["w1"][1].Metadata.Labels = []drain.Budget{budget}, second.Metadata.Labels })
+		w.must(check, w1)
+		w.change(func() { w.pods["w1"] = append(w.pods["w1"], second) })
+		w.fails(exitcode.Refused, "2 pods of the disruption budget quorum in default, which allows the loss of 1")(w.do(check, w1, ""))
+		w.change(func() { w.budgets[0].Status.DisruptionsAllowed = 2 })
+		w.must(check, w1)
+		w.change(func() { w.budgets[0].Status.DisruptionsAllowed, w.budgets[0].Metadata.Namespace = 1, "another" })
+		w.must(check, w1)
+		w.change(func() { w.budgets[0].Metadata.Namespace, w.pods["w1"][3].Status.Conditions = "default", nil })
+		w.must(check, w1) // a pod that is not ready is no loss
+	},
+	"begin waits for volumes": func(w *world) {
+		w.change(func() { w.nodes[0].Status.VolumesInUse = []string{"disk"} })
+		w.fails(exitcode.Failed, "canceled")(w.do(begin, w1, "yet to be detached: disk"))
+		w.change(func() {
+			w.nodes[0].Status.VolumesInUse, w.nodes[0].Status.VolumesAttached = nil, []struct{ Name string }{{"disk"}}
+		})
+		w.fails(exitcode.Failed, "canceled")(w.do(begin, w1, "yet to be detached: disk"))
+		w.want("w1:draining w1:cordoned network")
+		r := w.must(func(s *session, ctx context.Context) (*Result, error) { s.detach = 0; return s.begin(ctx) }, w1)
+		if !r.MayGoDown || !strings.Contains(r.Steps[1].Note, "still attached: disk") {
+			w.Errorf("after the limit: %+v", r)
+		}
+		if _, err := w.do(begin, w1, "yet to be detached"); err != nil {
+			w.Errorf("it waits a second time: %v", err)
+		}
+	},
+	"end waits for the evicted": func(w *world) {
+		patient := Options{Machine: "w1", AwaitWorkloads: true}
+		w.must(begin, w1)
+		starting := pod("db", "StatefulSet") // web is gone for good
+		starting.Status.Conditions = nil
+		w.change(func() { w.pods["w1"] = append(w.pods["w1"], starting) })
+		for range 2 {
+			w.fails(exitcode.Failed, "canceled")(w.do(end, patient, "default/StatefulSet/db has 0 of 1 pods ready"))
+			w.want("w1:ending network db")
+		}
+		w.change(func() { w.pods["w1"][1].Status.Conditions = isReady })
+		w.must(end, patient)
+		w.want("network db")
 	},
 	"another's cordon stays": func(w *world) {
 		w.change(func() { w.nodes[0].Spec.Unschedulable = true })

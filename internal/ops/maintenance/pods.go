@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // drain cordons the node, evicts its pods, and waits until they are gone.
@@ -61,7 +64,35 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 	if staying > 0 {
 		note += fmt.Sprintf("; %d cannot move, and stay", staying)
 	}
+	if err != nil || s.result.State != status.Draining { // an earlier command has waited for the volumes
+		return note, err
+	}
+	attached, err := s.awaitVolumes(ctx)
+	if len(attached) > 0 {
+		note += "; still attached: " + plain.Text(some(attached))
+	}
 	return note, err
+}
+
+// awaitVolumes waits until the node has no volumes, and returns those that are left when it gives up: they may be
+// those of pods that stay. Kubernetes takes six minutes to detach a volume from a node that went down with it.
+func (s *session) awaitVolumes(ctx context.Context) (attached []string, err error) {
+	limit := s.detach
+	if deadline, has := ctx.Deadline(); has {
+		limit = min(limit, time.Until(deadline)/2) // a master needs the rest to hand over
+	}
+	end := time.Now().Add(limit)
+	err = s.until(ctx, s.continueOrEnd(), func(ctx context.Context) (string, error) {
+		node, err := drain.Find(ctx, s.api, s.Machine)
+		if attached = nil; node == nil {
+			return "", err
+		}
+		if attached = node.Volumes(); len(attached) == 0 || !node.Ready() || !time.Now().Before(end) {
+			return "", nil
+		}
+		return "volumes have yet to be detached: " + some(attached), nil
+	})
+	return attached, err
 }
 
 // stays reports whether a pod that cannot move is left where it is.

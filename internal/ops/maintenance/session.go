@@ -33,6 +33,8 @@ type Options struct {
 	// Force makes Begin accept an outage, and leave pods that nothing would replace. It makes End skip its waits.
 	Force  bool
 	DryRun bool
+	// AwaitWorkloads makes End also wait until the workloads that Begin has evicted are ready again.
+	AwaitWorkloads bool
 
 	Reason, By string
 	Timeout    time.Duration // for the whole command; 0: none
@@ -59,12 +61,13 @@ type session struct {
 	api     *apiclient.Client
 	report  func(context.Context) (*status.Report, error)
 	pause   time.Duration // between two attempts
+	detach  time.Duration // how long Begin waits for volumes
 	result  Result
 }
 
 func newSession(o Options, cluster *config.Cluster) *session {
 	return &session{
-		Options: o, Runner: steps.NewRunner(o.Progress, nil), cluster: cluster, pause: time.Second,
+		Options: o, Runner: steps.NewRunner(o.Progress, nil), cluster: cluster, pause: time.Second, detach: 2 * time.Minute,
 		result: Result{Cluster: cluster.Name, Maintenance: status.Maintenance{Machine: o.Machine}, DryRun: o.DryRun, Obstacles: []string{}, Steps: []steps.Result{}},
 	}
 }

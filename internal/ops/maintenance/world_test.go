@@ -66,13 +66,14 @@ type world struct {
 	etcd   *clientv3.Client
 	server *httptest.Server
 
-	mu     sync.Mutex
-	nodes  []drain.Node
-	pods   map[string][]drain.Pod // by node
-	budget string                 // the pod that cannot be evicted
-	beats  int                    // how often leases were renewed; negative: the kubelets are dead
-	lost   string                 // the master whose member is down
-	writes int
+	mu      sync.Mutex
+	nodes   []drain.Node
+	pods    map[string][]drain.Pod // by node
+	budget  string                 // the pod that cannot be evicted
+	budgets []drain.Budget         // nil: it is forbidden to list them
+	beats   int                    // how often leases were renewed; negative: the kubelets are dead
+	lost    string                 // the master whose member is down
+	writes  int
 }
 
 func newWorld(t *testing.T, etcd *clientv3.Client) *world {
@@ -102,6 +103,12 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		send(map[string]any{"items": w.nodes})
 	case r.URL.Path == "/api/v1/pods":
 		send(map[string]any{"items": w.pods[strings.TrimPrefix(r.URL.Query().Get("fieldSelector"), "spec.nodeName=")]})
+	case r.URL.Path == "/api/v1/namespaces/default/pods":
+		send(map[string]any{"items": slices.Concat(w.pods["w1"], w.pods["w2"])})
+	case strings.HasSuffix(r.URL.Path, "/poddisruptionbudgets") && w.budgets == nil:
+		refuse(http.StatusForbidden)
+	case strings.HasSuffix(r.URL.Path, "/poddisruptionbudgets"):
+		send(map[string]any{"items": w.budgets})
 	case strings.Contains(r.URL.Path, "/leases/"):
 		if w.beats >= 0 {
 			w.beats++

@@ -24,6 +24,8 @@ type Record struct {
 	Cordoned   bool     `json:"cordoned,omitempty"`   // its node took pods before
 	BootID     string   `json:"bootID,omitempty"`     // as its node reported it before
 	DaemonSets []string `json:"daemonSets,omitempty"` // those whose pod was ready there before, as NAMESPACE/NAME
+	// Workloads are the controllers of its pods, as NAMESPACE/KIND/NAME, with how many ready pods each had before.
+	Workloads map[string]int `json:"workloads,omitempty"`
 	// Cluster is etcd's cluster ID. A record with another one has come out of a backup.
 	Cluster uint64 `json:"cluster,string"`
 
