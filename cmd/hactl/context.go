@@ -28,7 +28,7 @@ func contextCommand(e *env) *cli.Command {
 			{
 				Name: "add", Usage: "add a context for a cluster.yaml", ArgsUsage: "[NAME] FILE",
 				Description: "NAME defaults to the cluster's. The file is not copied. Only the first context becomes the current one.",
-				Flags:       []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "take the name away from another cluster"}},
+				Flags:       []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "take the name away from another cluster, and accept new keys"}},
 				Action:      func(c *cli.Context) error { return contextAdd(c, e) },
 			},
 			{
@@ -91,6 +91,9 @@ func contextAdd(c *cli.Context, e *env) error {
 	added, err := contexts.Get(e.getenv, name)
 	if err != nil {
 		return err
+	}
+	if c.Bool("force") {
+		contexts.KnownFor(e.getenv, added.File).Forget()
 	}
 	state := "select it with hactl context use " + name
 	if added.Current {

@@ -67,12 +67,12 @@ func onDesk(c *cli.Context, e *env) (bool, error) {
 
 // onMaster calls do with the machine that --via or --name selects, or else with a master that responds:
 // preferably not the one called last.
-func onMaster(c *cli.Context, e *env, last string, do func(*config.Cluster, *remote.Session, *remote.Host) error) error {
+func onMaster(c *cli.Context, e *env, last string, do func(relay.Target, *remote.Session, *remote.Host) error) error {
 	selected, err := contexts.Get(e.getenv, contextName(c, e))
 	if err = cmp.Or(checkContextFlag(c), err); err != nil {
 		return err
 	}
-	cluster, err := selected.Cluster()
+	target, err := relay.NewTarget(e.getenv, selected)
 	if err != nil {
 		return err
 	}
@@ -82,18 +82,18 @@ func onMaster(c *cli.Context, e *env, last string, do func(*config.Cluster, *rem
 	}
 	defer s.Close()
 	var h *remote.Host
-	if via, all := cmp.Or(c.String("via"), c.String("name")), cluster.Machines(); via != "" {
+	if via, all := cmp.Or(c.String("via"), c.String("name")), target.Cluster.Machines(); via != "" {
 		i := slices.IndexFunc(all, func(m config.Machine) bool { return m.Name == via })
 		if i < 0 {
 			return exitcode.Errorf(exitcode.Usage, "%s lists no machine %q", selected.File, via)
 		}
 		h = s.Host(all[i])
-		if err = h.Login(c.Context); err != nil {
+		if err = target.Verify(c.Context, h, via); err != nil {
 			return fmt.Errorf("%s: %w", via, err)
 		}
-	} else if h, err = relay.Pick(c.Context, s, relay.Masters(cluster, last)); err != nil {
+	} else if h, err = target.Pick(c.Context, s, last); err != nil {
 		return fmt.Errorf("context %s: %w", selected.Name, err)
 	}
 	fmt.Fprintf(e.stderr, "using %s of context %s\n", h.Name(), selected.Name)
-	return do(cluster, s, h)
+	return do(target, s, h)
 }

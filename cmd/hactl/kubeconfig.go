@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/kubeconfig"
+	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/master/access"
 	"github.com/hactl/hactl/internal/pki"
@@ -62,8 +63,8 @@ func runKubeconfig(c *cli.Context, e *env) error {
 	case err != nil:
 		return err
 	case desk:
-		return onMaster(c, e, "", func(cluster *config.Cluster, _ *remote.Session, h *remote.Host) error {
-			return kubeconfigFromMaster(c, e, cluster, h, person)
+		return onMaster(c, e, "", func(target relay.Target, _ *remote.Session, h *remote.Host) error {
+			return kubeconfigFromMaster(c, e, target.Cluster, h, person)
 		})
 	case c.IsSet("write"):
 		return exitcode.Errorf(exitcode.Usage, "--write needs a context").WithHint("--context NAME; or (umask 077 && hactl kubeconfig > FILE)")

@@ -16,7 +16,6 @@ import (
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/drill"
@@ -68,7 +67,7 @@ func relayFromDesk(e *env, path string, command *cli.Command) {
 			affected = c.Args().First()
 		}
 		reports := slices.Contains([]string{"status", "upgrade", "drill"}, top) && !slices.Contains([]string{"json", "yaml"}, c.String("output"))
-		err = onMaster(c, e, affected, func(_ *config.Cluster, _ *remote.Session, h *remote.Host) error {
+		err = onMaster(c, e, affected, func(_ relay.Target, _ *remote.Session, h *remote.Host) error {
 			return adaptHint(deskHints(c, e), runWithHints(c.Context, e, job, h, deskHints(c, e), reports))
 		})
 		if exit, ok := errors.AsType[*remote.ExitError](err); ok {
@@ -189,7 +188,7 @@ func relayDashboard(c *cli.Context, e *env) error {
 		return err
 	}
 	defer page.Close()
-	return onMaster(c, e, "", func(cluster *config.Cluster, s *remote.Session, h *remote.Host) error {
+	return onMaster(c, e, "", func(target relay.Target, s *remote.Session, h *remote.Host) error {
 		ctx, stop := context.WithCancel(c.Context)
 		defer stop()
 		c.Context = ctx
@@ -198,7 +197,7 @@ func relayDashboard(c *cli.Context, e *env) error {
 		err := page.Run(ctx, h)
 		for errors.Is(err, remote.ErrUnreachable) && !c.IsSet("via") && sleep.For(ctx, time.Second) {
 			h.Disconnect()
-			if h, err = relay.Pick(ctx, s, relay.Masters(cluster, h.Name())); err != nil {
+			if h, err = target.Pick(ctx, s, h.Name()); err != nil {
 				break
 			}
 			fmt.Fprintf(e.stderr, "the connection was lost; now using %s\n", h.Name())

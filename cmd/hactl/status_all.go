@@ -35,7 +35,7 @@ func statusAll(c *cli.Context, e *env) error {
 			return exitcode.Errorf(exitcode.Usage, "--all cannot be used with --%s", flag).WithHint("hactl status --help")
 		}
 	}
-	fleet := relay.Fleet{Parallel: c.Int("parallel"), Login: c.Duration("login-timeout")}
+	fleet := relay.Fleet{Getenv: e.getenv, Parallel: c.Int("parallel"), Login: c.Duration("login-timeout")}
 	if fleet.Parallel < 1 || fleet.Login <= 0 {
 		return exitcode.Errorf(exitcode.Usage, "--parallel and --login-timeout must be more than 0")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -30,9 +31,9 @@ func newCA() []byte {
 
 func encode(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
-// recordsOf returns what lookScript prints of identityFiles.
-func recordsOf(is identity, master bool) string {
-	record, ca := encode(fmt.Sprintf(`{"cluster":%q,"member":%q,"node":%[2]q}`, is.cluster, is.name)), encode(string(is.ca))
+// recordsOf returns what lookScript prints of identity.Files.
+func recordsOf(is identity.Record, master bool) string {
+	record, ca := encode(fmt.Sprintf(`{"cluster":%q,"member":%q,"node":%[2]q}`, is.Cluster, is.Name)), encode(string(is.CA))
 	if master {
 		return record + "\n\n\n" + ca + "\n"
 	}
@@ -42,15 +43,15 @@ func recordsOf(is identity, master bool) string {
 func TestAStrangerIsRefused(t *testing.T) {
 	for text, c := range map[string]struct {
 		host string
-		is   identity
+		is   identity.Record
 		only []string
 	}{
-		"w2: ssh leads to another machine, which is in no cluster":  {"w2", identity{}, nil},
-		"w2: ssh leads to another machine, w1 of cluster prod":      {"w2", identity{"w1", "prod", ourCA}, nil},
-		"m3: ssh leads to another machine, m3 of cluster test":      {"m3", identity{"m3", "test", theirCA}, nil},
-		"w1: ssh leads to another machine, with other keys than m1": {"w1", identity{"w1", "prod", theirCA}, nil},
-		"on m2: ssh leads to another machine, with other keys":      {"m1", identity{"m1", "prod", theirCA}, []string{"m1"}},
-		"on m3: ssh leads to another machine, with other keys":      {"m3", identity{"m3", "prod", theirCA}, []string{"m2"}},
+		"w2: ssh leads to another machine, which is in no cluster":  {"w2", identity.Record{}, nil},
+		"w2: ssh leads to another machine, w1 of cluster prod":      {"w2", identity.Record{Name: "w1", Cluster: "prod", CA: ourCA}, nil},
+		"m3: ssh leads to another machine, m3 of cluster test":      {"m3", identity.Record{Name: "m3", Cluster: "test", CA: theirCA}, nil},
+		"w1: ssh leads to another machine, with other keys than m1": {"w1", identity.Record{Name: "w1", Cluster: "prod", CA: theirCA}, nil},
+		"on m2: ssh leads to another machine, with other keys":      {"m1", identity.Record{Name: "m1", Cluster: "prod", CA: theirCA}, []string{"m1"}},
+		"on m3: ssh leads to another machine, with other keys":      {"m3", identity.Record{Name: "m3", Cluster: "prod", CA: theirCA}, []string{"m2"}},
 	} {
 		story(t, text, func(t *testing.T, w *world) {
 			w.boxes[c.host].is = c.is
@@ -60,13 +61,13 @@ func TestAStrangerIsRefused(t *testing.T) {
 		})
 	}
 	story(t, "where the last run stopped", func(t *testing.T, w *world) {
-		w.records["w1"], w.boxes["w1"].is = ownReason, identity{}
+		w.records["w1"], w.boxes["w1"].is = ownReason, identity.Record{}
 		expect(t, w, patch, exitcode.Refused, "nothing was changed: w1", "00000")
 	})
 	story(t, "the address has moved since the survey", func(t *testing.T, w *world) {
 		w.around = func(_ context.Context, _, what string, _ remote.Command, do func() error) error {
 			if what == "end m3" {
-				w.boxes["w1"].is.name = "w2"
+				w.boxes["w1"].is.Name = "w2"
 			}
 			return do()
 		}
@@ -79,12 +80,12 @@ func TestTheIdentityIsReadFromTheRecords(t *testing.T) {
 	s.write(t, "ca.crt", string(ourCA))
 	for _, c := range []struct {
 		file, text string
-		want       identity
+		want       identity.Record
 	}{
-		{layout.BootstrapJournalName, `{"master": "was reset"}`, identity{"", "", ourCA}},
-		{layout.WorkerJournalName, "{\n\"cluster\": \"prod\",\n\"node\": \"alias\"\n}\n", identity{"alias", "prod", ourCA}},
-		{layout.BootstrapJournalName, `{"master": "m4", "spare": {}}`, identity{"m4", "", ourCA}},
-		{layout.EtcdIntentName, `{"cluster": "prod", "member": "m1"}`, identity{"m1", "prod", ourCA}},
+		{layout.BootstrapJournalName, `{"master": "was reset"}`, identity.Record{Name: "", Cluster: "", CA: ourCA}},
+		{layout.WorkerJournalName, "{\n\"cluster\": \"prod\",\n\"node\": \"alias\"\n}\n", identity.Record{Name: "alias", Cluster: "prod", CA: ourCA}},
+		{layout.BootstrapJournalName, `{"master": "m4", "spare": {}}`, identity.Record{Name: "m4", Cluster: "", CA: ourCA}},
+		{layout.EtcdIntentName, `{"cluster": "prod", "member": "m1"}`, identity.Record{Name: "m1", Cluster: "prod", CA: ourCA}},
 	} {
 		s.write(t, c.file, c.text)
 		if err := m.look(t.Context(), ""); err != nil || !reflect.DeepEqual(m.identity, c.want) {

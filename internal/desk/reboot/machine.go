@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -44,7 +45,7 @@ type machine struct {
 	marked  string // the boot ID in its mark, if it had one that counts
 	outcome Outcome
 
-	identity identity // at the last look
+	identity identity.Record // at the last look
 }
 
 // mark says that the command has succeeded on a machine, and that it was then told to reboot.
@@ -61,7 +62,7 @@ func (m *machine) rebooted() bool { return m.marked != "" && m.marked != m.boot 
 // look reads the boot ID, the mark and the identity. A mark that is damaged, old or for another command counts as none.
 func (m *machine) look(ctx context.Context, command string) error {
 	var out bytes.Buffer
-	files := append([]string{bootFile, markFile}, identityFiles()...)
+	files := append([]string{bootFile, markFile}, identity.Files()...)
 	if err := m.call(ctx, &out, append([]string{"sh", "-c", lookScript, "sh"}, files...)...); err != nil {
 		return err
 	}
@@ -69,7 +70,7 @@ func (m *machine) look(ctx context.Context, command string) error {
 	if len(said) < len(files) || said[0] == "" {
 		return errors.New("its description of itself is incomplete")
 	}
-	m.boot, m.marked, m.identity = said[0], "", parseIdentity(said[2:])
+	m.boot, m.marked, m.identity = said[0], "", identity.Parse(said[2:])
 	var k mark
 	if json.Unmarshal(decode(said[1]), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
 		m.marked = k.Boot

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -54,7 +55,7 @@ func (*shell) Disconnect() {}
 func (s *shell) Run(_ context.Context, c remote.Command) error {
 	args := slices.Clone(c.Args)
 	for i, a := range args {
-		if args[i] = s.mutate.Replace(a); a == bootFile || a == markFile || a == lockFile || slices.Contains(identityFiles(), a) {
+		if args[i] = s.mutate.Replace(a); a == bootFile || a == markFile || a == lockFile || slices.Contains(identity.Files(), a) {
 			args[i] = s.file(a)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -77,9 +78,9 @@ type run struct {
 	Options
 	began time.Time
 
-	mu      sync.Mutex // for Progress and witness
-	witness identity   // a master's
-	known   sync.Map   // the masters that have been recognized, by name
+	mu      sync.Mutex      // for Progress and witness
+	witness identity.Record // a master's
+	known   sync.Map        // the masters that have been recognized, by name
 }
 
 // Run reboots the machines, and stops at the first that does not come back healthy. A worker that is down from

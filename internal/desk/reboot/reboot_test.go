@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -342,11 +343,11 @@ func TestRulesAndTheirMutants(t *testing.T) {
 			},
 		},
 		"every host is the one that the file means": {
-			func(w *world) { w.boxes["m1"].is.name = "w1" },
+			func(w *world) { w.boxes["m1"].is.Name = "w1" },
 			func(*world) around {
 				return func(host, what string, c remote.Command, do func() error) error {
 					if what == "look" && host == "m1" {
-						_, err := io.WriteString(c.Stdout, "boot0\n\n"+recordsOf(identity{"m1", "prod", ourCA}, true))
+						_, err := io.WriteString(c.Stdout, "boot0\n\n"+recordsOf(identity.Record{Name: "m1", Cluster: "prod", CA: ourCA}, true))
 						return err
 					}
 					return do()

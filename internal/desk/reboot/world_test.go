@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -43,7 +44,7 @@ type box struct {
 	staysDown    bool // after a reboot
 	sick         bool // it does not become healthy
 	commandFails bool
-	is           identity
+	is           identity.Record
 }
 
 const shutdownTakes, bootTakes = 3 * time.Second, 20 * time.Second
@@ -57,7 +58,7 @@ func newWorld(masters, workers int) *world {
 		w.cluster.Workers = append(w.cluster.Workers, config.Worker{Name: fmt.Sprint("w", i+1)})
 	}
 	for _, m := range w.cluster.Machines() {
-		w.boxes[m.Name] = &box{master: m.Master, is: identity{m.Name, "prod", ourCA}}
+		w.boxes[m.Name] = &box{master: m.Master, is: identity.Record{Name: m.Name, Cluster: "prod", CA: ourCA}}
 	}
 	return w
 }
@@ -138,7 +139,7 @@ func (h host) do(ctx context.Context, what string, c remote.Command) error {
 		return nil
 	}
 	h.calls = append(h.calls, h.self+": "+what)
-	if what != "ls" && (b.is.name != h.self || b.is.cluster != "prod" || !bytes.Equal(b.is.ca, ourCA)) {
+	if what != "ls" && (b.is.Name != h.self || b.is.Cluster != "prod" || !bytes.Equal(b.is.CA, ourCA)) {
 		h.harm = append(h.harm, what+" on a stranger")
 	}
 	_, away := h.records[h.self]

@@ -36,7 +36,8 @@ type Summary struct {
 // Fleet asks many clusters for their status.
 type Fleet struct {
 	Session  *remote.Session // must never ask the user
-	Parallel int             // clusters at a time
+	Getenv   func(string) string
+	Parallel int // clusters at a time
 	// Login is how long it may take to log in to one of a cluster's masters. Behind a jump host, where logins
 	// wait for their turn, only the Session's limit applies.
 	Login time.Duration
@@ -67,11 +68,11 @@ func (f Fleet) Status(ctx context.Context, all []contexts.Context) ([]Summary, e
 
 // ask completes sum with the report of the first master that gives one.
 func (f Fleet) ask(ctx context.Context, c contexts.Context, sum *Summary) error {
-	cluster, err := c.Cluster()
+	target, err := NewTarget(f.Getenv, c)
 	if err != nil {
 		return err
 	}
-	masters := Masters(cluster, "")
+	masters := mastersOf(target.Cluster, "")
 	sum.Masters = len(masters)
 	host := func(m config.Machine) *remote.Host {
 		m.Name = c.Name + "/" + m.Name // a connection of its own, even if two contexts name one machine
@@ -88,7 +89,7 @@ func (f Fleet) ask(ctx context.Context, c contexts.Context, sum *Summary) error 
 		if err != nil {
 			return errors.Join(append(failures, err)...)
 		}
-		if err = summarize(ctx, host(masters[i]), sum); err == nil {
+		if err = target.summarize(ctx, host(masters[i]), masters[i].Name, sum); err == nil {
 			sum.Via = masters[i].Name
 			return nil
 		}
@@ -108,9 +109,12 @@ func (f Fleet) login(ctx context.Context, masters []config.Machine, host func(co
 	return first(ctx, masters, func(ctx context.Context, m config.Machine) error { return host(m).Login(ctx) })
 }
 
-func summarize(ctx context.Context, h *remote.Host, sum *Summary) error {
+func (t Target) summarize(ctx context.Context, h *remote.Host, name string, sum *Summary) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, reportTime, fmt.Errorf("no report within %v", reportTime))
 	defer cancel()
+	if err := t.Verify(ctx, h, name); err != nil {
+		return err
+	}
 	var out limited
 	err := h.Run(ctx, remote.Command{Args: hactl([]string{exitcode.FormatEnv + "=json"}, "status", "--output=json"), Stdin: strings.NewReader(""), Stdout: &out})
 	var r struct { // little of status.Report, so that it reads those of other releases

@@ -11,15 +11,15 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
 // headStart is how long the first machine is tried alone.
 const headStart = time.Second
 
-// Masters returns c's masters, with the one called last, if any, at the end.
-func Masters(c *config.Cluster, last string) []config.Machine {
+// mastersOf returns c's masters, with the one called last, if any, at the end.
+func mastersOf(c *config.Cluster, last string) []config.Machine {
 	masters := slices.DeleteFunc(c.Machines(), func(m config.Machine) bool { return !m.Master })
 	if i := slices.IndexFunc(masters, func(m config.Machine) bool { return m.Name == last }); i >= 0 {
 		return slices.Concat(masters[:i], masters[i+1:], masters[i:i+1])
@@ -27,13 +27,14 @@ func Masters(c *config.Cluster, last string) []config.Machine {
 	return masters
 }
 
-// Pick returns one of the machines that responds and has been set up as a master: the first, unless that fails
-// or is slow. If there is none, the error has each one's reason.
-func Pick(ctx context.Context, s *remote.Session, masters []config.Machine) (*remote.Host, error) {
-	const probe = `command -v hactl >/dev/null && test -e "$HACTL_ROOT$1"`
+// Pick returns one of the masters that responds, has been set up, and belongs to the cluster: the first, unless that
+// fails or is slow. The one called last comes last. If there is none, the error has each one's reason.
+func (t Target) Pick(ctx context.Context, s *remote.Session, last string) (*remote.Host, error) {
+	masters := mastersOf(t.Cluster, last)
+	records := make([]identity.Record, len(masters))
 	i, err := first(ctx, masters, func(ctx context.Context, m config.Machine) error {
-		_, err := s.Host(m).Output(ctx, "sh", "-c", probe, "sh", layout.Layout{}.Kubeconfig("admin"))
-		if errors.As(err, new(*remote.ExitError)) {
+		is, master, err := t.look(ctx, s.Host(m), m.Name)
+		if records[slices.Index(masters, m)] = is; err == nil && !master {
 			return exitcode.Errorf(exitcode.Unreachable, "it has not been set up as a master").WithHint("hactl apply -f cluster.yaml")
 		}
 		return err
@@ -41,6 +42,7 @@ func Pick(ctx context.Context, s *remote.Session, masters []config.Machine) (*re
 	if err != nil {
 		return nil, err
 	}
+	t.trust(records[i])
 	return s.Host(masters[i]), nil
 }
 
