@@ -10,6 +10,6 @@
 //
 //   - Until all machines have passed their checks, none gets more than uploads.
 //   - Nothing is remembered between runs, and every task can be run again.
-//   - A run that loses the lock of a master stops.
+//   - A run that loses the lock of a master stops, and its commands end before a lock that it can no longer renew.
 //   - Tokens and keys travel on standard input.
 package apply

@@ -20,6 +20,10 @@ import (
 // heartbeat is well below the minute after which a machine takes a silent administrator for gone.
 const heartbeat = 10 * time.Second
 
+// commandLease ends a command of an administrator who has fallen silent before the lock is free. The lock's last
+// heartbeat may be older than the command's, and the command needs time to stop.
+const commandLease = 40 * time.Second
+
 // logIn does so on all masters at once, and reports all that fail.
 func (r *run) logIn(ctx context.Context, masters []config.Machine) error {
 	r.add(masters)

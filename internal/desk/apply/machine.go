@@ -56,7 +56,7 @@ func shell(args ...string) []string {
 func (m machine) hactl(ctx context.Context, secret string, args ...string) ([]byte, error) {
 	var out bytes.Buffer
 	err := m.host.Run(ctx, remote.Command{
-		Args: append([]string{"env", exitcode.FormatEnv + "=json", "hactl"}, args...), Secret: secret, Stdout: &out, Stderr: m.progress,
+		Args: append([]string{"env", exitcode.FormatEnv + "=json", "hactl"}, args...), Secret: secret, Lease: commandLease, Stdout: &out, Stderr: m.progress,
 	})
 	if exit := (*remote.ExitError)(nil); errors.As(err, &exit) {
 		err = exitcode.Parse(exit.Code, []byte(exit.Stderr))

@@ -9,8 +9,10 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Command is a program to run as root.
@@ -20,6 +22,9 @@ type Command struct {
 	Stdin          io.Reader
 	Secret         string    // one line
 	Stdout, Stderr io.Writer // nil: discarded
+	// Lease, for a command without Stdin, ends it when the machine has not heard from this process for so long: sshd
+	// may take hours to notice a connection that was lost silently. 0: it waits for sshd.
+	Lease time.Duration
 }
 
 // Run runs c. It returns an *ExitError if c fails, and otherwise an error that wraps ErrUnreachable
@@ -40,7 +45,7 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	}
 	script, input := direct, io.MultiReader(strings.NewReader(conn.input+mark+"\n"), c.Stdin)
 	if c.Stdin == nil {
-		script, input = tethered, strings.NewReader(conn.input+mark+"\n"+c.Secret+"\n")
+		script, input = tethered(c.Lease), strings.NewReader(conn.input+mark+"\n"+c.Secret+"\n")
 	}
 	cmd := h.ssh(ctx, false, shared, commandLine(slices.Concat(conn.sudo, []string{"sh", "-c", script, "sh"}, c.Args)...))
 	var stderr tail
@@ -53,9 +58,15 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	if err != nil {
 		return fmt.Errorf("start ssh: %w", err)
 	}
+	running, ended := context.WithCancel(ctx)
+	defer ended()
 	go func() {
 		if _, _ = io.Copy(stdin, input); c.Stdin != nil {
 			_ = stdin.Close()
+			return
+		}
+		for c.Lease > 0 && sleep.For(running, c.Lease/8) {
+			_, _ = io.WriteString(stdin, ".\n")
 		}
 	}()
 	err = cmd.Wait()

@@ -2,10 +2,12 @@ package remote
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // mark separates what belongs to a command from what precedes it: on its input, a password that sudo
@@ -21,10 +23,17 @@ const (
 		`export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
 	// direct gives the command the rest of the input.
 	direct = prologue + `exec "$@"`
-	// tethered gives it one line, and ends it when the input ends.
-	tethered = prologue + `IFS= read -r l; exec 3<&0; { [ -z "$l" ] || printf '%s\n' "$l"; } | "$@" 3<&- & p=$!; ` +
-		`{ read -r l <&3; kill $p; } >/dev/null 2>&1 & w=$!; wait $p; c=$?; kill $w 2>/dev/null; exit $c`
 )
+
+// tethered gives the command one line, and ends it when the input ends or, with a lease, has been silent for so long.
+func tethered(lease time.Duration) string {
+	wait := `read -r l <&3`
+	if lease > 0 {
+		wait = fmt.Sprintf(`while [ -n "$(timeout %g head -n 1 <&3)" ]; do :; done`, lease.Seconds())
+	}
+	return prologue + `IFS= read -r l; exec 3<&0; { [ -z "$l" ] || printf '%s\n' "$l"; } | "$@" 3<&- & p=$!; ` +
+		`{ ` + wait + `; kill $p; } >/dev/null 2>&1 & w=$!; wait $p; c=$?; kill $w 2>/dev/null; exit $c`
+}
 
 // quoter keeps backslashes outside the quotes, where fish reads them as sh does.
 var quoter = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
