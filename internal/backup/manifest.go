@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"path"
 	"strings"
 	"time"
@@ -53,6 +54,19 @@ type Member struct {
 	ID       string   `json:"id"`
 	Role     string   `json:"role"`
 	PeerURLs []string `json:"peerURLs"`
+}
+
+// Addresses returns the names of the Members, by address.
+func (m Manifest) Addresses() map[string]string {
+	at := map[string]string{}
+	for _, member := range m.Members {
+		for _, text := range member.PeerURLs {
+			if u, err := url.Parse(text); err == nil {
+				at[u.Hostname()] = member.Name
+			}
+		}
+	}
+	return at
 }
 
 // Versions are the versions of the cluster's binaries.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/backup"
@@ -93,5 +95,6 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string) (*
 	m := r.Manifest
 	return &plan.Backup{
 		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes, CA: r.Files["etc/kubernetes/pki/ca.crt"],
+		Masters: slices.Sorted(maps.Keys(m.Addresses())),
 	}, key, nil
 }

@@ -18,6 +18,7 @@ type Result struct {
 	DryRun     bool              `json:"dryRun"`
 	Changed    bool              `json:"changed"` // in a dry run: would be
 	Tasks      []Outcome         `json:"tasks"`
+	Settings   []plan.Change     `json:"settings"`
 	Skipped    map[string]string `json:"skipped"`
 	Errors     []Failure         `json:"errors"`
 	Notes      []string          `json:"notes"`
@@ -49,13 +50,14 @@ type Failure struct {
 const pending = "pending"
 
 func newResult(cfg Config) *Result {
-	return &Result{Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
+	return &Result{Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Settings: []plan.Change{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
 }
 
 func (r *Result) planned(p *plan.Plan) {
 	for _, t := range p.Tasks() {
 		r.Tasks = append(r.Tasks, Outcome{Machine: t.Machine, Action: t.Action, About: t.About, State: pending})
 	}
+	r.Settings = append(r.Settings, p.Changes...)
 	changes := slices.ContainsFunc(r.Tasks, func(o Outcome) bool { return !o.Action.OnlyReads() })
 	r.Skipped, r.Notes, r.Changed = p.Skipped, append(r.Notes, p.Notes...), r.DryRun && changes
 }

@@ -42,7 +42,7 @@ func Check(path, cluster string) error {
 }
 
 // Write creates or updates the file, with mode 0600. It keeps the file's certificate until that nears its
-// end, and what kubectl config has set. If the file was for another cluster of the same name, a copy stays
+// end, and what kubectl config has set. If the file was for another cluster of the same name, or for other masters, a copy stays
 // beside it. It refuses a file that it has not written.
 func Write(o Options) (changed bool, err error) {
 	if o, err = o.complete(); err != nil {
@@ -75,7 +75,7 @@ func Write(o Options) (changed bool, err error) {
 	if fi, err := os.Stat(target); err == nil && fi.Mode().Perm()&0o077 == 0 && bytes.Equal(before, after) {
 		return false, nil
 	}
-	if old.Cluster != "" && (old.User != fresh.User || !shareCA(have.CA, fresh.CA)) {
+	if old.Cluster != "" && (old.User != fresh.User || !shareCA(have.CA, fresh.CA) || !old.hasMasterOf(o.Cluster)) {
 		if err := atomicfile.KeepCopy(target); err != nil {
 			return false, fmt.Errorf("keep a copy of %s: %w", o.Path, err)
 		}

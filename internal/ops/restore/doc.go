@@ -14,6 +14,7 @@
 //   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.
 //   - Nothing is deleted: data, keys and configuration are moved aside or copied first.
 //   - Only files that the configuration names are written, and none is overwritten.
-//   - There are never two clusters: a restore refuses while an old member runs that does not take part.
+//   - There are never two clusters: a restore refuses while an old member runs that does not take part. Only a
+//     practice copy, which cannot reach the original, may run beside it.
 //   - After an interruption at any point the same command continues, or Undo goes back.
 package restore

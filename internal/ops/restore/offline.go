@@ -96,17 +96,20 @@ func (r *run) writeConfig() error {
 // refuseRunning refuses while this machine's member runs, or another one at an address from the
 // configuration or the backup: there would be two clusters.
 func (r *run) refuseRunning(ctx context.Context) error {
-	at := r.src.members()
+	at := r.src.Manifest.Addresses()
 	for _, m := range r.cluster.Masters {
 		at[m.Address] = m.Name
 	}
 	delete(at, r.self.Address)
-	running, err := reachable(ctx, at)
+	running, err := reachable(ctx, at, etcdAccepts)
 	if err != nil {
 		return err
 	}
 	if running != "" {
 		return exitcode.Errorf(exitcode.Refused, "etcd still runs on %s: there would be two clusters", running).WithHint("%s", r.StopHint)
+	}
+	if err := r.refuseOldMembers(ctx); err != nil {
+		return err
 	}
 	if memberStopped(r.layout) {
 		return nil

@@ -27,6 +27,9 @@ func (r *run) plan() (err error) {
 	if err := r.identify(); err != nil {
 		return err
 	}
+	if err := r.refuseLeakyPractice(); err != nil {
+		return err
+	}
 	keysMove, err := r.keysMove()
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -235,19 +234,6 @@ func (s *Source) unpackConfig() (file string, err error) {
 		}
 	}
 	return file, nil
-}
-
-// members returns the names of the backup's etcd members, by address.
-func (s *Source) members() map[string]string {
-	at := map[string]string{}
-	for _, m := range s.Manifest.Members {
-		for _, text := range m.PeerURLs {
-			if u, err := url.Parse(text); err == nil {
-				at[u.Hostname()] = m.Name
-			}
-		}
-	}
-	return at
 }
 
 // about says what is restored, and so what is lost.

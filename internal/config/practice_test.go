@@ -1,0 +1,41 @@
+package config
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+)
+
+func TestAPracticeCopyKnowsNothingOutsideItsMasters(t *testing.T) {
+	for _, version := range []string{V1, V1Alpha1} {
+		original, err := Parse("cluster.yaml", []byte(`{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
+masters: [{name: m1, address: 10.0.0.11}], workers: [{name: outside, address: 10.9.9.1}],
+frontDoor: {host: outside.example.com, vip: 10.9.9.2, vipHooks: {take: [/bin/outside]}, sans: [outside.example.org]},
+apiServer: {extraArgs: {event-ttl: 2h}},
+singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: outside, command: [/bin/outside]}],
+addons: {logging: {enabled: true, elasticsearch: {url: "https://outside"}}, monitoring: {enabled: true, alertmanagers: ["outside:9093"]}},
+etcd: {backup: {to: ["s3://outside/prod", "dir:///mnt/outside"], s3: {endpoint: "https://outside"}}}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		before, _ := Marshal(original)
+		text, err := BriefWithVersion(original.ForPractice())
+		if err != nil {
+			t.Fatal(err)
+		}
+		read, err := Parse("cluster.yaml", text)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, text)
+		}
+		if s := string(text); strings.Contains(s, "outside") || strings.Contains(s, "10.9.9.") || !strings.Contains(s, "event-ttl") || read.MastersAreNodes() {
+			t.Errorf("the copy's file:\n%s", s)
+		}
+		once, _ := Marshal(read)
+		if twice, _ := Marshal(read.ForPractice()); !bytes.Equal(once, twice) { // hactl restore checks a copy's file in this way
+			t.Errorf("a copy of the copy differs:\n%s", twice)
+		}
+		if after, _ := Marshal(original); !read.IsPractice() || original.IsPractice() || !bytes.Equal(before, after) {
+			t.Errorf("the copy is not marked, or the original has changed:\n%s", after)
+		}
+	}
+}
