@@ -111,6 +111,9 @@ func runApply(c *cli.Context, e *env) error {
 		return err
 	}
 	cfg.NamesVersion = config.NamesVersion(append([]string{file}, source.DropIns()...)...)
+	if cfg.Files, err = apply.ReadNamedFiles(cluster, filepath.Dir(file)); err != nil {
+		return err
+	}
 	if c.IsSet("restore") {
 		dir, err := os.MkdirTemp("", "hactl-restore-")
 		if err != nil {

@@ -24,6 +24,7 @@ type Config struct {
 	plan.Wish
 	Host     func(config.Machine) Host
 	Identity []byte // the key of Wish.Backup
+	Files    NamedFiles
 	DryRun   bool
 	Parallel int    // how many machines are worked on together; 0: DefaultParallel
 	By       string // the user, for others who find the machines locked
@@ -46,6 +47,7 @@ const DefaultParallel = 32
 type run struct {
 	Config
 	machines map[string]machine
+	copies   map[string][]string // what each machine has of the Files
 	world    plan.World
 	plan     *plan.Plan
 	board    *board
@@ -60,7 +62,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
 	r := &run{
 		Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish, Machines: map[string]plan.Facts{}},
-		board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
+		copies: map[string][]string{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
 	return r.result, r.result.fail(r.apply(ctx))
 }
@@ -126,7 +128,7 @@ func (r *run) look(ctx context.Context, listed []config.Machine) error {
 func (r *run) add(machines []config.Machine) {
 	for _, m := range machines {
 		if _, known := r.machines[m.Name]; !known {
-			r.machines[m.Name] = machine{r.Host(m), r.board.of(m.Name)}
+			r.machines[m.Name] = machine{r.Files.behindProxy(r.Host(m)), r.board.of(m.Name)}
 		}
 	}
 }
@@ -135,14 +137,15 @@ func (r *run) survey(ctx context.Context, machines []config.Machine) error {
 	r.add(machines)
 	var mu sync.Mutex
 	return each(r.Parallel, machines, func(m config.Machine) error {
-		f, err := r.machines[m.Name].survey(ctx, r.Cluster)
+		f, copies, err := r.machines[m.Name].survey(ctx, r.Cluster)
+		f.Current = f.Current && slices.Equal(copies, r.Files.checksums())
 		if errors.Is(err, remote.ErrUnreachable) {
 			r.machines[m.Name].say("%v", err)
 			f, err = plan.Facts{Down: true}, nil
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		r.world.Machines[m.Name] = f
+		r.world.Machines[m.Name], r.copies[m.Name] = f, copies
 		return fault(m.Name, err)
 	})
 }
@@ -179,6 +182,9 @@ func (r *run) change(ctx context.Context) error {
 	if r.board.prepared(err); err != nil {
 		return err
 	}
+	if err := r.withCopies(ctx, r.Files.bring); err != nil {
+		return err
+	}
 	r.masterToken = sync.OnceValues(func() ([]byte, error) { return r.newMasterToken(ctx) })
 	defer r.workerToken.revoke(ctx, r.lead())
 	var failed []error
@@ -189,6 +195,7 @@ func (r *run) change(ctx context.Context) error {
 		}
 	}
 	r.tidy(ctx)
+	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers))                   // only now, when no setting names them
 	if r.result.see("", nil); r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
 		r.result.see(r.leadName(), r.status(ctx))
 	}

@@ -32,12 +32,13 @@ survey() {
 	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done
 	sed -n 's/^ *image: .*kube-apiserver[^:]*:\([^@"]*\).*/kubeadm \1/p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null
 	[ ! -f $state-adopt/before.json ] || echo adopting
+	(cd /etc/hactl/files && sha256sum auth.json ca.crt proxy-login) 2>/dev/null | sed 's/^/copy /'
 	file ca /etc/kubernetes/pki/ca.crt
 	case $(readlink "$1/kube-apiserver") in
 	v*/*) echo "kubernetes $(dirname "$(readlink "$1/kube-apiserver")")" ;;
 	*) [ ! -x "$1/kube-apiserver" ] || echo "kubernetes $("$1/kube-apiserver" --version | cut -d' ' -f2)" ;;
 	esac
-	changed() { [ -z "$(find -L "$@" 2>/dev/null)" ] || echo changed; }
+	changed() { [ -z "$(find -L /etc/hactl/files/* "$@" 2>/dev/null)" ] || echo changed; }
 	if [ -f $state/bootstrap.json ] || [ -f $state/etcd-intent.json ]; then
 		file config /etc/hactl/cluster.yaml
 		changed /etc/hactl/cluster.yaml "$(command -v hactl)" -cnewer $state/bootstrap.json
@@ -155,7 +156,7 @@ import() {
 # forget_node KUBECTL NAME deletes the node of a machine that is gone. Kubernetes takes a minute to notice that,
 # counted from the recovery if it had lost its quorum.
 forget_node() {
-	export KUBECONFIG=/etc/kubernetes/admin.conf
+	export KUBECONFIG=/etc/kubernetes/admin.conf NO_PROXY='*'
 	ready=$("$1" get node --ignore-not-found -o 'jsonpath={.status.conditions[?(@.type=="Ready")].status}' -- "$2")
 	[ "$ready" != True ] || "$1" wait --for=condition=Ready=Unknown --timeout=2m "node/$2" ||
 		fail "its node is still ready, but ssh does not lead to it: run hactl leave --drain on it, or switch it off"

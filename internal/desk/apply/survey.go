@@ -25,13 +25,20 @@ import (
 //go:embed machine.sh
 var script string
 
-// survey asks a machine what it is, and changes nothing.
-func (m machine) survey(ctx context.Context, c *config.Cluster) (plan.Facts, error) {
+// survey asks a machine what it is, and changes nothing. copies has the checksum and the name of each of its
+// NamedFiles. They are not among the Facts, which are shown: a checksum lets one guess a password.
+func (m machine) survey(ctx context.Context, c *config.Cluster) (f plan.Facts, copies []string, err error) {
 	out, err := m.call(ctx, nil, "survey", c.Kubernetes.BinDir)
 	if err != nil {
-		return plan.Facts{}, err
+		return f, nil, err
 	}
-	return parseSurvey(out)
+	for line := range strings.Lines(string(out)) {
+		if file, ok := strings.CutPrefix(line, "copy "); ok {
+			copies = append(copies, strings.Fields(file)...)
+		}
+	}
+	f, err = parseSurvey(out)
+	return f, copies, err
 }
 
 // parseSurvey reads lines of KEY VALUE.

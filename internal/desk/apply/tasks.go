@@ -170,7 +170,7 @@ func (r *run) kubectl() string { return path.Join(r.Cluster.Kubernetes.BinDir, "
 
 // drains reports whether a machine that is to leave has a node, and refuses if its pods would be lost.
 func (r *run) drains(ctx context.Context, name string) (bool, error) {
-	node, err := r.lead().output(ctx, r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "get", "node", "--ignore-not-found", "-o", "name", "--", name)
+	node, err := r.lead().output(ctx, "env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "get", "node", "--ignore-not-found", "-o", "name", "--", name)
 	if err != nil || len(node) == 0 {
 		return false, err
 	}
