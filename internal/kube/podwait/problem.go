@@ -17,8 +17,8 @@ type Problem struct {
 
 const pullHint = "let this machine reach the registry, or set images.mirror, or bring the images along: docs/images.md"
 
-// pullPrefix is what the kubelet puts before the runtime's error while it backs off, and what gRPC does.
-var pullPrefix = regexp.MustCompile(`^(Back-off pulling image "[^"]*": )?(ErrImagePull: )?(rpc error: code = \w+ desc = )?`)
+// pullPrefix is what the kubelet, gRPC and containerd put before the cause, naming the image each time.
+var pullPrefix = regexp.MustCompile(`^((Back-off pulling image|failed to (get sandbox image|pull image|pull and unpack image|resolve reference)) "[^"]*": |ErrImagePull: |rpc error: code = \w+ desc = )*`)
 
 // logs has what the API does not know of a pod. Both return "" if they have nothing.
 type logs interface {
@@ -56,13 +56,14 @@ func problemOf(p *corev1.Pod, l logs) Problem {
 
 // sandboxProblem does not name the pod for a failed pull, which all pods share.
 func sandboxProblem(name, why string) Problem {
-	switch why = pullPrefix.ReplaceAllString(why, ""); {
+	cause := pullPrefix.ReplaceAllString(why, "")
+	switch {
 	case why == "":
 		return Problem{}
 	case strings.Contains(why, "pull"):
-		return Problem{"no pod can start, because the sandbox image cannot be pulled: " + why, pullHint}
+		return Problem{"no pod can start, because the sandbox image cannot be pulled: " + cause, pullHint}
 	}
-	return Problem{name + " gets no sandbox: " + why, "journalctl -u kubelet -u containerd"}
+	return Problem{name + " gets no sandbox: " + cause, "journalctl -u kubelet -u containerd"}
 }
 
 // pressureOf returns why the node itself repels pods.

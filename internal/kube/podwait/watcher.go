@@ -39,6 +39,9 @@ type Watcher struct {
 	since   map[string]time.Time // when a pod was first seen to be unschedulable
 }
 
+// Warning formats p like a finding of preflight.
+func (p Problem) Warning() string { return "warning: " + p.Text + "\n  try: " + p.Hint }
+
 // Current returns the problems that the last look has found.
 func (w *Watcher) Current() []Problem { return w.current }
 

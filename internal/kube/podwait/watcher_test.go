@@ -65,7 +65,7 @@ func TestItSaysWhyAPodWaits(t *testing.T) {
 	if err := atomicfile.MkdirWrite(filepath.Join(logs, "kube-system_dns_u/c/2.log"), []byte(text), 0o600, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	const noPause = `"rpc error: code = Unknown desc = failed to get sandbox image \"pause\": failed to pull image: 403 Forbidden"`
+	const noPause = `"rpc error: code = Unknown desc = failed to get sandbox image \"pause\": failed to pull image \"pause\": HEAD https://r.test/v2/pause: 403 Forbidden"`
 	creating := waits("ContainerCreating", "")
 	for name, c := range map[string]struct {
 		cluster
@@ -75,7 +75,7 @@ func TestItSaysWhyAPodWaits(t *testing.T) {
 		"the API is down":   {cluster{node: "down"}, "", ""},
 		"another's pod":     {cluster{pods: strings.Replace(pod("a", waits("ErrImagePull", "no")), "w1", "w2", 1)}, "", ""},
 		"a failed pull":     {cluster{pods: pod("a", waits("ErrImagePull", "401 Unauthorized"))}, "", "2s the image r.test/a:1 cannot be pulled: 401 Unauthorized; let this machine reach"},
-		"no sandbox image":  {cluster{pods: pod("a", creating) + pod("b", creating)}, sandboxLine("a", noPause) + sandboxLine("b", noPause), `2s no pod can start, because the sandbox image cannot be pulled: failed to get sandbox image "pause"`},
+		"no sandbox image":  {cluster{pods: pod("a", creating) + pod("b", creating)}, sandboxLine("a", noPause) + sandboxLine("b", noPause), `2s no pod can start, because the sandbox image cannot be pulled: HEAD https://r.test/v2/pause: 403 Forbidden; `},
 		"no sandbox":        {cluster{pods: pod("a", creating)}, sandboxLine("a", `"old"`) + sandboxLine("a", "<\n\trunc failed:\n\tno cgroup\n >"), "2s pod a gets no sandbox: runc failed: no cgroup; journalctl"},
 		"a crash loop":      {cluster{pods: pod("dns", waits("CrashLoopBackOff", "")+", restartCount: 2, lastState: {terminated: {exitCode: 1}}")}, "", "2s pod dns keeps crashing, with exit code 1: Loop detected [2J; kubectl -n kube-system logs dns -c c"},
 		"a crash, no log":   {cluster{pods: pod("a", "restartCount: 1, state: {terminated: {exitCode: 137, reason: OOMKilled}}")}, "", "2s pod a keeps crashing, with exit code 137: OOMKilled"},

@@ -4,11 +4,16 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/images"
+	"github.com/hactl/hactl/internal/kube/podwait"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
@@ -78,13 +83,29 @@ func (r *run) moveIntoPods(ctx context.Context) (note string, err error) {
 
 func (r *run) tryPod(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, trialWithin, errors.New("the kubelet has not started a trial pod"))
+	var explaining sync.WaitGroup
+	defer explaining.Wait()
 	defer cancel()
+	explaining.Go(func() { r.explainPods(ctx) })
 	program := filepath.Join(r.cluster.Kubernetes.BinDir, master.APIServer)
 	if err := staticpod.Try(ctx, r.host.Pod(trialPod, program, "--version")); err != nil {
 		return exitcode.Errorf(exitcode.Unhealthy, "Kubernetes' components still run under systemd: %w", err).
 			WithHint("journalctl -u kubelet; it needs the image %s, and the staticPodPath %s; then run the same command again", images.Pause, staticpod.Manifests(r.cfg.Layout))
 	}
 	return nil
+}
+
+// explainPods warns of what keeps this master's pods from running, until ctx ends.
+func (r *run) explainPods(ctx context.Context) {
+	api, err := kube.API(r.cfg.Layout.Kubeconfig("super-admin"))
+	if err != nil {
+		return // the trial does not need the API
+	}
+	defer api.Close()
+	w := podwait.Watcher{Node: strings.ToLower(r.self.Name), PodLogs: r.cfg.Layout.Under("/var/log/pods"), Warn: func(p podwait.Problem) { r.Say("%s", p.Warning()) }}
+	for sleep.For(ctx, time.Second) {
+		w.Look(ctx, api, false)
+	}
 }
 
 // sweepPods removes the manifests of stand-ins that were killed, and have no successor.

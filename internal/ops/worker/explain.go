@@ -14,7 +14,7 @@ func (r *run) explainPods(ctx context.Context, api *apiclient.Client) {
 	if r.pods == nil {
 		r.pods = &podwait.Watcher{
 			Node: r.record.Node, PodLogs: r.cfg.Layout.Under("/var/log/pods"),
-			Warn: func(p podwait.Problem) { r.Say("warning: %s\n  try: %s", p.Text, p.Hint) },
+			Warn: func(p podwait.Problem) { r.Say("%s", p.Warning()) },
 		}
 	}
 	if r.cfg.master == nil {

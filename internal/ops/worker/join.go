@@ -247,7 +247,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return note, err
 	}
 	if err := r.restartStaleFlannel(ctx); err != nil { // pods must not hold up a repair
-		r.Say("if this node's address has changed, delete its pod of flannel in kube-system; hactl could not: %v", err)
+		r.Say("warning: if this node's address has changed, delete its pod of flannel in kube-system; hactl could not: %v", err)
 	}
 	if !r.record.Pending {
 		return note, nil
