@@ -101,6 +101,10 @@ func judgeAddress(f *Facts, v *verdict) {
 		v.Add(Error, fix,
 			"%s, the address of master %s, is on no interface of this machine (it has %s)", m.Address, m.Name, addressesInWords(f.Addresses))
 	}
+	if m.SecondAddress != "" && f.Cluster.MastersAreNodes() && !isLocal(m.SecondAddress, f.Addresses) {
+		v.Add(f.unlessMember(), "correct its secondAddress in the configuration",
+			"%s, the second address of master %s, is on no interface of this machine (it has %s)", m.SecondAddress, m.Name, addressesInWords(f.Addresses))
+	}
 	for _, p := range f.others() {
 		if p.Address == m.Address && p.Name != m.Name {
 			v.Add(Error, "correct masters in the configuration, the same on every master",

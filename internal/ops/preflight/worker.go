@@ -163,7 +163,7 @@ func (w worker) checks() []check {
 		{CheckSwap, nil, w.judgeSwap},
 		{CheckMemory, nil, w.judgeMemory},
 		{CheckSpace, nil, w.judgeDisks},
-		{CheckRuntime, nil, w.judgeRuntime},
+		{CheckRuntime, w.withoutContainerd, w.judgeRuntime},
 	}
 	if len(w.cfg.Addresses) > 0 {
 		all = append(all, check{CheckAddress, nil, w.judgeAddresses})
@@ -203,6 +203,13 @@ func judgeKubeProxy(f *Facts, v *verdict) {
 
 // noNode is the other way out for a master that lacks what a node needs.
 const noNode = "; or set mastersAsNodes: none in cluster.yaml"
+
+func (w worker) withoutContainerd(*Facts) string {
+	if w.cfg.Master == nil && w.containerd == "" {
+		return "there is no containerd; hactl join --worker looks for other runtimes"
+	}
+	return ""
+}
 
 func (w worker) judgeRuntime(_ *Facts, v *verdict) {
 	if !w.runtime && w.cfg.Master != nil {
