@@ -8,7 +8,7 @@ GOLANGCI ?= v2.15.0
 TOOLS    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)
 KUBEBIN  := $(GO) run ./tools/kubebin
-TAGS     := e2e,upgrade,alerts,lab,faults,systemd,browser,prometheus
+TAGS     := e2e,upgrade,alerts,lab,vm,faults,systemd,browser,prometheus
 
 # One way of compiling for all but the race detector, which needs cgo: what one
 # target has compiled, the others find in the cache.
@@ -154,6 +154,12 @@ journey: ## hactl apply on systemd hosts, an application, a network policy, a we
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
 	@for set in peers kwok node cni addons collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
+
+.PHONY: vm
+vm: ## a master and a worker with a kernel of their own, SELinux, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
+	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
+	@for set in kube node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages
 
 .PHONY: conformance
 conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'

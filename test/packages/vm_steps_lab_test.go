@@ -1,0 +1,135 @@
+//go:build lab && vm
+
+package packages
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/hactl/hactl/test/hosts/vm"
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/programs"
+)
+
+// apply runs the README's command.
+func (v *vmSite) apply(s site) { v.desk(s, block(s.t, "README.md", "hactl apply")) }
+
+// application runs the README's commands. kube-proxy hears of the pod later than kubectl does.
+func (v *vmSite) application(s site) {
+	all := commands(block(s.t, "README.md", "--image=nginx"))
+	v.desk(s, strings.Join(all[:len(all)-1], "\n"))
+	v.serves(s)
+}
+
+// serves waits until the cluster is healthy and the README's application answers.
+func (v *vmSite) serves(s site) {
+	s.t.Helper()
+	all := commands(block(s.t, "README.md", "--image=nginx"))
+	v.desk(s, eventually(all[len(all)-1]+" | grep 'this is web'")+eventually("hactl status"))
+}
+
+// greedy reports its confinement, and then takes more memory than it may.
+const greedy = `apiVersion: v1
+kind: Pod
+metadata: {name: greedy}
+spec:
+  nodeName: %s
+  restartPolicy: Never
+  containers:
+  - name: busybox
+    image: %s
+    resources: {limits: {memory: 64Mi}}
+    command: [sh, -c, 'cat /sys/fs/cgroup/memory.max /proc/self/attr/current; exec dd if=/dev/zero of=/dev/null bs=200M count=1']
+`
+
+func (v *vmSite) memoryLimit(s site) {
+	v.desk(s, fmt.Sprintf("kubectl apply -f - <<'END'\n"+greedy+"END\n", v.node, images.BusyboxName))
+	if got := v.desk(s, eventually("kubectl get pod greedy -o 'jsonpath={..state.terminated.reason}' | grep .")); got != "OOMKilled" {
+		s.t.Errorf("the pod ended as %s, want OOMKilled", got)
+	}
+	said := v.desk(s, "kubectl logs greedy; kubectl delete pod greedy")
+	if !strings.Contains(said, fmt.Sprint(64<<20)) || v.system == vm.Cloud && !strings.Contains(said, "apparmor.d (enforce)") {
+		s.t.Errorf("the pod had no limit, or no AppArmor profile:\n%s", said)
+	}
+	v.run(s, "systemctl list-units --no-legend 'cri-containerd-*.scope' | grep -c scope") // the systemd driver
+}
+
+// restarts runs a command that ends this boot, and waits for the next.
+func (v *vmSite) restarts(s site, command string) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), slowPatience)
+	defer cancel()
+	old, err := v.machine.BootID(ctx)
+	s.ok(err)
+	v.run(s, fmt.Sprintf("systemd-run --on-active=3 --timer-property=AccuracySec=1s sh -c %q", command))
+	s.ok(v.machine.AwaitBoot(ctx, old))
+}
+
+// The machine comes back under another host name, as cloud-init or DHCP may give it.
+func (v *vmSite) reboot(s site) {
+	v.run(s, "echo renamed >/etc/hostname; echo 127.0.1.1 renamed >>/etc/hosts")
+	v.restarts(s, "systemctl reboot")
+	v.serves(s)
+}
+
+// What the API has acknowledged stays, although what the kernel had not written is lost.
+func (v *vmSite) powerCut(s site) {
+	v.run(s, "sysctl vm.dirty_expire_centisecs=360000; echo lost >/root/unsynced") // so that the proof below is no race
+	v.desk(s, "kubectl create configmap acknowledged")
+	s.ok(v.machine.PowerOff(s.t.Context()))
+	v.powerOn(s)
+	v.run(s, "test ! -s /root/unsynced")
+	v.serves(s)
+	v.desk(s, "kubectl get configmap acknowledged")
+}
+
+// With kernel.panic=0, a kernel that has crashed hangs for ever, unless the watchdog resets the machine.
+func (v *vmSite) hang(s site) {
+	v.run(s, "cd /sys/class/watchdog/watchdog0; grep . identity max_timeout; grep -x active state; test $(cat timeout) -le $(cat max_timeout)")
+	v.restarts(s, "sysctl kernel.panic=0; echo c >/proc/sysrq-trigger")
+	console, err := v.machine.Console()
+	if s.ok(err); !strings.Contains(console, "Kernel panic") || strings.Contains(console, "Rebooting in") {
+		s.t.Error("the machine did not hang")
+	}
+	v.serves(s)
+}
+
+// A patch release reaches the master and the kubelets by its number in cluster.yaml.
+func (v *vmSite) upgrade(s site) {
+	mirror := s.mirrorForHosts()
+	v.run(s, fmt.Sprintf("echo '%s' >/etc/ssl/certs/mirror.pem", mirror.CA))
+	patched := s.publish(mirror, programs.NextPatch(programs.Kube), programs.NextPatch(programs.Node))
+	s.ok(images.OpenRegistry(s.Lab).Push(s.t.Context(), v.images(s, patched)...))
+	v.desk(s, fmt.Sprintf(`rm -f prod.age; hactl backup save --context prod prod.age
+		sed -i /^kubernetes:/d cluster.yaml; echo 'kubernetes: {version: %s}' >>cluster.yaml; export HACTL_KUBE_RELEASE_URL=%s
+		`, patched, mirror.URL)+block(s.t, "README.md", "hactl apply"))
+	v.desk(s, fmt.Sprintf("kubectl get --raw /version | grep -F %[1]s; kubectl get node %[2]s | grep -v SchedulingDisabled | grep -F %[1]s", patched, v.node))
+	v.desk(s, "kubectl get pod client || kubectl run client --image=busybox -- sleep 3600") // a drain removes a pod that nothing manages
+	v.serves(s)
+}
+
+// The control plane has come up at its first attempt, however slowly.
+func (v *vmSite) nothingRestarted(s site) {
+	const units = "hactl-etcd kube-apiserver hactl-lb hactl-agent podmaster@kube-scheduler podmaster@kube-controller-manager"
+	v.run(s, "cat /proc/pressure/cpu; systemctl show -p Id,CPUUsageNSec kubelet "+units)
+	if got := v.run(s, "systemctl show -P NRestarts "+units+" | xargs"); got != "0 0 0 0 0 0" {
+		s.t.Errorf("restarts of %s: %s", units, got)
+	}
+	if got := v.run(s, "journalctl -u 'podmaster@*' | grep -c 'the command runs'"); got != "2" {
+		s.t.Errorf("the scheduler and the controller manager were started %s times, want once each", got)
+	}
+}
+
+// leftovers lists what a reset must remove, and a reboot must not bring back.
+const leftovers = `pgrep -a '^(hactl|podmaster|kube|containerd-shim|pause|podwork|flanneld|coredns)' || true
+	ls -d /var/lib/hactl/* /etc/kubernetes/pki/* /var/lib/kubelet/pods/* /etc/cni/net.d/* /sys/class/net/{cni0,flannel.1} \
+		/etc/systemd/system/{hactl,kube,podmaster}* /etc/systemd/system.conf.d/*hactl* 2>/dev/null || true
+	grep /var/lib/kubelet /proc/mounts || true
+	grep -Hx active /sys/class/watchdog/*/state || true`
+
+func (v *vmSite) isClean(s site) {
+	s.t.Helper()
+	if left := v.run(s, leftovers); left != "" {
+		s.t.Errorf("left on the machine:\n%s", left)
+	}
+}
