@@ -47,7 +47,9 @@ func maintenanceCommand(e *env) *cli.Command {
 			{
 				Name: "end", Usage: "bring a machine back into service, and wait until it is healthy", ArgsUsage: "MACHINE",
 				Description: "Undoes what begin did: a node that was cordoned before stays cordoned.",
-				Flags:       flags(timeout(), force("do not wait until it is healthy"), dryRunFlag()),
+				Flags: flags(timeout(), force("do not wait until it is healthy"), dryRunFlag(), &cli.BoolFlag{
+					Name: "wait-for-workloads", EnvVars: []string{"HACTL_WAIT_FOR_WORKLOADS"}, Usage: "also wait until the evicted workloads have as many ready pods as before",
+				}),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.End, func(*maintenance.Result) string { return "%s is not in maintenance" })
 				},
@@ -95,6 +97,7 @@ func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance
 	r, err := do(c.Context, maintenance.Options{
 		Layout: layoutOf(c), Machine: c.Args().First(), NodeOnly: c.Bool("node-only"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"),
 		Force: overrides(c, e, "force"), DryRun: c.Bool("dry-run"), Reason: c.String("reason"), By: by(), Timeout: c.Duration("timeout"), Progress: e.stderr,
+		AwaitWorkloads: c.Bool("wait-for-workloads"),
 	})
 	switch {
 	case r != nil && asJSON:

@@ -105,7 +105,9 @@ func hactl(ctx context.Context, host Host, limit time.Duration, args []string, s
 	var stderr bytes.Buffer
 	progress.except = `{"error":`
 	err := host.Run(ctx, remote.Command{
-		Args: append([]string{"env", exitcode.FormatEnv + "=json", "hactl", "maintenance"}, args...), Stdout: stdout, Stderr: io.MultiWriter(&stderr, progress),
+		// An older hactl would refuse the flag --wait-for-workloads, but ignores its variable.
+		Args:   append([]string{"env", exitcode.FormatEnv + "=json", "HACTL_WAIT_FOR_WORKLOADS=true", "hactl", "maintenance"}, args...),
+		Stdout: stdout, Stderr: io.MultiWriter(&stderr, progress),
 	})
 	if exit, ran := errors.AsType[*remote.ExitError](err); ran {
 		return exitcode.Parse(exit.Code, stderr.Bytes())

@@ -116,7 +116,7 @@ func (h host) Run(ctx context.Context, c remote.Command) error {
 		}
 	}
 	if c.Args[0] == "env" {
-		what = strings.TrimSuffix(c.Args[4]+" "+c.Args[len(c.Args)-1], " json")
+		what = strings.TrimSuffix(c.Args[5]+" "+c.Args[len(c.Args)-1], " json")
 	}
 	do := func() error { return h.do(ctx, what, c) }
 	if h.around != nil {
@@ -192,11 +192,14 @@ func (h host) maintenance(ctx context.Context, what string, c remote.Command) er
 			return exitcode.Errorf(exitcode.Refused, "%s may not go down: %s is away", name, other).WithHint("hactl status")
 		}
 		if !away {
-			h.records[name] = strings.TrimPrefix(c.Args[6], "--reason=")
+			h.records[name] = strings.TrimPrefix(c.Args[7], "--reason=")
 		}
 		h.mostAway = max(h.mostAway, len(h.records))
 		fmt.Fprintln(c.Stderr, "claim: "+name+" is in maintenance")
 	case "end":
+		if !slices.Contains(c.Args, "HACTL_WAIT_FOR_WORKLOADS=true") {
+			h.harm = append(h.harm, "nobody waited for the pods of "+name)
+		}
 		if away && !strings.HasPrefix(reason, ownReason) {
 			h.harm = append(h.harm, "somebody's maintenance of "+name+" was ended")
 		}
