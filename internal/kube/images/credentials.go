@@ -1,6 +1,7 @@
 package images
 
 import (
+	"bytes"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -41,8 +42,13 @@ func ParseLogins(text []byte) (map[string]Login, error) {
 		}
 		CredHelpers map[string]string
 	}
-	if err := json.Unmarshal([]byte(lenient.Text(text)), &file); err != nil || len(file.Auths)+len(file.CredHelpers) == 0 {
-		return nil, errors.New("it is not JSON with logins, as in Docker's config.json: want " + loginsFormat)
+	text = []byte(lenient.Text(text))
+	err := json.Unmarshal(text, &file)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok { // its message quotes the file
+		return nil, fmt.Errorf("line %d is not JSON: want %s", 1+bytes.Count(text[:syntax.Offset], []byte("\n")), loginsFormat)
+	}
+	if err != nil || len(file.Auths)+len(file.CredHelpers) == 0 {
+		return nil, errors.New("it has no logins as in Docker's config.json: want " + loginsFormat)
 	}
 	logins := map[string]Login{}
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(file.Auths)), slices.Sorted(maps.Keys(file.CredHelpers))) {

@@ -25,7 +25,10 @@ func TestParseLogins(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"me:s3cret": "not JSON",
+		"me:s3cret":          "line 1 is not JSON",
+		"{\n\"auths\": {},}": "line 2 is not JSON",
+		"":                   "not JSON",
+		"{}":                 "no logins",
 		`{"auths": {"a.test": {}}, "credsStore": "desktop"}`:                                      "credential helper",
 		`{"credHelpers": {"a.test": "ecr-login"}}`:                                                "credential helper",
 		`{"auths": {"a.test": {"auth": "me:s3cret"}}}`:                                            "base64",
