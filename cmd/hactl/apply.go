@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -25,7 +26,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "adopt", "prune", "finalize", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
 
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
@@ -59,6 +60,8 @@ func applyCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			yes("prune", "remove the machines that the file no longer has"),
 			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
+			yes("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
+			&cli.StringFlag{Name: "kube-release-url", EnvVars: []string{"HACTL_KUBE_RELEASE_URL"}, Usage: "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"},
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
@@ -180,12 +183,14 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	cfg = apply.Config{
 		Wish: plan.Wish{
 			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
-			Adopt: adoptSteps[c.String("adopt")],
+			Adopt: adoptSteps[c.String("adopt")], KeepKubelets: c.Bool("keep-kubelets"),
+			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool { return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all") }),
 		},
 		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr, Verbose: c.Bool("verbose"),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
 			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"),
+			ReleaseURL: c.String("kube-release-url"),
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {

@@ -12,9 +12,11 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
 	"github.com/hactl/hactl/internal/ops/kubedir"
+	"github.com/hactl/hactl/internal/ops/worker"
 )
 
 func kubeCommand(e *env) *cli.Command {
@@ -31,10 +33,13 @@ func kubeCommand(e *env) *cli.Command {
 					"or a directory: one with the binaries, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +
 					"~/.local/share/hactl/kube, for `hactl dev up`. With --root DIR they go below DIR. On a master they go to\n" +
-					"binDir/VERSION, and it keeps its version until `hactl upgrade apply`. Prints the directory.",
+					"binDir/VERSION, and it keeps its version until `hactl upgrade apply`. Prints the directory.\n\n" +
+					"With --kubelet it gets only the kubelet, into " + layout.DownloadedKubelets + "/VERSION, and prints its path; --from takes no archive\n" +
+					"then. A node keeps its kubelet until `hactl join --worker --kubelet VERSION`. Any other machine joins with the new one.",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`DIR`, archive or https address; default: https://dl.k8s.io/release"},
 					&cli.StringFlag{Name: "to", TakesFile: true, Usage: "put them into `DIR`"},
+					&cli.BoolFlag{Name: "kubelet", Usage: "get the kubelet of VERSION instead, for a node"},
 					dryRunFlag(),
 					rootFlag(),
 				},
@@ -60,6 +65,14 @@ func kubeGet(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
+	via := m.Cluster.ProxyConfig()
+	if node, err := worker.Read(layoutOf(c)); err == nil && !node.Master && node.Settings != nil { // a worker's cluster.yaml has no proxy
+		via = node.Settings.Proxy
+	}
+	store := binaries.New(binaries.Config{Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv), HTTP: via.Client()})
+	if c.Bool("kubelet") {
+		return kubeGetKubelet(c, e, store)
+	}
 	o, err := m.Complete(binaries.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")})
 	if err != nil {
 		return err
@@ -72,9 +85,6 @@ func kubeGet(c *cli.Context, e *env) error {
 			strings.TrimSpace("Kubernetes "+o.Version), runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From), o.To)
 		return nil
 	}
-	store := binaries.New(binaries.Config{
-		Name: "hactl", Stderr: e.stderr, Terminal: progress.IsTerminal(os.Stderr, e.getenv), HTTP: m.Cluster.ProxyConfig().Client(),
-	})
 	version, err := store.Get(c.Context, o)
 	if err != nil {
 		return err
@@ -95,6 +105,31 @@ func kubeGet(c *cli.Context, e *env) error {
 		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this directory; hactl dev up takes it as --kube-bin")
 	}
 	_, err = fmt.Fprintln(e.stdout, o.To)
+	return err
+}
+
+func kubeGetKubelet(c *cli.Context, e *env, store *binaries.Store) error {
+	o := binaries.Order{Version: c.Args().First(), From: c.String("from")}
+	if o.Version == "" || c.IsSet("to") {
+		return exitcode.Errorf(exitcode.Usage, "--kubelet needs a version, and does not go with --to").WithHint("hactl kube get --kubelet VERSION")
+	}
+	if err := o.Check(); err != nil {
+		return err
+	}
+	if c.Bool("dry-run") {
+		fmt.Fprintf(e.stderr, "would get kubelet %s for %s/%s from %s, unless this machine has it\n", o.Version, runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From))
+		return nil
+	}
+	path, chosen, err := worker.GetKubelet(c.Context, layoutOf(c), store, o)
+	if err != nil {
+		return err
+	}
+	if chosen {
+		fmt.Fprintf(e.stderr, "this machine will join with kubelet %s\n", o.Version)
+	} else {
+		fmt.Fprintf(e.stderr, "this node keeps its kubelet; to switch, drain it, and run: hactl join --worker --kubelet %s\n", o.Version)
+	}
+	_, err = fmt.Fprintln(e.stdout, path)
 	return err
 }
 

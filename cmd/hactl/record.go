@@ -100,7 +100,7 @@ func wordsOf(c *cli.Context, name string) string {
 	}
 	for _, f := range c.Command.Flags {
 		flag := f.Names()[0]
-		if !c.IsSet(flag) || slices.Contains([]string{"root", "dir", "reason", "output", "yes"}, flag) {
+		if !c.IsSet(flag) || slices.Contains([]string{"root", "dir", "reason", "output", "yes", "kube-release-url"}, flag) {
 			continue
 		}
 		word := "--" + flag

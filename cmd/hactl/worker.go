@@ -27,6 +27,7 @@ func workerFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "taint", EnvVars: []string{"HACTL_TAINT"}, Usage: "with --worker: a taint of the new node, `KEY=VALUE:EFFECT` (repeatable)"},
 		&cli.StringFlag{Name: "node-ip", EnvVars: []string{"HACTL_NODE_IP"}, Usage: "with --worker: the node's `IP`, or two with a comma; empty: the one in cluster.yaml, else the one that reaches the masters"},
 		&cli.StringFlag{Name: "runtime-socket", EnvVars: []string{"HACTL_RUNTIME_SOCKET"}, TakesFile: true, Usage: "with --worker: the container runtime's `SOCKET`; empty: the one found"},
+		&cli.StringFlag{Name: "kubelet", Usage: "with --worker: switch to the kubelet of `VERSION`, from hactl-node or hactl kube get --kubelet; drain the node first"},
 		&cli.BoolFlag{Name: "no-wait", EnvVars: []string{"HACTL_NO_WAIT"}, Usage: "with --worker: do not wait until the node is ready"},
 	}
 }
@@ -66,7 +67,7 @@ func joinWorker(c *cli.Context, e *env) error {
 		return err
 	}
 	cfg.Name, cfg.Socket, cfg.NoWait = c.String("name"), c.String("runtime-socket"), c.Bool("no-wait")
-	cfg.Labels, cfg.Taints, cfg.NodeIP = c.StringSlice("label"), c.StringSlice("taint"), c.String("node-ip")
+	cfg.Labels, cfg.Taints, cfg.NodeIP, cfg.Kubelet = c.StringSlice("label"), c.StringSlice("taint"), c.String("node-ip"), c.String("kubelet")
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	result, err := worker.Join(ctx, cfg)

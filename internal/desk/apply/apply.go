@@ -38,6 +38,7 @@ type Config struct {
 type Flags struct {
 	Preflight, Bootstrap, Restore, Upgrade, Drain, Adopt []string
 	Ignore                                               []string // the names of pre-upgrade checks
+	ReleaseURL                                           string   // a mirror of Kubernetes' releases; empty: the official one
 }
 
 // DefaultParallel is the default of Config.Parallel.

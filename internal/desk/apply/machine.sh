@@ -27,6 +27,12 @@ survey() {
 	fi
 	! has hactl || echo hactl
 	if has kubelet || [ -x /usr/libexec/hactl/node/kubelet ]; then echo kubelet; fi
+	own=$(command -v kubelet || command -v /opt/hactl/kube/kubelet)
+	[ ! -x "$own" ] || echo "own-kubelet $("$own" --version)"
+	[ ! -x /usr/libexec/hactl/node/kubelet ] || echo "packaged-kubelet $(/usr/libexec/hactl/node/kubelet --version)"
+	[ ! -x /opt/hactl/node/kubelet ] || echo "downloaded-kubelet $(dirname "$(readlink /opt/hactl/node/kubelet)")"
+	! has hactl || hactl kube get --help | grep -q -e --kubelet || echo old-hactl
+	! has containerd || echo "containerd $(containerd --version)"
 	case $(readlink "/proc/$(systemctl show -p MainPID --value kubelet)/exe") in *' (deleted)') echo old-kubelet ;; esac
 	echo "imported $(ls $cache/imported 2>/dev/null | tr '\n' ' ')"
 	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done

@@ -57,6 +57,11 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 		Hactl: has("hactl"), Kubelet: has("kubelet"), OldKubelet: has("old-kubelet"), Running: has("running"), DropIns: has("drop-ins"),
 		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]), Kubeadm: said["kubeadm"], Adopting: has("adopting"),
 	}
+	version := func(key string) string { return strings.TrimPrefix(said[key], "Kubernetes ") }
+	f.Kubelets = plan.Kubelets{Own: version("own-kubelet"), Downloaded: version("downloaded-kubelet"), Packaged: version("packaged-kubelet"), OldHactl: has("old-hactl")}
+	if words := strings.Fields(said["containerd"]); len(words) > 2 { // its name, its module, its version
+		f.Runtime = "containerd://" + words[2]
+	}
 	kibibytes, _ := strconv.ParseInt(said["free"], 10, 64) // unknown is full
 	f.Free = kibibytes << 10
 	for _, name := range []string{plan.Hactl, plan.Kube, plan.Node} {
@@ -90,6 +95,9 @@ func addRecords(f *plan.Facts, said map[string]string) error {
 		if err := json.Unmarshal(decode(said[name]), record); err != nil {
 			return exitcode.Errorf(exitcode.Refused, "%s is damaged: %w", path.Join(layout.Layout{}.State(), name), err).WithHint("hactl status there")
 		}
+	}
+	if node.Socket != "" && !strings.Contains(node.Socket, "containerd") {
+		f.Runtime = ""
 	}
 	f.Emulated = kube.Emulation.Version()
 	refusedLeave := journal.Command == bootstrap.CommandLeave && (journal.GivenUp != "" || journal.InterruptedAt() == bootstrap.StepCheck)

@@ -22,10 +22,11 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 	}
 	switch t.Action {
 	case plan.Install:
-		if t.Kubernetes == "" {
-			return nil
+		_, err := r.getKubelet(ctx, m, t)
+		if err == nil && t.Kubernetes != "" {
+			_, err = r.download(ctx, m, t.Kubernetes)
 		}
-		return m.do(ctx, "kube", "get", "--yes", t.Kubernetes)
+		return err
 	case plan.Import:
 		return m.importImages(ctx, t.Images)
 	case plan.Bootstrap, plan.JoinMaster, plan.Reconfigure, plan.Restore:
@@ -125,11 +126,11 @@ func (r *run) upgradeFlags(ofHactl bool) []string {
 func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) error {
 	from := "/usr/libexec/hactl/kube"
 	if len(t.Packages) == 0 && r.world.Machines[t.Machine].Installed[plan.Kube] != t.Kubernetes {
-		dir, err := m.hactl(ctx, "", "kube", "get", "--yes", t.Kubernetes)
+		dir, err := r.download(ctx, m, t.Kubernetes)
 		if err != nil {
 			return err
 		}
-		from = strings.TrimSpace(string(dir))
+		from = dir
 	}
 	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--steps", "2", "--from", from}, r.upgradeFlags(false)...)...)
 }
@@ -145,25 +146,6 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 	args := []string{"join", "--worker", "--token-file", "-", "--name", name, "--timeout", joinTime}
 	_, err = m.hactl(ctx, token, append(args, r.Flags.Preflight...)...)
 	return err
-}
-
-// upgradeNode leaves the node in maintenance if it fails, which is how the next run finds it.
-func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
-	lead := machine{r.lead().host, m.progress}
-	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, []string{t.Machine})
-	if err := lead.do(ctx, begin...); err != nil {
-		return err
-	}
-	if err := m.install(ctx, t.Packages); err != nil {
-		return err
-	}
-	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
-		return err
-	}
-	if err := m.do(ctx, append([]string{"join", "--worker", "--timeout", joinTime}, r.Flags.Preflight...)...); err != nil {
-		return err
-	}
-	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)
 }
 
 func (r *run) kubectl() string { return path.Join(r.Cluster.Kubernetes.BinDir, "kubectl") }

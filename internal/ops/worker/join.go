@@ -37,6 +37,9 @@ func Join(ctx context.Context, cfg Config) (*Result, error) {
 	if err == nil {
 		err = r.settle()
 	}
+	if err == nil {
+		err = r.takeKubelet(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +115,7 @@ func (r *run) settle() error {
 		r.record.Cluster = r.cfg.Ticket.Cluster
 	}
 	r.result.Cluster, r.result.Node = r.record.Cluster, name
-	r.kubelet = preflight.FindKubelet()
+	r.kubelet = findKubelet(r.cfg.Layout)
 	return nil
 }
 
@@ -225,6 +228,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := r.placeDropIn(); err != nil {
+		return "", err
+	}
+	if err := r.keepKubelet(); err != nil {
 		return "", err
 	}
 	all := map[string][]byte{}

@@ -75,7 +75,7 @@ func (o OnMaster) Check(ctx context.Context, c *config.Cluster, ignore []string)
 		return nil, nil
 	}
 	o.Ignore, o.master = ignore, &asMaster{cluster: c}
-	r := &run{cfg: Config(o), kubelet: preflight.FindKubelet(), settings: joining.SettingsOf(c)}
+	r := &run{cfg: Config(o), kubelet: findKubelet(o.Layout), settings: joining.SettingsOf(c)}
 	return r.check(ctx)
 }
 

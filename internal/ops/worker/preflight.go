@@ -14,7 +14,7 @@ import (
 // Preflight runs the checks of Join. Errors of those named in cfg.Ignore become warnings. With the cluster's
 // configuration c, which may be nil, it also checks what the add-ons need, and the addresses of worker cfg.Name.
 func Preflight(ctx context.Context, cfg Config, c *config.Cluster) (*preflight.Report, error) {
-	r := &run{cfg: cfg, kubelet: preflight.FindKubelet()}
+	r := &run{cfg: cfg, kubelet: findKubelet(cfg.Layout)}
 	r.record, _ = Read(cfg.Layout) // a machine that has not joined has none
 	if r.settings = r.record.Settings; c != nil {
 		r.settings = joining.SettingsOf(c)

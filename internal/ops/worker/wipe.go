@@ -44,6 +44,7 @@ func removeFiles(l layout.Layout, paths []string) error {
 			return err
 		}
 	}
+	kubelets(l).RemoveDownloads()
 	at := slices.Index(paths, l.State())
 	if at >= 0 { // it may be a disk with other uses, or a link to one
 		own, _, err := mounts.Entries(l.State(), layout.StateEntries()...)

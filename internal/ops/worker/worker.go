@@ -52,6 +52,7 @@ type Config struct {
 	Name, Socket   string
 	Labels, Taints []string
 	NodeIP         string // the node's address, or one of each family with a comma; empty: as above
+	Kubelet        string // the version of a kubelet on this machine to switch to; empty: as before
 	NoWait         bool   // do not wait until the node is ready
 	Drain          bool   // Leave evicts the pods first
 	DryRun         bool   // say what would be done, and change nothing

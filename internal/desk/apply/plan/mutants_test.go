@@ -37,7 +37,7 @@ func harm(w *World, p *Plan) string {
 				}
 			case t.Action == Finalize:
 				api = binaries
-			case t.Action == UpgradeNode && slices.ContainsFunc(t.Packages, func(k Package) bool { return k.Name == Node && older(api, k.Version) }):
+			case t.Action == UpgradeNode && older(api, f.kubelet(t)):
 				return "a kubelet is newer than the API"
 			case f.Running && w.hasQuorum() && (t.Action == Reconfigure || t.Action == UpgradeNode):
 				restarts++
@@ -100,6 +100,7 @@ func TestMutantsAreCaught(t *testing.T) {
 		"there is no quorum to keep":        {changes{newSetting}, func(w *World) { w.Status.Etcd.Quorum = status.No }, together},
 		"no master serves":                  {changes{newSetting}, onMasters(func(f *Facts) { f.Running = false }), together},
 		"the masters have the patch":        {changes{patch}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
+		"also without a package":            {changes{func(w *World) { w.Cluster.Kubernetes.Version = "v1.36.4" }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
 		"the masters have the release":      {changes{(*World).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
 		"the old format takes one step":     {changes{(*World).wantNext, func(w *World) { w.Cluster.APIVersion = config.V1Alpha1 }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
 		"nothing is emulated":               {changes{emulating}, onMasters(func(f *Facts) { f.Emulated = "" }), tooNew},

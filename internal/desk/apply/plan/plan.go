@@ -24,7 +24,7 @@ const (
 	UpgradeKubernetes Action = "upgrade-kubernetes" // on all masters
 	Finalize          Action = "finalize"           // the second step of a minor upgrade
 	JoinWorker        Action = "join-worker"        // also again
-	UpgradeNode       Action = "upgrade-node"       // drain, install, restart the kubelet
+	UpgradeNode       Action = "upgrade-node"       // download, drain, install, restart the kubelet
 	Remove            Action = "remove"             // drain, leave, reset
 	Forget            Action = "forget"             // remove the member and the node of a machine that is gone
 
@@ -48,6 +48,8 @@ type Task struct {
 	Images     []File          // for Import
 	Config     *config.Cluster // for the actions that install cluster.yaml
 	Kubernetes string          // the version that the machine must have afterwards; empty: no matter
+	Kubelet    string          // the version of the kubelet to switch to; empty: that of the package, or the machine's own
+	Download   bool            // no package has that kubelet
 }
 
 // Stage has tasks that run side by side. If one fails, no later stage begins.
@@ -111,6 +113,7 @@ type planner struct {
 	wanted   string
 	served   string          // the version of the API when the masters are done, which limits the kubelets
 	joined   map[string]bool // the masters that join while others have yet to leave
+	behind   []string        // the nodes whose kubelet stays older than that
 	faults   []error
 }
 
@@ -129,6 +132,7 @@ func Make(w World) (*Plan, error) {
 	}
 	if p.Adopt == "" {
 		p.converge()
+		p.judgeRelease()
 	} else {
 		p.adopt()
 	}
@@ -251,10 +255,17 @@ func (p *planner) install() {
 			}
 		}
 		if isNode && (isNew || !f.Kubelet) {
-			t.Packages = append(t.Packages, p.need(m, Node, f.Kubelet, p.served)...)
+			t.Packages = append(t.Packages, p.need(m, Node, f.Kubelet, p.nodeLimit(f))...)
+		}
+		if isNode && (isNew || !f.Kubelet || f.Left) {
+			t = p.withKubelet(t)
+			p.noteIfBehind(t)
 		}
 		if t.About = describe(t.Packages); t.Kubernetes != "" {
 			t.About = strings.TrimPrefix(t.About+"; download Kubernetes "+t.Kubernetes, "; ")
+		}
+		if t.Kubelet != "" {
+			t.About = strings.TrimPrefix(t.About+"; download kubelet "+t.Kubelet, "; ")
 		}
 		if t.About != "" {
 			installs.Tasks = append(installs.Tasks, t)

@@ -38,27 +38,28 @@ func (p *planner) needsUpgrade(m config.Machine) bool {
 	f := p.Machines[m.Name]
 	own, _ := p.maintenance(m.Name)
 	fits := f.Installed[Node] != "" && !older(p.served, f.Installed[Node])
-	return own || f.OldKubelet && fits || p.Packages.update(Node, f, p.served) != nil
+	t := p.nodeUpgrade(m)
+	return own || f.OldKubelet && fits || t.Packages != nil || f.kubelet(t) != f.kubelet(Task{})
 }
 
 // upgradeNodes takes the masters one at a time, then the workers in batches. Those that an earlier run left
 // drained come first.
 func (p *planner) upgradeNodes() {
 	var drained, masters, workers []Task
-	var behind []string
 	for _, m := range p.machines {
 		f := p.Machines[m.Name]
 		if p.Backup != nil || f.Role == None || f.Left || m.Master && (f.Role == Spare || !p.Cluster.MastersAreNodes()) {
 			continue
 		}
-		t := Task{Machine: m.Name, Action: UpgradeNode, Packages: p.Packages.update(Node, f, p.served)}
-		if has := f.Installed[Node]; has != "" && older(has, p.served) && t.Packages == nil {
-			behind = append(behind, m.Name)
-		}
+		t := p.nodeUpgrade(m)
+		p.noteIfBehind(t)
 		if !m.Master {
 			t.Packages = append(p.Packages.update(Hactl, f, ""), t.Packages...)
 		}
 		t.About = "drain, " + strings.TrimPrefix(describe(t.Packages)+", ", ", ") + "restart the kubelet"
+		if t.Download {
+			t.About = "download kubelet " + t.Kubelet + ", " + t.About
+		}
 		switch own, _ := p.maintenance(m.Name); {
 		case own:
 			drained = append(drained, t)
@@ -75,8 +76,14 @@ func (p *planner) upgradeNodes() {
 	p.inTurn(batch, drained...)
 	p.inTurn(1, masters...)
 	p.inTurn(batch, workers...)
-	if len(behind) > 0 {
-		p.note("the kubelet of %s stays older than %s: --packages has no newer %s for it", some(behind), p.served, Node)
+	if len(p.behind) > 0 {
+		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", some(p.behind), p.served)
+	}
+}
+
+func (p *planner) noteIfBehind(t Task) {
+	if version := p.Machines[t.Machine].kubelet(t); version != "" && older(version, p.served) && !slices.Contains(p.behind, t.Machine) {
+		p.behind = append(p.behind, t.Machine)
 	}
 }
 

@@ -30,6 +30,8 @@ type Wish struct {
 	Prune        bool
 	Finalize     bool   // end a minor upgrade
 	Refresh      bool   // bootstrap and join also where nothing seems to have changed
+	KeepKubelets bool   // download no kubelets
+	AnyRuntime   bool   // upgrade also where Kubernetes no longer supports the container runtime
 	Batch        int    // workers that are upgraded together; 0: a tenth
 	Adopt        Action // one step of taking over a kubeadm cluster, and nothing else; empty: none
 }
@@ -73,7 +75,9 @@ type Facts struct {
 	Installed map[string]string // the versions of hactl's packages
 	Hactl     bool              // it has one, from a package or not
 	Kubelet   bool              // the same
-	Imported  []string          // the checksums of archives of images
+	Kubelets  Kubelets
+	Runtime   string   // its containerd, as in containerd://1.7.24; empty: it has none, or uses another runtime
+	Imported  []string // the checksums of archives of images
 
 	Kubeadm  string // the tag of the API server's image in a manifest; empty: there is none
 	Adopting bool   // an adoption has begun, and is neither committed nor undone

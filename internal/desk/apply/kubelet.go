@@ -1,0 +1,80 @@
+package apply
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+)
+
+// download runs hactl kube get on a machine, and returns where the binaries are.
+func (r *run) download(ctx context.Context, m machine, args ...string) (string, error) {
+	get := []string{"kube", "get", "--yes"}
+	if strings.Contains(r.Flags.ReleaseURL, "@") {
+		return "", exitcode.Errorf(exitcode.Usage, "--kube-release-url has a login, which would be in the machines' process lists and logs").
+			WithHint("a mirror without a login, or packages of that version (docs/apply.md#upgrade)")
+	}
+	if r.Flags.ReleaseURL != "" {
+		get = append(get, "--from="+r.Flags.ReleaseURL)
+	}
+	out, err := m.hactl(ctx, "", append(get, args...)...)
+	return strings.TrimSpace(string(out)), err
+}
+
+// getKubelet downloads a task's kubelet, if necessary. It returns the arguments with which hactl join switches to it.
+func (r *run) getKubelet(ctx context.Context, m machine, t plan.Task) (switchTo []string, err error) {
+	if t.Kubelet == "" {
+		return nil, nil
+	}
+	help, err := m.quiet().hactl(ctx, "", "kube", "get", "--help")
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.Contains(help, []byte("--kubelet")) { // the plan cannot see into a package
+		m.say("warning: its hactl is too old to download kubelet %s", t.Kubelet)
+		return nil, nil
+	}
+	switchTo = []string{"--kubelet", t.Kubelet}
+	if !t.Download && t.Action == plan.UpgradeNode {
+		return switchTo, nil
+	}
+	if _, err := r.download(ctx, m, switchTo...); err != nil {
+		return nil, exitcode.Errorf(exitcode.Of(err), "%w", err).
+			WithHint("the same command again; without Internet access: --kube-release-url, packages of %s (docs/apply.md#upgrade), or --keep-kubelets", t.Kubelet)
+	}
+	return switchTo, nil
+}
+
+// upgradeNode leaves the node in maintenance if it fails, which is how the next run finds it. It downloads first, so
+// that no node is drained for a kubelet that cannot be had.
+func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
+	packages := t.Packages
+	if len(packages) > 0 && packages[0].Name == plan.Hactl && t.Kubelet != "" { // pods do not notice it
+		if err := m.install(ctx, packages[:1]); err != nil {
+			return err
+		}
+		packages = packages[1:]
+	}
+	switchTo, err := r.getKubelet(ctx, m, t)
+	if err != nil {
+		return err
+	}
+	lead := machine{r.lead().host, m.progress}
+	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, []string{t.Machine})
+	if err := lead.do(ctx, begin...); err != nil {
+		return err
+	}
+	if err := m.install(ctx, packages); err != nil {
+		return err
+	}
+	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
+		return err
+	}
+	if err := m.do(ctx, slices.Concat([]string{"join", "--worker", "--timeout", joinTime}, switchTo, r.Flags.Preflight)...); err != nil {
+		return err
+	}
+	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)
+}
