@@ -103,18 +103,28 @@ func (s *summary) endStage(now time.Time) {
 	s.done, s.began, s.silence = nil, now, minSilence
 }
 
-// end names the machines whose warnings were left out.
+// end names the machines of the warnings that were printed for only one of them.
 func (s *summary) end() {
 	clear(s.tasks)
+	titles := map[string][]string{}
 	for _, g := range s.warned {
 		if len(g.machines) > 1 {
-			text := []rune(g.text)
-			if len(text) > 60 {
-				text = append(text[:60], '…')
-			}
-			s.print(strings.Join(slices.SortedFunc(slices.Values(g.machines[1:]), byName), ", "), "like "+g.machines[0]+": "+string(text))
+			names := strings.Join(slices.SortedFunc(slices.Values(g.machines), byName), ", ")
+			titles[names] = append(titles[names], title(g.text))
 		}
 	}
+	for _, names := range slices.Sorted(maps.Keys(titles)) {
+		s.print(names, "all had these warnings: "+strings.Join(titles[names], "; "))
+	}
+}
+
+// title returns the name of a warning's check, or else its first words.
+func title(warning string) string {
+	text, _, _ := strings.Cut(strings.TrimLeft(strings.TrimPrefix(warning, "warning"), ": "), ": ")
+	if words := strings.Fields(text); len(words) > 5 {
+		return strings.Join(words[:5], " ") + " …"
+	}
+	return text
 }
 
 func (s *summary) atWork() []string { return slices.SortedFunc(maps.Keys(s.tasks), byName) }

@@ -67,9 +67,9 @@ func joins(name string, w io.Writer) error {
 }
 
 func TestThirtyWorkersFitOnAScreen(t *testing.T) {
-	var others []string
-	for i := 2; i <= 30; i++ {
-		others = append(others, fmt.Sprint("w", i))
+	var all []string
+	for i := 1; i <= 30; i++ {
+		all = append(all, fmt.Sprint("w", i))
 	}
 	wantLog(t, logOf(t, false, joins, 28, 2),
 		"plan  1  w1, w2, w3 and 27 more  join (in 2 turns)",
@@ -77,7 +77,7 @@ func TestThirtyWorkersFitOnAScreen(t *testing.T) {
 		"w1     try: add some",
 		"w1, w2, w3 and 25 more  done: join (11s)",
 		"w29, w30  done: join (11s)",
-		strings.Join(others, ", ")+"  like w1: warning Disk: w1 has 2 MB")
+		strings.Join(all, ", ")+"  all had these warnings: Disk")
 }
 
 func TestVerboseHasEveryLineButTheMachinesOwnAdvice(t *testing.T) {
