@@ -91,7 +91,9 @@ func (r *run) apply(ctx context.Context) (err error) {
 	r.board.show(r.plan, r.DryRun)
 	r.result.see(r.world.Lead(), r.world.Status)
 	if r.DryRun {
-		if err = r.prepare(ctx); err != nil {
+		defer r.board.live()()
+		err = r.prepare(ctx)
+		if r.board.prepared(err); err != nil {
 			r.result.Changed = false // the real run would be refused, too
 		}
 	} else if len(r.plan.Stages) > 0 {

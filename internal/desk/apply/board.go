@@ -121,9 +121,9 @@ func (b *board) finished(t plan.Task, err error, interrupted bool) {
 // prepared ends the uploads and checks. Their errors explain themselves.
 func (b *board) prepared(err error) {
 	b.update(func(s *summary) {
-		for _, name := range s.atWork() {
-			if err == nil {
-				s.finish(name, "upload and check", nil, false)
+		if err == nil {
+			for _, name := range s.atWork() {
+				s.finish(name, "checks", nil, false)
 			}
 		}
 	})

@@ -52,7 +52,11 @@ survey() {
 		! systemctl -q is-active hactl-agent || echo running
 	elif [ -f $state/worker.json ]; then
 		changed "$(command -v hactl)" -cnewer $state/worker.json
-		! hactl status >/dev/null 2>&1 || echo healthy
+		if report=$(hactl status -o json 2>/dev/null); then
+			echo healthy
+		elif hactl lb status >/dev/null 2>&1; then
+			echo "balancer-is-ready $(printf %s "$report" | base64 | tr -d '\n')"
+		fi
 	fi
 	echo end
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/worker"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // script has the shell functions that run on the machines, which may have no hactl yet.
@@ -112,9 +113,20 @@ func addRecords(f *plan.Facts, said map[string]string) error {
 		f.Role, f.Cluster, f.Name, f.Current = plan.Spare, f.Config.Name, journal.Master, current
 	case node.Node != "":
 		f.Role, f.Cluster, f.Name, f.Left = plan.Worker, node.Cluster, node.Node, node.Left
-		f.Current, f.Config = said["healthy"] != "" && said["changed"] == "" && !node.Pending, nil
+		works := said["healthy"] != "" || onlySlow(decode(said["balancer-is-ready"]))
+		f.Current, f.Config = works && said["changed"] == "" && !node.Pending, nil
 	}
 	return nil
+}
+
+// onlySlow reports whether the only fault in the status of a worker, whose balancer has a ready API server, is
+// that this has not answered in time. Joining again would not help, and add to its load.
+func onlySlow(report []byte) bool {
+	var s worker.Status
+	if json.Unmarshal(report, &s) != nil || len(s.Reasons) != 1 {
+		return false
+	}
+	return s.Reasons[0].Code == status.CodeFrontDoor && strings.Contains(s.Reasons[0].Text, context.DeadlineExceeded.Error())
 }
 
 func decode(text string) []byte {
