@@ -113,7 +113,9 @@ func runApply(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	cfg.NamesVersion = config.NamesVersion(append([]string{file}, source.DropIns()...)...)
+	files := append([]string{file}, source.DropIns()...)
+	warnOfFields(e, config.Misread(e.machine, files...)) // the machines get a file without these values
+	cfg.NamesVersion = config.NamesVersion(files...)
 	if cfg.Files, err = apply.ReadNamedFiles(cluster, filepath.Dir(file)); err != nil {
 		return err
 	}
