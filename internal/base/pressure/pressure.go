@@ -44,6 +44,7 @@ type Meter struct {
 type reading struct {
 	at             time.Time
 	waited, stolen time.Duration // stolen is the average of the CPUs
+	idle           time.Duration // likewise
 }
 
 // A Meter judges the time between two readings if it is within these bounds.
@@ -65,32 +66,34 @@ func (m *Meter) read(proc string, at time.Time) error {
 	cpus := float64(len(stat.CPU))
 	if cpus > 0 {
 		now.stolen = time.Duration(stat.CPUTotal.Steal / cpus * float64(time.Second))
+		now.idle = time.Duration((stat.CPUTotal.Idle + stat.CPUTotal.Iowait) / cpus * float64(time.Second))
 	}
 	if psi, err := fs.PSIStatsForResource("cpu"); err == nil && psi.Some != nil {
 		now.waited, average = time.Duration(psi.Some.Total)*time.Microsecond, psi.Some.Avg10
 	} else if l, err := fs.LoadAvg(); err == nil && cpus > 0 {
 		load = l.Load1
 	}
-	switch waited, stolen := m.lately(now); {
+	switch waited, stolen, idle := m.lately(now); {
 	case max(average, waited) > overloaded:
 		return fmt.Errorf("tasks wait for a CPU %.0f %% of the time", min(max(average, waited), 100))
 	case stolen > overbooked:
 		return fmt.Errorf("the host gives %.0f %% of this machine's CPU time to others", min(stolen, 100))
-	case load > overloadedLoad*cpus:
+	case load > overloadedLoad*cpus && idle < 100-overloaded: // the load also counts tasks that hang on a disk
 		return fmt.Errorf("the load is %.1f on %.0f CPUs", load, cpus)
 	}
 	return nil
 }
 
-// lately returns the pressure and the stolen time since the last reading, in percent; 0: unknown.
-func (m *Meter) lately(now reading) (waited, stolen float64) {
+// lately returns the pressure, the stolen time and the idle time since the last reading, in percent; 0: unknown.
+func (m *Meter) lately(now reading) (waited, stolen, idle float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if span := now.at.Sub(m.last.at); span >= leastSpan && span <= mostSpan {
-		waited, stolen = 100*float64(now.waited-m.last.waited)/float64(span), 100*float64(now.stolen-m.last.stolen)/float64(span)
+		percent := func(d time.Duration) float64 { return 100 * float64(d) / float64(span) }
+		waited, stolen, idle = percent(now.waited-m.last.waited), percent(now.stolen-m.last.stolen), percent(now.idle-m.last.idle)
 	}
 	m.last = now
-	return waited, stolen
+	return waited, stolen, idle
 }
 
 // Postpone returns an error if a restart that has been due since then should wait a little longer,

@@ -52,15 +52,18 @@ func TestWithoutPressureStallInformation(t *testing.T) {
 	for i, c := range []struct {
 		load   float64
 		stolen int // ticks of both CPUs since the boot
+		idle   int // likewise, and as many again waiting for a disk
 		busy   bool
 	}{
-		{3.9, 9000, false},
-		{4.1, 9000, true},
-		{1, 9200, false}, // a tenth of ten seconds
-		{1, 10200, true}, // half
+		{4.1, 9000, 5000, true},
+		{3.9, 9000, 5000, false},
+		{4.1, 9000, 5100, true},
+		{30, 9000, 5400, false}, // the load also counts tasks that hang on a disk or a file server
+		{1, 9200, 5400, false},  // a tenth of ten seconds
+		{1, 10200, 5400, true},  // half
 	} {
 		proc := procWith(t, "")
-		stat := fmt.Sprintf("cpu  1 0 1 1 0 0 0 %d 0 0\ncpu0 1 0 1 1 0 0 0 0 0 0\ncpu1 1 0 1 1 0 0 0 0 0 0\n", c.stolen)
+		stat := fmt.Sprintf("cpu  1 0 1 %d %d 0 0 %d 0 0\ncpu0 1 0 1 1 0 0 0 0 0 0\ncpu1 1 0 1 1 0 0 0 0 0 0\n", c.idle, c.idle, c.stolen)
 		if err := errors.Join(os.WriteFile(filepath.Join(proc, "stat"), []byte(stat), 0o644),
 			os.WriteFile(filepath.Join(proc, "loadavg"), fmt.Appendf(nil, "%.2f 0.00 0.00 1/100 7\n", c.load), 0o644)); err != nil {
 			t.Fatal(err)
