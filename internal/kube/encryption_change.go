@@ -2,6 +2,7 @@ package kube
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -10,11 +11,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 )
 
 // ReportsEncryption is the first minor release of Kubernetes whose API servers report which
@@ -42,6 +47,23 @@ func parseEncryption(text []byte) ([]provider, error) {
 		return nil, errors.New("it is not as hactl writes it, with Secrets only")
 	}
 	return f.Resources[0].Providers, nil
+}
+
+// KMSSockets returns the paths at which the API server's KMS plugins listen. An encryption file that
+// cannot be read has none.
+func KMSSockets(l layout.Layout, c *config.Cluster) (paths []string) {
+	text, _ := os.ReadFile(cmp.Or(c.APIServer.ExtraArgs["encryption-provider-config"], EncryptionFile(l)))
+	var f encryptionFile
+	_ = yaml.Unmarshal(text, &f) // the API server reports that
+	for _, r := range f.Resources {
+		for _, p := range r.Providers {
+			kms, _ := p["kms"].(map[string]any)
+			if path, ok := strings.CutPrefix(fmt.Sprint(kms["endpoint"]), "unix://"); ok {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
 }
 
 // ChangeEncryption creates a new key, and returns the EncryptionFile for each stage of the

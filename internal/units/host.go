@@ -57,6 +57,8 @@ type Service struct {
 	// Writes, Reads and Hidden are paths from the configuration that the service must be able to
 	// write, must be able to read, and must not see unless its command line names them.
 	Writes, Reads, Hidden []string
+	// Plugins says that it connects to sockets which the administrator's programs create in /run.
+	Plugins bool
 	// Socket has addresses that the host keeps open while the service restarts; nil: none.
 	Socket *Socket
 	// Fingerprint identifies what the process reads only when it starts. If it changes, so does

@@ -76,6 +76,9 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	} else {
 		files = append(files, filepath.Join(c.Kubernetes.BinDir, master.APIServer))
 	}
+	if box.Children { // its API server decrypts with them
+		files = append(files, kube.KMSSockets(l, c)...)
+	}
 	if file := c.ProxyConfig().CredentialsFile; file != "" {
 		files = append(files, file)
 	}

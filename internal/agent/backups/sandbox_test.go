@@ -115,3 +115,17 @@ func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// A test restore decrypts with the machine's KMS plugin, whose socket SELinux would otherwise hide.
+func TestATestRestoreNamesTheKMSPlugin(t *testing.T) {
+	c, file := config.Default(), filepath.Join(t.TempDir(), "encryption.yaml")
+	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": file}
+	if err := os.WriteFile(file, []byte("resources: [providers: [kms: {endpoint: 'unix:///run/kms.sock'}]]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for command, want := range map[string]bool{"verify": true, "save": false, "copy": false} {
+		if _, named := sandbox(command, c, layout.Layout{}); slices.Contains(named, "/run/kms.sock") != want {
+			t.Errorf("%s: %q", command, named)
+		}
+	}
+}

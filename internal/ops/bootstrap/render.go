@@ -11,6 +11,7 @@ import (
 	release "github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -38,7 +39,9 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 		case master.Etcd:
 			s.Prepare = h.RenewCommand()
 		case master.APIServer:
-			s.Writes = auditLogDirs(c)
+			s.Writes, s.Plugins = auditLogDirs(c), slices.ContainsFunc(kube.KMSSockets(l, c), systemd.HiddenBySELinux)
+		case master.VIP:
+			s.Plugins = len(c.FrontDoor.VIPHooks.Take) > 0 // a hook may talk to a routing daemon
 		case master.Egress:
 			s.Socket = &units.Socket{Description: u.Description, Addresses: []string{l.EgressSocket()}}
 		case master.Agent:

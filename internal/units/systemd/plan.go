@@ -57,7 +57,7 @@ func RenderPlan(p units.Plan, on Options) ([]units.File, error) {
 // sandboxFor adds the paths from the configuration to the service's standard sandbox.
 func sandboxFor(p units.Plan, s units.Service) Sandbox {
 	box := SandboxOf(p.Layout, s.Name)
-	box.Prepare, box.Reads = s.Prepare, s.Reads
+	box.Prepare, box.Reads, box.Plugins = s.Prepare, s.Reads, s.Plugins
 	box.Hidden = append(box.Hidden, hide(s.Hidden...)...)
 	for _, dir := range s.Writes {
 		if !slices.Contains(box.ReadWrite, dir) {

@@ -292,9 +292,10 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 		}
 		r.words("ReadWritePaths", false, optional...)
 	}
-	r.hide(u, box)
 	if opt.SELinux && slices.Contains(box.Hidden, Hidden{Path: privateSocket}) {
-		r.emptyRun(slices.Concat(box.ReadWrite, box.Destinations), paths)
+		r.hideUnderSELinux(u, box, paths)
+	} else {
+		r.hide(u, box)
 	}
 	if box.Memory != "" {
 		// Half of the memory is the kernel's default limit, but systemd's is a tenth.

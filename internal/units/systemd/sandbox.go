@@ -31,6 +31,8 @@ type Sandbox struct {
 	// Children: it starts programs. They can write wherever it can, and if one is killed because
 	// of memory, that must not stop the unit.
 	Children bool
+	// Plugins: it connects to sockets that other programs create in /run, at any time.
+	Plugins bool
 	// MakesCode: it generates machine code at run time, like Java, Node.js and .NET.
 	MakesCode bool
 	// Capabilities lists those that it keeps. Empty: none.

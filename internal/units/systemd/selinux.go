@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/hactl/hactl/internal/units"
 )
 
 // SELinux reports whether the kernel has loaded an SELinux policy. A permissive one counts,
@@ -23,29 +25,40 @@ func everyUnitsRun() []string {
 	return []string{"/run/systemd/notify", "/run/systemd/journal", "/run/systemd/resolve", "/run/NetworkManager", "/run/resolvconf", "/run/hactl"}
 }
 
-// emptyRun gives a unit an empty /run, and mounts into it what every unit needs and what this one
-// names.
+// hideUnderSELinux gives a unit an empty /run, and mounts into it what every unit needs and what this one
+// reads or writes.
 //
 // systemd hides a path by mounting over it. Red Hat's SELinux policy lets it mount on directories and
 // regular files, but on no socket, so a unit that hides a socket would fail with 226/NAMESPACE. In an
 // empty /run the sockets do not exist, and the mount points are directories and regular files.
-func (r *renderer) emptyRun(writes, reads []string) {
-	r.comment("SELinux does not let systemd hide a socket, so only these parts of /run exist.")
-	r.set("TemporaryFileSystem", "/run:ro")
-	writable := partsOfRun(writes)
+//
+// A plugin's socket cannot be mounted, since the plugin replaces it when it starts. So a unit with plugins
+// only gets an empty /run/systemd, and sees the sockets that are directly in /run.
+func (r *renderer) hideUnderSELinux(u units.Unit, box Sandbox, reads []string) {
+	empty := "/run"
+	if box.Plugins {
+		empty = "/run/systemd"
+		box.Hidden = slices.DeleteFunc(slices.Clone(box.Hidden), func(h Hidden) bool {
+			return filepath.Dir(h.Path) == "/run" && filepath.Ext(h.Path) == ".sock"
+		})
+	}
+	r.hide(u, box)
+	r.comment("SELinux does not let systemd hide a socket, so only these parts of " + empty + " exist.")
+	r.set("TemporaryFileSystem", empty+":ro")
+	writable := partsOf(empty, slices.Concat(box.ReadWrite, box.Destinations))
 	if len(writable) > 0 {
 		r.words("BindPaths", false, writable...)
 	}
-	readOnly := partsOfRun(slices.Concat(everyUnitsRun(), reads))
+	readOnly := partsOf(empty, slices.Concat(everyUnitsRun(), reads))
 	r.words("BindReadOnlyPaths", false, slices.DeleteFunc(readOnly, func(p string) bool { return slices.Contains(writable, p) })...)
 }
 
-// partsOfRun returns the entries of /run that contain the paths, each once and marked as optional. A
+// partsOf returns the entries of dir that contain the paths, each once and marked as optional. A
 // whole directory is mounted, so that the unit sees files that are replaced in it. /run/systemd counts
 // like /run itself.
-func partsOfRun(paths []string) (parts []string) {
+func partsOf(dir string, paths []string) (parts []string) {
 	for _, path := range paths {
-		if part := partOfRun(path); part != "" && !slices.Contains(parts, "-"+part) {
+		if part := partOfRun(path); under(dir)(part) && !slices.Contains(parts, "-"+part) {
 			parts = append(parts, "-"+part)
 		}
 	}

@@ -23,7 +23,7 @@ func setting(text []byte, key string) (paths []string) {
 
 // exists reports whether a path of the host is in the unit's file system, before anything is hidden.
 func exists(text []byte, path string) bool {
-	return !under("/run")(path) || !slices.Contains(setting(text, "TemporaryFileSystem"), "/run:ro") ||
+	return !slices.ContainsFunc(setting(text, "TemporaryFileSystem"), func(empty string) bool { return under(strings.TrimSuffix(empty, ":ro"))(path) }) ||
 		under(slices.Concat(setting(text, "BindPaths"), setting(text, "BindReadOnlyPaths"))...)(path)
 }
 
@@ -72,6 +72,23 @@ func TestUnitsUnderSELinux(t *testing.T) {
 		}
 		if readOnly := slices.Contains(setting(text, "BindReadOnlyPaths"), "/run/hactl"); !powerful && readOnly == slices.Contains(box.ReadWrite, "/run/hactl") {
 			t.Errorf("%s has /run/hactl read-only: %v", name, readOnly)
+		}
+	}
+}
+
+func TestAUnitWithPluginsUnderSELinux(t *testing.T) {
+	box := SandboxOf(layout.Layout{}, unitAPIServer)
+	box.Plugins = true
+	text, err := Render(units.Unit{Name: unitAPIServer, Exec: []string{"/x"}}, box, Options{SELinux: true})
+	if denied := deniedMounts(text); err != nil || len(denied) > 0 {
+		t.Fatalf("it would not start: %v, %v", denied, err)
+	}
+	for path, want := range map[string]bool{
+		"/run/kms.sock": true, "/run/systemd/notify": true, "/run/systemd/resolve/stub-resolv.conf": true, "/run/hactl/egress.sock": true,
+		privateSocket: false, "/run/dbus/system_bus_socket": false, "/run/containerd/containerd.sock": false,
+	} {
+		if sees := exists(text, path) && !under(hiddenBy(text)...)(path); sees != want {
+			t.Errorf("it sees %s: %v", path, sees)
 		}
 	}
 }
