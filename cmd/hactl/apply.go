@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/desk/kubeconfig"
+	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -26,7 +27,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
 
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
@@ -57,6 +58,7 @@ func applyCommand(e *env) *cli.Command {
 			text("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
 			text("identity", "with --restore: the key `FILE` that opens the backup"),
 			yes("again", "with --restore: also if the cluster already comes from that backup"),
+			yes("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			yes("prune", "remove the machines that the file no longer has"),
 			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
@@ -109,6 +111,9 @@ func runApply(c *cli.Context, e *env) error {
 		}
 		return runBootstrap(c, e, false)
 	}
+	if c.Bool("practice") {
+		cluster = cluster.ForPractice()
+	}
 	cfg, err := applyConfig(c, e, cluster)
 	if err != nil {
 		return err
@@ -149,8 +154,10 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return cfg, usage("--without %s: the file has no such master", plain.Word(without[unknown]))
 	case !slices.ContainsFunc(cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(without, m.Name) }):
 		return cfg, usage("--without leaves no master")
-	case c.IsSet("restore") != c.IsSet("identity"), c.Bool("again") && !c.IsSet("restore"):
+	case c.IsSet("restore") != c.IsSet("identity"), (c.Bool("again") || c.Bool("practice")) && !c.IsSet("restore"):
 		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
+	case c.Bool("practice") && c.String("kubeconfig") != "":
+		return cfg, usage("--practice does not go with --kubeconfig: the copy gets ~/.kube/%s-practice.yaml", cluster.Name)
 	case c.IsSet("adopt") && adoptSteps[c.String("adopt")] == "":
 		return cfg, usage("--adopt %s: want plan, apply, undo or commit", plain.Word(c.String("adopt")))
 	case c.IsSet("adopt") && slices.ContainsFunc([]string{"restore", "without", "prune", "finalize", "images"}, c.IsSet):
@@ -189,6 +196,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool { return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all") }),
 		},
 		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr, Verbose: c.Bool("verbose"),
+		Caution: confirmer(c, e, proceedUnattended),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Restore: pass("again"),
 			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"),
@@ -202,12 +210,16 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 }
 
 func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON bool) error {
-	access := kubeconfig.Options{
-		Cluster: cfg.Cluster, ClusterFile: file, Getenv: e.getenv, Path: cmp.Or(c.String("kubeconfig"), kubeconfig.DefaultPath(e.getenv, cfg.Cluster.Name)),
+	named := *cfg.Cluster
+	if named.IsPractice() { // neither its file nor its entries can be taken for the real cluster's
+		named.Name += "-practice"
 	}
-	if err := kubeconfig.Check(access.Path, cfg.Cluster.Name); err != nil {
+	usual := kubeconfig.DefaultPath(e.getenv, named.Name)
+	access := kubeconfig.Options{Cluster: &named, ClusterFile: file, Getenv: e.getenv, Path: cmp.Or(c.String("kubeconfig"), usual)}
+	if err := kubeconfig.Check(access.Path, named.Name); err != nil {
 		return err
 	}
+	cfg.Kubeconfigs = slices.Compact([]string{access.Path, usual})
 	session, err := openSSH(c, e)
 	if err != nil {
 		return err
@@ -236,7 +248,13 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 	if _, err := kubeconfig.Fetch(ctx, s.Host(lead).Output, o); err != nil {
 		return err
 	}
-	r.Kubeconfig = o.Path
+	if r.Kubeconfig = o.Path; o.Cluster.IsPractice() {
+		r.Notes = append(r.Notes, "this is a practice copy with the real cluster's keys: when you are done, run hactl reset --force on its masters")
+		return nil
+	}
+	target := relay.Target{Cluster: o.Cluster, Known: contexts.KnownFor(o.Getenv, o.ClusterFile)}
+	target.Known.Forget()
+	_ = target.Verify(ctx, s.Host(lead), lead.Name) // it records the CA; otherwise the next command does
 	if _, err := contexts.Remember(o.Getenv, o.Cluster.Name, o.ClusterFile); err != nil {
 		r.Notes = append(r.Notes, "no context was added: "+err.Error())
 	}

@@ -55,3 +55,16 @@ func TestAContextActsOnlyOnItsCluster(t *testing.T) {
 	d.want(0, "", "context", "add", "--force", "prod", "prod.yaml")
 	d.want(0, "h2\n", "events")
 }
+
+func TestAPracticeNeedsABackupAndItsOwnKubeconfig(t *testing.T) {
+	d := newDesk(t, "exit 1")
+	for words, flags := range map[string][]string{
+		"needs both --restore":          nil,
+		"does not go with --kubeconfig": {"--restore", "prod.age", "--identity", "key", "--kubeconfig", "prod.conf"},
+	} {
+		_, err := d.run(t.Context(), "", append([]string{"apply", "-f", "prod.yaml", "--practice"}, flags...)...)
+		if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), words) {
+			t.Errorf("%q: %v", flags, err)
+		}
+	}
+}

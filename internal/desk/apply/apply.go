@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -30,8 +29,12 @@ type Config struct {
 	By       string // the user, for others who find the machines locked
 	Flags    Flags
 	Confirm  func(question string) (bool, error)
-	Progress io.Writer
-	Verbose  bool // Progress gets every line of every machine, and no summary
+	// Caution is Confirm for a question that a script need not answer.
+	Caution func(question string) (bool, error)
+	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
+	Kubeconfigs []string
+	Progress    io.Writer
+	Verbose     bool // Progress gets every line of every machine, and no summary
 }
 
 // Flags are passed to the commands on the machines.
@@ -84,10 +87,14 @@ func (r *run) apply(ctx context.Context) (err error) {
 	if err := r.look(ctx, listed); err != nil {
 		return err
 	}
+	if err := r.seekLife(ctx); err != nil {
+		return err
+	}
 	if r.plan, err = plan.Make(r.world); err != nil {
 		return err
 	}
 	r.result.planned(r.plan)
+	r.showSettings()
 	r.board.show(r.plan, r.DryRun)
 	r.result.see(r.world.Lead(), r.world.Status)
 	if r.DryRun {
@@ -173,12 +180,8 @@ func (r *run) status(ctx context.Context) (report *status.Report) {
 }
 
 func (r *run) change(ctx context.Context) error {
-	if q := r.plan.Question; q != "" {
-		if yes, err := r.Confirm(q); err != nil {
-			return err
-		} else if !yes {
-			return exitcode.Errorf(exitcode.Refused, "it was not confirmed")
-		}
+	if err := r.ask(); err != nil {
+		return err
 	}
 	defer r.board.live()() // only now: all questions have been asked
 	err := r.prepare(ctx)
@@ -188,7 +191,6 @@ func (r *run) change(ctx context.Context) error {
 	if err := r.withCopies(ctx, r.Files.bring); err != nil {
 		return err
 	}
-	r.masterToken = sync.OnceValues(func() ([]byte, error) { return r.newMasterToken(ctx) })
 	defer r.workerToken.revoke(ctx, r.lead())
 	var failed []error
 	for _, s := range r.plan.Stages {
@@ -212,6 +214,9 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer r.board.stageEnded()
+	if err := r.admit(ctx, s); err != nil {
+		return err
+	}
 	parallel := r.Parallel
 	if s.Together {
 		parallel = len(s.Tasks)

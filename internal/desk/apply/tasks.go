@@ -79,6 +79,9 @@ func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
 		return err
 	}
 	args := slices.Concat([]string{"-f", stagedConfig, "--name", t.Machine}, r.Flags.Preflight, r.Flags.Bootstrap)
+	if t.Config.CheckMasterCount() != nil && r.Cluster.CheckMasterCount() == nil { // a successor joins before a master leaves
+		args = append(args, "--allow-even")
+	}
 	if t.Action == plan.Bootstrap || t.Action == plan.Restore {
 		for _, name := range r.Without {
 			args = append(args, "--without", name)
@@ -96,19 +99,6 @@ func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
 	default:
 		return m.do(ctx, append([]string{"bootstrap"}, args...)...)
 	}
-}
-
-// shareConfig gives the running masters the file with which new ones join: their agents compare it.
-func (r *run) shareConfig(ctx context.Context) error {
-	all := r.plan.Tasks()
-	joining := all[slices.IndexFunc(all, func(t plan.Task) bool { return t.Action == plan.JoinMaster })]
-	return each(r.Parallel, all, func(t plan.Task) error {
-		first := slices.IndexFunc(all, func(u plan.Task) bool { return u.Machine == t.Machine && u.Action == plan.Reconfigure })
-		if t.Action != plan.Reconfigure || t.Config != all[first].Config || r.world.Machines[t.Machine].Role == plan.None {
-			return nil
-		}
-		return fault(t.Machine, r.machines[t.Machine].putConfig(ctx, layout.Layout{}.ConfigFile(), joining.Config))
-	})
 }
 
 // upgradeFlags leaves out the checks that only the other kind of upgrade has.

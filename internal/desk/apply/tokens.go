@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -13,13 +15,18 @@ import (
 // tokenTime outlasts a join.
 const tokenTime = time.Hour
 
-// newMasterToken returns the token with which masters meet, and prepares a running cluster for them.
+// admit prepares the cluster for the masters that a stage adds.
+func (r *run) admit(ctx context.Context, s plan.Stage) error {
+	r.masterToken = sync.OnceValues(func() ([]byte, error) { return r.newMasterToken(ctx) })
+	return each(r.Parallel, s.Share, func(name string) error {
+		return fault(name, r.machines[name].putConfig(ctx, layout.Layout{}.ConfigFile(), s.Tasks[0].Config))
+	})
+}
+
+// newMasterToken returns the token with which masters meet.
 func (r *run) newMasterToken(ctx context.Context) ([]byte, error) {
 	if r.world.Lead() == "" {
 		return []byte(pki.NewToken(time.Now().Add(24*time.Hour)) + "\n"), nil
-	}
-	if err := r.shareConfig(ctx); err != nil {
-		return nil, err
 	}
 	read := func() ([]byte, error) { return r.lead().output(ctx, "cat", r.Cluster.Token.File) }
 	if token, err := read(); err == nil && pki.TokenValid(strings.TrimSpace(string(token)), time.Now().Add(tokenTime)) == nil {
