@@ -100,6 +100,10 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	c.watchIsExpired(t, revision)
 	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "3")
 	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
+	testwait.For(t, "the add-on's Secret", 8*time.Minute, func() error { // an overloaded machine checks every five minutes
+		_, err := k.run(t.Context(), "", "get", "secret", "of-an-add-on")
+		return err
+	})
 	k.eventually(t, "a2VwdA==", "", "get", "secret", "of-an-add-on", "-o", "jsonpath={.data.word}") // "kept"
 
 	// Running the same command again changes nothing, and says so.
