@@ -26,7 +26,8 @@ func (s *session) wait(parent context.Context, want addons.Record) (*Info, error
 	last := infoOf(addons.Addon{Record: want, Status: addons.Status{State: addons.Pending}})
 	hint := fmt.Sprintf("hactl addon ls %s%s", s.Name, s.Layout.RootFlag())
 	said, well := "", time.Now()
-	for again := true; again; again = sleep.For(ctx, poll) {
+	poller := sleep.Poller{Every: poll}
+	for again := true; again; again = poller.Pause(ctx) {
 		a, err := s.get(ctx)
 		switch {
 		case err != nil && !s.NoWait:

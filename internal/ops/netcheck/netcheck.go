@@ -62,6 +62,7 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 	last := fault{what: "no time was left", hint: "kubectl -n kube-system get pods -o wide"}
 	began := time.Now()
 	var failing time.Time // since when traffic fails
+	poll := sleep.Poller{Every: pause}
 	for {
 		var note string
 		var f *fault
@@ -86,7 +87,7 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 			failing = time.Now()
 		}
 		last = *f
-		if time.Since(failing) >= patience || !sleep.For(ctx, pause) {
+		if time.Since(failing) >= patience || !poll.Pause(ctx) {
 			break
 		}
 	}

@@ -88,18 +88,27 @@ func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	labelled := r.cfg.master == nil || r.settings == nil
-	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (string, error) {
-		api, err := kube.API(l.Kubeconfig("kubelet"))
-		if err != nil {
-			return r.kubeletWaits(ctx), nil //nolint:nilerr // the kubelet has not created it yet
+	var api *apiclient.Client // kept while it works, since a TLS handshake costs more than the request
+	disconnect := func() {
+		if api != nil {
+			api.Close()
+			api = nil
 		}
-		defer api.Close()
+	}
+	defer disconnect()
+	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (_ string, err error) {
+		if api == nil {
+			if api, err = kube.API(l.Kubeconfig("kubelet")); err != nil {
+				return r.kubeletWaits(ctx), nil //nolint:nilerr // the kubelet has not created it yet
+			}
+		}
 		var n node
 		err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n)
 		switch {
 		case apiclient.Is(err, http.StatusNotFound):
 			return r.kubeletWaits(ctx), nil
 		case err != nil:
+			disconnect() // the kubelet may have new credentials by the next attempt
 			return "the API does not respond through this machine's load balancer: " + err.Error(), nil
 		}
 		if err := r.label(ctx, api, n); err != nil {

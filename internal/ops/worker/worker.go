@@ -220,13 +220,14 @@ const pause = 250 * time.Millisecond
 
 // until calls f until there is nothing left to wait for, and prints each new reason for waiting.
 func (r *run) until(ctx context.Context, hint string, f func(context.Context) (waits string, err error)) error {
+	poll := sleep.Poller{Every: pause}
 	for {
 		waits, err := f(ctx)
 		if err != nil || waits == "" {
 			return err
 		}
 		r.SayWaiting(waits)
-		if !sleep.For(ctx, pause) {
+		if !poll.Pause(ctx) {
 			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return context.Cause(ctx)
 			}
