@@ -67,7 +67,7 @@ func mirrorURL(text string) (*url.URL, error) {
 		return nil, errors.New("its port must be a number from 1 to 65535")
 	case err != nil || !isServer(u) || strings.ContainsAny(text, "?#%"):
 		return nil, errors.New("must be a registry: HOST[:PORT][/PREFIX], with http:// before it if it has no TLS")
-	case strings.HasSuffix(u.Path, "/v2") || strings.HasPrefix(u.Path, "/v2/"):
+	case strings.HasPrefix(u.Path+"/", "/v2/"):
 		return nil, errors.New("leave /v2 out: write the registry as it is in the name of an image")
 	case !repositoryPath.MatchString(u.Path):
 		return nil, errors.New("its prefix must be lower-case letters and digits, with . _ - or / between them")
@@ -125,7 +125,7 @@ func (k *checker) images(i Images) {
 			case u == nil:
 			case seen[*u]:
 				k.bad(path, text, "is in the list twice")
-			case strings.Contains(u.Path, "/v2/"):
+			case strings.Contains(u.Path+"/", "/v2/"): // a released images.mirror may have it
 				k.bad(path, text, "leave /v2 out: write the registry as it is in the name of an image")
 			default:
 				seen[*u] = true

@@ -29,6 +29,7 @@ func TestTheSourcesOfImages(t *testing.T) {
 	for _, want := range [][3]string{
 		{"", "docker.io", "[] true"},
 		{"mirror: a.test/k8s", "docker.io", "[https://a.test/k8s] false"},
+		{"mirror: a.test/k8s/v2", "docker.io", "[https://a.test/k8s/v2] false"},
 		{mirrors, "docker.io", "[https://b.test/hub http://a.test:5000] true"},
 		{mirrors, "quay.io", "[https://c.test] true"},
 		{mirrors + ", noFallback: true", "quay.io", "[https://c.test] false"},
@@ -60,7 +61,7 @@ func TestWrongProxiesAndMirrors(t *testing.T) {
 		"proxy: {credentialsFile: login}":                        "missing",
 		"proxy: {url: 'http://p:1', noProxy: ['a.test,b.test']}": "one domain",
 		"proxy: {url: 'http://p:1', noProxy: ['10.*']}":          "one domain",
-		"images: {mirror: a.test/local/v2/}":                     "leave /v2 out",
+		"images: {mirrors: {docker.io: [a.test/local/v2/]}}":     "leave /v2 out",
 		"images: {mirror: a.test, mirrors: {b.test: [c.test]}}":  "does not go with",
 		"images: {noFallback: true}":                             "needs images.mirrors",
 		"images: {mirrors: {docker.io: ['me:s3cret@a.test']}}":   "images.credentialsFile",
