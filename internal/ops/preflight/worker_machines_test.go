@@ -81,7 +81,8 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 
 		"Rocky 10":                {files: []tree{lacksBridge, {"/etc/os-release": "ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\n"}}, found: "error Modules", says: "load br_netfilter, which the pods' network needs; dnf install kernel-modules-extra-$(uname -r)"},
 		"Ubuntu":                  {files: []tree{lacksBridge, {"/etc/os-release": "ID=ubuntu\nID_LIKE=debian\n"}}, found: "error Modules", says: "linux-modules-extra-"},
-		"an upgraded kernel":      {files: []tree{noModules, {"/lib/modules/6.13.0/modules.dep": ""}}, found: "error Modules", says: "reboot: the running"},
+		"an upgraded kernel":      {files: []tree{noModules, {"/lib/modules/6.13.0/modules.dep": "", "/proc/modules": "ext4 1 1 - Live 0x0\n"}}, found: "error Modules", says: "reboot: the running"},
+		"a provider's kernel":     {files: []tree{noModules, {"/lib/modules/6.13.0/modules.dep": "", "/proc/sys/net/bridge/bridge-nf-call-iptables": "1"}}},
 		"a forbidden module":      {files: []tree{{"/etc/modprobe.d/cis.conf": "install vxlan /bin/false\n"}}, found: "error Modules", says: "cis.conf"},
 		"a container":             {files: []tree{noModules, inContainer}},
 		"a host without the same": {files: []tree{noModules, {"/run/systemd/container": "lxc"}}, found: "error Modules", says: "on the host"},

@@ -12,7 +12,7 @@ const bridgeModule = "br_netfilter"
 type modules struct {
 	missing  []string
 	disabled []string // the files of modprobe.d that forbid one of the missing ones
-	replaced bool     // another kernel's modules are installed, and the running one's are not
+	replaced bool     // the running kernel has loaded modules, but only another kernel's are installed
 }
 
 // neededModules lists those of the built-in network, kube-proxy and bridge filtering.
@@ -36,7 +36,7 @@ func lookModules(root files, needed []string) (m modules) {
 	release := root.text("/proc/sys/kernel/osrelease")
 	dir := "/lib/modules/" + release
 	listed := !root.container() && root.has(dir+"/modules.dep")
-	m.replaced = !root.container() && !listed && root.has("/proc/modules") && len(root.glob("/lib/modules/*/modules.dep")) > 0
+	m.replaced = !root.container() && !listed && root.text("/proc/modules") != "" && len(root.glob("/lib/modules/*/modules.dep")) > 0
 	builtIn, loadable := moduleNames(root, dir+"/modules.builtin"), moduleNames(root, dir+"/modules.dep")
 	for _, name := range needed {
 		switch by := forbidder(root, name); {
