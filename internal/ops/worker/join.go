@@ -33,6 +33,7 @@ func Join(ctx context.Context, cfg Config) (*Result, error) {
 	if err := cfg.useOwnMaster(ctx); err != nil {
 		return nil, err
 	}
+	cfg.awaitRejoiner(ctx)
 	r, err := newRun(cfg)
 	if err == nil {
 		err = r.settle()

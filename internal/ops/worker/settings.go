@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
@@ -119,6 +120,16 @@ func (r *run) installRejoiner(ctx context.Context) error {
 		return err
 	}
 	return r.cfg.Host.Install(ctx, map[string][]byte{rejoiner: text})
+}
+
+// awaitRejoiner lets it finish, since it has the lock: hactl apply joins a worker again just after it has changed the
+// settings. The rejoiner itself has NoWait.
+func (cfg *Config) awaitRejoiner(ctx context.Context) {
+	for !cfg.NoWait && !cfg.DryRun {
+		if s, err := cfg.Host.State(ctx, rejoiner); err != nil || s.Active != units.Activating || !sleep.For(ctx, pause) {
+			return
+		}
+	}
 }
 
 // followSettings joins again if the published settings differ from those that the worker has applied. It
