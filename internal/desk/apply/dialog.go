@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
@@ -18,7 +19,8 @@ type dialog struct {
 	close func() error
 }
 
-// begin starts a command. The caller must close the dialog.
+// begin starts a command. The caller must close the dialog. Until then, the command gets a blank as a heartbeat,
+// so that it can end when a connection is lost silently.
 func (m machine) begin(ctx context.Context, args ...string) *dialog {
 	stdin, input := io.Pipe()
 	output, stdout := io.Pipe()
@@ -27,7 +29,14 @@ func (m machine) begin(ctx context.Context, args ...string) *dialog {
 		ended <- m.host.Run(ctx, remote.Command{Args: args, Stdin: stdin, Stdout: stdout})
 		_, _ = stdin.Close(), stdout.Close()
 	}()
+	open, cancel := context.WithCancel(ctx)
+	go func() {
+		for sleep.For(open, heartbeat) {
+			_, _ = io.WriteString(input, " \n") // a pipe keeps it out of other writes
+		}
+	}()
 	return &dialog{bufio.NewReader(output), input, sync.OnceValue(func() error {
+		cancel()
 		_, _ = input.Close(), output.Close()
 		return <-ended
 	})}

@@ -89,13 +89,13 @@ put() {
 # holds FILE SHA256 succeeds if the file has that checksum.
 holds() { [ -f "$1" ] && [ "$(sha256sum <"$1" | cut -d' ' -f1)" = "$2" ]; }
 
-# workspace PARENT prints the name of a new directory, and removes it when the input ends.
+# workspace PARENT prints the name of a new directory, and removes it when the input ends, or has been silent for a minute.
 workspace() {
 	dir=$(mktemp -d "$1/hactl-check.XXXXXX")
 	trap 'rm -rf "$dir"' EXIT
 	trap 'exit 1' HUP PIPE TERM
 	echo "$dir"
-	cat >/dev/null
+	while [ -n "$(timeout 60 head -n 1)" ]; do :; done
 }
 
 # unpack PACKAGE DIR extracts a package without installing it. A minimal system with rpm may lack tar.

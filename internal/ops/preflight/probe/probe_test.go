@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
@@ -126,6 +128,24 @@ func TestARealFirewall(t *testing.T) {
 	if why, err := from.Try(t.Context(), to, preflight.Flow{Network: "udp", From: addresses[0], To: ports[0]}); why != "" || err == nil {
 		t.Errorf("a lost connection must be an error, and no closed port: %q, %v", why, err)
 	}
+}
+
+// The connection stays open, as one does that is lost without a word.
+func TestSilenceEndsServe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		defer here.Close()
+		go func() {
+			for range 3 {
+				<-time.After(50 * time.Second)
+				_, _ = io.WriteString(here, " \n")
+			}
+		}()
+		began := time.Now()
+		if err := Serve(t.Context(), there); err != nil || time.Since(began) != 150*time.Second+time.Minute {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
 }
 
 func TestAnOlderHactlCannotServe(t *testing.T) {

@@ -26,6 +26,8 @@ const (
 	// dialTime lets the kernel repeat a lost packet twice, after one second and after two more.
 	dialTime  = 4 * time.Second
 	awaitTime = time.Second
+	// maxSilence frees the ports after a connection was lost, which sshd may take hours to notice.
+	maxSilence = time.Minute
 )
 
 // Ready is what a machine can observe.
@@ -54,7 +56,19 @@ type service struct {
 	arrived sync.Map // a channel for each token
 }
 
-// Serve answers a Client until the connection or ctx ends. Then all its ports are free again.
+// watched is a connection whose input keeps a timer from expiring.
+type watched struct {
+	io.ReadWriteCloser
+	silence *time.Timer
+}
+
+func (w watched) Read(p []byte) (int, error) {
+	defer w.silence.Reset(maxSilence)
+	return w.ReadWriteCloser.Read(p)
+}
+
+// Serve answers a Client until the connection or ctx ends, or until not even white space has arrived for a
+// minute. Then all its ports are free again.
 func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	ctx, cancel := context.WithCancel(ctx)
 	s, server := &service{ctx: ctx}, rpc.NewServer()
@@ -64,7 +78,7 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 		return err
 	}
 	go func() { // reading the standard input cannot be interrupted
-		server.ServeCodec(jsonrpc.NewServerCodec(conn))
+		server.ServeCodec(jsonrpc.NewServerCodec(watched{conn, time.AfterFunc(maxSilence, cancel)}))
 		cancel()
 	}()
 	<-ctx.Done()
