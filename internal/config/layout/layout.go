@@ -35,8 +35,9 @@ func (l Layout) ConfigFile() string { return l.path("etc/hactl/cluster.yaml") }
 // names.
 func (l Layout) ConfigDropIns() string { return l.path("etc/hactl/cluster.yaml.d") }
 
-// AppliedFiles is the directory into which hactl apply copies the files that cluster.yaml names.
-func (l Layout) AppliedFiles() string { return l.path("etc/hactl/files") }
+// AppliedFiles is the directory into which hactl apply copies the files that cluster.yaml names. It removes
+// others there, so the name is one that no administrator would have chosen.
+func (l Layout) AppliedFiles() string { return l.path("etc/hactl/applied") }
 
 // TokenFile is the default path of the token.
 func (l Layout) TokenFile() string { return l.path("etc/hactl/token") }

@@ -56,7 +56,7 @@ func TestAMachineFollowsTheNamedFiles(t *testing.T) {
 	m := machine{host: h, progress: io.Discard}
 	for _, files := range [][2]string{{"me:s3cret", auth}, {"me:s3cret2", auth}, {"me:s3cret2", ""}} {
 		c, n, err := namedFiles(t, files[0], files[1])
-		if err != nil || c.Proxy.CredentialsFile != "/etc/hactl/files/proxy-login" {
+		if err != nil || c.Proxy.CredentialsFile != "/etc/hactl/applied/proxy-login" {
 			t.Fatalf("%v, %v", c.Proxy, err)
 		}
 		_, before, err := m.survey(t.Context(), c)

@@ -38,13 +38,13 @@ survey() {
 	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done
 	sed -n 's/^ *image: .*kube-apiserver[^:]*:\([^@"]*\).*/kubeadm \1/p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null
 	[ ! -f $state-adopt/before.json ] || echo adopting
-	(cd /etc/hactl/files && sha256sum auth.json ca.crt proxy-login) 2>/dev/null | sed 's/^/copy /'
+	(cd /etc/hactl/applied && sha256sum auth.json ca.crt proxy-login) 2>/dev/null | sed 's/^/copy /'
 	file ca /etc/kubernetes/pki/ca.crt
 	case $(readlink "$1/kube-apiserver") in
 	v*/*) echo "kubernetes $(dirname "$(readlink "$1/kube-apiserver")")" ;;
 	*) [ ! -x "$1/kube-apiserver" ] || echo "kubernetes $("$1/kube-apiserver" --version | cut -d' ' -f2)" ;;
 	esac
-	changed() { [ -z "$(find -L /etc/hactl/files/* "$@" 2>/dev/null)" ] || echo changed; }
+	changed() { [ -z "$(find -L /etc/hactl/applied/* "$@" 2>/dev/null)" ] || echo changed; }
 	if [ -f $state/bootstrap.json ] || [ -f $state/etcd-intent.json ]; then
 		file config /etc/hactl/cluster.yaml
 		changed /etc/hactl/cluster.yaml "$(command -v hactl)" -cnewer $state/bootstrap.json
