@@ -240,14 +240,21 @@ func TestResolve(t *testing.T) {
 			printf 'E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)\nE: Unable to lock directory /var/lib/apt/lists/\n'; exit 100;;
 		*) [ -e "$0.lists" ] || { echo ' hactl-node : Depends: containerd but it is not installable'; exit 100; };;
 		esac`
-	for name, c := range map[string]struct{ file, program, script, want string }{
-		"apt's lists are locked": {"a.deb", "apt-get", busy, ""},
-		"apt lacks containerd":   {"a.deb", "apt-get", "echo ' a : Depends: containerd but it is not installable'; exit 100", "Depends: containerd"},
-		"dnf would install":      {"a.rpm", "dnf", "echo Operation aborted. >&2; exit 1", ""},
-		"dnf lacks containerd":   {"a.rpm", "dnf", "echo '  - nothing provides containerd' >&2; exit 1", "nothing provides containerd"},
+	const broken = `echo "E: Unmet dependencies. Try 'apt --fix-broken install' with no packages"; exit 100`
+	// Only -y lets dnf take the key of a repository with repo_gpgcheck, which it keeps in its cache.
+	const signed = `case " $* " in *" -y "*) exec touch "$0.key";; esac
+		if [ -e "$0.key" ]; then echo Operation aborted.; else echo 'Error: Bad GPG signature'; fi; exit 1`
+	for name, c := range map[string]struct{ file, program, script, audit, want string }{
+		"apt's lists are locked": {"a.deb", "apt-get", busy, "", ""},
+		"apt lacks containerd":   {"a.deb", "apt-get", "echo ' a : Depends: containerd but it is not installable'; exit 100", "echo md5sums", "Depends: containerd"},
+		"dpkg is at work":        {"a.deb", "apt-get", broken, "echo unpacked but not yet configured", ""},
+		"packages are broken":    {"a.deb", "apt-get", broken, "", "Unmet dependencies"},
+		"dnf would install":      {"a.rpm", "dnf", "echo Operation aborted. >&2; exit 1", "", ""},
+		"dnf lacks a key":        {"a.rpm", "dnf", signed, "", ""},
+		"dnf lacks containerd":   {"a.rpm", "dnf", "echo '  - nothing provides containerd' >&2; exit 1", "", "nothing provides containerd"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in := &inspection{machine: fakePrograms(t, map[string]string{c.program: c.script, "sleep": ""}), dir: t.TempDir()}
+			in := &inspection{machine: fakePrograms(t, map[string]string{c.program: c.script, "dpkg": c.audit, "sleep": ""}), dir: t.TempDir()}
 			err := (&run{}).resolve(t.Context(), in, []plan.File{{Path: c.file}})
 			if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%v, want %q", err, c.want)

@@ -126,12 +126,15 @@ resolve() {
 			! $dry || { mkdir -p "$dir/lists/partial"; echo "Dir::State::Lists \"$dir/lists\";" >>"$conf"; }
 			: >"$log"
 			apt_get -c "$conf" update
-			apt_get "$@"
+			# In the middle of an unattended upgrade, packages only seem broken. install waits for its end.
+			apt_get "$@" || { grep -q -e --fix-broken "$log" && [ -n "$(dpkg --audit)" ]; }
 		}
 		;;
 	*)
-		! $dry || set -- --setopt=cachedir="$dir/dnf" --setopt=system_cachedir="$dir/dnf" --setopt=logdir="$dir" "$@"
-		LC_ALL=C dnf install --assumeno --setopt=install_weak_deps=False "$@" >"$log" 2>&1 || grep -q 'Operation aborted' "$log"
+		own=
+		! $dry || own="--setopt=cachedir=$dir/dnf --setopt=system_cachedir=$dir/dnf --setopt=logdir=$dir"
+		dnf makecache -y $own >/dev/null 2>&1 || : # --assumeno would also decline the key of a repository with repo_gpgcheck
+		LC_ALL=C dnf install --assumeno $own --setopt=install_weak_deps=False "$@" >"$log" 2>&1 || grep -q 'Operation aborted' "$log"
 		;;
 	esac </dev/null || { cat /etc/os-release || :; cat "$log" >&2; exit 4; }
 }
