@@ -133,7 +133,7 @@ func noPasswordShows(s site) {
 	s.must("m1", "set -e; mkdir /run/seen; hactl support /run/bundle.tar.gz; tar -xf /run/bundle.tar.gz -C /run/seen; "+kubectl+"get configmaps,nodes,events -A -o yaml >/run/seen/objects")
 	for _, host := range []string{"m1", "w1"} {
 		s.must(host, "mkdir -p /run/seen; cd /run/seen; journalctl -a >journal; systemctl show containerd >unit; cat /proc/[0-9]*/cmdline >arguments; grep -q containerd journal")
-		const want = "600 /etc/containerd/config.toml\n600 /etc/containerd/hactl-proxy.env\n600 /etc/hactl/files/auth.json\n600 /etc/hactl/files/proxy-login"
+		const want = "600 /etc/containerd/config.toml\n600 /etc/containerd/hactl-proxy.env\n600 /etc/hactl/applied/auth.json\n600 /etc/hactl/applied/proxy-login"
 		if got := s.must(host, search()+" /run/seen /etc /var/lib/hactl /var/cache/hactl /var/log --exclude-dir=journal | sort | xargs stat -c '%a %n'"); got != want {
 			s.t.Errorf("%s has passwords in\n%s\nwant\n%s", host, got, want)
 		}
