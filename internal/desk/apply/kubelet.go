@@ -73,7 +73,7 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
 		return err
 	}
-	if err := m.do(ctx, slices.Concat([]string{"join", "--worker", "--timeout", joinTime}, switchTo, r.Flags.Preflight)...); err != nil {
+	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.Flags.Join, r.Flags.Preflight)...); err != nil {
 		return err
 	}
 	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)

@@ -26,7 +26,7 @@ func (d *diary) Run(_ context.Context, c remote.Command) error {
 	} else if args[0] == "sh" {
 		args = args[4:]
 	}
-	line := strings.NewReplacer(uploads, "", " --yes", "", " --node-only --reason "+plan.Reason, "", " --timeout "+joinTime, "").Replace(strings.Join(args, " "))
+	line := strings.NewReplacer(uploads, "", " --yes", "", " --node-only --reason "+plan.Reason, "").Replace(strings.Join(args, " "))
 	if strings.HasSuffix(line, "--help") {
 		_, err := io.WriteString(c.Stdout, d.help)
 		return err

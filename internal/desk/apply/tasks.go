@@ -125,16 +125,13 @@ func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) err
 	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--steps", "2", "--from", from}, r.upgradeFlags(false)...)...)
 }
 
-// joinTime keeps a broken worker from holding up the others for long.
-const joinTime = "10m"
-
 func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 	token, err := r.workerToken.get(ctx, r.lead())
 	if err != nil {
 		return err
 	}
-	args := []string{"join", "--worker", "--token-file", "-", "--name", name, "--timeout", joinTime}
-	_, err = m.hactl(ctx, token, append(args, r.Flags.Preflight...)...)
+	args := []string{"join", "--worker", "--token-file", "-", "--name", name}
+	_, err = m.hactl(ctx, token, slices.Concat(args, r.Flags.Join, r.Flags.Preflight)...)
 	return err
 }
 
