@@ -37,6 +37,7 @@ spec:
           readinessProbe:
             httpGet: {path: /livez, port: 10256}
             periodSeconds: 2
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 50m, memory: 50Mi}
           securityContext: {privileged: true} # it sets conntrack's sysctls
