@@ -1,7 +1,7 @@
 package config
 
 import (
-	"maps"
+	"regexp"
 	"slices"
 )
 
@@ -16,17 +16,32 @@ func (c *Cluster) ForPractice() *Cluster {
 	d.Workers, d.MastersAsNodes, d.Supervisor = nil, MastersNone, SupervisorSystemd
 	// A singleton with a command may be a cloud's controller.
 	d.Singletons = slices.DeleteFunc(slices.Clone(c.Singletons), func(s Singleton) bool { return len(s.Command) > 0 })
+	for i, s := range d.Singletons {
+		d.Singletons[i].ExtraArgs = withoutOutwardFlags(s.ExtraArgs)
+	}
 	d.FrontDoor = FrontDoor{Port: c.FrontDoor.Port, SANs: []string{practiceName}}
 	d.Etcd.Backup.To, d.Etcd.Backup.S3 = []string{"dir:///var/backups/hactl-practice"}, S3{}
 	d.Addons.Logging, d.Addons.Monitoring = c.defaults().Addons.Logging, c.defaults().Addons.Monitoring
+	d.APIServer.ExtraArgs = withoutOutwardFlags(c.APIServer.ExtraArgs)
 	// Its API servers find no address of this type, and so cannot dial the original's kubelets, which would trust them.
-	d.APIServer.ExtraArgs = map[string]string{}
-	maps.Copy(d.APIServer.ExtraArgs, c.APIServer.ExtraArgs)
 	d.APIServer.ExtraArgs["kubelet-preferred-address-types"] = "None"
 	if !c.Tunnels() { // it needs the same ports as the original
 		d.APIServer.Egress.Mode = EgressDirect
 	}
 	return &d
+}
+
+// outwardFlag matches the flags that lead a component to another etcd, API server, proxy or audit log than hactl's.
+var outwardFlag = regexp.MustCompile(`^(etcd-(servers.*|cafile|certfile|keyfile)|master|kubeconfig|` + EgressFlag + `|audit-webhook-.*)$`)
+
+func withoutOutwardFlags(args map[string]string) map[string]string {
+	kept := map[string]string{}
+	for flag, value := range args {
+		if !outwardFlag.MatchString(flag) {
+			kept[flag] = value
+		}
+	}
+	return kept
 }
 
 // IsPractice reports whether c comes from ForPractice. c may be nil.

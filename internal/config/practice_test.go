@@ -11,8 +11,10 @@ func TestAPracticeCopyKnowsNothingOutsideItsMasters(t *testing.T) {
 		original, err := Parse("cluster.yaml", []byte(`{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
 masters: [{name: m1, address: 10.0.0.11}], workers: [{name: outside, address: 10.9.9.1}],
 frontDoor: {host: outside.example.com, vip: 10.9.9.2, vipHooks: {take: [/bin/outside]}, sans: [outside.example.org]},
-apiServer: {extraArgs: {event-ttl: 2h}},
-singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: outside, command: [/bin/outside]}],
+apiServer: {extraArgs: {event-ttl: 2h, etcd-servers: "https://outside:2379", etcd-servers-overrides: "/events#https://outside:2379",
+  egress-selector-config-file: /etc/outside.yaml, audit-webhook-config-file: /etc/outside.conf}},
+singletons: [{name: kube-scheduler, extraArgs: {master: "https://outside:6443"}},
+  {name: kube-controller-manager, extraArgs: {kubeconfig: /etc/outside.conf}}, {name: outside, command: [/bin/outside]}],
 addons: {logging: {enabled: true, elasticsearch: {url: "https://outside"}}, monitoring: {enabled: true, alertmanagers: ["outside:9093"]}},
 etcd: {backup: {to: ["s3://outside/prod", "dir:///mnt/outside"], s3: {endpoint: "https://outside"}}}}`))
 		if err != nil {
