@@ -25,7 +25,9 @@ func (p *planner) refuseLivingCluster() {
 		return
 	}
 	hint := "to replace masters, keep one of the old ones in the file until the others are replaced; for a second cluster, choose another name or --kubeconfig"
-	if p.Backup != nil {
+	if p.Cluster.IsPractice() {
+		hint = "that is an earlier practice copy: run hactl reset --force on its masters"
+	} else if p.Backup != nil {
 		hint = "to try the backup beside it, add --practice; to roll it back, list its masters; to give it up, switch its masters off"
 	}
 	for _, s := range p.Sightings {
@@ -46,6 +48,9 @@ func (p *planner) refuseLivingCluster() {
 // refuseMixedPractice keeps a practice copy and a real cluster apart.
 func (p *planner) refuseMixedPractice() {
 	practice := p.Cluster.IsPractice()
+	if practice && len(p.Without) > 0 {
+		p.refuse(p.Without[0], "take it out of the file", "--without leaves it unchecked, and a practice copy would contact it even if it is a master of the real cluster")
+	}
 	for _, m := range p.machines {
 		switch f := p.Machines[m.Name]; {
 		case !practice && f.Role != None && f.Config.IsPractice():

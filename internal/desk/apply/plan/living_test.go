@@ -44,6 +44,7 @@ func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 		"the same with another kubeconfig":    {allReplaced, sees(Sighting{Kubeconfig: "k"}), "k reaches it"},
 		"a practice lists a real master":      {practising, productionsMaster, "m3: it is a master of the real cluster"},
 		"a practice has a real one's address": {practising, func(w *World) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address"},
+		"a practice leaves a real one out":    {practising, func(w *World) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without"},
 		"a copy gets the real file": {
 			func(*World) {}, func(w *World) { w.change(func(f *Facts) { f.Config = f.Config.ForPractice() }, "m1", "m2", "m3") }, "m1: it is a master of a practice copy",
 		},
