@@ -98,9 +98,13 @@ func TestAnOldFileShowsWhatItReverts(t *testing.T) {
 	}
 	w.change(func(f *Facts) { f.Config.APIServer.ExtraArgs = map[string]string{"event-ttl": "2h"} }, "m1", "m2", "m3")
 	w.change(func(f *Facts) { f.Config.Etcd.Quota = 4 << 30 }, "m2")
+	w.change(func(f *Facts) { f.Config.Workers[1].Labels = map[string]string{"gpu": ""} }, "m3")
 	w.Cluster.Workers, w.Prune = w.Cluster.Workers[1:], true
 	all := []string{"m1", "m2", "m3"}
-	want := []Change{{"apiServer.extraArgs.event-ttl", "2h", "", all}, {"etcd.quota", "4Gi", "8Gi", []string{"m2"}}, {"workers[w1].address", "10.0.0.21", "", all}}
+	want := []Change{
+		{"apiServer.extraArgs.event-ttl", "2h", "", all}, {"etcd.quota", "4Gi", "8Gi", []string{"m2"}},
+		{"workers[w1].address", "10.0.0.21", "", all}, {"workers[w2].labels.gpu", `""`, "", []string{"m3"}},
+	}
 	if p, err := Make(*w); err != nil || !reflect.DeepEqual(p.Changes, want) {
 		t.Errorf("%+v, %v", p, err)
 	}

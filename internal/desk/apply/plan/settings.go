@@ -73,7 +73,7 @@ func settings(c *config.Cluster) map[string]string {
 				walk(path+"["+key+"]", item)
 			}
 		default:
-			all[path[1:]] = n.Value
+			all[path[1:]] = cmp.Or(n.Value, `""`) // a label may be set, and empty
 		}
 	}
 	walk("", root.Content[0])
