@@ -99,7 +99,12 @@ func baseTree(ctx context.Context, cfg Config) (string, error) {
 // Unpacked returns a directory in the default cache with the files of Debian packages and of their
 // dependencies. None of their scripts has run.
 func Unpacked(ctx context.Context, packages []string) (string, error) {
-	cfg, err := Config{Packages: packages}.withDefaults()
+	return UnpackedFrom(ctx, "", packages)
+}
+
+// UnpackedFrom is Unpacked for one of Suites.
+func UnpackedFrom(ctx context.Context, suite string, packages []string) (string, error) {
+	cfg, err := Config{Suite: suite, Packages: packages}.withDefaults()
 	if err != nil {
 		return "", err
 	}
