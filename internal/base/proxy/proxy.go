@@ -24,7 +24,7 @@ func Ignore() {
 	for _, name := range []string{"HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy"} {
 		if value, set := os.LookupEnv(name); set {
 			_ = os.Unsetenv(name)
-			defer os.Setenv(name, value) //nolint:errcheck // it has been valid before
+			defer os.Setenv(name, value)
 		}
 	}
 	_, _ = http.ProxyFromEnvironment(&http.Request{URL: &url.URL{}})

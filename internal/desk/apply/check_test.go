@@ -102,7 +102,7 @@ func (s station) Run(_ context.Context, c remote.Command) (err error) {
 		return &remote.ExitError{Code: 2}
 	case slices.Contains(args, "--probe"):
 		server := rpc.NewServer()
-		err = server.RegisterName("Probe", prober{s.network, s.name})
+		err = server.RegisterName("Probe", prober(s))
 		server.ServeCodec(jsonrpc.NewServerCodec(struct {
 			io.ReadCloser
 			io.Writer

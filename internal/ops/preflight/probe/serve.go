@@ -112,7 +112,7 @@ func (s *service) Listen(ports []netip.AddrPort, r *Ready) error {
 func (s *service) keep(socket io.Closer, read func() error) {
 	context.AfterFunc(s.ctx, func() { _ = socket.Close() })
 	s.readers.Go(func() {
-		for !errors.Is(read(), net.ErrClosed) { //nolint:revive // the work is in the condition
+		for !errors.Is(read(), net.ErrClosed) { // the work is in the condition
 		}
 	})
 }
