@@ -132,6 +132,9 @@ func directReferences(c *config.Cluster) []Reference {
 		{a.AuthorizationFile, "apiServer.authorizationFile", true},
 		{s3.CAFile, "etcd.backup.s3.caFile", false},
 		{s3.CredentialsFile, "etcd.backup.s3.credentialsFile", false},
+		{config.OnMachine(c.Images.CAFile), "images.caFile", false},
+		{config.OnMachine(c.Images.CredentialsFile), "images.credentialsFile", false},
+		{config.OnMachine(c.Proxy.CredentialsFile), "proxy.credentialsFile", false},
 	}
 	if a.OIDC != nil {
 		all = append(all, Reference{a.OIDC.CAFile, "apiServer.oidc.caFile", true})
