@@ -52,7 +52,7 @@ func TestNoHarmBehindAFirewall(t *testing.T) {
 				[ "$(awk 'NR > 1 && $2 != "-" && $3 != "learner" && !/is not a member/' /run/members | wc -l)" -ge 3 ] || cp /run/members /run/too-few
 			done`), 0o600)
 			s.must("m3", "systemd-run --unit count sh /run/count")
-			s.interrupt(applyAll+"--prune --yes --verbose", "KILL", "m4.* is a voter")
+			s.interrupt(applyAll+"--prune --yes", "KILL", "m4.* is a voter")
 			s.must("desk", atDesk(applyAll+"--prune --yes"))
 			s.must("m3", "systemctl stop count; grep m5 /run/members && ! cat /run/too-few")
 			s.whole("m3", "m4", "m5", "w1")
