@@ -10,6 +10,9 @@ import (
 // machines are never calm.
 const maxDeferral = time.Hour
 
+// minCalm is how long a machine that was busy must have been calm. One that is at its limit has calm moments, too.
+const minCalm = 3 * time.Minute
+
 // Deferral lets one kind of optional work wait until the machine is calm. With the zero value, the work
 // never waits. It is for one goroutine.
 type Deferral struct {
@@ -18,6 +21,7 @@ type Deferral struct {
 	Logger *slog.Logger
 
 	since time.Time // when the work began to wait; zero: it does not
+	busy  time.Time // the last check that found the machine busy
 }
 
 // Waits is called at each check for the work, and reports whether work that is due should wait.
@@ -28,6 +32,9 @@ func (d *Deferral) Waits(ctx context.Context, due bool, now time.Time) bool {
 				d.since = now
 				d.Logger.Info("optional work waits until the machine is calm", "work", d.Work, "reason", why.Error(), "limit", maxDeferral)
 			}
+			d.busy = now
+		}
+		if !d.since.IsZero() && now.Sub(d.busy) < minCalm {
 			return true
 		}
 	}

@@ -25,7 +25,11 @@ func TestOptionalWorkWaitsButNotForEver(t *testing.T) {
 		{62, busy, true, true},  // and the next one waits again
 		{63, busy, false, false},
 		{200, busy, true, true}, // the time in which nothing was due does not count
-		{201, nil, true, false},
+		{201, nil, true, true},  // a calm moment is not enough
+		{202, busy, true, true},
+		{204, nil, true, true},
+		{205, nil, true, false},
+		{206, nil, true, false},
 	} {
 		if why = c.why; d.Waits(t.Context(), c.due, began.Add(c.minute*time.Minute)) != c.waits {
 			t.Errorf("minute %d: waits: %v", c.minute, !c.waits)
