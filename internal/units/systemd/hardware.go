@@ -21,7 +21,11 @@ const hardwareWatchdogFile = "/etc/systemd/system.conf.d/50-hactl-watchdog.conf"
 // Timeouts of the hardware watchdog.
 const (
 	// runtimeWatchdog is how long systemd may hang before the host is reset, if the device allows it.
-	runtimeWatchdog = 30 * time.Second
+	// systemd feeds the device at half this interval, and not while it reloads its units, which can take
+	// an overloaded machine half a minute.
+	runtimeWatchdog = 2 * time.Minute
+	// mediumWatchdog is for a device that refuses that, and does not tell its limit.
+	mediumWatchdog = 30 * time.Second
 	// smallWatchdog fits small boards: a Raspberry Pi's device counts to 15 s.
 	smallWatchdog = 15 * time.Second
 	// minWatchdog is the least that is armed. With less, a host that is only slow would be reset.
@@ -113,7 +117,7 @@ func (w hardwareWatchdog) due() (bool, error) {
 // Linux shows the limit from 5.14 on, if it was built with CONFIG_WATCHDOG_SYSFS.
 func (w hardwareWatchdog) timeouts() (try []time.Duration, limit time.Duration) {
 	if w.attribute("max_timeout") == "" {
-		return []time.Duration{runtimeWatchdog, smallWatchdog}, 0
+		return []time.Duration{runtimeWatchdog, mediumWatchdog, smallWatchdog}, 0
 	}
 	timeout := max(runtimeWatchdog, w.seconds("min_timeout"))
 	if limit = w.seconds("max_timeout"); limit > 0 {

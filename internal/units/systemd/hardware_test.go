@@ -83,27 +83,28 @@ func TestHardwareWatchdog(t *testing.T) {
 	limits := func(least, most string) map[string]string {
 		return map[string]string{"identity": "timer", "min_timeout": least, "max_timeout": most}
 	}
-	usual := dropIn("30", "300")
+	usual, older := dropIn("120", "300"), dropIn("30", "300")
 	for name, c := range map[string]struct {
 		board        board
 		armed        time.Duration
 		dropIn, says string
 	}{
-		"a server":                 {board{limit: 2046 * s, sysfs: limits("1", "2046")}, 30 * s, usual, "watchdog (timer) resets this host when systemd hangs for 30s"},
+		"a server":                 {board{limit: 2046 * s, sysfs: limits("1", "2046")}, 120 * s, usual, "watchdog (timer) resets this host when systemd hangs for 2m0s"},
 		"a Raspberry Pi":           {board{limit: 15 * s, sysfs: limits("1", "15")}, 15 * s, dropIn("15", "0"), "hangs for 15s"},
-		"the kernel extends it":    {board{limit: time.Hour, sysfs: limits("1", "0")}, 30 * s, usual, "hangs for 30s"},
-		"a device of minutes":      {board{limit: time.Hour, sysfs: limits("60", "3600")}, 60 * s, dropIn("60", "300"), "hangs for 1m0s"},
+		"the kernel extends it":    {board{limit: time.Hour, sysfs: limits("1", "0")}, 120 * s, usual, "hangs for 2m0s"},
+		"a device of minutes":      {board{limit: time.Hour, sysfs: limits("180", "3600")}, 180 * s, dropIn("180", "300"), "hangs for 3m0s"},
 		"too short":                {board{limit: 8 * s, sysfs: limits("1", "8")}, 0, "", "not used, because it waits for 8s at most"},
 		"an old kernel":            {board{limit: 15 * s, sysfs: map[string]string{}}, 15 * s, dropIn("15", "300"), "hangs for 15s"},
-		"no sysfs, a server":       {board{limit: time.Hour}, 30 * s, usual, "hangs for 30s"},
+		"no sysfs, a server":       {board{limit: time.Hour}, 120 * s, usual, "hangs for 2m0s"},
+		"no sysfs, one minute":     {board{limit: time.Minute}, 30 * s, older, "hangs for 30s"},
 		"no sysfs, a Pi":           {board{limit: 15 * s}, 15 * s, dropIn("15", "300"), "hangs for 15s"},
 		"it refuses everything":    {board{}, 0, "", "could not arm it"},
 		"only from the next boot":  {board{limit: 15 * s, readOnly: true}, 0, dropIn("15", "300"), "for 15s, from its next boot on"},
 		"somebody's systemd.conf":  {board{limit: time.Hour, configured: 90 * s, armed: 90 * s}, 90 * s, "", ""},
 		"a watchdog daemon":        {board{limit: time.Hour, sysfs: limits("1", "0"), armed: 60 * s}, 60 * s, "", ""},
-		"ours":                     {board{limit: time.Hour, configured: 30 * s, armed: 30 * s, dropIn: usual}, 30 * s, usual, ""},
+		"ours":                     {board{limit: time.Hour, configured: 30 * s, armed: 30 * s, dropIn: older}, 30 * s, older, ""},
 		"ours, turned off":         {board{limit: time.Hour, dropIn: usual}, 0, usual, ""},
-		"an older release's on Pi": {board{limit: 15 * s, sysfs: limits("1", "15"), configured: 30 * s, dropIn: usual}, 15 * s, dropIn("15", "0"), "hangs for 15s"},
+		"an older release's on Pi": {board{limit: 15 * s, sysfs: limits("1", "15"), configured: 30 * s, dropIn: older}, 15 * s, dropIn("15", "0"), "hangs for 15s"},
 	} {
 		b := c.board
 		said := b.use(t)
