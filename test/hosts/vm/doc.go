@@ -2,6 +2,6 @@
 // hardware watchdog. It shows what the lab's containers cannot: control groups that limit, kernel
 // modules, AppArmor and SELinux, and a power cut that loses what was not synced.
 //
-// The machine is about ten times slower than its host, so it shows behaviour, never times. A lab has
+// The machine is over ten times slower than its host, so it shows behaviour, never times. A lab has
 // room for one.
 package vm
