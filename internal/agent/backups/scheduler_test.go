@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
@@ -124,10 +125,11 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 		s.Tried = time.Now()
 		s.Destinations = []ledger.Destination{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
 	})
-	if len(ran) != 1 {
-		t.Errorf("a busy machine ran %v", ran)
-	}
 	busy = nil
+	if check(func(*ledger.State) {}); len(ran) != 1 {
+		t.Errorf("a machine that was busy a moment ago ran %v", ran)
+	}
+	b.Calm = pressure.Deferral{}
 	check(func(*ledger.State) {})
 	if len(ran) != 2 || ran[0] != "save" || ran[1] != "verify" || len(told) != 2 || !strings.Contains(told[0].Result, "s3://b: away") || told[1].Result != "the backup is damaged" {
 		t.Errorf("ran %v, told %+v", ran, told)
