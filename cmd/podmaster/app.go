@@ -141,6 +141,7 @@ func flags() []cli.Flag {
 		dur("health-grace", singleton.DefaultHealthGrace, "ignore failed probes for this long after a start, or until the first good one"),
 		str("health-cafile", "CA `FILE` for an https health URL"),
 		yes("health-insecure", false, "do not verify an https health URL; loopback addresses only"),
+		str("needs-url", "`URL` that must answer 2xx before the work starts; the lease is held meanwhile"),
 		str("gate", "`LISTEN=TARGET`: a fencing proxy, which forwards TCP from LISTEN to TARGET only while the lease is valid"),
 		str("listen-metrics", "`ADDRESS` for /metrics, /livez and /readyz over plain HTTP"),
 		str("history", "append every call of the lock and its answer to `FILE`, so that a run can be verified afterwards"),

@@ -589,6 +589,39 @@ func TestUnhealthyAndStopGrace(t *testing.T) {
 	}
 }
 
+// The holder starts its command only when what that needs has answered. One that is stopped before has run nothing.
+func TestTheWorkWaitsForWhatItNeeds(t *testing.T) {
+	t.Parallel()
+	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	var ready atomic.Bool
+	needed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !ready.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer needed.Close()
+	waiting := func() *cmd {
+		c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=needy", "--whoami=m1", "--ttl=15s", "--oneshot", "--needs-url="+needed.URL, "--", "sh", "-c", "exit 42")
+		testwait.For(t, "the holder to wait", 20*time.Second, func() error {
+			if said := c.out.String(); !strings.Contains(said, "waits for what it needs") {
+				return errors.New(said)
+			}
+			return nil
+		})
+		return c
+	}
+	c := waiting()
+	_ = c.Process.Signal(syscall.SIGTERM)
+	if code := c.exit(t); code != 1 || strings.Contains(c.out.String(), "the command runs") {
+		t.Errorf("stopped while it waits: code %d\n%s", code, c.out.String())
+	}
+	c = waiting()
+	ready.Store(true)
+	if code := c.exit(t); code != 42 {
+		t.Errorf("code %d\n%s", code, c.out.String())
+	}
+}
+
 // A holder renews at the interval of --renew-every, and a large --max-skew is accepted.
 func TestTimesOfTheUsersOwn(t *testing.T) {
 	t.Parallel()

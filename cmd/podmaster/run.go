@@ -59,6 +59,9 @@ func run(c *cli.Context, e *env, cluster string) error {
 	return explain(o, err)
 }
 
+// needsTimeout is how long --needs-url may take to answer. Its machine may be busy with starting.
+const needsTimeout = 10 * time.Second
+
 // podmaster has the parts that run needs.
 type podmaster struct {
 	o        *options
@@ -160,9 +163,15 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 	if err != nil {
 		return p, err
 	}
+	var needs *singleton.Health
+	if url := c.String("needs-url"); url != "" {
+		if needs, err = singleton.NewHealth(singleton.HealthConfig{URL: url, Timeout: needsTimeout}); err != nil {
+			return p, usage("--needs-url: %w", err)
+		}
+	}
 	p.runtime, err = singleton.New(singleton.Config{
 		Client: p.client, Lock: lock, Elector: p.elector, Work: p.work, Candidate: cand, Alive: alive,
-		Notifier: p.notifier, Gate: p.gate, Spread: spread, PreferAfter: o.preferAfter, StartTimeout: c.Duration("start-timeout"), Logger: o.log,
+		Notifier: p.notifier, Gate: p.gate, Needs: needs, Spread: spread, PreferAfter: o.preferAfter, StartTimeout: c.Duration("start-timeout"), Logger: o.log,
 	})
 	return p, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
@@ -13,7 +14,7 @@ import (
 // ClusterReport asks the whole cluster for its status once, with the keys in l.
 func ClusterReport(ctx context.Context, cluster *config.Cluster, l layout.Layout) (*status.Report, error) {
 	col, err := collect.New(collect.Config{
-		Cluster: cluster, Layout: l, Locals: collect.Locals(cluster, l), Node: AskAgent(l, cluster), Socket: AskSocket,
+		Cluster: cluster, Layout: l, Locals: collect.Locals(cluster, l), Node: AskAgent(l, cluster), Socket: AskSocket, Overloaded: pressure.Overloaded,
 	})
 	if err != nil {
 		return nil, err

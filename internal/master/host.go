@@ -2,7 +2,9 @@ package master
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -136,6 +138,12 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	if s.Name == config.KubeScheduler && h.config.WarmScheduler() {
 		env = append(env, "PODMASTER_WARM_SCHEDULER=true") // an older podmaster ignores it, and runs the same command cold
 	}
+	if h.lone(s) {
+		// The controller manager exits after 10 s without a healthy API server, and each start takes CPU
+		// time from that server. With more masters, a holder that waits would keep the others from working.
+		balancer := net.JoinHostPort(h.self.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))
+		env = append(env, "PODMASTER_NEEDS_URL=http://"+balancer+"/readyz")
+	}
 	return units.Unit{
 		Name: Podmaster + s.Name, Description: s.Name + ", on one master at a time",
 		Exec:   append(append(args, "--"), command...),
@@ -154,8 +162,13 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 // A master that joins waits for the TTL in the holder's claim, as every release does.
 const loneTTL = 15 * time.Second
 
+// lone reports whether s is one of Kubernetes' components on the only master.
+func (h *Host) lone(s config.Singleton) bool {
+	return len(h.config.Masters) == 1 && len(s.Command) == 0
+}
+
 func (h *Host) ttl(s config.Singleton) time.Duration {
-	if len(h.config.Masters) == 1 && len(s.Command) == 0 && s.TTL == config.DefaultTTL {
+	if h.lone(s) && s.TTL == config.DefaultTTL {
 		return loneTTL
 	}
 	return s.TTL

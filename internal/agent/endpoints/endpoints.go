@@ -131,7 +131,8 @@ type keeper struct {
 
 // follow takes one step. settled says that there is nothing to do until the health changes.
 func (k *keeper) follow(ctx context.Context, h health) (settled bool, err error) {
-	failing := slices.Contains(slices.Collect(maps.Values(h)), false)
+	verdicts := slices.Collect(maps.Values(h))
+	failing := slices.Contains(verdicts, false) && slices.Contains(verdicts, true) // without a ready server, plan removes none
 	maps.DeleteFunc(k.deleted, func(server, _ string) bool { _, judged := h[server]; return !judged })
 	if !failing && len(k.deleted) == 0 && !k.writing {
 		k.published = nil

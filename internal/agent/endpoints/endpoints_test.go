@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"strings"
@@ -66,5 +67,13 @@ func TestPlanAndItsMutants(t *testing.T) {
 		if len(mistakes(mutant)) == 0 {
 			t.Errorf("not caught: %s", name)
 		}
+	}
+}
+
+// While the only API server starts, nothing may ask it or etcd five times a second.
+func TestWithoutAReadyServerNothingIsAsked(t *testing.T) {
+	k := &keeper{leads: func(context.Context) bool { t.Error("etcd was asked"); return false }}
+	if settled, err := k.follow(t.Context(), health{"a": false}); !settled || err != nil {
+		t.Errorf("settled: %v, %v", settled, err)
 	}
 }

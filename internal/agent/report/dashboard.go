@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
@@ -31,7 +32,7 @@ type Dashboard struct {
 func (d *Dashboard) Page() (*dashboard.Dashboard, error) {
 	c, l := d.Cluster, d.Layout
 	col, err := collect.New(collect.Config{
-		Cluster: c, Layout: l, Locals: map[string]layout.Layout{d.Self.Name: l},
+		Cluster: c, Layout: l, Locals: map[string]layout.Layout{d.Self.Name: l}, Overloaded: pressure.Overloaded,
 		Node:   api.AskAgent(l, c),
 		Socket: func(ctx context.Context, _ layout.Layout) (*status.Node, error) { return d.Node(ctx) },
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -35,7 +36,7 @@ type Node struct {
 func (n Node) Gather(ctx context.Context) (*status.Node, error) {
 	sources := collect.Local{Layout: n.Layout, Manager: n.Manager}.Sources()
 	sources.Name, sources.Address, sources.Version = n.Self.Name, n.Self.Address, version.Release
-	sources.Peers, sources.Watchdog, sources.OwnEtcd = n.Peers, n.watchdog, n.Member()
+	sources.Peers, sources.Watchdog, sources.OwnEtcd, sources.Overloaded = n.Peers, n.watchdog, n.Member(), pressure.Overloaded
 	sources.OwnEtcd.Sync, sources.OwnEtcd.FullIn = status.In(n.SyncTime()), status.In(n.FullIn())
 	if n.Spare != nil {
 		sources.OwnEtcd.Spare = n.Spare()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
@@ -40,7 +41,7 @@ func (c Cluster) Collector() (*collect.Collector, error) {
 	}
 	col, err := collect.New(collect.Config{
 		Cluster: c.Config, Layout: c.Layout, Locals: c.Locals, FrontDoor: c.Endpoint, Dev: c.Dev, DevDir: c.DevDir, Paused: c.Paused,
-		Node: api.AskAgent(c.Layout, c.Config), Socket: api.AskSocket,
+		Node: api.AskAgent(c.Layout, c.Config), Socket: api.AskSocket, Overloaded: pressure.Overloaded,
 		Local: func(l layout.Layout) collect.Sources {
 			sources := collect.Local{Layout: l}.Sources()
 			sources.Processes = func(ctx context.Context) ([]status.Process, error) { return c.Processes(ctx, l) }

@@ -9,7 +9,7 @@ import (
 // A Poller pauses cpuFactor times as long as its process has computed, but at most maxPoll.
 const (
 	cpuFactor = 10
-	maxPoll   = 5 * time.Second
+	maxPoll   = 15 * time.Second
 )
 
 // Poller makes the pauses of a command that waits for something by asking again and again. On a slow

@@ -66,10 +66,15 @@ type MemberStatus struct {
 // It needs no quorum, because every member answers for itself. The result begins with the
 // endpoints, in their order. A nil tlsConfig means plain text.
 func Observe(ctx context.Context, endpoints []string, tlsConfig *tls.Config) []MemberStatus {
-	return observe(ctx, endpoints, tlsConfig, ObserveTimeout, nil)
+	return ObserveWithin(ctx, endpoints, tlsConfig, ObserveTimeout)
 }
 
-// observe is Observe with another limit. After ObserveTimeout it calls late, if that is not nil, for
+// ObserveWithin is Observe with another limit.
+func ObserveWithin(ctx context.Context, endpoints []string, tlsConfig *tls.Config, limit time.Duration) []MemberStatus {
+	return observe(ctx, endpoints, tlsConfig, limit, nil)
+}
+
+// observe is ObserveWithin. After ObserveTimeout it calls late, if that is not nil, for
 // each endpoint that has not answered yet, possibly for several simultaneously.
 func observe(ctx context.Context, endpoints []string, tlsConfig *tls.Config, limit time.Duration, late func(endpoint string)) []MemberStatus {
 	answers := observeAll(ctx, endpoints, tlsConfig, limit, late)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -115,6 +116,23 @@ func (h *Health) Probe(ctx context.Context) error {
 		return fmt.Errorf("%s: %s", resp.Status, body)
 	}
 	return nil
+}
+
+// await probes until the answer is good. It returns false if ctx ends first.
+func (h *Health) await(ctx context.Context, log *slog.Logger) bool {
+	defer h.client.CloseIdleConnections()
+	for first := true; ; first = false {
+		err := h.Probe(ctx)
+		if err == nil {
+			return true
+		}
+		if first {
+			log.Info("the work waits for what it needs", "url", h.cfg.URL, "err", err)
+		}
+		if !sleep.For(ctx, h.cfg.Every) {
+			return false
+		}
+	}
 }
 
 // watch probes until ctx ends or the work is unhealthy. In that case it sends the reason to sick.

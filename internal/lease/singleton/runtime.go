@@ -44,6 +44,7 @@ type Config struct {
 	Work      Work
 	Notifier  *Notifier // nil: none
 	Gate      *Gate     // nil: none; the caller closes it
+	Needs     *Health   // must answer before the work starts in a lease; nil: nothing has to
 	Spread    *Spread   // the one whose Delay the elector uses; nil: the elector has none
 	// PreferAfter is how old a lease must be before the lock is handed to a candidate with a
 	// higher priority. 0: no minimum. See DefaultPreferAfter.
@@ -201,6 +202,9 @@ func (r *Runtime) runCompanions(ctx context.Context, presence *etcdlock.Presence
 }
 
 func (r *Runtime) lead(ctx context.Context, term *lease.Term) error {
+	if r.cfg.Needs != nil && !r.cfg.Needs.await(ctx, r.cfg.Logger) {
+		return nil
+	}
 	if r.cfg.Gate != nil {
 		r.cfg.Gate.Open(term)
 		defer r.cfg.Gate.Shut()

@@ -20,6 +20,18 @@ const (
 	Timeout     = 3 * time.Second // for a whole report
 )
 
+// patientFactor multiplies the time limits on an overloaded machine. All its answers are slow, and the usual
+// limits would report a cluster that works as down.
+const patientFactor = 5
+
+// stretch returns the factor for the time limits. overloaded may be nil.
+func stretch(overloaded func() bool) time.Duration {
+	if overloaded != nil && overloaded() {
+		return patientFactor
+	}
+	return 1
+}
+
 // Config is what a Collector needs.
 type Config struct {
 	// Cluster is the configuration, with all masters and their addresses. Required.
@@ -37,6 +49,9 @@ type Config struct {
 	DevDir string
 	// Paused lists the frozen processes of a master of `hactl dev`; nil: do not ask.
 	Paused func(ctx context.Context, l layout.Layout) []string
+
+	// Overloaded reports whether this machine is, which makes a report wait longer; nil: it never is.
+	Overloaded func() bool
 
 	// Node asks a master's agent over the network; see api.Client. Required.
 	Node func(ctx context.Context, m config.Master) (*status.Node, error)
@@ -75,19 +90,26 @@ func New(cfg Config) (*Collector, error) {
 	if cfg.FrontDoor == "" && cfg.Cluster.FrontDoor.Endpoint() != "" {
 		cfg.FrontDoor = cfg.Cluster.EndpointAddress(config.Master{})
 	}
-	c := &Collector{cfg: cfg, call: CallTimeout, timeout: Timeout}
-	if cfg.Etcd == nil {
+	return &Collector{cfg: cfg, call: CallTimeout, timeout: Timeout}, nil
+}
+
+// now returns a collector for one report, whose time limits suit the machine's load.
+func (c Collector) now() *Collector {
+	factor := stretch(c.cfg.Overloaded)
+	c.call, c.timeout = factor*c.call, factor*c.timeout
+	if c.cfg.Etcd == nil {
 		c.cfg.Etcd = c.etcd
 	}
-	if cfg.Backups == nil {
+	if c.cfg.Backups == nil {
 		c.cfg.Backups = c.backups
 	}
-	return c, nil
+	return &c
 }
 
 // Report asks everything concurrently, and returns a judged report of the answers after at most
-// Timeout.
+// Timeout, or five times that on an overloaded machine.
 func (c *Collector) Report(ctx context.Context) *status.Report {
+	c = c.now()
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	cl := c.cfg.Cluster

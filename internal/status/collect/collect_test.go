@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
@@ -136,6 +137,28 @@ func TestReportInTime(t *testing.T) {
 		col.Report(t.Context())
 		if took := time.Since(began); took > Timeout {
 			t.Errorf("took %v", took) // the bubble's clock
+		}
+	})
+}
+
+// On an overloaded machine, an answer that takes seconds still counts.
+func TestReportOnAnOverloadedMachine(t *testing.T) {
+	cfg, _ := world(t)
+	synctest.Test(t, func(t *testing.T) {
+		overloaded := false
+		cfg.Layout, cfg.Overloaded = layout.Layout{Root: "/none"}, func() bool { return overloaded }
+		cfg.Node = func(ctx context.Context, _ config.Master) (*status.Node, error) {
+			sleep.For(ctx, Timeout+time.Second)
+			return &status.Node{}, ctx.Err()
+		}
+		col, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, overloaded = range []bool{false, true, false} {
+			if agent := col.Report(t.Context()).Masters[0].Agent; agent.Reachable != overloaded {
+				t.Errorf("overloaded: %v; %+v", overloaded, agent)
+			}
 		}
 	})
 }

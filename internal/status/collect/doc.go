@@ -11,7 +11,8 @@
 //   - No part is needed to ask another: a report needs neither the local agent, nor a quorum of
 //     etcd, nor an API server.
 //   - No call takes longer than CallTimeout, and no report longer than Timeout: a part that hangs
-//     counts as not answering, and does not delay the others.
+//     counts as not answering, and does not delay the others. An overloaded machine waits five times
+//     as long.
 //   - Every connection uses verified TLS. What could not be asked is reported as Unknown with the
 //     reason, never omitted.
 //

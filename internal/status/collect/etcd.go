@@ -36,7 +36,7 @@ func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) 
 
 	var said etcdSaid
 	var wg sync.WaitGroup
-	wg.Go(func() { said.members = etcdadmin.Observe(ctx, urls, conf) })
+	wg.Go(func() { said.members = etcdadmin.ObserveWithin(ctx, urls, conf, max(etcdadmin.ObserveTimeout, c.call)) })
 	read := func(into *[]etcdlock.Info, why *error, serializable bool) {
 		ctx, cancel := context.WithTimeout(ctx, c.call)
 		defer cancel()

@@ -32,6 +32,7 @@ type Sources struct {
 	Name, Address, Version string // of the master, and of hactl
 	Outside                string // why it is not a member of the cluster; see ReadOutside
 	OwnEtcd                *status.OwnEtcd
+	Overloaded             func() bool // as in Config
 
 	Processes    func(ctx context.Context) ([]status.Process, error)
 	Balancer     func(ctx context.Context) (*status.LocalLB, error)
@@ -43,7 +44,7 @@ type Sources struct {
 // Gather calls all sources at the same time. Errors and sources that hang are listed in the
 // node's Errors, and do not affect the other answers.
 func Gather(ctx context.Context, s Sources) *status.Node {
-	ctx, cancel := context.WithTimeout(ctx, SourceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stretch(s.Overloaded)*SourceTimeout)
 	defer cancel()
 	g := &gathering{errs: map[string]string{}}
 	n := &status.Node{Name: s.Name, Address: s.Address, Version: s.Version, Outside: s.Outside, OwnEtcd: s.OwnEtcd}
