@@ -72,26 +72,30 @@ func (v *vmSite) reboot(s site) {
 	v.serves(s)
 }
 
-// What the API has acknowledged stays, although what the kernel had not written is lost.
+// What the kernel had not written is lost.
 func (v *vmSite) powerCut(s site) {
 	v.run(s, "sysctl vm.dirty_expire_centisecs=360000; echo lost >/root/unsynced") // so that the proof below is no race
 	v.desk(s, "kubectl create configmap acknowledged")
 	s.ok(v.machine.PowerOff(s.t.Context()))
 	v.powerOn(s)
 	v.run(s, "test ! -s /root/unsynced")
+}
+
+// What the API had acknowledged before the power cut is still there.
+func (v *vmSite) lostNothing(s site) {
 	v.serves(s)
 	v.desk(s, "kubectl get configmap acknowledged")
 }
 
 // With kernel.panic=0, a kernel that has crashed hangs for ever, unless the watchdog resets the machine.
 func (v *vmSite) hang(s site) {
+	v.run(s, eventually("systemctl is-active hactl-etcd"))
 	v.run(s, "cd /sys/class/watchdog/watchdog0; grep . identity max_timeout; grep -x active state; test $(cat timeout) -le $(cat max_timeout)")
 	v.restarts(s, "sysctl kernel.panic=0; echo c >/proc/sysrq-trigger")
 	console, err := v.machine.Console()
 	if s.ok(err); !strings.Contains(console, "Kernel panic") || strings.Contains(console, "Rebooting in") {
 		s.t.Error("the machine did not hang")
 	}
-	v.serves(s)
 }
 
 // A patch release reaches the master and the kubelets by its number in cluster.yaml.

@@ -12,13 +12,17 @@ import (
 )
 
 // Release is a commit whose users were promised that what they have continues to work.
-type Release struct{ Name, Commit string }
+type Release struct {
+	Name, Commit string
+	Version      string // what its programs report
+}
 
 // Releases returns all of them, the oldest first.
 func Releases() []Release {
 	return []Release{
-		{"first", "f6d3ebd7632568e623e0d6e36d90821b50b6ff43"},
-		{"second", "b117cb83a296b4d04308cb0cea20a60f7b66e2ed"},
+		{"first", "f6d3ebd7632568e623e0d6e36d90821b50b6ff43", "v0.1.0"},
+		{"second", "b117cb83a296b4d04308cb0cea20a60f7b66e2ed", "v0.1.0"},
+		{"third", "df14ec45dd78f77315fe022c1d239dd1ac5b24c7", "v0.3.0"},
 	}
 }
 
@@ -29,7 +33,7 @@ func (r Release) Programs(ctx context.Context) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	set := Set{Name: r.Name, Version: "v0.1.0"} // what both report
+	set := Set{Name: r.Name, Version: r.Version}
 	for _, name := range []string{"hactl", "podmaster"} {
 		set.Programs = append(set.Programs, Program{Name: name, Package: "./cmd/" + name, VersionArgs: []string{"--version"}})
 	}

@@ -326,7 +326,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	}
 	r.base = []byte(m.Data[joining.KeyKubelet])
 	r.result.Cluster, r.record.Cluster = r.cluster.Name, r.cluster.Name
-	return fmt.Sprintf("%s has %d masters, Kubernetes %s; this is node %s", r.cluster.Name, len(r.cluster.Masters), data[joining.KeyVersion], r.describe()), nil
+	return fmt.Sprintf("%s runs Kubernetes %s; this is node %s", r.cluster.Name, data[joining.KeyVersion], r.describe()), nil
 }
 
 // sameCA reports whether a and b have a certificate in common.

@@ -41,7 +41,7 @@ func (s System) image(ctx context.Context) (string, error) {
 
 func (s System) kernelArgs() string {
 	// Without tsc=reliable, a busy host makes the kernel fall back to a clock that is very slow to read.
-	args := "root=/dev/vda console=ttyS0 quiet systemd.show_status=false tsc=reliable mitigations=off"
+	args := "root=/dev/vda console=ttyS0 quiet systemd.show_status=false tsc=reliable mitigations=off init_on_alloc=0"
 	args += " systemd.mask=systemd-timesyncd.service" // it would look for a server all the time, and the lab has none
 	if s == Enterprise {
 		args += " security=selinux"

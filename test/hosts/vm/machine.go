@@ -70,7 +70,7 @@ func (m *Machine) Console() (string, error) {
 func (m *Machine) PowerOn(ctx context.Context) error {
 	ended, err := m.lab.Serve("qemu-system-x86_64", "-nodefaults", "-display", "none",
 		// KVM does not work on every virtual host. Vector instructions are slower to emulate than to do without.
-		"-machine", "pc", "-accel", "tcg", "-cpu", "qemu64,+aes,+pclmulqdq,+popcnt,+sse4.1,+sse4.2,+ssse3,+rdtscp", "-smp", "2", "-m", "4G",
+		"-machine", "pc", "-accel", "tcg,tb-size=2047", "-cpu", "qemu64,+aes,+pclmulqdq,+popcnt,+sse4.1,+sse4.2,+ssse3,+rdtscp", "-smp", "2", "-m", "4G",
 		"-kernel", filepath.Join(m.image, "kernel"), "-initrd", filepath.Join(m.image, "initrd"), "-append", m.system.kernelArgs(),
 		"-drive", "if=virtio,cache=unsafe,file="+m.file("disk"), // only the machine loses power, never its host
 		"-netdev", fmt.Sprintf("tap,id=lab,ifname=%s,script=%s,downscript=no", link.Port("vm"), m.file("plug")),
@@ -125,6 +125,10 @@ func (m *Machine) BootID(ctx context.Context) (string, error) {
 	return m.Run(ctx, "cat /proc/sys/kernel/random/boot_id")
 }
 
+// fewerSwitches halves the kernel's switches between processes. Each of them empties the emulator's caches.
+const fewerSwitches = `mountpoint -q /sys/kernel/debug || mount -t debugfs none /sys/kernel/debug
+	cd /sys/kernel/debug/sched; echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns`
+
 // AwaitBoot waits until one can log in to a boot other than the given one.
 func (m *Machine) AwaitBoot(ctx context.Context, old string) error {
 	for {
@@ -133,7 +137,8 @@ func (m *Machine) AwaitBoot(ctx context.Context, old string) error {
 		id, err := m.BootID(try)
 		cancel()
 		if err == nil && id != old {
-			return nil
+			_, err = m.Run(ctx, fewerSwitches)
+			return err
 		}
 		if !sleep.For(ctx, 5*time.Second) {
 			return fmt.Errorf("wait for the virtual machine to boot: %w", errors.Join(context.Cause(ctx), err))
