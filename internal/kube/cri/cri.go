@@ -72,6 +72,10 @@ func Find(candidates []string) (string, error) {
 // timeout limits each call. A runtime that is just starting needs some seconds.
 const timeout = 10 * time.Second
 
+// stopTimeout limits the removal of one pod, for which the runtime starts runc and the network plugins
+// several times. The kubelet gives it as long.
+const stopTimeout = 2 * time.Minute
+
 // ErrStarting is returned, wrapped, while containerd still loads its containers, as it does after it has
 // told systemd that it is ready.
 var ErrStarting = errors.New("it is still starting")
@@ -79,7 +83,7 @@ var ErrStarting = errors.New("it is still starting")
 // Ask returns what the runtime at socket says about itself.
 func Ask(ctx context.Context, socket string) (Runtime, error) {
 	r := Runtime{Socket: socket}
-	err := connect(ctx, socket, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
+	err := connect(ctx, socket, timeout, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
 		v, err := c.Version(ctx, &runtime.VersionRequest{})
 		if err != nil {
 			return err
@@ -113,20 +117,20 @@ func Ask(ctx context.Context, socket string) (Runtime, error) {
 
 // Ping returns nil if the runtime at socket answers.
 func Ping(ctx context.Context, socket string) error {
-	return connect(ctx, socket, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
+	return connect(ctx, socket, timeout, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
 		_, err := c.Version(ctx, &runtime.VersionRequest{})
 		return err
 	})
 }
 
-// connect calls f with a connection to the runtime.
-func connect(ctx context.Context, socket string, f func(context.Context, runtime.RuntimeServiceClient) error) error {
+// connect calls f with a connection to the runtime, for at most limit.
+func connect(ctx context.Context, socket string, limit time.Duration, f func(context.Context, runtime.RuntimeServiceClient) error) error {
 	conn, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return fmt.Errorf("container runtime at %s: %w", socket, err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err = f(ctx, runtime.NewRuntimeServiceClient(conn))
 	if status.Code(err) == codes.Unimplemented {
@@ -170,14 +174,14 @@ func driverInConfig(config string) string {
 // there were. The kubelet must be stopped, or it would start them again.
 func StopPods(ctx context.Context, socket string) (int, error) {
 	var pods []*runtime.PodSandbox
-	err := connect(ctx, socket, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
+	err := connect(ctx, socket, timeout, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
 		list, err := c.ListPodSandbox(ctx, &runtime.ListPodSandboxRequest{})
 		pods = list.GetItems()
 		return err
 	})
 	errs := []error{err}
 	for _, pod := range pods {
-		errs = append(errs, connect(ctx, socket, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
+		errs = append(errs, connect(ctx, socket, stopTimeout, func(ctx context.Context, c runtime.RuntimeServiceClient) error {
 			if _, err := c.StopPodSandbox(ctx, &runtime.StopPodSandboxRequest{PodSandboxId: pod.GetId()}); err != nil {
 				return err
 			}
