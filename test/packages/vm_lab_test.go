@@ -19,6 +19,7 @@ func TestVMMaster(t *testing.T) {
 		{"first boot", v.firstBoot},
 		{"a cluster", func(s site) { v.writeFile(s, vm.Address()); v.apply(s) }},
 		{"an application", v.application},
+		{"a network policy", v.policy},
 		{"a memory limit", v.memoryLimit},
 		{"nothing was restarted", v.nothingRestarted},
 		{"a power cut, and a hang while it recovers", func(s site) { v.powerCut(s); v.hang(s); v.lostNothing(s) }},

@@ -29,6 +29,14 @@ func (v *vmSite) serves(s site) {
 	v.desk(s, eventually(all[len(all)-1]+" | grep 'this is web'")+eventually("hactl status"))
 }
 
+// policy shows that the kernel's own modules enforce a NetworkPolicy.
+func (v *vmSite) policy(s site) {
+	const fetch = "kubectl exec client -- sh -c 'timeout 20 wget -qO- http://web || echo refused'"
+	v.desk(s, `kubectl -n kube-system rollout status --timeout=20m daemonset/kube-network-policies
+		echo '{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": {"podSelector": {}}}' | kubectl apply -f -
+		`+eventually(fetch+" | grep -x refused")+"kubectl delete networkpolicy closed\n"+eventually(fetch+" | grep 'this is web'"))
+}
+
 // greedy reports its confinement, and then takes more memory than it may.
 const greedy = `apiVersion: v1
 kind: Pod

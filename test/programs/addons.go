@@ -42,11 +42,14 @@ func Addons(root string) (Set, error) {
 }
 
 // xtQueue lets kube-network-policies run on a kernel without nftables' queue statement
-// (CONFIG_NFT_QUEUE): iptables' NFQUEUE target sends packets to the same queue.
+// (CONFIG_NFT_QUEUE): iptables' NFQUEUE target sends packets to the same queue. Where that target is not
+// loaded, the program works as upstream's does.
 const xtQueue = `package networkpolicy
 
 import (
+	"bytes"
 	"encoding/binary"
+	"os"
 
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
@@ -55,6 +58,9 @@ import (
 type xtQueue expr.Queue
 
 func (q *xtQueue) target() expr.Any {
+	if loaded, _ := os.ReadFile("/proc/net/ip_tables_targets"); !bytes.Contains(loaded, []byte("NFQUEUE")) {
+		return (*expr.Queue)(q)
+	}
 	info := make(xt.Unknown, 8) // struct xt_NFQ_info_v3: queuenum, queues_total, flags
 	binary.NativeEndian.PutUint16(info, q.Num)
 	binary.NativeEndian.PutUint16(info[2:], 1)

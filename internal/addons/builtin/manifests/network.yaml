@@ -152,8 +152,8 @@ spec:
         - name: enforcement
           image: {{template "flannelImage"}}
           command: [/bin/sh, -c, "trap exit TERM; while :; do sleep 86400 & wait; done"]
-          readinessProbe:
-            exec:
+          startupProbe:
+            exec: &enforced
               command:
                 - /bin/sh
                 - -c
@@ -166,6 +166,9 @@ spec:
                   exit 1
             periodSeconds: 10
             timeoutSeconds: 20
+            failureThreshold: 8640 # a restart of this container cures nothing
+          # Each probe starts runc, which costs a slow machine seconds.
+          readinessProbe: {exec: *enforced, periodSeconds: 60, timeoutSeconds: 20, failureThreshold: 2}
           resources:
             requests: {memory: 4Mi}
           securityContext:
