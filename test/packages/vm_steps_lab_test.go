@@ -135,7 +135,7 @@ func (v *vmSite) nothingRestarted(s site) {
 // leftovers lists what a reset must remove, and a reboot must not bring back.
 const leftovers = `pgrep -a '^(hactl|podmaster|kube|containerd-shim|pause|podwork|flanneld|coredns)' || true
 	ls -d /var/lib/hactl/* /etc/kubernetes/pki/* /var/lib/kubelet/pods/* /etc/cni/net.d/* /sys/class/net/{cni0,flannel.1} \
-		/etc/systemd/system/{hactl,kube,podmaster}* /etc/systemd/system.conf.d/*hactl* 2>/dev/null || true
+		/etc/systemd/system/{hactl,kube-,podmaster,kubelet.service.d/}* /etc/systemd/system.conf.d/*hactl* 2>/dev/null || true
 	grep /var/lib/kubelet /proc/mounts || true
 	grep -Hx active /sys/class/watchdog/*/state || true`
 
