@@ -22,7 +22,7 @@ func (r *reader) jsonDocument(doc document, text []byte) {
 }
 
 func (r *reader) yamlDocument(doc document, text []byte) {
-	if isBlank(text) {
+	if isBlank(text) || helmPreamble.Match(text) {
 		return
 	}
 	tree, err := parseTree(text)
@@ -54,6 +54,9 @@ func (r *reader) decode(doc document, tree *yaml.Node, text []byte) {
 		r.value(doc, tree, value)
 	}
 }
+
+// helmPreamble matches what helm template prints before the manifests of a chart from an OCI registry.
+var helmPreamble = regexp.MustCompile(`^(\s*Pulled: \S+\s+Digest: \S+)+\s*$`)
 
 // isBlank reports whether a text has only comments and white space.
 func isBlank(text []byte) bool {

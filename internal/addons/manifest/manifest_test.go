@@ -45,6 +45,7 @@ var accepted = []struct{ name, text, want, warning string }{
 	{"documents", "# x\n---\n" + configMap("a") + "--- # y\n\n---\nnull\n---\n" + configMap("b") + "...\n", "a@3 b@12", ""},
 	{"CRLF and BOM", "\ufeff" + strings.ReplaceAll("---\n"+configMap("a")+"---\n"+configMap("b"), "\n", "\r\n"), "a@2 b@7", ""},
 	{"UTF-16", utf16(configMap("a") + "---\n" + configMap("b")), "a@1 b@6", ""},
+	{"Helm's lines for an OCI chart", "Pulled: registry.example.org/shop:1.2.3\r\nDigest: sha256:0a\r\n---\n" + configMap("a"), "a@4", ""},
 	{"JSON values", "\n" + configMapJSON("a") + "\n\n" + configMapJSON("b") + configMapJSON("c"), "a@2 b@4 c@4", ""},
 	{"JSON documents", configMapJSON("a") + "\n---\n" + configMap("b"), "a@1 b@3", ""},
 	{"JSON that is no YAML", `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"},"data":{"x":"\ud83d\ude00"}}`, "a@1", ""},
