@@ -55,24 +55,6 @@ func Render(name string, c *config.Cluster) ([]*unstructured.Unstructured, error
 	return objects, addChecksums(objects)
 }
 
-// Check returns what keeps add-ons from being rendered. It includes the patches of disabled ones,
-// which hactl addon enable would apply.
-func Check(c *config.Cluster) []*config.FieldError {
-	var faults []*config.FieldError
-	for _, name := range Names() {
-		if a := c.Addons.ByName(name); !a.Enabled && len(a.Patches) == 0 {
-			continue
-		}
-		_, err := Render(name, c)
-		found := config.FieldErrors(err)
-		if err != nil && len(found) == 0 {
-			found = []*config.FieldError{{Path: "addons." + name, Err: err}}
-		}
-		faults = append(faults, found...)
-	}
-	return faults
-}
-
 // Images returns the images that the named add-ons run, sorted. Patches count.
 func Images(c *config.Cluster, names ...string) ([]string, error) {
 	var images []string

@@ -58,7 +58,7 @@ func TestABrokenPatchIsRefusedWithItsPlace(t *testing.T) {
 		t.Helper()
 		c := cluster(t, "addons: {dns: {enabled: false}}")
 		c.Addons.DNS.Patches = []config.Patch{patchOf("Deployment/coredns", "spec: {paused: false}"), p}
-		faults := Check(c)
+		faults, _ := Check(c)
 		if len(faults) != 1 || faults[0].Path != "addons.dns.patches[1]."+field || !strings.Contains(faults[0].Error(), want) {
 			t.Errorf("%.80q: %v, want %q", p.Patch, faults, want)
 		}

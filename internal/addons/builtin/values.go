@@ -3,8 +3,6 @@ package builtin
 import (
 	"cmp"
 	"errors"
-	"slices"
-	"strings"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -42,29 +40,6 @@ func dns(c *config.Cluster) (any, error) {
 		"Replicas": cmp.Or(c.Addons.DNS.Replicas, 2),
 		"Corefile": corefile(c.Kubernetes.ClusterDomain, c.Addons.DNS),
 	}, nil
-}
-
-// corefile returns CoreDNS's configuration. During lameduck a pod that is deleted still answers,
-// until every kube-proxy has dropped it. The cluster's names are not cached, so a Service resolves
-// as soon as it exists.
-func corefile(domain string, d config.DNS) string {
-	lines := []string{
-		"errors",
-		"health {", "    lameduck 5s", "}",
-		"ready",
-		"prometheus :9153",
-		"kubernetes " + domain + " in-addr.arpa ip6.arpa {", "    pods insecure", "    fallthrough in-addr.arpa ip6.arpa", "    ttl 30", "}",
-		"cache 30 {", "    disable success " + domain, "    disable denial " + domain, "}",
-		"loadbalance",
-	}
-	if !slices.Contains(d.Forward, config.ForwardNone) {
-		to := cmp.Or(strings.Join(d.Forward, " "), "/etc/resolv.conf")
-		lines = append(lines, "forward . "+to+" {", "    max_concurrent 1000", "}", "loop")
-	}
-	if extra := strings.TrimSpace(d.Plugins); extra != "" {
-		lines = append(lines, strings.Split(extra, "\n")...)
-	}
-	return strings.TrimSpace(".:53 {\n    "+strings.Join(lines, "\n    ")+"\n}\n"+d.Servers) + "\n"
 }
 
 func metrics(c *config.Cluster) (any, error) {

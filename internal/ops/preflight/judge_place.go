@@ -44,8 +44,12 @@ func judgeConfig(f *Facts, v *verdict) {
 		if !f.Restoring { // a member must not publish a broken patch either
 			level = Error
 		}
-		for _, fault := range builtin.Check(f.Cluster) {
+		faults, warnings := builtin.Check(f.Cluster)
+		for _, fault := range faults {
 			v.Add(level, validate, "%v", fault)
+		}
+		for _, w := range warnings {
+			v.Add(Warning, validate, "%v", w)
 		}
 		return
 	}

@@ -1,6 +1,8 @@
 package preview
 
 import (
+	"slices"
+
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -48,9 +50,9 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 		v.Faults, v.Warnings = append(unusable(v.Cluster), v.Cluster.Misplaced()...), v.Cluster.Warnings()
 	}
 	if v.Cluster != nil {
-		if faults := builtin.Check(v.Cluster); len(faults) > 0 {
-			config.Locate(faults, o.Layout, o.Files...)
-			v.Faults = append(v.Faults, faults...)
+		if faults, warnings := builtin.Check(v.Cluster); len(faults)+len(warnings) > 0 {
+			config.Locate(slices.Concat(faults, warnings), o.Layout, o.Files...)
+			v.Faults, v.Warnings = append(v.Faults, faults...), append(v.Warnings, warnings...)
 		}
 	}
 	v.Warnings = append(v.Warnings, config.Misread(o.Layout, o.Files...)...)
