@@ -56,6 +56,7 @@ func TestAddonTextStaysText(t *testing.T) {
 	const odd = "x\x1b[2J\ry"
 	info, result := exampleAddon()
 	info.Message, info.Drifted[0].Name, info.Kept[0].Name = odd, odd, odd
+	info.Repairs = []addons.Repair{{Ref: addons.Ref{Name: odd}, Fields: []string{odd}}}
 	result.Addon, result.Changes[0].Name, result.Changes[0].Diff, result.Changes[1].Reason = &info, odd, odd, odd
 	var out strings.Builder
 	printAddons(&out, []addon.Info{info})

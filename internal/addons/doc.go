@@ -13,6 +13,7 @@
 //	inventory/NAME   what may exist in Kubernetes because of it
 //	status/NAME      its Status
 //
-// Commands write the first two. Only the applier writes the others, through a Fenced store. An add-on
-// is removed by a Record that says so, never by a missing or empty one.
+// Commands write the first two, and agents end a Record's Consent. Only the applier writes the others,
+// through a Fenced store. An add-on is removed by a Record that says so, never by a missing or
+// empty one.
 package addons

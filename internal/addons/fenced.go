@@ -17,7 +17,7 @@ const keyTerm = layout.KeyAddonsLease + "term"
 type Inventory struct {
 	Objects []Ref `json:"objects"`
 	Applied int64 `json:"applied"` // the last generation that was applied without errors
-	// Started has, for each Job that Kubernetes deletes after its end, the generation that has created it.
+	// Started has, for each Job that Kubernetes deletes after its end, the generation in which it has run.
 	Started map[string]int64 `json:"started,omitempty"`
 }
 

@@ -20,8 +20,18 @@ const (
 // Label is on each object that an add-on owns. Its value is the add-on's name.
 const Label = "hactl.dev/addon"
 
-// format is raised when an earlier hactl would do harm with a record, and must leave it alone.
-const format = 1
+// A record gets a higher format when an earlier hactl would do harm with it, and must leave it alone.
+const (
+	firstFormat = 1
+	lastFormat  = 2 // see Spec.SparesClaims
+)
+
+func (s Spec) format() int {
+	if s.SparesClaims {
+		return lastFormat
+	}
+	return firstFormat
+}
 
 // Policy says what the applier may do to an add-on's objects.
 type Policy string
@@ -38,7 +48,7 @@ type Prune string
 
 // What is pruned.
 const (
-	PruneSafe Prune = ""     // all but CRDs, namespaces, volumes and their claims
+	PruneSafe Prune = ""     // all but CRDs, namespaces, volumes, claims and their owners
 	PruneAll  Prune = "all"  // those, too, with the data in them
 	PruneNone Prune = "none" // nothing: the objects stay, and belong to no add-on
 )
@@ -52,10 +62,13 @@ type Spec struct {
 	// Outdated says why a built-in add-on could not be rendered again, and keeps its earlier objects.
 	Outdated string `json:"outdated,omitempty"`
 
-	// These hold for one generation: Store.Update resets them.
-	Prune    Prune `json:"prune,omitempty"`
-	Adopt    bool  `json:"adopt,omitempty"`    // take over objects that exist and belong to no add-on
-	Recreate bool  `json:"recreate,omitempty"` // delete and create an object in which an immutable field changes
+	// These hold for one generation at most: Store.Update resets them, and the applier disarms them when it is done.
+	Prune    Prune    `json:"prune,omitempty"`
+	Adopt    bool     `json:"adopt,omitempty"`    // take over objects that exist and belong to no add-on
+	Recreate bool     `json:"recreate,omitempty"` // delete and create an object in which an immutable field changes
+	Consent  *Consent `json:"consent,omitempty"`
+	// SparesClaims says that the user was told that claims stay which an earlier hactl would delete with their owner.
+	SparesClaims bool `json:"sparesClaims,omitempty"`
 }
 
 // Wanted reports whether the add-on's objects should exist.

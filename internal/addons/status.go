@@ -22,11 +22,20 @@ type Status struct {
 	Generation int64     `json:"generation"` // of the Record that it is about
 	State      State     `json:"state"`
 	Since      time.Time `json:"since,omitzero"`    // when the state began
-	Message    string    `json:"message,omitempty"` // why it is not ready; it may quote users' text
+	Message    string    `json:"message,omitempty"` // why it is not ready, or what else needs attention; it may quote users' text
 	Ready      int       `json:"ready"`             // how many of its objects are
 	Outage     bool      `json:"outage,omitempty"`  // a Deployment or DaemonSet that is not ready has no available pod at all
-	Drifted    []Ref     `json:"drifted,omitempty"` // objects that differ, and that the policy leaves so; at most MaxListed
+	Drifted    []Ref     `json:"drifted,omitempty"` // objects that differ: the policy leaves them so, or repairs do not last; at most MaxListed
 	Kept       []Ref     `json:"kept,omitempty"`    // objects that it no longer has, and that only PruneAll deletes; at most MaxListed
+	Repairs    []Repair  `json:"repairs,omitempty"` // the recent ones, the latest first; at most MaxListed
+}
+
+// Repair says that an object had drifted, and was set back.
+type Repair struct {
+	Ref
+	Fields []string  `json:"fields,omitempty"` // the first few, as JSON pointers with who had set them; none if it was deleted
+	Times  int       `json:"times"`            // without a long pause
+	Last   time.Time `json:"last"`
 }
 
 // MaxListed limits the lists in a Status.

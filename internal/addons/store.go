@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -103,9 +104,9 @@ func decodeRecord(kv *mvccpb.KeyValue) (Record, error) {
 	err := json.Unmarshal(kv.Value, &r)
 	r.Name, r.revision = strings.TrimPrefix(string(kv.Key), keyWanted), kv.ModRevision
 	switch {
-	case r.Format > format:
+	case r.Format > lastFormat:
 		return r, fmt.Errorf("add-on %s was %w, %s: use that version", r.Name, ErrNewer, r.Hactl)
-	case err != nil || r.Format != format || r.Check() != nil:
+	case err != nil || r.Format < firstFormat || r.Check() != nil:
 		return r, fmt.Errorf("the record of add-on %s is %w: apply it again, or remove it", r.Name, ErrUnreadable)
 	}
 	return r, nil
@@ -169,7 +170,7 @@ func (s *Store) Update(ctx context.Context, name string, objects []*unstructured
 			return Record{}, err
 		}
 		r := old
-		r.Prune, r.Adopt, r.Recreate = PruneSafe, false, false
+		r.Prune, r.Adopt, r.Recreate, r.Consent, r.SparesClaims = PruneSafe, false, false, nil, false
 		if change != nil {
 			if err := change(&r.Spec); err != nil {
 				return Record{}, err
@@ -183,7 +184,7 @@ func (s *Store) Update(ctx context.Context, name string, objects []*unstructured
 			r.Objects, r.Digest = len(objects), digest
 			writes = append(writes, clientv3.OpPut(keyObjects+name, string(value)))
 		}
-		if r == old && writes == nil && old.Format == format {
+		if reflect.DeepEqual(r, old) && writes == nil && old.Format == r.format() {
 			return old, nil
 		}
 		if r, err = s.write(ctx, r, all, writes); !errors.Is(err, errRaced) {
@@ -233,7 +234,7 @@ var errRaced = errors.New("another writer was first")
 // write stores the next generation of r, which was read as one of all.
 func (s *Store) write(ctx context.Context, r Record, all []Addon, writes []clientv3.Op) (Record, error) {
 	r.Generation++
-	r.Hactl, r.Changed, r.Format = version.Build().ID(), time.Now().UTC().Truncate(time.Second), format
+	r.Hactl, r.Changed, r.Format = version.Build().ID(), time.Now().UTC().Truncate(time.Second), r.format()
 	value, err := json.Marshal(r)
 	if err != nil {
 		return Record{}, err

@@ -67,7 +67,7 @@ func (f fixture) get(name string) Addon {
 func TestStore(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	for name, run := range map[string]func(fixture){
-		"generations": generations, "the largest add-on": largest, "count": count, "Secrets": encrypted, "newer and damaged": newerAndDamaged, "fence": fence,
+		"generations": generations, "disarm": disarm, "the largest add-on": largest, "count": count, "Secrets": encrypted, "newer and damaged": newerAndDamaged, "fence": fence,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := NewStore(client, bytes.Repeat([]byte{1}, 32))
@@ -98,6 +98,21 @@ func generations(f fixture) {
 		f.Errorf("the policy must last, and a request to delete data must not: %+v", third)
 	}
 	_, err = f.While("guard", f.raw("guard", "")-1).Update(f.Context(), "y", objects, nil)
+	f.is(err, ErrChanged)
+}
+
+// The records are as an earlier hactl has stored them.
+func disarm(f fixture) {
+	for name, state := range map[string]State{"done": Ready, "off": Disabled, "busy": Removing} {
+		f.raw(keyWanted+name, `{"enabled":true,"policy":"managed","prune":"all","adopt":true,"recreate":true,"generation":3,"format":1}`)
+		f.raw(keyStatus+name, `{"generation":3,"state":"`+string(state)+`"}`)
+	}
+	before := f.get("done")
+	f.is(f.Disarm(f.Context()), nil)
+	if done := f.get("done"); done.Spec != (Spec{Enabled: true, Policy: Managed}) || done.Status.State != Ready || f.get("off").Armed() || !f.get("busy").Armed() {
+		f.Errorf("done %+v, off %+v, busy %+v", done, f.get("off"), f.get("busy"))
+	}
+	_, err := f.Amend(f.Context(), before.Record, before.Spec)
 	f.is(err, ErrChanged)
 }
 
@@ -139,7 +154,7 @@ func encrypted(f fixture) {
 
 func newerAndDamaged(f fixture) {
 	objects := list(object("ConfigMap", "a", ""))
-	f.raw(keyWanted+"new", `{"format": 2, "hactl": "v9.0.0", "policy": 7}`)
+	f.raw(keyWanted+"new", `{"format": 3, "hactl": "v9.0.0", "policy": 7}`)
 	_, err := f.Update(f.Context(), "new", objects, nil)
 	f.is(err, ErrNewer)
 	f.is(f.get("new").Err, ErrNewer)

@@ -11,6 +11,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -103,9 +104,9 @@ func get(ctx context.Context, c client.Client, ref addons.Ref, version ...string
 }
 
 // remove deletes an object, unless it has changed since it was read.
-func remove(ctx context.Context, c client.Client, live *unstructured.Unstructured) error {
+func remove(ctx context.Context, c client.Client, live *unstructured.Unstructured, dependents metav1.DeletionPropagation) error {
 	uid, version := live.GetUID(), live.GetResourceVersion()
-	return client.IgnoreNotFound(c.Delete(ctx, live, client.Preconditions{UID: &uid, ResourceVersion: &version}, client.PropagationPolicy("Background")))
+	return client.IgnoreNotFound(c.Delete(ctx, live, client.Preconditions{UID: &uid, ResourceVersion: &version}, client.PropagationPolicy(dependents)))
 }
 
 // unreachable reports whether err is about the way to Kubernetes or etcd, and says nothing about an add-on.

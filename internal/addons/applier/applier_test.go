@@ -18,21 +18,31 @@ func TestApplier(t *testing.T) {
 	s := startServer(t)
 	t.Run("safety", func(t *testing.T) { safety(t, s) })
 	for name, run := range map[string]func(*world){
-		"order":                inOrder,
-		"drift":                drift,
-		"replicas":             replicas,
-		"immutable fields":     immutable,
-		"adopt and release":    adoptAndRelease,
-		"swap":                 swap,
-		"no nodes":             noNodes,
-		"a Job that expires":   expiringJob,
-		"placeholders":         placeholders,
-		"diff":                 diff,
-		"a CRD that comes":     comingCRD,
-		"Secrets":              secrets,
-		"lead":                 lead,
-		"killed while pruning": killedWhilePruning,
-		"late requests":        lateRequests,
+		"order":                 inOrder,
+		"drift":                 drift,
+		"replicas":              replicas,
+		"immutable fields":      immutable,
+		"adopt and release":     adoptAndRelease,
+		"swap":                  swap,
+		"no nodes":              noNodes,
+		"a Job that expires":    expiringJob,
+		"placeholders":          placeholders,
+		"diff":                  diff,
+		"a CRD that comes":      comingCRD,
+		"Secrets":               secrets,
+		"lead":                  lead,
+		"killed while pruning":  killedWhilePruning,
+		"late requests":         lateRequests,
+		"an ephemeral volume":   ephemeralVolume,
+		"a StatefulSet":         recreatedStatefulSet,
+		"an enlarged claim":     enlargedClaim,
+		"a controller's fields": controllersFields,
+		"an adopted webhook":    adoptedWebhook,
+		"a fight":               fight,
+		"exempt fields":         exemptFields,
+		"like kubectl":          likeKubectl,
+		"a Helm hook":           helmHook,
+		"waiting is right":      waitingIsRight,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -122,8 +132,9 @@ func immutable(w *world) {
 }
 
 func adoptAndRelease(w *world) {
-	w.create("{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: NS}, data: {k: mine, extra: mine}}")
-	w.wantAs("x", func(s *addons.Spec) { s.Adopt = true }, configMap("a", "1"))
+	w.create("{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: NS, annotations: {meta.helm.sh/release-name: shop}}, data: {k: mine, extra: mine}}")
+	w.equal("its rival", w.diff(reckless, configMap("a", "1"))[0].Rival, "the Helm release shop")
+	w.wantAs("x", func(s *addons.Spec) { s.Adopt = true }, configMap("a", "1")) // as an earlier hactl stores it
 	w.expect("x", addons.Ready)
 	w.equal("adopted", w.live(configMap("a", "")).Object["data"], "map[k:1]")
 	w.wantAs("x", func(s *addons.Spec) { s.Removed, s.Prune = true, addons.PruneNone })
@@ -163,20 +174,60 @@ func noNodes(w *world) {
 	w.equal("events", w.events, "[x waiting]")
 }
 
-func expiringJob(w *world) {
-	const job = `{apiVersion: batch/v1, kind: Job, metadata: {name: j, namespace: NS},
+const (
+	job = `{apiVersion: batch/v1, kind: Job, metadata: {name: j, namespace: NS},
   spec: {ttlSecondsAfterFinished: 0, template: {spec: {restartPolicy: Never, containers: [{name: c, image: i}]}}}}`
+	jobSucceeded = `{startTime: "2026-01-01T00:00:00Z", completionTime: "2026-01-01T00:00:01Z", succeeded: 1,
+  conditions: [{type: SuccessCriteriaMet, status: "True"}, {type: Complete, status: "True"}]}`
+	jobFailed = `{startTime: "2026-01-01T00:00:00Z", failed: 1, conditions: [{type: FailureTarget, status: "True"}, {type: Failed, status: "True"}]}`
+)
+
+func expiringJob(w *world) {
+	// end does what Kubernetes does to a Job that ends, and that the applier finds later.
+	end := func(status string) {
+		w.setStatus(job, status)
+		for range 3 {
+			if live := w.live(job); live != nil && hasTTL(live) {
+				check(w.T, remove(w.Context(), w.kube, live, "Background"))
+			}
+			w.elect()
+			w.pass("x")
+		}
+	}
 	w.want("x", job)
 	w.pass("x")
-	check(w.T, remove(w.Context(), w.kube, w.live(job)))
+	end(jobFailed)
+	w.equal("ready after a failure", w.pass("x").Ready, 0)
+	check(w.T, remove(w.Context(), w.kube, w.live(job), "Background"))
 	w.pass("x")
-	w.equal("the Job", w.live(job), "<nil>")
+	end(jobSucceeded)
+	w.equal("after a second try", []any{w.live(job), w.pass("x").Ready}, "[<nil> 1]")
 
 	w.want("x", job, invalid)
 	w.expect("x", addons.Failed)
-	check(w.T, remove(w.Context(), w.kube, w.live(job)))
-	w.expect("x", addons.Failed)
+	end(jobSucceeded)
 	w.equal("the Job beside an object that fails", w.live(job), "<nil>")
+}
+
+func helmHook(w *world) {
+	hook := strings.NewReplacer("ttlSecondsAfterFinished: 0, ", "", "namespace: NS}", "namespace: NS, annotations: {helm.sh/hook: post-upgrade}}").Replace(job)
+	w.want("x", hook)
+	w.pass("x")
+	next := strings.Replace(hook, "image: i", "image: j", 1)
+	w.want("x", next)
+	w.expect("x", addons.Failed, "immutable") // nobody was asked
+	w.equal("without --recreate", w.confirm(managed, next)[0].Action, Recreate)
+	w.expect("x", addons.Waiting)
+}
+
+func waitingIsRight(w *world) {
+	const class = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: NS}, provisioner: a.test/b, volumeBindingMode: WaitForFirstConsumer}"
+	w.want("x", strings.Replace(claim, "spec: {", "spec: {storageClassName: NS, ", 1), strings.Replace(service("type: LoadBalancer, ports: [{port: 80}]"), "NAME", "s", 1))
+	w.expect("x", addons.Progressing, "not Bound")
+	w.create(class)
+	w.expect("x", addons.Ready, "has no external address")
+	w.patch(claim, `{"metadata":{"annotations":{"volume.kubernetes.io/selected-node":"w1"}}}`)
+	w.expect("x", addons.Progressing, "not Bound")
 }
 
 func placeholders(w *world) {

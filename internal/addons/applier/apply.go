@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -87,36 +89,6 @@ func (p *pass) canServe(it *item, earlier []*item) bool {
 	})
 }
 
-// finished reports whether the item is a Job that Kubernetes has deleted after its end, as it asks.
-func (p *pass) finished(it *item) bool {
-	return it.expires() && it.live == nil && p.started(it)
-}
-
-func (it *item) expires() bool {
-	_, ttl, _ := unstructured.NestedInt64(it.want.Object, "spec", "ttlSecondsAfterFinished")
-	return ttl && it.Kind == "Job"
-}
-
-func (p *pass) started(it *item) bool {
-	return p.inventory.Applied == p.Generation || p.inventory.Started[it.String()] == p.Generation
-}
-
-// noteStart adds an expiring Job that has just been applied to the inventory, so that it runs once even if
-// other objects fail. It reports whether the inventory has changed.
-func (p *pass) noteStart(it *item) bool {
-	if it.err != nil || !it.expires() || p.started(it) || p.Policy == addons.LeaveAlone || it.live != nil && it.live.GetDeletionTimestamp() != nil {
-		return false
-	}
-	started := map[string]int64{it.String(): p.Generation}
-	for job, generation := range p.inventory.Started {
-		if generation == p.Generation {
-			started[job] = generation
-		}
-	}
-	p.inventory.Started = started
-	return true
-}
-
 // converge creates or updates one object, as far as the policy allows.
 func (p *pass) converge(ctx context.Context, it *item) error {
 	if it.live != nil && p.verified[it.Ref] == it.live.GetResourceVersion() {
@@ -125,9 +97,18 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 	if !p.mayWrite(it) {
 		return p.compare(ctx, it)
 	}
-	change, err := p.manager(it).Apply(ctx, it.body(), ssa.ApplyOptions{Cleanup: it.cleanup()})
-	if err = p.explain(ctx, it, err); errors.Is(err, errRecreate) {
-		return p.recreate(ctx, it)
+	before, opts := it.live, ssa.ApplyOptions{Cleanup: it.cleanup()}
+	opts.Cleanup.FieldManagers = slices.Concat(opts.Cleanup.FieldManagers, []ssa.FieldManager{{Name: updateManager, OperationType: metav1.ManagedFieldsOperationUpdate}})
+	change, err := p.manager(it).Apply(ctx, p.body(it), opts)
+	updated, err := p.update(ctx, it, err)
+	if updated != nil {
+		it.live = updated
+		p.noteRepair(it, before)
+		change, err = p.manager(it).Apply(ctx, p.body(it), opts)
+	}
+	err = p.explain(ctx, it, err)
+	if r, is := errors.AsType[replacement](err); is {
+		return p.recreate(ctx, it, r)
 	} else if err != nil {
 		return err
 	}
@@ -135,10 +116,8 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 		p.verified[it.Ref] = it.live.GetResourceVersion()
 		return nil
 	}
-	if p.inventory.Applied == p.Generation {
-		p.repaired = append(p.repaired, it.Ref)
-	}
 	it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version)
+	p.noteRepair(it, before)
 	return err
 }
 
@@ -149,7 +128,7 @@ func (p *pass) mayWrite(it *item) bool {
 // compare notes an object that differs from its manifest.
 func (p *pass) compare(ctx context.Context, it *item) error {
 	if it.live != nil {
-		change, _, _, err := p.manager(it).Diff(ctx, it.body(), ssa.DiffOptions{})
+		change, _, _, err := p.manager(it).Diff(ctx, p.body(it), ssa.DiffOptions{})
 		switch {
 		case err == nil && change.Action == ssa.UnchangedAction:
 			p.verified[it.Ref] = it.live.GetResourceVersion()
@@ -162,8 +141,18 @@ func (p *pass) compare(ctx context.Context, it *item) error {
 	return nil
 }
 
-// errRecreate is returned by explain for an object that must and may be replaced.
-var errRecreate = errors.New("an immutable field changes")
+// replacement is the error of explain for an object that must and may be deleted and created.
+type replacement struct {
+	loss       loss
+	dependents metav1.DeletionPropagation
+}
+
+func (r replacement) Error() string {
+	if len(r.loss.claims) > 0 {
+		return fmt.Sprintf("an immutable field changes, and %s goes with it", r.loss)
+	}
+	return "an immutable field changes"
+}
 
 // explain returns the server's own error for a failed dry run, and finds out whether an immutable field
 // is the cause: then the object would be accepted as a new one. The library's own test takes every
@@ -175,19 +164,49 @@ func (p *pass) explain(ctx context.Context, it *item, err error) error {
 	if it.live == nil || !apierrors.IsInvalid(err) {
 		return err
 	}
-	switch asNew := p.kube.Create(ctx, it.want.DeepCopy(), client.DryRunAll); {
-	case !apierrors.IsAlreadyExists(asNew):
+	if asNew := p.kube.Create(ctx, it.want.DeepCopy(), client.DryRunAll); !apierrors.IsAlreadyExists(asNew) {
 		return err
-	case holdsData(it.Ref) && (!p.Recreate || p.Prune != addons.PruneAll):
+	}
+	if it.live.GetDeletionTimestamp() != nil {
+		return replacement{}
+	}
+	l, lossErr := p.lossOf(ctx, it.live)
+	if lossErr != nil {
+		return lossErr
+	}
+	r := replacement{l, metav1.DeletePropagationBackground}
+	if len(l.claims) > 0 && it.keepsItsPods() {
+		r = replacement{loss{uids: []types.UID{it.live.GetUID()}}, metav1.DeletePropagationOrphan}
+	}
+	switch allowed := (p.Recreate || p.previews && it.disposable()) && p.consents(r.loss); {
+	case (holdsData(it.Ref) || len(r.loss.claims) > 0) && (!allowed || p.Prune != addons.PruneAll):
 		return fmt.Errorf("%w; to replace it, and lose its data: --recreate --prune all", err)
-	case !p.Recreate:
+	case !allowed:
 		return fmt.Errorf("%w; to replace it: --recreate", err)
 	}
-	return errRecreate
+	return r
 }
 
-func (p *pass) recreate(ctx context.Context, it *item) (err error) {
-	if err = p.delete(ctx, it.live); err != nil {
+// keepsItsPods reports whether the item is a StatefulSet whose successor would take over its pods and claims.
+func (it *item) keepsItsPods() bool {
+	identity := func(o *unstructured.Unstructured) []any {
+		selector, _, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", "selector")
+		templates, _, _ := unstructured.NestedSlice(o.Object, "spec", "volumeClaimTemplates")
+		all := []any{selector, text(o, "spec", "serviceName")}
+		for _, template := range templates {
+			fields, _ := template.(map[string]any)
+			all = append(all, text(&unstructured.Unstructured{Object: fields}, "metadata", "name"))
+		}
+		return all
+	}
+	return kindOf(it.Ref).String() == "StatefulSet.apps" && reflect.DeepEqual(identity(it.want), identity(it.live))
+}
+
+func (p *pass) recreate(ctx context.Context, it *item, r replacement) (err error) {
+	if it.live.GetDeletionTimestamp() != nil {
+		return nil // a second request could turn an orphaning deletion into one that cascades
+	}
+	if err = p.delete(ctx, it.live, r.dependents); err != nil {
 		return err
 	}
 	if it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version); err != nil || it.live != nil {

@@ -3,6 +3,7 @@ package applier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
@@ -45,12 +47,17 @@ type Change struct {
 	After  string `json:"after,omitempty"`
 	// Reason says why it is refused or kept, or what the server could not check.
 	Reason string `json:"reason,omitempty"`
+
+	Claims []addons.Ref   `json:"-"` // those that it owns, and that are deleted with it
+	Rival  string         `json:"-"` // the tool that also manages an object that is adopted
+	Needs  addons.Consent `json:"-"` // see Confirmed
+	spares bool           // it owns claims, and they stay
 }
 
 // Diff returns what the applier would do, in its order, if the add-on had this spec and these objects.
 // The server checks each object in a dry run, so this is also their validation. It changes nothing.
 func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec addons.Spec, objects []*unstructured.Unstructured) (changes []Change, err error) {
-	p := &pass{Record: addons.Record{Name: name, Spec: spec}, store: store, rules: safeRules()}
+	p := &pass{Record: addons.Record{Name: name, Spec: spec}, store: store, rules: safeRules(), previews: true}
 	if p.kube, err = a.client(ctx, func(*http.Request) error { return nil }); err != nil {
 		return nil, err
 	}
@@ -64,6 +71,10 @@ func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec a
 			return nil, err
 		}
 	}
+	return p.changes(ctx, items)
+}
+
+func (p *pass) changes(ctx context.Context, items []*item) (changes []Change, err error) {
 	for _, it := range items {
 		c := p.preview(ctx, it, changes)
 		if interrupted(it.err) {
@@ -77,9 +88,13 @@ func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec a
 		case err != nil:
 			return nil, err
 		case v.fate == deleted:
-			changes = append(changes, Change{Ref: ref, Index: -1, Action: Delete, Before: show(masked(live))})
+			c := Change{Ref: ref, Index: -1, Action: Delete, Before: show(masked(live)), Claims: v.loss.claims, Needs: addons.Consent{Delete: v.loss.uids}}
+			if len(c.Claims) > 0 {
+				c.Reason = fmt.Sprintf("%s goes with it", v.loss)
+			}
+			changes = append(changes, c)
 		case v.fate != forgotten:
-			changes = append(changes, Change{Ref: ref, Index: -1, Action: Keep, Reason: v.why})
+			changes = append(changes, Change{Ref: ref, Index: -1, Action: Keep, Reason: v.why, spares: len(v.loss.claims) > 0})
 		}
 	}
 	return changes, nil
@@ -109,24 +124,50 @@ func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
 			c.Reason, it.err = "not checked: "+why, nil
 		}
 	}
-	switch {
-	case errors.Is(it.err, errRecreate):
-		c.Action, c.Reason = Recreate, it.reason()
+	switch r, replaced := errors.AsType[replacement](it.err); {
+	case replaced:
+		c.Action, c.Reason, c.Claims, c.Needs.Delete = Recreate, it.reason(), r.loss.claims, r.loss.uids
+		c.spares = r.dependents == metav1.DeletePropagationOrphan
 	case it.err != nil:
 		return Change{Ref: it.Ref, Index: it.index, Action: Refused, Reason: it.reason()}
 	case c.Reason == "" && it.cleanup().FieldManagers != nil:
 		c.Reason = "adopted: it also loses the fields from kubectl, Helm or kubeadm that the manifest lacks"
+	case c.Reason == "" && it.live != nil:
+		if _, left := it.yielding(); len(left) > 0 {
+			c.Reason = "left as it is: " + left[0] + andMore(len(left)-1)
+		}
 	}
-	if c.Action != Unchanged && !p.mayWrite(it) {
+	switch {
+	case c.Action != Unchanged && !p.mayWrite(it):
 		c.Action, c.Reason = Keep, "the policy is "+string(p.Policy)
+	case c.Action == Unchanged && c.Reason != "":
+		c.Action = Keep
+	case it.live != nil && ownerOf(it.live) == "":
+		c.Needs.Adopt, c.Rival = []types.UID{it.live.GetUID()}, rival(it.live)
 	}
 	return c
 }
 
+// rival names the tool that has marked an object as its own; empty: none has.
+func rival(live *unstructured.Unstructured) string {
+	switch labels, annotations := live.GetLabels(), live.GetAnnotations(); {
+	case annotations["argocd.argoproj.io/tracking-id"] != "" || labels["argocd.argoproj.io/instance"] != "":
+		return "Argo CD"
+	case labels["kustomize.toolkit.fluxcd.io/name"] != "" || labels["helm.toolkit.fluxcd.io/name"] != "":
+		return "Flux"
+	case annotations["meta.helm.sh/release-name"] != "":
+		return "the Helm release " + annotations["meta.helm.sh/release-name"]
+	}
+	return ""
+}
+
 // dryRun sets c to what the server would make of the item or, if it refuses it, to the manifest.
 func (p *pass) dryRun(ctx context.Context, it *item, c *Change) error {
-	result, before, after, err := p.manager(it).Diff(ctx, it.body(), ssa.DiffOptions{})
+	result, before, after, err := p.manager(it).Diff(ctx, p.body(it), ssa.DiffOptions{})
+	updated, err := p.update(ctx, it, err, client.DryRunAll)
 	switch {
+	case updated != nil:
+		c.Action, c.Before, c.After = Update, show(masked(it.live)), show(updated)
 	case it.live == nil:
 		c.Action, c.After = Create, show(masked(it.want))
 	case err != nil:
@@ -169,7 +210,7 @@ func (p *pass) unchecked(it *item, earlier []Change) string {
 		return slices.ContainsFunc(earlier, func(c Change) bool { return c.Action != Unchanged && c.Action != Refused && is(c) })
 	}
 	switch crd := p.defines[kindOf(it.Ref)]; {
-	case it.err == nil || errors.Is(it.err, errRecreate) || errors.As(it.err, new(claimed)) || interrupted(it.err):
+	case it.err == nil || errors.As(it.err, new(replacement)) || errors.As(it.err, new(claimed)) || interrupted(it.err):
 	case apierrors.IsNotFound(it.err) && coming(func(c Change) bool { return c.Kind == "Namespace" && c.Name == it.Namespace && c.Action != Update }):
 		return noNamespace
 	case apierrors.IsInternalError(it.err) && strings.Contains(it.err.Error(), "failed calling webhook"):

@@ -7,7 +7,8 @@
 //	prune     what is in the inventory and no longer wanted           prune.go
 //	judge     health, for the add-on's status                         health.go
 //
-// Diff is a pass that writes nothing. schema.go checks for it what the server has no CRD for yet.
+// Diff is a pass that writes nothing. schema.go checks for it what the server has no CRD for yet. drift.go
+// decides which fields are left to others, and update.go makes the changes that only kubectl's way allows.
 //
 // Guarantees, wherever a pass is killed or frozen:
 //
@@ -16,7 +17,8 @@
 //   - An object is in the inventory before it is created, and until it is gone.
 //   - Only objects in the inventory that have the add-on's label are deleted, and only after an apply
 //     without errors. An add-on that cannot be read deletes nothing.
-//   - CRDs, namespaces and volumes are deleted only on request.
+//   - CRDs, namespaces, volumes, claims and their owners are deleted only on request. Such a request, like one
+//     to recreate or adopt, holds for the objects that the user has seen, and ends once it is carried out.
 //   - Nothing of an add-on is written while one of its objects is somebody else's.
 //
 // This is the only package that imports fluxcd/pkg/ssa and controller-runtime.

@@ -1,10 +1,17 @@
 package applier
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/yaml"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
 )
@@ -29,6 +36,56 @@ func TestAfter(t *testing.T) {
 		if got.State != c.want || got.Since.Equal(began) != (c.want == c.last) {
 			t.Errorf("%+v: %+v", c, got)
 		}
+	}
+}
+
+func TestReadiness(t *testing.T) {
+	const onDelete = "spec: {replicas: 2, updateStrategy: {type: OnDelete}}"
+	for _, c := range []struct{ apiVersion, kind, fields, want string }{
+		{"batch/v1", "Job", "status: {startTime: '2026-01-01T00:00:00Z', active: 1}", "not completed"},
+		{"batch/v1", "Job", "status: {conditions: [{type: Failed, status: 'True'}]}", "has failed"},
+		{"batch/v1", "Job", "status: {conditions: [{type: Complete, status: 'True'}]}", ""},
+		{"batch/v1", "Job", "spec: {suspend: true}", ""},
+		{"v1", "Pod", "status: {phase: Failed}", "has failed"},
+		{"v1", "Pod", "status: {phase: Succeeded}", ""},
+		{"apps/v1", "StatefulSet", onDelete + ", status: {observedGeneration: 2, replicas: 2}", "0 of 2 pods"},
+		{"apps/v1", "StatefulSet", onDelete + ", status: {observedGeneration: 1, availableReplicas: 2}", "not seen it"},
+		{"apps/v1", "StatefulSet", onDelete + ", status: {observedGeneration: 2, availableReplicas: 2}", ""},
+		{"apps/v1", "DaemonSet", onDelete + ", status: {observedGeneration: 2, desiredNumberScheduled: 3, numberAvailable: 3}", ""},
+		{"apps/v1", "DaemonSet", onDelete + ", status: {observedGeneration: 2, desiredNumberScheduled: 3, numberAvailable: 2}", "2 of 3 pods"},
+		{"apps/v1", "DaemonSet", "status: {observedGeneration: 2, desiredNumberScheduled: 3, currentNumberScheduled: 3, numberAvailable: 3}", "Updated: 0/3"},
+		{"apps/v1", "Deployment", "spec: {replicas: 2, paused: true}, status: {observedGeneration: 2, replicas: 2, availableReplicas: 2}", ""},
+		{"apps/v1", "Deployment", "spec: {replicas: 2}, status: {observedGeneration: 2, replicas: 2, availableReplicas: 2}", "Updated: 0/2"},
+		{"v1", "ReplicationController", "spec: {replicas: 1}, status: {observedGeneration: 2}", "0 of 1 pods"},
+		{"v1", "PersistentVolume", "status: {phase: Failed, message: why}", "Failed: why"},
+		{"shop.test/v1", "Rollout", "status: {observedGeneration: '2'}", ""},
+	} {
+		o := &unstructured.Unstructured{}
+		if err := yaml.Unmarshal([]byte("{metadata: {generation: 2}, "+c.fields+"}"), &o.Object); err != nil {
+			t.Fatal(err)
+		}
+		o.SetAPIVersion(c.apiVersion)
+		o.SetKind(c.kind)
+		it := &item{Ref: addons.RefOf(o), want: o, live: o}
+		if got := new(pass).unready(it); !strings.Contains(got, c.want) || (got == "") != (c.want == "") || hasFailed(it) != (c.want == "has failed") {
+			t.Errorf("%s with %s: %q, want %q", c.kind, c.fields, got, c.want)
+		}
+	}
+}
+
+// withNode is a cluster that has a node.
+type withNode struct{ client.Client }
+
+func (withNode) List(_ context.Context, list client.ObjectList, _ ...client.ListOption) error {
+	return meta.SetList(list, []runtime.Object{&metav1.PartialObjectMetadata{}})
+}
+
+func TestAFailedPodDegradesItsAddonAtOnce(t *testing.T) {
+	pod := &unstructured.Unstructured{Object: map[string]any{"status": map[string]any{"phase": "Failed"}}}
+	p := &pass{Record: addons.Record{Spec: addons.Spec{Enabled: true}}, kube: withNode{}}
+	s, err := p.status(t.Context(), []*item{{Ref: addons.Ref{Kind: "Secret"}, want: pod}, {Ref: addons.Ref{Kind: "Pod", Name: "p"}, want: pod, live: pod}}, nil)
+	if err != nil || s.State != addons.Degraded || !strings.HasPrefix(s.Message, "Pod p: it has failed") {
+		t.Errorf("%+v, %v", s, err)
 	}
 }
 

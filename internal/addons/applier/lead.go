@@ -40,7 +40,7 @@ type Applier struct {
 	Changed <-chan struct{}
 	// Entered is called when an add-on's state changes, Repaired when objects had drifted.
 	Entered  func(name string, s addons.Status)
-	Repaired func(name string, objects []addons.Ref)
+	Repaired func(name string, repairs []addons.Repair)
 	// Overloaded reports whether the machine is, so that passes are made less often. nil: it never is.
 	Overloaded func() bool
 	Logger     *slog.Logger
@@ -173,7 +173,7 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 		return addons.Status{}, err
 	}
 	defer api.Close()
-	p := &pass{Record: addon.Record, store: a.Store, fenced: a.Store.Fenced(l.Token(), addon.Record), rules: safeRules(), verified: verified}
+	p := &pass{Record: addon.Record, store: a.Store, token: l.Token(), last: addon.Status, rules: safeRules(), verified: verified}
 	if a.mutate != nil {
 		a.mutate(&p.rules)
 	}
@@ -192,8 +192,8 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 		return addons.Status{}, err
 	}
 	items, err := p.run(ctx)
-	if len(p.repaired) > 0 {
-		a.Repaired(p.Name, p.repaired)
+	if len(p.repairs) > 0 {
+		a.Repaired(p.Name, p.repairs)
 	}
 	if interrupted(err) {
 		return addons.Status{}, err
@@ -204,11 +204,11 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 	}
 	switch s = after(addon.Status, s, time.Now()); {
 	case s.State == addons.Disabled && p.Removed:
-		return s, p.record(ctx, p.fenced.Delete)
+		return s, p.record(ctx, p.fenced().Delete)
 	case reflect.DeepEqual(s, addon.Status):
 		return s, nil
 	}
-	if err = p.record(ctx, func(ctx context.Context) error { return p.fenced.SetStatus(ctx, s) }); err == nil && s.State != addon.Status.State {
+	if err = p.record(ctx, func(ctx context.Context) error { return p.fenced().SetStatus(ctx, s) }); err == nil && s.State != addon.Status.State {
 		a.Entered(p.Name, s)
 	}
 	return s, err

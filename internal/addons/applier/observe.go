@@ -53,6 +53,9 @@ func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured
 			it.err = errors.New("the add-on has it twice")
 		}
 		if it.err == nil {
+			it.err = checkIgnored(it.want)
+		}
+		if it.err == nil {
 			it.err = p.read(ctx, it)
 		}
 		if interrupted(it.err) {
@@ -106,7 +109,7 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		return nil
 	}
 	switch owner := ownerOf(it.live); {
-	case owner == p.Name || owner == "" && p.Adopt && !it.bareNamespace():
+	case owner == p.Name || owner == "" && p.mayAdopt(it.live) && !it.bareNamespace():
 		return nil
 	case owner != "":
 		others, err := p.others(ctx)
@@ -205,8 +208,15 @@ func set(m map[string]any, value string, path ...string) {
 
 // body returns what to send for the item. It holds only for the version of the object that was read.
 // If somebody has scaled the object, their number stays until the manifest's own changes.
-func (it *item) body() *unstructured.Unstructured {
-	o := it.want.DeepCopy()
+func (p *pass) body(it *item) (o *unstructured.Unstructured) {
+	if it.live == nil {
+		o = it.want.DeepCopy()
+	} else {
+		o, _ = it.yielding()
+	}
+	if p.holdsBackTTL(it) {
+		unstructured.RemoveNestedField(o.Object, "spec", ttlField)
+	}
 	if it.live == nil {
 		return o
 	}

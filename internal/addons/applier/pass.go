@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -21,7 +22,9 @@ const etcdTimeout = 10 * time.Second
 type pass struct {
 	addons.Record
 	store    *addons.Store
-	fenced   addons.Fenced
+	token    int64 // of the lease
+	last     addons.Status
+	previews bool // it only shows what the flags would do
 	kube     client.Client
 	rules    rules
 	verified map[addons.Ref]string // the resourceVersion at which an object was last found to match its manifest
@@ -29,9 +32,11 @@ type pass struct {
 	inventory addons.Inventory                                // as etcd has it
 	claims    claims                                          // nil: not read yet
 	defines   map[schema.GroupKind]*unstructured.Unstructured // the add-on's CRDs
+	owned     map[string]map[types.UID]loss                   // by namespace and owner; read when needed
 
-	repaired, drifted, kept []addons.Ref
-	leaving                 []addons.Ref // they are being deleted, or wait for their heir
+	repairs       []addons.Repair
+	drifted, kept []addons.Ref
+	leaving       []addons.Ref // they are being deleted, or wait for their heir
 }
 
 // rules are the decisions that safety depends on. Tests replace them by mutants.
@@ -42,6 +47,11 @@ type rules struct {
 	mayPrune  func([]*item) bool
 	unusable  func(error) bool // whether a pass ends at this error from reading the objects
 	leaseHeld func(Lease) bool
+
+	shown         func(consent []types.UID, uid types.UID) bool
+	justAsked     func(addons.Status) bool // whether an earlier hactl's flags are still the answer to its question
+	disarms       func(*pass) bool         // after a pass without errors
+	claimsByOwner func(context.Context, client.Client, string) (map[types.UID]loss, error)
 }
 
 func safeRules() rules {
@@ -61,12 +71,20 @@ func safeRules() rules {
 		mayPrune:  func(items []*item) bool { return failure(items) == nil },
 		unusable:  func(err error) bool { return err != nil },
 		leaseHeld: Lease.Valid,
+
+		shown:         slices.Contains[[]types.UID],
+		justAsked:     func(last addons.Status) bool { return last.State == addons.Pending },
+		disarms:       func(p *pass) bool { return p.Armed() && p.inventory.Applied == p.Generation && len(p.leaving) == 0 },
+		claimsByOwner: claimsByOwner,
 	}
 }
 
 // run returns the add-on's objects as it leaves them. Its error is the reason why the add-on has failed,
 // unless the pass was interrupted.
 func (p *pass) run(ctx context.Context) ([]*item, error) {
+	if err := p.limit(ctx); err != nil {
+		return nil, err
+	}
 	items, err := p.load(ctx)
 	if err != nil {
 		return nil, err
@@ -85,11 +103,18 @@ func (p *pass) run(ctx context.Context) ([]*item, error) {
 	done, pruneErr := p.prune(ctx, p.stale(items))
 	rest := slices.DeleteFunc(slices.Clone(p.inventory.Objects), func(r addons.Ref) bool { return done[r] })
 	applied := p.Generation
-	if slices.ContainsFunc(items, func(it *item) bool { return it.live == nil && stageOf(it.Ref) == webhooks }) {
-		applied = p.inventory.Applied // one still waits for its pods
+	if slices.ContainsFunc(items, func(it *item) bool {
+		return it.live == nil && stageOf(it.Ref) == webhooks || it.live != nil && it.live.GetDeletionTimestamp() != nil
+	}) {
+		applied = p.inventory.Applied // one still waits for its pods, or for its predecessor to go
 	}
 	if err := p.save(ctx, rest, applied); err != nil {
 		return nil, err
+	}
+	if pruneErr == nil && p.rules.disarms(p) {
+		spec := p.Disarmed()
+		spec.SparesClaims = spec.SparesClaims && len(p.kept) > 0
+		return items, p.amend(ctx, spec)
 	}
 	return items, pruneErr
 }
@@ -123,10 +148,12 @@ func (p *pass) save(ctx context.Context, refs []addons.Ref, applied int64) error
 }
 
 func (p *pass) writeInventory(ctx context.Context) error {
-	return p.record(ctx, func(ctx context.Context) error { return p.fenced.SetInventory(ctx, p.inventory) })
+	return p.record(ctx, func(ctx context.Context) error { return p.fenced().SetInventory(ctx, p.inventory) })
 }
 
-// record makes one call of the fenced store.
+func (p *pass) fenced() addons.Fenced { return p.store.Fenced(p.token, p.Record) }
+
+// record makes one write to the store.
 func (p *pass) record(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()

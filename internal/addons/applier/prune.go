@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -27,6 +28,7 @@ type verdict struct {
 	fate
 	why  string
 	heir string // of one that is released
+	loss loss   // of one that is deleted, or kept because of its claims
 }
 
 // decide says what becomes of an object in the inventory that the add-on no longer has. live is nil if
@@ -40,7 +42,7 @@ func decide(r addons.Record, live *unstructured.Unstructured, others claims) ver
 	case r.Policy == addons.LeaveAlone || r.Policy == addons.CreateOnce && r.Wanted():
 		return verdict{fate: kept, why: "the policy is " + string(r.Policy)}
 	case heir != "":
-		return verdict{released, "it moves to add-on " + heir, heir}
+		return verdict{fate: released, why: "it moves to add-on " + heir, heir: heir}
 	case r.Prune == addons.PruneNone:
 		return verdict{fate: released, why: "it will belong to no add-on"}
 	case dependent != "":
@@ -69,7 +71,24 @@ func (p *pass) judge(ctx context.Context, ref addons.Ref) (*unstructured.Unstruc
 		return nil, verdict{fate: forgotten}, err
 	}
 	others, err := p.others(ctx)
-	return live, p.rules.decide(p.Record, live, others), err
+	if err != nil {
+		return nil, verdict{}, err
+	}
+	v := p.rules.decide(p.Record, live, others)
+	if v.fate != deleted || live.GetDeletionTimestamp() != nil {
+		return live, v, nil
+	}
+	l, err := p.lossOf(ctx, live)
+	r := p.Record
+	if r.Prune == addons.PruneAll && !p.consents(l) {
+		r.Prune = addons.PruneSafe
+	}
+	if r.Prune != addons.PruneAll && len(l.claims) > 0 {
+		return live, verdict{fate: kept, why: fmt.Sprintf("it owns %s: only --prune all deletes them", l), loss: l}, err
+	}
+	v = p.rules.decide(r, live, others)
+	v.loss = l
+	return live, v, err
 }
 
 // prune deletes the stale objects, and returns those that can leave the inventory. It begins a stage
@@ -104,7 +123,7 @@ func (p *pass) pruneOne(ctx context.Context, ref addons.Ref) (done bool, err err
 	case v.fate == released:
 		done, err = p.release(ctx, live, v.heir)
 	case live.GetDeletionTimestamp() == nil:
-		if err = p.delete(ctx, live); err == nil {
+		if err = p.delete(ctx, live, metav1.DeletePropagationBackground); err == nil {
 			live, err = get(ctx, p.kube, ref)
 			done = err == nil && live == nil
 		}
@@ -131,9 +150,9 @@ func (p *pass) release(ctx context.Context, live *unstructured.Unstructured, hei
 }
 
 // delete deletes an object, unless etcd says that this pass is no longer the one that counts.
-func (p *pass) delete(ctx context.Context, live *unstructured.Unstructured) error {
-	if err := p.record(ctx, p.fenced.Check); err != nil {
+func (p *pass) delete(ctx context.Context, live *unstructured.Unstructured, dependents metav1.DeletionPropagation) error {
+	if err := p.record(ctx, p.fenced().Check); err != nil {
 		return err
 	}
-	return remove(ctx, p.kube, live)
+	return remove(ctx, p.kube, live, dependents)
 }

@@ -3,12 +3,15 @@
 package applier
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -33,6 +36,8 @@ func deciding(change func(*addons.Record, *unstructured.Unstructured, *claims)) 
 		}
 	}
 }
+
+func allShown(r *rules) { r.shown = func([]types.UID, types.UID) bool { return true } }
 
 func always([]*item) bool { return true }
 
@@ -63,6 +68,14 @@ func safety(t *testing.T, s *server) {
 		{"data is deleted only on request", keepsData, deciding(func(r *addons.Record, _ *unstructured.Unstructured, _ *claims) { r.Prune = addons.PruneAll })},
 		{"what moves is not deleted", moves, deciding(func(_ *addons.Record, _ *unstructured.Unstructured, others *claims) { *others = nil })},
 		{"what is left alone is not pruned", leftAlone, deciding(func(r *addons.Record, _ *unstructured.Unstructured, _ *claims) { r.Policy = addons.Managed })},
+		{"only what was shown is recreated", replacedAfterTheAnswer, allShown},
+		{"only claims that were shown go with their owner", ownsMoreAfterTheAnswer, allShown},
+		{"only what was shown is adopted", appearsAfterTheAnswer, allShown},
+		{"a consent ends", consentEnds, func(r *rules) { r.disarms = func(*pass) bool { return false } }},
+		{"old flags are no consent", armedLongAgo, func(r *rules) { r.justAsked = func(addons.Status) bool { return true } }},
+		{"claims that an object owns are data", ownedClaims, func(r *rules) {
+			r.claimsByOwner = func(context.Context, client.Client, string) (map[types.UID]loss, error) { return nil, nil }
+		}},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
 			t.Parallel()

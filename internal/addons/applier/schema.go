@@ -91,8 +91,8 @@ func simplify(s *spec.Schema) {
 	}
 }
 
-// conform sets a value's defaults, as the server does before it validates. Other nulls stay, as in any
-// server-side apply. It returns a fault for each unknown field, unless a schema on the way is open to them.
+// conform sets a value's defaults, as the server does before it validates, and drops other nulls, as the
+// applier does. It returns a fault for each unknown field, unless a schema on the way is open to them.
 func conform(value any, s *spec.Schema, path string, open bool) (faults []string) {
 	if s == nil {
 		return nil
@@ -125,7 +125,9 @@ func conform(value any, s *spec.Schema, path string, open bool) (faults []string
 		case !open && len(s.Properties) > 0:
 			faults = append(faults, path+"."+name+": field not declared in schema")
 		}
-		fields[name] = orDefault(fields[name], below)
+		if fields[name] = orDefault(fields[name], below); fields[name] == nil && (below == nil || !below.Nullable) {
+			delete(fields, name)
+		}
 		faults = append(faults, conform(fields[name], below, path+"."+name, open)...)
 	}
 	return faults

@@ -33,6 +33,7 @@ func widgetWith(fields string) string {
 func comingCRD(w *world) {
 	faults := map[string]string{ // empty: it is valid
 		widgetWith("size: 1"): "",
+		widgetWith("size: 1, at: null, labels: null, parts: null"):                                     "",
 		widgetWith("size: 1, colour: null, note: null, limits: null"):                                  "",
 		widgetWith("size: 1, ratio: 1, port: 80, address: 10.0.0.1, at: '2026-01-01T00:00:00Z'"):       "",
 		widgetWith("size: 1, ratio: 0.5, port: http, address: '::1', parts: [{name: a}]"):              "",
@@ -44,9 +45,7 @@ func comingCRD(w *world) {
 		widgetWith("size: big"):                                         "spec.size: Invalid value: must be of type integer",
 		widgetWith("size: 1, colour: green"):                            "spec.colour: Invalid value",
 		widgetWith("size: 1, color: red"):                               ".spec.color: field not declared in schema",
-		widgetWith("size: 1, at: null"):                                 "spec.at: Invalid value",
-		widgetWith("size: 1, labels: null"):                             "spec.labels: Invalid value",
-		widgetWith("size: 1, parts: null"):                              "spec.parts: Invalid value",
+		widgetWith("size: null"):                                        "spec.size: Required value",
 		widgetWith("size: 1, at: noon"):                                 "spec.at: Invalid value",
 		widgetWith("size: 1, port: true"):                               "spec.port: Invalid value",
 		widgetWith("size: 1, labels: {a: 1}"):                           "spec.labels.a: Invalid value",
@@ -60,7 +59,7 @@ func comingCRD(w *world) {
 			w.Errorf("%s: %s (%s), want %q", resource, c.Action, c.Reason, fault)
 		}
 	}
-	w.want("x", strictCRD, widgetWith("size: 1"))
+	w.want("x", strictCRD, widgetWith("size: 1, labels: null"))
 	w.expect("x", addons.Ready)
 	for resource, fault := range faults {
 		resource = strings.Replace(resource, "name: w,", "name: other,", 1)

@@ -41,6 +41,7 @@ import (
 // server is a real kube-apiserver without controllers: no pod runs, and no finalizer is removed.
 type server struct {
 	etcd       *clientv3.Client
+	bin        string
 	kubeconfig string
 	kube       client.Client
 }
@@ -68,7 +69,7 @@ func startServer(t *testing.T) *server {
 	check(t, l.MkdirAll())
 	must(master.EnsureSecrets(l, c))(t)
 	check(t, must(master.New(c, "m1", l, master.Binaries{}))(t).WriteFiles())
-	s := &server{etcd: etcd.Client(), kubeconfig: l.Kubeconfig("super-admin")}
+	s := &server{etcd: etcd.Client(), bin: bin, kubeconfig: l.Kubeconfig("super-admin")}
 	at := must(url.Parse(must(pki.ReadKubeconfig(s.kubeconfig))(t).Server))(t)
 	if at.Hostname() != c.Masters[0].Address {
 		t.Fatalf("the kubeconfig names %s, which this test has not reserved", at)
@@ -131,7 +132,7 @@ func (s *server) world(t *testing.T, mutate func(*rules)) *world {
 	w.Applier = &Applier{
 		Store: w.store, Kubeconfig: s.kubeconfig, Logger: logging.Discard(), mutate: mutate,
 		Entered:  func(name string, s addons.Status) { w.note(name, s.State) },
-		Repaired: func(name string, objects []addons.Ref) { w.note(name, "repaired", objects) },
+		Repaired: func(name string, repairs []addons.Repair) { w.note(name, "repaired", repairs) },
 	}
 	w.elect()
 	w.create("{apiVersion: v1, kind: Namespace, metadata: {name: NS}}")
@@ -187,6 +188,14 @@ func (w *world) create(manifest string) {
 func (w *world) patch(manifest, patch string) {
 	w.Helper()
 	check(w.T, w.kube.Patch(w.Context(), w.objects(manifest)[0], client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner("kubectl-edit")))
+}
+
+// setStatus does what a controller would.
+func (w *world) setStatus(manifest, status string) {
+	w.Helper()
+	o := w.live(manifest)
+	o.Object["status"] = w.objects(status)[0].Object
+	check(w.T, w.kube.Status().Update(w.Context(), o))
 }
 
 // live returns the object that a manifest names; nil if it is gone or being deleted.

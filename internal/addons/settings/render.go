@@ -91,9 +91,9 @@ func renderAddon(ctx context.Context, store *addons.Store, name string, c *confi
 		if request, asked := st.Requests[name]; asked {
 			*spec = request
 		} else if !old.Enabled && !st.enabled(name) {
-			spec.Prune = old.Prune // it may not have been carried out yet
+			spec.Prune, spec.Consent = old.Prune, old.Consent // it may not have been carried out yet
 		} else if old.Enabled && st.enabled(name) {
-			spec.Adopt = old.Adopt
+			spec.Adopt, spec.Consent = old.Adopt, old.Consent
 		}
 		spec.BuiltIn, spec.Enabled, spec.Removed, spec.Outdated = true, st.enabled(name), false, outdated
 		return nil

@@ -46,13 +46,13 @@ type Parts struct {
 	Logger     *slog.Logger
 }
 
-// Render runs until ctx ends.
+// Render runs until ctx ends. It also disarms the records that the applier of an earlier hactl has left armed.
 func (p *Parts) Render(ctx context.Context) error {
 	s := settings.New(p.Settings)
 	return p.onChange(ctx, layout.KeyAddonsSettings, "render", func(ctx context.Context, _ <-chan struct{}) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTime)
 		defer cancel()
-		return s.Follow(ctx)
+		return errors.Join(p.Settings.Store.Disarm(ctx), s.Follow(ctx))
 	})
 }
 
@@ -108,10 +108,10 @@ func (p *Parts) entered(name string, s addons.Status) {
 	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: string(s.State), Reason: s.Message})
 }
 
-func (p *Parts) repaired(name string, objects []addons.Ref) {
+func (p *Parts) repaired(name string, repairs []addons.Repair) {
 	var names []string
-	for _, ref := range objects[:min(len(objects), addons.MaxListed)] {
-		names = append(names, ref.String())
+	for _, r := range repairs[:min(len(repairs), addons.MaxListed)] {
+		names = append(names, strings.Join(append([]string{r.Ref.String()}, r.Fields...), " "))
 	}
 	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: "repair", Reason: "drift", Detail: strings.Join(names, ", "), Result: "ok"})
 }

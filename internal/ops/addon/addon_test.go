@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
@@ -139,6 +142,34 @@ func TestNothingIsStoredUnlessReviewedAndConfirmed(t *testing.T) {
 	l, err := (&session{store: c.store}).list(t.Context())
 	if n := len(config.AddonNames()); err != nil || len(l.Addons) != n+1 || l.Addons[0].State != addons.Disabled || l.Addons[n].Name != "shop" {
 		t.Errorf("list: %+v, %v", l, err)
+	}
+}
+
+func TestOnlyWhatTheQuestionShowsIsStored(t *testing.T) {
+	c := newCluster(t)
+	c.answer = func() bool { return true }
+	all := Options{Prune: addons.PruneAll, Recreate: true, Adopt: true}
+	if _, err := c.do(enabled, web, all); err != nil || c.wantGeneration(1, "created").Armed() {
+		t.Fatalf("flags that no change needs are stored, or: %v", err)
+	}
+	c.changes = slices.Repeat([]applier.Change{{Index: -1, Action: applier.Delete}}, listed)
+	c.changes = append(c.changes, applier.Change{
+		Ref: addons.Ref{Kind: "Cluster", Name: "db"}, Index: -1, Action: applier.Delete,
+		Claims: []addons.Ref{{Kind: "PersistentVolumeClaim", Name: "db-1"}}, Needs: addons.Consent{Delete: []types.UID{"1", "2"}},
+	})
+	if _, err := c.do(enabled, web, all); err != nil || !strings.HasPrefix(c.asked, "This would:\n  delete Cluster db\n  delete PersistentVolumeClaim db-1, which Cluster db owns\n") {
+		t.Fatalf("%v; asked %q", err, c.asked)
+	}
+	a := c.wantGeneration(2, "confirmed")
+	if want := (addons.Spec{Enabled: true, Policy: addons.Managed, Prune: addons.PruneAll, Consent: &addons.Consent{Delete: []types.UID{"1", "2"}}}); !reflect.DeepEqual(a.Spec, want) {
+		t.Errorf("stored %+v with %+v", a.Spec, a.Consent)
+	}
+	c.answer = func() bool {
+		_, err := c.store.Amend(t.Context(), a.Record, a.Disarmed())
+		return err == nil
+	}
+	if r, err := c.do(disabled, "", Options{}); r == nil || err != nil {
+		t.Errorf("an agent has disarmed it during the question: %v", err)
 	}
 }
 

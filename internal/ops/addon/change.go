@@ -96,7 +96,7 @@ func (o Options) check(w wish) error {
 func (o Options) edit(w wish, spec *addons.Spec) {
 	spec.Enabled, spec.Removed = w == enabled, w == removed
 	spec.Policy = cmp.Or(o.Policy, spec.Policy, addons.Managed)
-	spec.Prune, spec.Adopt, spec.Recreate = o.Prune, o.Adopt, o.Recreate
+	spec.Prune, spec.Adopt, spec.Recreate, spec.Consent = o.Prune, o.Adopt, o.Recreate, nil
 }
 
 // change reviews, confirms, stores and waits. files is nil if the add-on keeps its objects.
@@ -115,7 +115,7 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 	s.warnOfNodes(w)
 	spec := before.Spec
 	s.edit(w, &spec)
-	r, err := s.review(ctx, before.Record, spec, files)
+	r, confirmed, err := s.review(ctx, before.Record, spec, files)
 	if err != nil || s.DryRun {
 		return r, err
 	}
@@ -124,7 +124,7 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 			return nil, err
 		}
 	}
-	record, err := s.write(ctx, before, w, files)
+	record, err := s.write(ctx, before, confirmed, files)
 	if err != nil {
 		return nil, err
 	}
@@ -133,19 +133,23 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 }
 
 // write stores the change, unless the add-on is no longer the one that was reviewed: a question can be open for long.
-func (s *session) write(ctx context.Context, reviewed addons.Addon, w wish, files *manifest.Set) (addons.Record, error) {
+func (s *session) write(ctx context.Context, reviewed addons.Addon, confirmed addons.Spec, files *manifest.Set) (addons.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	switch now, err := s.get(ctx); {
 	case err != nil:
 		return addons.Record{}, err
-	case !now.Same(reviewed.Record):
+	case now.Generation != reviewed.Generation || !now.Changed.Equal(reviewed.Changed): // an agent may have disarmed it
 		return addons.Record{}, exitcode.Errorf(exitcode.Refused, "somebody else has changed add-on %s meanwhile, so nothing was done", s.Name).
 			WithHint("the same command again")
 	}
-	edit := func(spec *addons.Spec) error { s.edit(w, spec); return nil }
+	edit := func(spec *addons.Spec) error {
+		confirmed.BuiltIn, confirmed.Outdated = spec.BuiltIn, spec.Outdated
+		*spec = confirmed
+		return nil
+	}
 	if isBuiltIn(s.Name) {
-		return s.builtIns.Override(ctx, s.Name, w == enabled, edit)
+		return s.builtIns.Override(ctx, s.Name, confirmed.Enabled, edit)
 	}
 	var objects []*unstructured.Unstructured
 	if files != nil {

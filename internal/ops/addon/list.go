@@ -16,26 +16,27 @@ type Listing struct {
 
 // Info describes an add-on, without the content of its objects.
 type Info struct {
-	Name       string        `json:"name"`
-	BuiltIn    bool          `json:"builtIn"`
-	Enabled    bool          `json:"enabled"`
-	Policy     addons.Policy `json:"policy"`
-	Generation int64         `json:"generation"`
-	Changed    time.Time     `json:"changed,omitzero"`
-	Objects    int           `json:"objects"`
-	Ready      int           `json:"ready"`
-	State      addons.State  `json:"state"`
-	Since      time.Time     `json:"since,omitzero"`
-	Message    string        `json:"message,omitempty"`
-	Drifted    []addons.Ref  `json:"drifted,omitempty"`
-	Kept       []addons.Ref  `json:"kept,omitempty"`
+	Name       string          `json:"name"`
+	BuiltIn    bool            `json:"builtIn"`
+	Enabled    bool            `json:"enabled"`
+	Policy     addons.Policy   `json:"policy"`
+	Generation int64           `json:"generation"`
+	Changed    time.Time       `json:"changed,omitzero"`
+	Objects    int             `json:"objects"`
+	Ready      int             `json:"ready"`
+	State      addons.State    `json:"state"`
+	Since      time.Time       `json:"since,omitzero"`
+	Message    string          `json:"message,omitempty"`
+	Drifted    []addons.Ref    `json:"drifted,omitempty"`
+	Kept       []addons.Ref    `json:"kept,omitempty"`
+	Repairs    []addons.Repair `json:"repairs,omitempty"`
 }
 
 func infoOf(a addons.Addon) Info {
 	s := a.Status
 	return Info{
 		Name: a.Name, BuiltIn: a.BuiltIn, Enabled: a.Wanted(), Policy: a.Policy, Generation: a.Generation, Changed: a.Changed, Objects: a.Objects,
-		Ready: s.Ready, State: s.State, Since: s.Since, Message: s.Message, Drifted: s.Drifted, Kept: s.Kept,
+		Ready: s.Ready, State: s.State, Since: s.Since, Message: s.Message, Drifted: s.Drifted, Kept: s.Kept, Repairs: s.Repairs,
 	}
 }
 

@@ -33,10 +33,10 @@ func (c *cluster) forbidden() string {
 		{"what was not reviewed", applier.Delete, disabled, false, meanwhile},
 	} {
 		c.changes, c.answer = []applier.Change{{Action: k.action}}, k.answer
-		_, _ = c.do(k.wish, "", Options{DryRun: k.dryRun, Prune: addons.PruneAll}) // only what it stores counts
+		_, _ = c.do(k.wish, "", Options{DryRun: k.dryRun, Policy: addons.CreateOnce}) // only what it stores counts
 		if a, err := c.store.Get(c.Context(), "shop"); err != nil {
 			c.Fatal(err)
-		} else if a.Prune == addons.PruneAll {
+		} else if a.Policy == addons.CreateOnce {
 			return k.what
 		}
 	}

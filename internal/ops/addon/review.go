@@ -26,13 +26,15 @@ type Change struct {
 	Action applier.Action `json:"action"`
 	Reason string         `json:"reason,omitempty"` // why it is kept, or could not be checked
 	Diff   string         `json:"diff,omitempty"`   // unified; the values of Secrets are masked
+	Claims []addons.Ref   `json:"claims,omitempty"` // those that it owns, and that are deleted with it
 }
 
 // Writes reports whether the object is created, changed or deleted.
 func (c Change) Writes() bool { return c.Action != applier.Unchanged && c.Action != applier.Keep }
 
 // review asks the API server what an add-on with that spec would change, and returns an error if it refuses an object.
-func (s *session) review(ctx context.Context, stored addons.Record, spec addons.Spec, files *manifest.Set) (*Result, error) {
+// It also returns the spec to store, whose flags hold only for these changes.
+func (s *session) review(ctx context.Context, stored addons.Record, spec addons.Spec, files *manifest.Set) (*Result, addons.Spec, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	r := &Result{Name: s.Name, DryRun: s.DryRun, Changes: []Change{}}
@@ -50,7 +52,7 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 		objects, err = s.store.Objects(ctx, stored)
 	}
 	if err != nil {
-		return nil, err
+		return nil, spec, err
 	}
 	for _, w := range r.Warnings {
 		s.say("warning: %s", w)
@@ -62,19 +64,22 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 	changes, err := s.dryRun(ctx, spec, objects)
 	stop()
 	if err != nil {
-		return nil, err
+		return nil, spec, err
 	}
 	if err := refusals(changes, files); err != nil {
-		return nil, err
+		return nil, spec, err
+	}
+	if i := slices.IndexFunc(changes, func(c applier.Change) bool { return c.Rival != "" }); i >= 0 {
+		s.say("warning: %s is also managed by %s, which may change or delete it: make that tool forget it", changes[i].Ref, changes[i].Rival)
 	}
 	for _, c := range changes {
-		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason}
+		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason, Claims: c.Claims}
 		if s.DryRun && change.Writes() {
 			change.Diff = unified(c.Before, c.After)
 		}
 		r.Changes = append(r.Changes, change)
 	}
-	return r, nil
+	return r, applier.Confirmed(spec, changes), nil
 }
 
 // keepTalking prints a line with the elapsed time every 10 s, until stop is called.
@@ -134,30 +139,36 @@ var withoutIt = map[string]string{
 	config.AddonMonitoring: "Metrics will no longer be collected, and no alert will fire.",
 }
 
-// listed is how many objects a question names.
+// listed is how many objects a question names. It names all that hold data, and names them first.
 const listed = 20
 
 // question returns what the user must confirm; empty: nothing is deleted or forgotten.
 func (s *session) question(before addons.Addon, spec addons.Spec, changes []Change) string {
-	var deleted []string
-	dataLoss := false
+	var data, others []string
 	for _, c := range changes {
 		if c.Action == applier.Delete || c.Action == applier.Recreate {
-			deleted = append(deleted, "  "+plain.Text(fmt.Sprintf("%s %s", c.Action, c.Ref)))
-			dataLoss = dataLoss || slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim"}, c.Kind)
+			lines := &others
+			if len(c.Claims) > 0 || slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim"}, c.Kind) {
+				lines = &data
+			}
+			*lines = append(*lines, "  "+plain.Text(fmt.Sprintf("%s %s", c.Action, c.Ref)))
+			for _, claim := range c.Claims {
+				data = append(data, "  "+plain.Text(fmt.Sprintf("delete %s, which %s owns", claim, c.Ref)))
+			}
 		}
 	}
+	deleted, shown := slices.Concat(data, others), max(listed, len(data))
 	if len(deleted) == 0 && (!spec.Removed || before.Removed) {
 		return ""
 	}
 	var lines []string
 	if len(deleted) > 0 {
-		lines = append([]string{"This would:"}, deleted[:min(len(deleted), listed)]...)
+		lines = append([]string{"This would:"}, deleted[:min(len(deleted), shown)]...)
 	}
-	if more := len(deleted) - listed; more > 0 {
+	if more := len(deleted) - shown; more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more; --dry-run lists all", more))
 	}
-	if dataLoss {
+	if len(data) > 0 {
 		lines = append(lines, "Everything in a namespace or volume is deleted with it, and so are all objects of a CRD's kind.")
 	}
 	if lack := withoutIt[s.Name]; lack != "" && !spec.Wanted() {
