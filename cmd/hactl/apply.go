@@ -215,7 +215,7 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON 
 		named.Name += "-practice"
 	}
 	usual := kubeconfig.DefaultPath(e.getenv, named.Name)
-	access := kubeconfig.Options{Cluster: &named, ClusterFile: file, Getenv: e.getenv, Path: cmp.Or(c.String("kubeconfig"), usual)}
+	access := kubeconfig.Options{Cluster: &named, ClusterFile: file, Getenv: e.getenv, Path: cmp.Or(c.String("kubeconfig"), usual), Warnings: e.stderr}
 	if err := kubeconfig.Check(access.Path, named.Name); err != nil {
 		return err
 	}

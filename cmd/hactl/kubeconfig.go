@@ -136,7 +136,7 @@ func personFlags(p pki.Person) []string {
 
 // kubeconfigFromMaster runs the command on h, and prints or writes the result with the addresses of all masters.
 func kubeconfigFromMaster(c *cli.Context, e *env, cluster *config.Cluster, h *remote.Host, person *pki.Person) error {
-	o := kubeconfig.Options{Cluster: cluster, Path: c.String("write"), Renew: person != nil, Getenv: e.getenv}
+	o := kubeconfig.Options{Cluster: cluster, Path: c.String("write"), Renew: person != nil, Getenv: e.getenv, Warnings: e.stderr}
 	if o.Path != "" { // before a certificate is issued
 		if err := kubeconfig.Check(o.Path, cluster.Name); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package kubeconfig
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -22,7 +24,10 @@ import (
 // Without o.Path, no entry uses the forwarder.
 func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, error) {
 	s := settingsOf(o, k.User)
-	local := forwarderURL(f, old)
+	local := ""
+	if u := f.AuthInfos[old.pluginUser()]; u != nil && u.Exec != nil && slices.Contains(u.Exec.Args, o.Path) {
+		local = forwarderURL(f, old) // in a copy, or after a merge, that port is the original file's
+	}
 	written := map[string]bool{}
 	put := func(name, server, user string) {
 		cluster, context := entry(f.Clusters, name), entry(f.Contexts, name)
@@ -55,11 +60,7 @@ func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, e
 	default:
 		forwarded(s.Cluster)
 	}
-	former := []string{old.viaSSH()}
-	for _, m := range old.Masters {
-		former = append(former, old.only(m))
-	}
-	for _, name := range former {
+	for _, name := range old.names() {
 		if !written[name] {
 			delete(f.Clusters, name)
 			delete(f.Contexts, name)
@@ -77,6 +78,35 @@ func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, e
 	}
 	f.Extensions[extension] = &runtime.Unknown{Raw: raw, ContentType: runtime.ContentTypeJSON}
 	return clientcmd.Write(*f)
+}
+
+// names returns those of the clusters and contexts that update may have written for s.
+func (s settings) names() []string {
+	names := []string{s.Cluster, s.viaSSH()}
+	for _, m := range s.Masters {
+		names = append(names, s.only(m))
+	}
+	return names
+}
+
+// usurped returns one of the names if its cluster or context leads to another cluster than the last master's entry does.
+// A merge causes that: of two entries with the same name, kubectl keeps the first.
+func (s settings) usurped(f *api.Config) string {
+	names := s.names()
+	own := f.Clusters[names[len(names)-1]]
+	if own == nil {
+		return ""
+	}
+	foreign := func(cluster string) bool {
+		c := f.Clusters[cluster]
+		return c != nil && !bytes.Equal(c.CertificateAuthorityData, own.CertificateAuthorityData) && !shareCA(c.CertificateAuthorityData, own.CertificateAuthorityData)
+	}
+	for _, name := range names {
+		if context := f.Contexts[name]; foreign(name) || context != nil && foreign(context.Cluster) {
+			return name
+		}
+	}
+	return ""
 }
 
 // accepts reports whether this machine can connect to an address.

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -28,6 +31,7 @@ type Options struct {
 	Renew       bool                // take Admin's certificate even if the file's lasts
 	Hactl       string              // this binary; default: os.Executable
 	Getenv      func(string) string // default: os.Getenv
+	Warnings    io.Writer           // default: none are printed
 }
 
 // DefaultPath is ~/.kube/CLUSTER.yaml.
@@ -42,15 +46,15 @@ func Check(path, cluster string) error {
 }
 
 // Write creates or updates the file, with mode 0600. It keeps the file's certificate until that nears its
-// end, and what kubectl config has set. If the file was for another cluster of the same name, or for other masters, a copy stays
-// beside it. It refuses a file that it has not written.
+// end, and what kubectl config has set. If the file gave an access that it now loses, a copy stays
+// beside it, with a warning. It refuses a file that it has not written.
 func Write(o Options) (changed bool, err error) {
 	if o, err = o.complete(); err != nil {
 		return false, err
 	}
-	fresh, err := pki.ParseKubeconfig(o.Admin)
+	fresh, err := parsePrinted(o.Admin)
 	if err != nil {
-		return false, fmt.Errorf("read what the master printed: %w", err)
+		return false, err
 	}
 	f, old, err := loadOwn(o.Path, o.Cluster.Name)
 	if err != nil {
@@ -60,7 +64,7 @@ func Write(o Options) (changed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("read %s: %w", o.Path, err)
 	}
-	have := old.credentials(f)
+	have, lost := old.credentials(f), lostAccess(f, old, o.Cluster, fresh)
 	if !o.Renew && lasts(have, fresh, time.Now()) {
 		fresh.Cert, fresh.Key = have.Cert, have.Key
 	}
@@ -75,22 +79,59 @@ func Write(o Options) (changed bool, err error) {
 	if fi, err := os.Stat(target); err == nil && fi.Mode().Perm()&0o077 == 0 && bytes.Equal(before, after) {
 		return false, nil
 	}
-	if old.Cluster != "" && (old.User != fresh.User || !shareCA(have.CA, fresh.CA) || !old.hasMasterOf(o.Cluster)) {
-		if err := atomicfile.KeepCopy(target); err != nil {
+	if lost != "" {
+		kept, err := atomicfile.KeepIfOther(target, after)
+		if err != nil {
 			return false, fmt.Errorf("keep a copy of %s: %w", o.Path, err)
+		}
+		if kept != "" && o.Warnings != nil {
+			fmt.Fprintf(o.Warnings, "warning: %s was for %s; it is replaced, and a copy is in %s\n", plain.Word(o.Path), lost, plain.Word(kept))
 		}
 	}
 	err = atomicfile.MkdirWrite(target, after, 0o600, 0o700)
 	return err == nil, err
 }
 
+// lostAccess names what f was for, and no longer is once it has the fresh credentials for c; empty: nothing is lost.
+func lostAccess(f *api.Config, old settings, c *config.Cluster, fresh pki.Kubeconfig) string {
+	switch {
+	case old.Cluster == "":
+		return ""
+	case !shareCA(old.credentials(f).CA, fresh.CA):
+		return "a cluster with other keys"
+	case !old.hasMasterOf(c):
+		return "other masters"
+	case old.User != fresh.User:
+		return "the user " + plain.Word(old.User)
+	}
+	for _, name := range old.names() {
+		if context := f.Contexts[name]; context != nil && context.AuthInfo != old.certificateUser() && context.AuthInfo != old.pluginUser() {
+			return "the user " + plain.Word(context.AuthInfo)
+		}
+	}
+	return ""
+}
+
+// parsePrinted reads what hactl kubeconfig prints on a master. Since 0.4.0, the user's entry there has the name of the
+// context, USER@CLUSTER.
+func parsePrinted(data []byte) (pki.Kubeconfig, error) {
+	k, err := pki.ParseKubeconfig(data)
+	if err != nil {
+		return k, fmt.Errorf("read what the master printed: %w", err)
+	}
+	if f, err := clientcmd.Load(data); err == nil && f.CurrentContext == k.User {
+		k.User = strings.TrimSuffix(k.User, "@"+k.Cluster)
+	}
+	return k, nil
+}
+
 // Render returns a kubeconfig that works anywhere, without hactl: it has a context for each master, and the
 // current one is the control-plane endpoint, or else the first master. It uses only o.Cluster and o.Admin.
 // It cannot use the forwarder, whose plugin must know the file that has the key.
 func Render(o Options) ([]byte, error) {
-	k, err := pki.ParseKubeconfig(o.Admin)
+	k, err := parsePrinted(o.Admin)
 	if err != nil {
-		return nil, fmt.Errorf("read what the master printed: %w", err)
+		return nil, err
 	}
 	return update(api.NewConfig(), settings{}, Options{Cluster: o.Cluster}, k)
 }
@@ -123,10 +164,16 @@ func loadOwn(path, cluster string) (*api.Config, settings, error) {
 	f, s, err := parse(data)
 	if err != nil || s.Cluster != cluster {
 		return nil, settings{}, exitcode.Errorf(exitcode.Refused, "%s exists, and is not a kubeconfig that hactl wrote for %s", path, cluster).
-			WithHint("move it away, or name another file")
+			WithHint(anotherFile)
+	}
+	if name := s.usurped(f); name != "" {
+		return nil, settings{}, exitcode.Errorf(exitcode.Refused, "in %s, the entry %s does not have the CA of hactl's other entries: it may be another cluster's", path, plain.Word(name)).
+			WithHint(anotherFile)
 	}
 	return f, s, nil
 }
+
+const anotherFile = "name another file, or rename this one; kubectl reads several, as in KUBECONFIG=~/.kube/config:FILE"
 
 func isRegular(path string) bool {
 	fi, err := os.Stat(path)

@@ -11,6 +11,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/tools/clientcmd/api"
+
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
@@ -72,7 +75,19 @@ func kubeconfig(l layout.Layout, server string, warnings io.Writer, credentials 
 	}
 	k.Server = cmp.Or(server, k.Server)
 	warnIfUnnamed(l, warnings, k)
-	return k.Marshal()
+	return marshal(k)
+}
+
+// marshal names the user's entry like the context, USER@CLUSTER. When kubectl merges files, it keeps only the first
+// entry of each name, and would send one cluster's certificate to all of them.
+func marshal(k pki.Kubeconfig) ([]byte, error) {
+	name := k.User + "@" + k.Cluster
+	return clientcmd.Write(api.Config{
+		Clusters:       map[string]*api.Cluster{k.Cluster: {Server: k.Server, CertificateAuthorityData: k.CA}},
+		AuthInfos:      map[string]*api.AuthInfo{name: {ClientCertificateData: k.Cert, ClientKeyData: k.Key}},
+		Contexts:       map[string]*api.Context{name: {Cluster: k.Cluster, AuthInfo: name}},
+		CurrentContext: name,
+	})
 }
 
 // warnIfUnnamed warns if the API servers' certificates do not name the host of k's server: clients
