@@ -220,6 +220,12 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON 
 		return err
 	}
 	cfg.Kubeconfigs = slices.Compact([]string{access.Path, usual})
+	cfg.Forget = func(name string) { contexts.KnownFor(e.getenv, name).Forget() }
+	for _, x := range contexts.Naming(e.getenv, file) {
+		if id := contexts.KnownFor(e.getenv, x.Name).Identity(); id.Cluster == cfg.Cluster.Name && !cfg.Cluster.IsPractice() {
+			cfg.Contexts = append(cfg.Contexts, plan.Context{Name: x.Name, File: x.File, CA: id.CA})
+		}
+	}
 	session, err := openSSH(c, e)
 	if err != nil {
 		return err
@@ -252,11 +258,14 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 		r.Notes = append(r.Notes, "this is a practice copy with the real cluster's keys: when you are done, run hactl reset --force on its masters")
 		return nil
 	}
-	target := relay.Target{Cluster: o.Cluster, Known: contexts.KnownFor(o.Getenv, o.ClusterFile)}
-	target.Known.Forget()
-	_ = target.Verify(ctx, s.Host(lead), lead.Name) // it records the CA; otherwise the next command does
 	if _, err := contexts.Remember(o.Getenv, o.Cluster.Name, o.ClusterFile); err != nil {
 		r.Notes = append(r.Notes, "no context was added: "+err.Error())
+	}
+	for _, x := range contexts.Naming(o.Getenv, o.ClusterFile) {
+		target := relay.Target{Context: x, Cluster: o.Cluster, Known: contexts.KnownFor(o.Getenv, x.Name)}
+		if err := target.Verify(ctx, s.Host(lead), lead.Name); exitcode.Of(err) == exitcode.Refused { // otherwise this or the next command records the CA
+			r.Notes = append(r.Notes, fmt.Sprintf("context %s remembers another cluster, and refuses this one; to change that: hactl context add --force %[1]s %s", x.Name, plain.Word(x.File)))
+		}
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func contextAdd(c *cli.Context, e *env) error {
 		return err
 	}
 	if c.Bool("force") {
-		contexts.KnownFor(e.getenv, added.File).Forget()
+		contexts.KnownFor(e.getenv, name).Forget()
 	}
 	state := "select it with hactl context use " + name
 	if added.Current {

@@ -30,12 +30,13 @@ func contextName(c *cli.Context, e *env) string {
 	return cmp.Or(c.String("context"), e.getenv(contextEnv))
 }
 
-// deskCluster returns the cluster that deskFlags select.
-func deskCluster(c *cli.Context, e *env) (*config.Cluster, error) {
-	if err := checkContextFlag(c); err != nil {
-		return nil, err
+// deskTarget returns the cluster that deskFlags select.
+func deskTarget(c *cli.Context, e *env) (relay.Target, error) {
+	selected, err := contexts.Get(e.getenv, contextName(c, e))
+	if err = cmp.Or(checkContextFlag(c), err); err != nil {
+		return relay.Target{}, err
 	}
-	return contexts.Resolve(e.getenv, contextName(c, e))
+	return relay.NewTarget(e.getenv, selected)
 }
 
 // checkContextFlag refuses --context "", which is usually a script's unset variable: it must not
@@ -68,14 +69,11 @@ func onDesk(c *cli.Context, e *env) (bool, error) {
 // onMaster calls do with the machine that --via or --name selects, or else with a master that responds:
 // preferably not the one called last.
 func onMaster(c *cli.Context, e *env, last string, do func(relay.Target, *remote.Session, *remote.Host) error) error {
-	selected, err := contexts.Get(e.getenv, contextName(c, e))
-	if err = cmp.Or(checkContextFlag(c), err); err != nil {
-		return err
-	}
-	target, err := relay.NewTarget(e.getenv, selected)
+	target, err := deskTarget(c, e)
 	if err != nil {
 		return err
 	}
+	selected := target.Context
 	s, err := openSSH(c, e)
 	if err != nil {
 		return err

@@ -9,6 +9,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/apply"
+	"github.com/hactl/hactl/internal/desk/contexts"
+	"github.com/hactl/hactl/internal/desk/kubeconfig"
+	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -51,9 +55,52 @@ func TestAContextActsOnlyOnItsCluster(t *testing.T) {
 	d.want(exitcode.Refused, "", "events", "--via", "m1")
 
 	d.become("m2", "prod")
-	refused("another cluster of the same name")
+	refused("this is another cluster")
 	d.want(0, "", "context", "add", "--force", "prod", "prod.yaml")
 	d.want(0, "h2\n", "events")
+}
+
+func TestApplyLeavesAContextItsCluster(t *testing.T) {
+	d := newDesk(t, `[ "$1" != kubeconfig ] || cat "$DESK/printed"`)
+	printed, err := pki.Kubeconfig{Cluster: "prod", User: "ada", Server: "https://k8s.test", CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}.Marshal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.write("printed", string(printed))
+	getenv := func(name string) string {
+		return map[string]string{"HOME": d.dir, "HACTL_CONTEXTS": d.dir + "/contexts.yaml"}[name]
+	}
+	applied := func(file string) (notes string) {
+		t.Helper()
+		cluster, err := contexts.Context{File: file}.Cluster()
+		session, err2 := remote.Open(remote.Config{})
+		if err != nil || err2 != nil {
+			t.Fatal(err, err2)
+		}
+		defer session.Close()
+		r := &apply.Result{Lead: "m1"}
+		if err := keepAccess(t.Context(), session, r, kubeconfig.Options{Cluster: cluster, ClusterFile: filepath.Join(d.dir, file), Getenv: getenv}); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Join(r.Notes, "\n")
+	}
+	d.become("m1", "prod")
+	if notes := applied("prod.yaml"); notes != "" {
+		t.Error(notes)
+	}
+	d.become("m1", "prod")
+	d.write("copy.yaml", clusterAt("h")) // which takes the context over, since it has the same masters
+	for _, file := range []string{"prod.yaml", "copy.yaml"} {
+		if notes := applied(file); !strings.Contains(notes, "context prod remembers another cluster") {
+			t.Errorf("%s: the notes are %q", file, notes)
+		}
+		d.want(exitcode.Refused, "", "events")
+	}
+	d.want(0, "", "context", "rm", "prod")
+	if notes := applied("prod.yaml"); notes != "" {
+		t.Error(notes)
+	}
+	d.want(0, "", "events")
 }
 
 func TestAPracticeNeedsABackupAndItsOwnKubeconfig(t *testing.T) {

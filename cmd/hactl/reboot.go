@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/desk/reboot"
+	"github.com/hactl/hactl/internal/desk/relay"
 )
 
 func rebootCommand(e *env) *cli.Command {
@@ -49,7 +50,7 @@ func runReboot(c *cli.Context, e *env) error {
 	case c.IsSet("config") && c.IsSet("context"):
 		return exitcode.Errorf(exitcode.Usage, "both -f and --context name a cluster: want one of them")
 	}
-	cluster, err := rebootCluster(c, e)
+	target, err := rebootTarget(c, e)
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func runReboot(c *cli.Context, e *env) error {
 	}
 	defer ssh.Close()
 	r, err := reboot.Run(c.Context, reboot.Options{
-		Cluster: cluster, Host: func(m config.Machine) reboot.Host { return ssh.Host(m) },
+		Cluster: target.Cluster, KnownCA: target.Known.Identity().CA, Host: func(m config.Machine) reboot.Host { return ssh.Host(m) },
 		Machines: c.Args().Slice(), Command: c.String("run"), Batch: c.Int("batch"), Again: c.Bool("again"),
 		Force: overrides(c, e, "force"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"), Reason: c.String("reason"), Timeout: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
@@ -73,16 +74,17 @@ func runReboot(c *cli.Context, e *env) error {
 	return err
 }
 
-func rebootCluster(c *cli.Context, e *env) (*config.Cluster, error) {
+func rebootTarget(c *cli.Context, e *env) (target relay.Target, err error) {
 	if !c.IsSet("config") {
-		return deskCluster(c, e)
+		return deskTarget(c, e)
 	}
 	file, err := filepath.Abs(c.String("config"))
 	if err == nil && !exists(file) {
 		err = exitcode.Errorf(exitcode.Usage, "%s does not exist", file)
 	}
 	if err != nil {
-		return nil, err
+		return target, err
 	}
-	return contexts.Context{File: file}.Cluster() // as hactl apply reads it
+	target.Cluster, err = contexts.Context{File: file}.Cluster() // as hactl apply reads it
+	return target, err
 }

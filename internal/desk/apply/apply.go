@@ -33,8 +33,10 @@ type Config struct {
 	Caution func(question string) (bool, error)
 	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
 	Kubeconfigs []string
-	Progress    io.Writer
-	Verbose     bool // Progress gets every line of every machine, and no summary
+	// Forget makes one of Wish.Contexts accept other keys.
+	Forget   func(context string)
+	Progress io.Writer
+	Verbose  bool // Progress gets every line of every machine, and no summary
 }
 
 // Flags are passed to the commands on the machines.
@@ -216,6 +218,11 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	defer r.board.stageEnded()
 	if err := r.admit(ctx, s); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(s.Tasks, func(t plan.Task) bool { return t.Action == plan.Bootstrap || t.Action == plan.Restore }) {
+		for _, name := range r.plan.Reassigned { // not later, or they would keep an interrupted run from continuing
+			r.Forget(name)
+		}
 	}
 	parallel := r.Parallel
 	if s.Together {

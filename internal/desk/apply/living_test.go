@@ -98,3 +98,29 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 		t.Errorf("%v got the file before %+v: %v", have, join, err)
 	}
 }
+
+type unreachable struct{}
+
+func (unreachable) Run(context.Context, remote.Command) error { return remote.ErrUnreachable }
+
+func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
+	cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]")
+	var forgotten []string
+	cfg := Config{
+		Wish: plan.Wish{Cluster: cluster}, Parallel: 1, Forget: func(name string) { forgotten = append(forgotten, name) },
+		Host: func(config.Machine) Host { return unreachable{} },
+	}
+	p := &plan.Plan{Reassigned: []string{"shop"}}
+	for _, action := range []plan.Action{plan.Install, plan.Bootstrap} {
+		p.Stages = append(p.Stages, plan.Stage{Tasks: []plan.Task{{Machine: "m1", Action: action, Config: cluster}}})
+	}
+	r := &run{Config: cfg, plan: p, machines: map[string]machine{}, board: newBoard(io.Discard, cluster, true), result: newResult(cfg)}
+	r.add(cluster.Machines())
+	r.result.planned(p)
+	if err := r.runStage(t.Context(), p.Stages[0]); err != nil || forgotten != nil {
+		t.Errorf("after the packages: %v, %v", forgotten, err)
+	}
+	if err := r.runStage(t.Context(), p.Stages[1]); err == nil || !slices.Equal(forgotten, p.Reassigned) {
+		t.Errorf("after a bootstrap that fails: %v, %v", forgotten, err)
+	}
+}

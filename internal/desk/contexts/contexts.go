@@ -106,15 +106,6 @@ func Get(getenv func(string) string, name string) (Context, error) {
 	return Context{}, exitcode.Errorf(exitcode.Usage, "%w", ErrNone).WithHint("--context NAME, or hactl context use NAME; hactl context ls lists them")
 }
 
-// Resolve returns the cluster of the context with this name; for "", of the current one.
-func Resolve(getenv func(string) string, name string) (*config.Cluster, error) {
-	c, err := Get(getenv, name)
-	if err != nil {
-		return nil, err
-	}
-	return c.Cluster()
-}
-
 // Remember is Add without force.
 func Remember(getenv func(string) string, name, clusterFile string) (changed bool, err error) {
 	return Add(getenv, name, clusterFile, false)
@@ -191,5 +182,8 @@ func Remove(getenv func(string) string, name string) error {
 		}
 		return err
 	})
+	if err == nil {
+		KnownFor(getenv, name).Forget()
+	}
 	return err
 }

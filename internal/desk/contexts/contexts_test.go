@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 )
 
 func home(t *testing.T) func(string) string {
@@ -28,6 +29,14 @@ func write(t *testing.T, path, text string) string {
 func clusterFile(t *testing.T, address, ssh string) string {
 	return write(t, filepath.Join(t.TempDir(), "cluster.yaml"),
 		fmt.Sprintf("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nssh: {%s}\nmasters: [{name: m1, address: %s}]\n", ssh, address))
+}
+
+func resolve(env func(string) string, name string) (*config.Cluster, error) {
+	c, err := Get(env, name)
+	if err != nil {
+		return nil, err
+	}
+	return c.Cluster()
 }
 
 func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
@@ -61,7 +70,7 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	current("")
-	if c, err := Resolve(env, "a"); err != nil || c.Masters[0].Address != "192.0.2.1" {
+	if c, err := resolve(env, "a"); err != nil || c.Masters[0].Address != "192.0.2.1" {
 		t.Errorf("a: %v", err)
 	}
 }
@@ -99,7 +108,7 @@ func TestFilesThatPeopleWrite(t *testing.T) {
 	if all, err := List(env); err != nil || len(all) != 1 || all[0] != want {
 		t.Errorf("%+v, %v", all, err)
 	}
-	if _, err := Resolve(env, ""); exitcode.Of(err) != exitcode.Usage {
+	if _, err := resolve(env, ""); exitcode.Of(err) != exitcode.Usage {
 		t.Errorf("a missing cluster.yaml: %v", err)
 	}
 	for _, bad := range []string{"contexts: [a]", "context: {a: b}", "contexts: {a: }", "contexts: {'a b': c}", "contexts: {a: b, a: c}"} {
@@ -141,7 +150,7 @@ func TestAFileThatAPersonWrote(t *testing.T) {
 	write(t, file+".d/ssh.yaml", "ssh: {user: ada}\n")
 	const known = "contexts: {prod: '~/[prod]/cluster.yaml'}\n"
 	write(t, Path(env), "---\ncurrent: prod\n"+known+"---\n")
-	if c, err := Resolve(env, ""); err != nil || c.SSH.User != "ada" {
+	if c, err := resolve(env, ""); err != nil || c.SSH.User != "ada" {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for text, want := range map[string]string{

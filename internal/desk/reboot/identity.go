@@ -29,6 +29,9 @@ func (r *run) recognize(m *machine) error {
 		what = "which is in no cluster"
 	case is.Name != m.Name || cmp.Or(is.Cluster, r.Cluster.Name) != r.Cluster.Name:
 		what = fmt.Sprintf("%s of cluster %s", is.Name, cmp.Or(is.Cluster, "unknown"))
+	case len(r.KnownCA) > 0 && !is.HasKeysOf(r.KnownCA):
+		return exitcode.Errorf(exitcode.Refused, "%w, with other keys than the context had at its last command", errStranger).
+			WithHint("correct cluster.yaml; if the cluster was created anew: hactl context add --force NAME FILE")
 	case r.witness.Name == "":
 		r.witness = is
 		return nil

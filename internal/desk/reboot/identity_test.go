@@ -93,3 +93,12 @@ func TestTheIdentityIsReadFromTheRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherClusterThanTheContextsIsNotRebooted(t *testing.T) {
+	story(t, "all machines have other keys", func(t *testing.T, w *world) {
+		expect(t, w, Options{KnownCA: theirCA}, exitcode.Refused, "other keys than the context", "00000")
+	})
+	story(t, "they have its keys", func(t *testing.T, w *world) {
+		expect(t, w, Options{KnownCA: ourCA}, exitcode.OK, "", "11111")
+	})
+}

@@ -29,6 +29,7 @@ type Host interface {
 // Options describe a run.
 type Options struct {
 	Cluster  *config.Cluster
+	KnownCA  []byte // the one that the context remembers; empty: the first master's counts
 	Host     func(config.Machine) Host
 	Machines []string // empty: all of Cluster
 	Command  string   // for sh, before each reboot; may be empty

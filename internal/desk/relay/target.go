@@ -26,7 +26,7 @@ type Target struct {
 // NewTarget reads the context's cluster.yaml.
 func NewTarget(getenv func(string) string, c contexts.Context) (Target, error) {
 	cluster, err := c.Cluster()
-	return Target{c, cluster, contexts.KnownFor(getenv, c.File)}, err
+	return Target{c, cluster, contexts.KnownFor(getenv, c.Name)}, err
 }
 
 // describe prints the files that follow $1, a line of base64 for each, and then whether $1 and hactl exist.
@@ -43,12 +43,12 @@ func (t Target) look(ctx context.Context, h *remote.Host, name string) (is ident
 		return is, false, cmp.Or(err, errors.New("its description of itself is incomplete"))
 	}
 	is, master = identity.Parse(said), said[len(files)] == "master"
-	switch known := t.Known.CA(); {
+	switch known := t.Known.Identity(); {
 	case cmp.Or(is.Name, name) != name || cmp.Or(is.Cluster, t.Cluster.Name) != t.Cluster.Name:
 		err = exitcode.Errorf(exitcode.Refused, "ssh leads to another machine, %s of cluster %s", plain.Word(is.Name), plain.Word(cmp.Or(is.Cluster, "unknown"))).
 			WithHint("correct the address or ssh.host of %s in %s", name, t.Context.File)
-	case len(known) > 0 && len(is.CA) > 0 && !is.HasKeysOf(known):
-		err = exitcode.Errorf(exitcode.Refused, "it has other keys than cluster %s had at the last command: this is another cluster of the same name", t.Cluster.Name).
+	case len(known.CA) > 0 && len(is.CA) > 0 && !is.HasKeysOf(known.CA):
+		err = exitcode.Errorf(exitcode.Refused, "it has other keys than cluster %s had at the last command: this is another cluster", plain.Word(known.Cluster)).
 			WithHint("correct %s; if the cluster was created anew: hactl context add --force %s %[1]s", plain.Word(t.Context.File), t.Context.Name)
 	}
 	return is, master, err
@@ -56,8 +56,8 @@ func (t Target) look(ctx context.Context, h *remote.Host, name string) (is ident
 
 // trust remembers the CA of the machine that was chosen, which also follows a rotation.
 func (t Target) trust(is identity.Record) {
-	if is.Name != "" && len(is.CA) > 0 && !bytes.Equal(is.CA, t.Known.CA()) {
-		t.Known.Keep(is.CA)
+	if is.Name != "" && len(is.CA) > 0 && !bytes.Equal(is.CA, t.Known.Identity().CA) {
+		t.Known.Keep(contexts.Identity{Cluster: t.Cluster.Name, CA: is.CA})
 	}
 }
 

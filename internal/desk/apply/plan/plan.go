@@ -76,6 +76,8 @@ type Plan struct {
 	// Caution is a question for a user at a terminal. A script goes on.
 	Caution string
 	Changes []Change
+	// Reassigned names the Contexts that will mean another cluster, once that is created or restored.
+	Reassigned []string
 }
 
 // Tasks returns all tasks in order.
@@ -127,6 +129,7 @@ func Make(w World) (*Plan, error) {
 	}
 	p.refuseLivingCluster()
 	p.refuseMixedPractice()
+	p.refuseOtherCluster()
 	if p.refuseStrangers(); len(p.faults) > 0 {
 		return nil, p.err()
 	}
@@ -165,6 +168,7 @@ func (p *planner) converge() {
 		p.inTurn(1, p.reconfigureAll(final)...)
 	}
 	p.askToRemove(fewest)
+	p.warnOfOtherCluster()
 }
 
 // chooseMachines leaves out those that cannot take part, and need not.

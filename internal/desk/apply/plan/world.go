@@ -34,6 +34,8 @@ type Wish struct {
 	AnyRuntime   bool   // upgrade also where Kubernetes no longer supports the container runtime
 	Batch        int    // workers that are upgraded together; 0: a tenth
 	Adopt        Action // one step of taking over a kubeadm cluster, and nothing else; empty: none
+	// Contexts name the file, and remember a cluster of this name.
+	Contexts []Context
 }
 
 // File is one on the administrator's machine.
