@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -59,7 +60,7 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 
 func (m machine) importImages(ctx context.Context, archives []plan.File) error {
 	for _, f := range archives {
-		if _, err := m.call(ctx, nil, "import", uploaded(f), f.SHA256); err != nil {
+		if err := m.host.Run(ctx, remote.Command{Args: shell("import", uploaded(f), f.SHA256), Stderr: m.progress}); err != nil {
 			return err
 		}
 	}

@@ -8,23 +8,20 @@ import (
 	"compress/bzip2"
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
-	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-const (
-	dockerManifestFile = "manifest.json"
-	maxDocuments       = 64 << 20 // all JSON files of an archive together
-)
+const maxDocuments = 64 << 20 // all JSON files of an archive together
+
+// errJoined is returned when another archive follows the first.
+var errJoined = errors.New("it is several archives in a row, and containerd would import only the first")
 
 // uncompressed returns the tar archive in r, which may be compressed.
 func uncompressed(r io.Reader) (io.ReadCloser, error) {
@@ -47,23 +44,26 @@ func uncompressed(r io.Reader) (io.ReadCloser, error) {
 	return io.NopCloser(b), nil
 }
 
-// contents has the files of an archive by name: the text of JSON files, and nil for others.
-type contents map[string][]byte
+// contents are those of an archive.
+type contents struct {
+	files    map[string][]byte // the text of JSON files, and nil for others
+	replaced map[string]bool   // a later file of that name has another text
+}
 
 // readArchive reads a tar archive to its end, and verifies the files that are named by their digests.
 func readArchive(ctx context.Context, r io.Reader) (contents, error) {
-	all, kept := contents{}, 0
+	all, kept := contents{map[string][]byte{}, map[string]bool{}}, 0
 	for archive := tar.NewReader(r); ; {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			_, err = io.Copy(io.Discard, r) // a compression's checksum is at the end
-			return all, err
+			return all, refuseSecondArchive(r)
 		}
 		if err = cmp.Or(ctx.Err(), err); err != nil {
-			return nil, err
+			return all, err
 		}
 		name := path.Clean(h.Name)
-		all[name] = nil
+		earlier := all.files[name]
+		all.files[name] = nil
 		if h.Typeflag != tar.TypeReg {
 			continue
 		}
@@ -73,128 +73,43 @@ func readArchive(ctx context.Context, r io.Reader) (contents, error) {
 			to = io.MultiWriter(to, text)
 		}
 		if _, err := io.Copy(to, body); err != nil {
-			return nil, fmt.Errorf("%q: %w", name, err)
+			return all, fmt.Errorf("%q: %w", name, err)
 		}
 		if want, ok := strings.CutPrefix(name, "blobs/sha256/"); ok && want != hash.Digest().Encoded() {
-			return nil, fmt.Errorf("%q does not have its digest", name)
+			return all, fmt.Errorf("%q does not have its digest", name)
 		}
 		if kept += text.Len(); kept > maxDocuments {
-			return nil, fmt.Errorf("it has more than %s of JSON", inUnits(maxDocuments))
+			return all, fmt.Errorf("it has more than %s of JSON", inUnits(maxDocuments))
 		}
-		all[name] = text.Bytes()
+		if all.files[name] = text.Bytes(); earlier != nil && !bytes.Equal(earlier, text.Bytes()) {
+			all.replaced[name] = true
+		}
 	}
 }
 
-// names returns the names of the images, as ctr will import them. All must be complete, and for arch.
-func (c contents) names(arch string) (names []string, err error) {
-	if _, isOCI := c[oci.ImageLayoutFile]; isOCI { // like ctr, prefer it if an archive is both
-		names, err = c.ociNames(arch)
-	} else {
-		names, err = c.dockerNames(arch)
-	}
-	if err == nil && len(names) == 0 {
-		err = errors.New("its images have no names, so no pod could use them: save them by name, not by ID")
-	}
-	slices.Sort(names)
-	return slices.Compact(names), err
-}
-
-func (c contents) decode(name string, v any) error {
-	text, ok := c[name]
-	if !ok {
-		return fmt.Errorf("%q is missing", name)
-	}
-	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("%q: %w", name, err)
-	}
-	return nil
-}
-
-func (c contents) ociNames(arch string) (names []string, err error) {
-	var index document
-	if err := c.decode(oci.ImageIndexFile, &index); err != nil {
-		return nil, err
-	}
-	for _, d := range index.Manifests {
-		name := d.Annotations[nameAnnotation]
-		if ref := d.Annotations[oci.AnnotationRefName]; name == "" && strings.ContainsAny(ref, "/:@") { // otherwise it is only a tag
-			name = ref
+// refuseSecondArchive reads what follows the end of an archive, where a compression has its checksum. ctr ignores
+// all that, and so all but the first of several archives that cat has joined.
+func refuseSecondArchive(r io.Reader) error {
+	rest := bufio.NewReader(r)
+	for {
+		b, err := rest.ReadByte()
+		if errors.Is(err, io.EOF) {
+			return nil
 		}
-		if name == "" {
-			continue
-		}
-		if err := c.checkOCI(d, arch); err != nil {
-			return nil, fmt.Errorf("image %q: %w", name, err)
-		}
-		names = append(names, name)
-	}
-	return names, nil
-}
-
-func blobName(d oci.Descriptor) string {
-	return oci.ImageBlobsDir + "/" + strings.Replace(string(d.Digest), ":", "/", 1)
-}
-
-func (c contents) checkOCI(d oci.Descriptor, arch string) error {
-	var doc document
-	if err := c.decode(blobName(d), &doc); err != nil {
-		return err
-	}
-	if len(doc.Manifests) > 0 {
-		i := slices.IndexFunc(doc.Manifests, func(d oci.Descriptor) bool { return fits(d.Platform, arch) && c[blobName(d)] != nil })
-		if i < 0 {
-			return fmt.Errorf("it has no variant for this machine, linux/%s", arch)
-		}
-		if err := c.decode(blobName(doc.Manifests[i]), &doc); err != nil {
+		if err != nil {
 			return err
 		}
-	}
-	var layers []string
-	for _, l := range doc.Layers {
-		layers = append(layers, blobName(l))
-	}
-	return c.check(blobName(doc.Config), layers, arch)
-}
-
-func (c contents) dockerNames(arch string) (names []string, err error) {
-	if _, ok := c[dockerManifestFile]; !ok {
-		return nil, errors.New("it is not an archive of images, or it is cut off: it has neither oci-layout nor manifest.json")
-	}
-	var images []struct {
-		Config           string
-		RepoTags, Layers []string
-	}
-	if err := c.decode(dockerManifestFile, &images); err != nil {
-		return nil, err
-	}
-	for _, image := range images {
-		for _, tag := range image.RepoTags {
-			ref, err := parse(tag)
-			if err != nil {
-				return nil, err
-			}
-			if err := c.check(image.Config, image.Layers, arch); err != nil {
-				return nil, fmt.Errorf("image %q: %w", tag, err)
-			}
-			names = append(names, ref.String())
+		if b != 0 { // tar pads an archive with zeros
+			break
 		}
 	}
-	return names, nil
-}
-
-// check checks an image, given the names of its files.
-func (c contents) check(config string, layers []string, arch string) error {
-	var p oci.Platform
-	if err := c.decode(path.Clean(config), &p); err != nil {
-		return err
-	}
-	if p.OS != "linux" || p.Architecture != arch {
-		return fmt.Errorf("it is for %q, but this machine is linux/%s", p.OS+"/"+p.Architecture, arch)
-	}
-	for _, layer := range layers {
-		if _, ok := c[path.Clean(layer)]; !ok {
-			return fmt.Errorf("its layer %q is missing", layer)
+	_ = rest.UnreadByte() // one has just been read
+	if next, err := uncompressed(rest); err == nil {
+		_, err = tar.NewReader(next).Next()
+		if _ = next.Close(); err == nil {
+			return errJoined
 		}
 	}
-	return nil
+	_, err := io.Copy(io.Discard, rest)
+	return err
 }

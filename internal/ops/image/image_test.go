@@ -207,6 +207,14 @@ func saved(arch, tags string) []byte {
 		"manifest.json", `[{"Config":"c.json","RepoTags":`+tags+`,"Layers":["a/layer.tar"]}]`)
 }
 
+func zipped(data []byte) []byte {
+	var b bytes.Buffer
+	z := gzip.NewWriter(&b)
+	must(z.Write(data))
+	must(0, z.Close())
+	return b.Bytes()
+}
+
 // pinning is containerd's image service, which pins what the fake ctr was asked to.
 type pinning struct {
 	criapi.UnimplementedImageServiceServer
@@ -243,11 +251,7 @@ func fakeRuntime(t *testing.T, ignoresPins bool) (o ImportOptions, dir string) {
 
 func TestImportUnpacksAndSaysWhetherItPinned(t *testing.T) {
 	archive := saved(runtime.GOARCH, `["app:1"]`)
-	var zipped bytes.Buffer
-	z := gzip.NewWriter(&zipped)
-	must(z.Write(archive))
-	must(0, z.Close())
-	for i, file := range [][]byte{archive, zipped.Bytes(), must(zstd.NewWriter(nil)).EncodeAll(archive, nil)} {
+	for i, file := range [][]byte{archive, zipped(archive), must(zstd.NewWriter(nil)).EncodeAll(archive, nil)} {
 		old := i == 0
 		o, dir := fakeRuntime(t, old)
 		o.Stdin = bytes.NewReader(file)
@@ -286,12 +290,13 @@ func TestABadArchiveImportsNothing(t *testing.T) {
 func FuzzArchive(f *testing.F) {
 	f.Add(saved("amd64", `["app:1"]`))
 	f.Add(tarOf("oci-layout", "{}", "index.json", `{"manifests":[{"digest":"a:b","annotations":{"io.containerd.image.name":"a"}}]}`, "blobs/a/b", `{"manifests":[{}]}`))
+	f.Add(append(saved("amd64", `["a:1"]`), zipped(saved("amd64", `["b:1"]`))...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		all, err := readArchive(t.Context(), bytes.NewReader(data))
 		if err != nil {
 			return
 		}
-		if names, err := all.names("amd64"); err == nil && len(names) == 0 {
+		if l, err := all.list("amd64"); err == nil && len(l.images) == 0 {
 			t.Error("neither names nor an error")
 		}
 	})

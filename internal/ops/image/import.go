@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/opencontainers/go-digest"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
@@ -50,6 +53,7 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 		return result, err
 	}
 	var files []*os.File
+	ids := map[string]digest.Digest{}
 	for _, name := range o.Files {
 		f, err := o.open(name)
 		if err != nil {
@@ -57,11 +61,18 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 		}
 		defer f.Close()
 		fmt.Fprintf(o.Progress, "checking %s\n", plain.Line(name))
-		names, err := inspect(ctx, f)
+		l, err := inspect(ctx, f, ids)
 		if err != nil {
-			return result, exitcode.Errorf(exitcode.Usage, "%s: %w", name, err).WithHint("copy it again, or make it with hactl image bundle or docker save")
+			hint := "copy it again, or make it with hactl image bundle or docker save"
+			if errors.Is(err, errJoined) {
+				hint = "name each archive by itself, as in hactl image import a.tar b.tar"
+			}
+			return result, exitcode.Errorf(exitcode.Usage, "%s: %w", name, err).WithHint("%s", hint)
 		}
-		files, result.Names = append(files, f), append(result.Names, names...)
+		for _, text := range l.warnings {
+			fmt.Fprintf(o.Progress, "warning: %s: %s\n", plain.Line(name), text)
+		}
+		files, result.Names = append(files, f), append(result.Names, l.names()...)
 	}
 	if o.DryRun {
 		return result, nil
@@ -151,21 +162,31 @@ func reread(f *os.File, use func(io.Reader) error) error {
 	return use(archive)
 }
 
-func inspect(ctx context.Context, f *os.File) (names []string, err error) {
+// inspect lists the archive in f, and adds its images to ids, which has those of earlier archives by their complete names.
+func inspect(ctx context.Context, f *os.File, ids map[string]digest.Digest) (l listing, err error) {
 	err = reread(f, func(archive io.Reader) error {
 		all, err := readArchive(ctx, archive)
-		if err != nil {
-			return fmt.Errorf("not a tar archive, or a damaged one: %w", err)
+		if err == nil {
+			l, err = all.list(runtime.GOARCH)
+		} else if !errors.Is(err, errJoined) {
+			err = fmt.Errorf("not a tar archive, or a damaged one: %w", err)
 		}
-		names, err = all.names(runtime.GOARCH)
 		return err
 	})
-	for _, name := range names {
-		if _, err := parse(name); err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return l, err
 	}
-	return names, err
+	for _, image := range l.images {
+		ref, err := parse(image.name)
+		if err != nil {
+			return l, err
+		}
+		if cmp.Or(ids[ref.String()], image.id) != image.id {
+			l.warn("two different images are called %s, and only one of them is kept", ref)
+		}
+		ids[ref.String()] = image.id
+	}
+	return l, nil
 }
 
 // pin labels an imported image, and returns the name by which kubelets ask for it.
