@@ -318,10 +318,6 @@ func (r *run) kubeletText() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, _ := os.ReadFile(OwnSettings(r.cfg.Layout)) // readOwn has read it, too
-	for _, what := range ignoredSettings(text) {
-		r.Say("warning: %s: %s", OwnSettings(r.cfg.Layout), plain.Text(what))
-	}
 	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout)}
 	taints, err := parseTaints(slices.Concat(r.named.Taints, r.record.Taints))
 	if err != nil {
@@ -338,6 +334,16 @@ func (r *run) kubeletText() ([]byte, error) {
 	if r.settings != nil && r.cfg.master != nil {
 		m.reserved = reservation()
 	}
+	warn := func(where string, all []string) {
+		for _, what := range all {
+			r.Say("warning: %s: %s", where, plain.Text(what))
+		}
+	}
+	text, _ := os.ReadFile(OwnSettings(r.cfg.Layout)) // readOwn has read it, too
+	cluster, _ := decodeSettings(r.base)              // kubeletConfiguration returns the error
+	warn("the ConfigMap "+joining.KubeletConfig, ignoredSettings(r.base))
+	warn(OwnSettings(r.cfg.Layout), ignoredSettings(text))
+	warn("the kubelet's settings", overridden(cluster, m, own))
 	return kubeletConfiguration(r.base, m, own)
 }
 

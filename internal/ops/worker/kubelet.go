@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -44,10 +45,10 @@ func readOwn(l layout.Layout) (object, error) {
 	}
 	var own object
 	if err == nil {
-		err = yaml.UnmarshalStrict(text, &own)
+		err = withPastingMistake(lenient.Text(text), yaml.UnmarshalStrict([]byte(lenient.Text(text)), &own))
 	}
-	if kind := own["kind"]; err == nil && kind != nil && kind != "KubeletConfiguration" {
-		err = fmt.Errorf("its kind is %v, not KubeletConfiguration", kind)
+	if err == nil {
+		_, err = checkFields(own)
 	}
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%s: %w", file, err).WithHint("correct it; the fields are those of KubeletConfiguration, such as maxPods: 50")
@@ -65,13 +66,7 @@ type machine struct {
 	reserved object // what pods must leave to the control plane; nil: there is none
 }
 
-// kubeletConfiguration merges the machine's properties over the cluster's settings, and the
-// machine's own settings over both.
-func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
-	var c object
-	if err := yaml.Unmarshal(base, &c); err != nil {
-		return nil, fmt.Errorf("the cluster's kubelet settings: %w", err)
-	}
+func (m machine) settings() object {
 	here := object{"containerRuntimeEndpoint": "unix://" + m.socket}
 	if m.driver != "" {
 		here["cgroupDriver"] = m.driver
@@ -88,7 +83,25 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 	if m.reserved != nil {
 		here["kubeReserved"] = m.reserved
 	}
-	c = merge(merge(c, here), own)
+	return here
+}
+
+func decodeSettings(text []byte) (settings object, err error) {
+	err = yaml.Unmarshal([]byte(lenient.Text(text)), &settings)
+	return settings, err
+}
+
+// kubeletConfiguration merges the machine's properties over the cluster's settings, and the
+// machine's own settings, from readOwn, over both.
+func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
+	cluster, err := decodeSettings(base)
+	if err == nil {
+		_, err = checkFields(merge(cluster, own)) // own may replace a wrong value
+	}
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "the cluster's kubelet settings: %w", err).WithHint("kubectl -n kube-system edit configmap kubelet-config")
+	}
+	c := merge(merge(cluster, m.settings()), own)
 	text, err := yaml.Marshal(c)
 	if err != nil {
 		return nil, err

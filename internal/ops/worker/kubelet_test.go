@@ -16,7 +16,7 @@ import (
 func TestKubeletConfiguration(t *testing.T) {
 	base := []byte("cgroupDriver: systemd\nmaxPods: 110\nauthentication: {anonymous: {enabled: false}, webhook: {enabled: true}}\n")
 	m := machine{socket: "/run/x.sock", driver: "cgroupfs", resolv: "/run/resolv.conf", taints: []taint{{"gpu", "", "NoSchedule"}}}
-	own := object{"maxPods": 50, "authentication": object{"webhook": object{"cacheTTL": "1m"}}}
+	own := object{"maxPods": 50.0, "authentication": object{"webhook": object{"cacheTTL": "1m"}}}
 	text, err := kubeletConfiguration(base, m, own)
 	if err != nil || !strings.HasPrefix(string(text), kubeletMark) {
 		t.Fatalf("%v\n%s", err, text)
@@ -54,6 +54,7 @@ func TestOwnSettings(t *testing.T) {
 	}
 	for text, words := range map[string]string{
 		"maxPods: 5": "", "kind: KubeletConfiguration\nmaxPods: 5": "", "kind: Pod": "its kind is Pod", "maxPods: [": "kubelet.yaml", "a: 1\na: 2": "already set",
+		"logging:\n\tformat: json": "line 2 has a tab", "a: 1\nmaxPods:\u00a05": "line 2 has a tab or a no-break space", "```yaml\nmaxPods: 5": "line 1 is Markdown's",
 	} {
 		if err := os.WriteFile(OwnSettings(l), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
