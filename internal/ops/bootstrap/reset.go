@@ -110,8 +110,11 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 		return err
 	}
 	if r.cluster, err = config.Load(r.cfg.Layout); err != nil {
-		if errors.Is(err, fs.ErrNotExist) || force {
+		switch {
+		case force:
 			return nil
+		case errors.Is(err, fs.ErrNotExist):
+			return refuseUnexplainedData(r.cfg.Layout)
 		}
 		return err
 	}
@@ -160,6 +163,16 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	}
 	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it", r.cluster.Name, own.Intent.MemberID).
 		WithHint("%s", hint)
+}
+
+// refuseUnexplainedData is for a machine without cluster.yaml, which cannot ask whether its cluster still needs it.
+func refuseUnexplainedData(l layout.Layout) error {
+	intent, _ := etcddata.ReadIntent(l.State()) // without one, nothing says that the member was removed
+	if _, err := os.Stat(filepath.Join(l.EtcdData(), etcddata.MemberDir, "wal")); errors.Is(err, fs.ErrNotExist) || intent.State == etcddata.Removed {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Refused, "cannot tell whether this machine is a voter of a cluster: it has etcd's data, but no %s", l.ConfigFile()).
+		WithHint("put that file back; or, if nobody needs the data in %s: hactl reset --force", l.EtcdData())
 }
 
 // leftovers lists the files and units that there are to remove.
@@ -218,7 +231,45 @@ func (r *resetting) interruptedWrites() (left []string) {
 }
 
 func (r *resetting) removeKeys(context.Context) (string, error) {
-	return "keys are removed" + tokenWarning(r.tokenFile(), time.Now()), r.removeAll(append(keyPaths(r.cfg.Layout), r.interruptedWrites()...))
+	l := r.cfg.Layout
+	dirs := keyDirs(l)
+	err := r.removeAll(append(slices.DeleteFunc(keyPaths(l), func(path string) bool { return slices.Contains(dirs, path) }), r.interruptedWrites()...))
+	for _, dir := range dirs {
+		err = errors.Join(err, r.removeKeysIn(dir, ""))
+	}
+	return "keys are removed" + tokenWarning(r.tokenFile(), time.Now()), err
+}
+
+// keyNames are the patterns of what hactl puts into a directory of keys, or into its subdirectory sub. Users keep
+// files there, too, such as the CA of their identity provider.
+func keyNames(l layout.Layout, sub string) []string {
+	names := []string{".*.tmp-*"}
+	if sub == "" {
+		names = append(names, "etcd", pki.SignerFile, pki.RequestsDir, "sa.pub", ".making-ca-set")
+		for _, path := range master.MovedWithSecrets(l) {
+			names = append(names, filepath.Base(path))
+		}
+	}
+	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
+		if name := filepath.Base(s.Path); filepath.Dir(s.Path) == filepath.Join(l.PKI(), sub) {
+			names = append(names, name, strings.TrimSuffix(name, ".key")+".crt")
+		}
+	}
+	return names
+}
+
+// removeKeysIn removes hactl's files in the subdirectory sub of a directory of keys, and then that if it is empty.
+func (r *resetting) removeKeysIn(keys, sub string) (err error) {
+	dir := filepath.Join(keys, sub)
+	if info, missing := os.Lstat(dir); missing != nil || !info.IsDir() || dir != r.cfg.Layout.PKI() && etcddata.IsMount(dir) {
+		return r.removeAll([]string{dir}) // which enters neither a link nor a mount point
+	}
+	if sub == "" {
+		err = r.removeKeysIn(keys, "etcd")
+	}
+	err = errors.Join(err, r.removeEntries(dir, keyNames(r.cfg.Layout, sub), filepath.Join(keys, "etcd")))
+	_ = os.Remove(dir)
+	return err
 }
 
 // tokenWarning warns if the token, which is not removed, may still let machines join.
@@ -247,7 +298,7 @@ func (r *resetting) removeAll(paths []string) error {
 			continue
 		}
 		remove := mounts.RemoveAll
-		if p == l.PKI() || p == l.Run() {
+		if p == l.Run() {
 			remove = mounts.Wipe
 		}
 		kept, err := remove(p, BackupDirs(l, r.cluster)...)

@@ -7,11 +7,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -111,5 +117,75 @@ func TestResetWarnsOfAnAdoptionsRecoveryKeys(t *testing.T) {
 		if got := recoveryKeyWarning(l); !strings.Contains(got, file) {
 			t.Errorf("the warning lacks %s: %q", file, got)
 		}
+	}
+}
+
+func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	issue := func() {
+		t.Helper()
+		store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, cas := store.EnsureCAs()
+		_, leaves := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"})
+		_, kubeconfigs := store.EnsureKubeconfigs(l.Kubernetes(), "https://127.0.0.1:6443")
+		_, encryption := kube.EnsureEncryption(l)
+		request := pki.WriteSecret(filepath.Join(l.PKI(), pki.RequestsDir, "admin.key"), nil) // as for a CA that is kept elsewhere
+		if err := errors.Join(cas, leaves, kubeconfigs, encryption, request); err != nil {
+			t.Fatal(err)
+		}
+	}
+	issue()
+	aside, err := master.MoveSecretsAside(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	issue()
+	users := []string{l.PKI() + "/etcd/prometheus.key", l.PKI() + "/oidc-ca.crt", l.PKI() + "/server.key", l.PKI() + "/webhook/ca.crt", aside + "/oidc-ca.crt"}
+	for _, file := range users {
+		if err := atomicfile.MkdirWrite(file, nil, 0o600, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 2 {
+		var said bytes.Buffer
+		if _, err := Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Host: bare{}, Progress: &said}, Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		var left []string
+		err := filepath.WalkDir(l.Kubernetes(), func(path string, d fs.DirEntry, err error) error {
+			if err == nil && !d.IsDir() {
+				left = append(left, path)
+			}
+			return err
+		})
+		if err != nil || !slices.Equal(left, users) || strings.Count(said.String(), "hactl has not made it") != len(users) {
+			t.Errorf("%v; left are %v, and it said\n%s", err, left, &said)
+		}
+	}
+}
+
+func TestResetKeepsAMembersDataWithoutItsConfiguration(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	wal := filepath.Join(l.EtcdData(), etcddata.MemberDir, "wal", "0.wal")
+	intent := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://192.0.2.1:2380"}})
+	if err := errors.Join(atomicfile.MkdirWrite(wal, nil, 0o600, 0o700), intent.Advance(l.State(), etcddata.Used, 1, 2)); err != nil {
+		t.Fatal(err)
+	}
+	reset := func() (kept bool, err error) {
+		_, err = Reset(t.Context(), ResetConfig{Config: Config{Layout: l, Host: bare{}}})
+		_, missing := os.Stat(wal)
+		return missing == nil, err
+	}
+	if kept, err := reset(); exitcode.Of(err) != exitcode.Refused || !kept {
+		t.Errorf("a member: %v, and its data is kept: %v", err, kept)
+	}
+	if err := etcddata.MarkRemoved(l.State()); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := reset(); err != nil || kept {
+		t.Errorf("a removed member: %v, and its data is kept: %v", err, kept)
 	}
 }
