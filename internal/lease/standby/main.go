@@ -54,8 +54,9 @@ func Main(command []string, begin io.Reader) error {
 	// These go to the whole process group, and the scheduler needs the proxy while it stops.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
 	logger := log.New(os.Stderr, "podmaster "+Arg+": ", 0)
+	api := &upstream{kubeconfig: s.kubeconfig}
 	server := &http.Server{
-		Handler:  proxy{begun: await(begin), api: forward(&upstream{kubeconfig: s.kubeconfig}, logger)},
+		Handler:  proxy{begun: await(begin), api: forward(api, logger), caches: &caches{api: api, log: logger}},
 		ErrorLog: logger, ReadHeaderTimeout: time.Minute, IdleTimeout: 5 * time.Minute, // longer than client-go's
 	}
 	ended := make(chan error, 2)

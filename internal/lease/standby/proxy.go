@@ -14,29 +14,33 @@ const leases = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 
 // proxy is the scheduler's way to the API.
 type proxy struct {
-	begun <-chan struct{} // closed when the lease has begun
-	api   http.Handler
+	begun  <-chan struct{} // closed when the lease has begun
+	api    http.Handler
+	caches *caches
 }
 
 func (p proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasPrefix(r.URL.Path, leases) {
 		select {
 		case <-p.begun:
+			p.caches.catchUp()
 			elect(w, r)
 		case <-r.Context().Done():
 			panic(http.ErrAbortHandler) // to return would answer 200
 		}
 		return
 	}
+	begun := false
 	select {
 	case <-p.begun:
+		begun = true
 	default:
 		if r.Method != http.MethodGet { // refuse, not delay: what was decided before the lease may be wrong during it
 			http.Error(w, "podmaster does not hold the lease", http.StatusForbidden)
 			return
 		}
 	}
-	p.api.ServeHTTP(w, r)
+	p.caches.serve(w, r, begun, p.api)
 }
 
 // elect answers so that client-go's election wins and goes on winning: there is no Lease, and each one

@@ -80,7 +80,7 @@ func TestAStandbyOnlyReads(t *testing.T) {
 		}
 		return nil
 	}
-	if err := judge(func(begin io.Reader, api http.Handler) http.Handler { return proxy{await(begin), api} }); err != nil {
+	if err := judge(func(begin io.Reader, api http.Handler) http.Handler { return proxy{await(begin), api, new(caches)} }); err != nil {
 		t.Fatal(err)
 	}
 
@@ -89,7 +89,7 @@ func TestAStandbyOnlyReads(t *testing.T) {
 	election := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, leases) }
 	mutate := func(m mutant) func(io.Reader, http.Handler) http.Handler {
 		return func(begin io.Reader, api http.Handler) http.Handler {
-			p := proxy{await(begin), api}
+			p := proxy{await(begin), api, new(caches)}
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !m(p, w, r) {
 					p.ServeHTTP(w, r)
@@ -99,7 +99,7 @@ func TestAStandbyOnlyReads(t *testing.T) {
 	}
 	for name, around := range map[string]func(io.Reader, http.Handler) http.Handler{
 		"the supervisor's death is a beginning": func(begin io.Reader, api http.Handler) http.Handler {
-			return proxy{await(io.MultiReader(begin, strings.NewReader("\n"))), api}
+			return proxy{await(io.MultiReader(begin, strings.NewReader("\n"))), api, new(caches)}
 		},
 		"a standby may bind": mutate(func(p proxy, w http.ResponseWriter, r *http.Request) bool {
 			if r.Method != http.MethodPost || election(r) {
@@ -130,8 +130,8 @@ func TestAStandbyOnlyReads(t *testing.T) {
 	}
 }
 
-// api starts a server that wants the certificate of the kubeconfig that it returns.
-func api(t *testing.T, h http.HandlerFunc) pki.Kubeconfig {
+// serveAPI starts a server that wants the certificate of the kubeconfig that it returns.
+func serveAPI(t *testing.T, h http.HandlerFunc) pki.Kubeconfig {
 	l, k, err := listen()
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func write(t *testing.T, path string, text []byte) string {
 func TestForward(t *testing.T) {
 	seen := make(chan struct{})
 	server := func(name string) []byte {
-		return must(api(t, func(w http.ResponseWriter, r *http.Request) {
+		return must(serveAPI(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/watch" {
 				_, _ = io.WriteString(w, "event")
 				_ = http.NewResponseController(w).Flush()
@@ -165,7 +165,7 @@ func TestForward(t *testing.T) {
 		}).Marshal())
 	}
 	u := &upstream{kubeconfig: write(t, filepath.Join(t.TempDir(), "conf"), server("old"))}
-	k := api(t, forward(u, log.New(io.Discard, "", 0)).ServeHTTP)
+	k := serveAPI(t, forward(u, log.New(io.Discard, "", 0)).ServeHTTP)
 	client := must(k.HTTPClient())
 	echo := func(want string) {
 		t.Helper()
