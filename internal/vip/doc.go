@@ -2,8 +2,8 @@
 //
 //	keeper.go   a master is a candidate while its balancer serves and its interface is up
 //	hold.go     the holder of the lease keeps the address while renewals are answered, and announces it
-//	witness.go  the others ask for the address, and take the lease early if its holder falls silent
-//	hooks.go    in clouds and routed networks, commands replace announcements and questions
+//	witness.go  the others ping the address, and take the lease early if its holder falls silent
+//	hooks.go    in clouds and routed networks, commands replace announcements and pings
 //
 // A holder removes the address 1.5 s after it sent its last answered renewal. If it is killed or frozen,
 // the kernel does: see package link. Before a planned move it lets the balancer end the clients' connections.

@@ -2,6 +2,7 @@ package vip
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
@@ -17,9 +18,9 @@ const (
 	abandonMost = 200 * time.Millisecond
 	// putEvery is how often their lifetime is renewed. The shortest lifetime is a second.
 	putEvery = 400 * time.Millisecond
-	// The pause between announcements doubles from the first to the last. They never end, because a
-	// bond may change its port, and a neighbour may have been cut off.
-	firstAnnounce, lastAnnounce = 50 * time.Millisecond, 2 * time.Second
+	// The pause between two runs of the hook take doubles from the first to the last. They never end, because
+	// another master's hook may reach the cloud at any time: a master that has crashed releases when it is back.
+	firstRetake, lastRetake = 2 * time.Second, 30 * time.Second
 )
 
 // remaining is how long a holder may still have the addresses.
@@ -47,15 +48,21 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	}()
 
 	worsens := k.worsens.Next()
-	failed := k.hooks.take(ctx, term.Token())
+	failed := k.hooks.take(ctx, term.Token(), false)
 	if failed == nil {
+		retaking, enough := context.WithCancel(keeping)
+		var retakes sync.WaitGroup
+		retakes.Go(func() { k.retake(retaking, term.Token()) })
 		select {
 		case <-ctx.Done():
-			k.vacate(leased)
 		case <-worsens:
 			failed = &lease.Yield{Reason: ErrLossy.Error()}
-			k.vacate(leased)
 		case <-keeping.Done():
+		}
+		enough()
+		retakes.Wait()
+		if keeping.Err() == nil {
+			k.vacate(leased)
 		}
 	}
 	stop()
@@ -70,6 +77,32 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		return nil
 	}
 	return failed
+}
+
+// retake repeats the hook take until ctx ends. A failure does not end the lease: the route is most likely
+// still right, and a cloud that refuses this master would refuse the next one, too.
+func (k *Keeper) retake(ctx context.Context, token int64) {
+	defer k.retaken.Set(nil)
+	for pause := firstRetake; k.routed(); pause = min(2*pause, lastRetake) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.returned.Next():
+			pause = firstRetake / 2
+		case <-time.After(pause):
+		}
+		if s, _ := k.elector.Status(); remaining(s, lease.Boottime{}.Now()) <= 0 {
+			continue // another master may be about to take it
+		}
+		err := k.hooks.take(ctx, token, true)
+		if ctx.Err() != nil {
+			return
+		}
+		if old, _ := k.retaken.Get(); err != nil && old == nil {
+			k.cfg.Logger.Warn("the virtual IP may be routed elsewhere", "err", err)
+		}
+		k.retaken.Set(err)
+	}
 }
 
 // vacate ends the connections to the addresses. New clients are held back until the lease ends.
@@ -90,14 +123,17 @@ func (k *Keeper) abandon(ctx context.Context) {
 
 // keep has the addresses on their interfaces whenever renewals are answered, until ctx ends.
 func (k *Keeper) keep(ctx context.Context) error {
-	all := make([]placement, len(k.cfg.Places))
+	all, returned := k.placements, k.returned.Next()
+	for i := range all {
+		all[i].there = false
+	}
 	for ctx.Err() == nil {
 		changed := k.changes.Next()
 		s, renewed := k.elector.Status()
 		left, wait := remaining(s, lease.Boottime{}.Now()), putEvery
 		if left > 0 {
 			renewed, wait = nil, min(wait, left)
-		} else if all[0].pause != 0 {
+		} else if all[0].there {
 			k.abandon(ctx)
 		}
 		for i, p := range k.cfg.Places {
@@ -111,32 +147,39 @@ func (k *Keeper) keep(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-changed:
 		case <-renewed:
+		case <-returned: // its neighbours may have been cut off when the addresses were announced
+			returned = k.returned.Next()
+			for i := range all {
+				all[i].announced = 0
+			}
 		case <-time.After(wait):
 		}
 	}
 	return nil
 }
 
-// placement is when an address is next renewed and announced.
+// placement is when an address is next renewed and announced. The pause between announcements also holds
+// if the address goes and comes back.
 type placement struct {
+	there         bool
 	put, announce time.Time
-	pause         time.Duration // between announcements; 0: the address is not there
+	announced     int // how often since the neighbours may have another master for it
 }
 
 // place makes one address stay for left, or removes it. It returns when it should be called again.
 func (k *Keeper) place(p link.Place, at *placement, left time.Duration) (time.Duration, error) {
 	l, err := p.Find()
 	if err != nil || left <= 0 {
-		if at.pause != 0 {
+		if at.there {
 			k.cfg.Logger.Warn("the virtual IP is removed for now", "address", p.Address, "quorum", left > 0, "err", err)
 		}
-		*at = placement{}
+		at.there = false
 		return putEvery, link.Remove(p.Address)
 	}
 	now := time.Now()
-	if !l.Has || at.pause == 0 {
+	if !l.Has || !at.there {
 		k.cfg.Logger.Info("the virtual IP is added", "address", p.Address, "interface", l.Name)
-		*at = placement{pause: firstAnnounce}
+		*at = placement{there: true, announce: at.announce}
 	}
 	if !now.Before(at.put) {
 		if err := l.Put(left); err != nil {
@@ -148,15 +191,15 @@ func (k *Keeper) place(p link.Place, at *placement, left time.Duration) (time.Du
 		at.put = now.Add(putEvery)
 	}
 	if !now.Before(at.announce) {
-		if err := k.announce(l); err != nil {
+		if err := k.announce(l, at.announced); err != nil {
 			k.cfg.Logger.Warn("the virtual IP was not announced", "address", p.Address, "err", err)
 		}
-		at.announce, at.pause = now.Add(at.pause), min(2*at.pause, lastAnnounce)
+		at.announce, at.announced = time.Now().Add(link.Pause), at.announced+1
 	}
 	return min(time.Until(at.put), time.Until(at.announce)), nil
 }
 
-func (k *Keeper) announce(l link.Link) error {
+func (k *Keeper) announce(l link.Link, before int) error {
 	if k.routed() {
 		return nil
 	}
@@ -165,7 +208,7 @@ func (k *Keeper) announce(l link.Link) error {
 		return err
 	}
 	defer func() { go n.Close() }() // closing a packet socket takes tens of milliseconds
-	return n.Announce()
+	return n.Announce(before)
 }
 
 func (k *Keeper) removeAll() {

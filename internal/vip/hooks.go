@@ -17,8 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 )
 
-// Hooks are commands that tell a cloud or a router where the addresses are. Release follows every Take,
-// also one that failed, and one whose process was killed.
+// Hooks are commands that tell a cloud or a router where the addresses are. Take is repeated during a lease.
+// Release follows every lease in which Take has run, also if it failed, or its process was killed.
 type Hooks struct {
 	Take, Release []string
 	Timeout       time.Duration // for one run, after which its process group is killed
@@ -37,7 +37,8 @@ type hookRunner struct {
 	busy              chan struct{} // full while a hook runs
 }
 
-func (h *hookRunner) take(ctx context.Context, token int64) error {
+// take runs the hook. repeat says that it has already succeeded with that token.
+func (h *hookRunner) take(ctx context.Context, token int64, repeat bool) error {
 	if len(h.Take) == 0 {
 		return nil
 	}
@@ -48,10 +49,12 @@ func (h *hookRunner) take(ctx context.Context, token int64) error {
 		return ctx.Err()
 	}
 	text := strconv.FormatInt(token, 10)
-	if err := atomicfile.Write(h.Owed, []byte(text), 0o600); err != nil {
-		return err
+	if !repeat {
+		if err := atomicfile.Write(h.Owed, []byte(text), 0o600); err != nil {
+			return err
+		}
 	}
-	return h.run(ctx, "take", h.Take, text)
+	return h.run(ctx, "take", h.Take, text, repeat)
 }
 
 // release runs the hook if it is owed. A failure is only logged: the next holder's hook must be able to
@@ -64,7 +67,7 @@ func (h *hookRunner) release(ctx context.Context) {
 		return
 	}
 	if err == nil && len(h.Release) > 0 {
-		err = h.run(ctx, "release", h.Release, string(token))
+		err = h.run(ctx, "release", h.Release, string(token), false)
 	}
 	if ctx.Err() != nil {
 		return // it is still owed
@@ -74,13 +77,13 @@ func (h *hookRunner) release(ctx context.Context) {
 	}
 }
 
-func (h *hookRunner) run(ctx context.Context, name string, command []string, token string) error {
+func (h *hookRunner) run(ctx context.Context, name string, command []string, token string, repeat bool) error {
 	deadline := time.Now().Add(h.Timeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), "HACTL_VIP="+h.addresses, "HACTL_VIP_MASTER="+h.master, "HACTL_VIP_TOKEN="+token,
-		"HACTL_VIP_DEADLINE="+strconv.FormatInt(deadline.Unix(), 10))
+		"HACTL_VIP_DEADLINE="+strconv.FormatInt(deadline.Unix(), 10), "HACTL_VIP_REPEAT="+strconv.FormatBool(repeat))
 	var output tail
 	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -88,7 +91,9 @@ func (h *hookRunner) run(ctx context.Context, name string, command []string, tok
 	cmd.WaitDelay = 100 * time.Millisecond
 	switch err := cmd.Run(); {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
-		h.log.Info("a hook has run", "hook", name, "token", token)
+		if !repeat {
+			h.log.Info("a hook has run", "hook", name, "token", token)
+		}
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fmt.Errorf("%s %w: killed after %v: %s", name, errHook, h.Timeout, output.String())

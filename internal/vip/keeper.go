@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +45,8 @@ var (
 
 // Balancer is the master's load balancer.
 type Balancer interface {
-	// Check returns nil if it serves at the addresses.
-	Check(ctx context.Context) error
+	// Check returns no error if it serves at the addresses. It also returns how many API servers it can use.
+	Check(ctx context.Context) (usable int, err error)
 	// Vacate returns when the connections to the addresses have ended. New ones wait until ctx ends.
 	Vacate(ctx context.Context) error
 	// Abandon resets those connections if this master reaches no other one.
@@ -78,6 +79,10 @@ type Keeper struct {
 	lossy     atomic.Bool         // the last check returned ErrLossy
 	worsens   latest.Change       // lossy has become true
 	changes   latest.Change       // of the interfaces
+	returned  latest.Change       // the balancer can use more API servers, as when a master is back
+	retaken   latest.Value[error] // why the last repeat of the hook take has failed
+
+	placements []placement // of cfg.Places; only keep uses them
 }
 
 // New starts nothing.
@@ -89,7 +94,7 @@ func New(cfg Config) (*Keeper, error) {
 	if len(texts) == 0 {
 		return nil, errors.New("vip: no address")
 	}
-	k := &Keeper{cfg: cfg, addresses: strings.Join(texts, ",")}
+	k := &Keeper{cfg: cfg, addresses: strings.Join(texts, ","), placements: make([]placement, len(texts))}
 	k.hooks = hookRunner{Hooks: cfg.Hooks, addresses: k.addresses, master: cfg.Candidate.Name, log: cfg.Logger, busy: make(chan struct{}, 1)}
 	k.unfit.Set(errors.New("not checked yet"))
 	var err error
@@ -190,38 +195,54 @@ func (k *Keeper) refuseForeign(ctx context.Context) error {
 	if k.routed() {
 		return nil
 	}
-	for _, p := range k.cfg.Places {
-		l, err := p.Find()
-		if err != nil {
-			return err
-		}
-		owner, err := l.Owner(ctx)
-		if err != nil {
-			return err
-		}
-		if owner == nil {
-			continue
-		}
-		switch held, err := k.isHeld(ctx, p.Address); {
-		case err != nil:
-			return err
-		case !held:
-			return fmt.Errorf("another machine has %s: %s, on %s", p.Address, owner, l.Name)
-		}
+	var all sync.WaitGroup
+	failures := make([]error, len(k.cfg.Places))
+	for i, p := range k.cfg.Places {
+		all.Go(func() { failures[i] = k.refuseForeignAt(ctx, p) })
 	}
-	return nil
+	all.Wait()
+	return cmp.Or(failures...)
 }
 
-// isHeld reports whether a master renews a lease for the address. The record alone does not tell: it may
-// come from the backup of a cluster that is still running beside this one.
-func (k *Keeper) isHeld(ctx context.Context, address netip.Addr) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, lease.DefaultTTL)
+func (k *Keeper) refuseForeignAt(ctx context.Context, p link.Place) error {
+	l, err := p.Find()
+	if err != nil {
+		return err
+	}
+	// A renewal ends the questions, so that a holder does not have to answer those of all other masters.
+	asking, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer stop()
+	watching.Go(func() {
+		if held, _ := k.isHeld(asking, p.Address, time.Minute); held { // without etcd, the questions decide
+			stop()
+		}
+	})
+	sleep.For(asking, overdueAfter)
+	owner, err := l.Owner(asking)
+	switch {
+	case asking.Err() != nil:
+		return ctx.Err()
+	case err != nil || owner == nil:
+		return err
+	}
+	if held, err := k.isHeld(ctx, p.Address, holdFor); held || err != nil {
+		return err
+	}
+	return fmt.Errorf("another machine has %s: %s, on %s", p.Address, owner, l.Name)
+}
+
+// isHeld reports whether a master renews a lease for the address within wait. The record alone does not tell:
+// it may come from the backup of a cluster that is still running beside this one.
+func (k *Keeper) isHeld(ctx context.Context, address netip.Addr, wait time.Duration) (bool, error) {
+	call, cancel := context.WithTimeout(ctx, lease.DefaultTTL)
 	defer cancel()
-	rec, err := k.cfg.Lock.Read(ctx)
+	rec, err := k.cfg.Lock.Read(call)
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel = context.WithTimeout(ctx, holdFor)
+	ctx, cancel = context.WithTimeout(ctx, wait)
 	defer cancel()
 	for next := range k.cfg.Lock.Watch(ctx, rec) {
 		if next.Beat != rec.Beat && slices.Contains(strings.Split(next.Address, ","), address.String()) {
@@ -234,9 +255,14 @@ func (k *Keeper) isHeld(ctx context.Context, address netip.Addr) (bool, error) {
 // check decides whether this master is fit to be a candidate, until ctx ends.
 func (k *Keeper) check(ctx context.Context) {
 	var passed time.Time
+	var usable int
 	for ok := true; ok; ok = sleep.For(ctx, checkEvery) {
 		call, cancel := context.WithTimeout(ctx, grace)
-		err := k.cfg.Balancer.Check(call)
+		now, err := k.cfg.Balancer.Check(call)
+		if now > usable {
+			k.returned.Notify()
+		}
+		usable = now
 		patience := balancerGrace
 		if call.Err() != nil {
 			patience = grace
@@ -288,6 +314,9 @@ func (k *Keeper) state() string {
 	case failure != nil:
 		return failure.Error()
 	case s.Role == lease.Holding && remaining(s, lease.Boottime{}.Now()) > 0:
+		if err, _ := k.retaken.Get(); err != nil {
+			return fmt.Sprintf("holding, token %d; %v", s.Token, err)
+		}
 		return fmt.Sprintf("holding, token %d", s.Token)
 	case s.Role == lease.Stopping:
 		return "hands over"

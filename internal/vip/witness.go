@@ -3,48 +3,70 @@ package vip
 import (
 	"context"
 	"log/slog"
-	"net"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/vip/link"
 )
 
-// A lease is taken before it expires if two independent signs agree: its address has left silentAfter
-// questions in a row unanswered, and a renewal is overdue. The holder's kernel answers the questions,
-// so a busy master or a slow disk gives only the second sign, and a filter for ARP only the first.
+// A lease is taken before it expires if three signs agree: its address has left silentAfter pings in a row
+// unanswered, and also one question by ARP or neighbour discovery, and a renewal is overdue. The holder's
+// kernel answers, so a busy master or a slow disk gives only the last sign. A firewall does not give the
+// second one, so a holder that its neighbours still reach keeps the address.
 const (
-	askEvery     = 100 * time.Millisecond
+	pingEvery    = 100 * time.Millisecond
 	silentAfter  = 3
 	overdueAfter = renewEvery + 100*time.Millisecond
-	// After tiredAfter unanswered questions there is only one a second, since they go to all machines.
-	tiredAfter = 10
+	// askEvery is the least number of pings from one question to the next.
+	askEvery = int(link.Pause/pingEvery) + 1
 )
+
+// round is one ping, and the question that may go with it.
+type round struct {
+	token, beat    int64 // of the lease at that time
+	pinged         bool  // the ping was answered
+	asked, claimed bool  // there was a question; it was answered
+}
 
 // hearing is what a candidate has heard of the address during another master's lease.
 type hearing struct {
-	token  int64
-	heard  bool             // the address has answered during this lease
-	from   net.HardwareAddr // the answer to the last question
-	missed int              // questions since the last answer
+	token, beat int64
+	heard       bool // the address has answered a ping during this lease
+	missed      int  // pings since the last answer
+	unclaimed   bool // a question since then had no answer
+	rest        int  // pings before the next question may be asked
 }
 
-// after adds the answer to a question that was asked during the lease with that token.
-func (h hearing) after(token int64, from net.HardwareAddr) hearing {
-	if token != h.token {
-		h = hearing{token: token}
+// after adds a round.
+func (h hearing) after(r round) hearing {
+	if r.token != h.token || r.pinged {
+		h = hearing{token: r.token, heard: r.pinged, rest: h.rest}
 	}
-	if from != nil {
-		return hearing{token: token, heard: true, from: from}
+	if !r.pinged {
+		h.missed++
 	}
-	h.from, h.missed = nil, h.missed+1
+	if h.missed > askEvery && r.beat != h.beat { // the holder lives, so something filters pings
+		h.heard = false
+	}
+	if r.asked {
+		h.unclaimed, h.rest = !r.claimed && !r.pinged, askEvery
+	}
+	h.beat, h.rest = r.beat, max(0, h.rest-1)
 	return h
+}
+
+// asks reports whether a question goes with the next ping, which may be the last one that silence needs.
+func (h hearing) asks() bool {
+	return h.heard && h.missed >= silentAfter-1 && !h.unclaimed && h.rest == 0
 }
 
 // silent returns the lease's token if its address has stopped answering, else 0.
 func (h hearing) silent() int64 {
-	if h.heard && h.missed >= silentAfter {
+	if h.heard && h.missed >= silentAfter && h.unclaimed {
 		return h.token
 	}
 	return 0
@@ -52,42 +74,47 @@ func (h hearing) silent() int64 {
 
 // witness keeps k.silent up to date until ctx ends.
 func (k *Keeper) witness(ctx context.Context) {
-	for ok := true; ok; ok = sleep.For(ctx, askEvery) {
-		if k.othersLease() == 0 {
+	var h hearing
+	// The first ping makes the kernel resolve the address. The holder should not have to answer that in the
+	// second of its first announcement.
+	wait := link.Pause
+	for ok := true; ok; ok = sleep.For(ctx, pingEvery) {
+		if k.othersLease().Token == 0 || !sleep.For(ctx, wait) {
 			continue
 		}
-		if err := k.listen(ctx); err != nil {
+		h, wait = hearing{rest: h.rest}, 0
+		if err := k.listen(ctx, &h); err != nil {
 			k.cfg.Logger.Debug("the holder cannot be heard", "err", err)
 			sleep.For(ctx, retryAfter)
 		}
 	}
 }
 
-// listen asks for the first address while another master has the lease.
-func (k *Keeper) listen(ctx context.Context) error {
+// listen pings the first address while another master has the lease.
+func (k *Keeper) listen(ctx context.Context, h *hearing) error {
 	defer k.silent.Set(0)
 	defer k.hears.Store(false)
 	l, err := k.cfg.Places[0].Find()
 	if err != nil {
 		return err
 	}
-	n, err := l.Neighbours()
+	pinger, err := l.Pinger(ctx)
 	if err != nil {
 		return err
 	}
-	defer n.Close()
-	var h hearing
-	for token := k.othersLease(); token != 0 && ctx.Err() == nil; token = k.othersLease() {
-		wait := askEvery
-		if h.token == token && h.missed >= tiredAfter {
-			wait = time.Second
+	defer pinger.Close()
+	for rec := k.othersLease(); rec.Token != 0 && ctx.Err() == nil; rec = k.othersLease() {
+		r := round{token: rec.Token, beat: rec.Beat, asked: h.asks()}
+		var both errgroup.Group
+		both.Go(func() (err error) { r.pinged, err = pinger.Ping(pingEvery); return err })
+		if r.asked {
+			both.Go(func() (err error) { r.claimed, err = claimed(l); return err })
 		}
-		from, err := n.Ask(h.from, wait)
-		if err != nil {
+		if err := both.Wait(); err != nil {
 			return err
 		}
-		h = h.after(token, from)
-		k.hears.Store(h.heard && h.silent() == 0)
+		*h = h.after(r)
+		k.hears.Store(h.heard && h.missed < silentAfter)
 		if old, _ := k.silent.Get(); old != h.silent() {
 			k.silent.Set(h.silent())
 		}
@@ -95,12 +122,23 @@ func (k *Keeper) listen(ctx context.Context) error {
 	return nil
 }
 
-// othersLease returns the token of the lease that this master waits for, or 0.
-func (k *Keeper) othersLease() int64 {
-	if s, _ := k.elector.Status(); s.Role == lease.Waiting && !s.Record.Ended {
-		return s.Record.Token
+// claimed asks the neighbours once whether one of them has the address.
+func claimed(l link.Link) (bool, error) {
+	n, err := l.Neighbours()
+	if err != nil {
+		return false, err
 	}
-	return 0
+	defer func() { go n.Close() }() // closing a packet socket takes tens of milliseconds
+	owner, err := n.Ask(pingEvery)
+	return owner != nil, err
+}
+
+// othersLease returns the record of the lease that this master waits for. Its token is 0 if there is none.
+func (k *Keeper) othersLease() lease.Record {
+	if s, _ := k.elector.Status(); s.Role == lease.Waiting && !s.Record.Ended {
+		return s.Record
+	}
+	return lease.Record{}
 }
 
 // earlyLock shows the elector a lease whose holder has fallen silent as if it had been handed to this

@@ -2,7 +2,8 @@ package vip
 
 import (
 	"context"
-	"net"
+	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,25 +13,39 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 )
 
-// misheard returns a story that after gets wrong: y is an answer, n is none, and | begins another lease.
-func misheard(after func(hearing, int64, net.HardwareAddr) hearing) string {
+// hear plays a story, and returns what was heard and the rounds that had a question. In the story, y is a
+// round with answers, n one without, and a one in which only a question is answered. In an A, the lease is
+// also renewed. | begins another lease.
+func hear(story string, after func(hearing, round) hearing) (h hearing, questions []int) {
+	r := round{token: 1}
+	for i, c := range story {
+		switch c {
+		case '|':
+			r.token++
+			continue
+		case 'A':
+			r.beat++
+		}
+		if r.asked = h.asks(); r.asked {
+			questions = append(questions, i)
+		}
+		r.pinged, r.claimed = c == 'y', r.asked && c != 'n'
+		h = after(h, r)
+	}
+	return h, questions
+}
+
+// misheard returns a story that after gets wrong.
+func misheard(after func(hearing, round) hearing) string {
 	for story, want := range map[string]bool{
 		"ynnn": true, "ynn": false, "ynnynn": false, "ynnny": false,
-		"nnnnnn": false, // ARP may be filtered
+		"nnnnnn": false, // pings may be filtered
 		"y|nnn":  false, "ynnn|n": false, "y|ynnn": true,
+		"yaaaaaa":                              false, // a firewall parts the masters, but the holder is still on the link
+		"yaaa" + strings.Repeat("n", askEvery): true,
+		"ynnyynnn":                             false, // a question may not follow so soon
 	} {
-		h, token := hearing{}, int64(1)
-		for _, c := range story {
-			switch c {
-			case '|':
-				token++
-			case 'y':
-				h = after(h, token, net.HardwareAddr{2})
-			default:
-				h = after(h, token, nil)
-			}
-		}
-		if (h.silent() != 0) != want {
+		if h, _ := hear(story, after); (h.silent() != 0) != want {
 			return story
 		}
 	}
@@ -41,17 +56,42 @@ func TestSilenceMutants(t *testing.T) {
 	if story := misheard(hearing.after); story != "" {
 		t.Errorf("misheard: %s", story)
 	}
-	for name, change := range map[string]func(h *hearing, token int64){
-		"one lost answer is silence":    func(h *hearing, _ int64) { h.missed = silentAfter },
-		"a holder need not have spoken": func(h *hearing, _ int64) { h.heard = true },
-		"all holders are the same one":  func(h *hearing, token int64) { h.token = token },
+	for name, change := range map[string]func(h *hearing, r *round){
+		"one lost answer is silence":    func(h *hearing, r *round) { h.missed, r.asked = silentAfter, true },
+		"a holder need not have spoken": func(h *hearing, _ *round) { h.heard = true },
+		"all holders are the same one":  func(h *hearing, r *round) { h.token = r.token },
+		"unanswered pings are enough":   func(_ *hearing, r *round) { r.claimed = false },
 	} {
-		mutant := func(h hearing, token int64, from net.HardwareAddr) hearing {
-			change(&h, token)
-			return h.after(token, from)
+		mutant := func(h hearing, r round) hearing {
+			change(&h, &r)
+			return h.after(r)
 		}
 		if misheard(mutant) == "" {
 			t.Errorf("not caught: %s", name)
+		}
+	}
+}
+
+func TestQuestionsAreRare(t *testing.T) {
+	for story, want := range map[string]int{
+		strings.Repeat("y", 100): 0, strings.Repeat("yn", 100): 0, strings.Repeat("A", 100): 0,
+		"y" + strings.Repeat("n", 100): 1, "y" + strings.Repeat("A", 100): 1,
+	} {
+		if _, questions := hear(story, hearing.after); len(questions) != want {
+			t.Errorf("%s: questions in the rounds %v, want %d", story, questions, want)
+		}
+	}
+	random, story := rand.New(rand.NewPCG(1, 2)), make([]byte, 100_000)
+	for i := range story {
+		story[i] = "ynnaaA"[random.IntN(6)]
+	}
+	_, questions := hear(string(story), hearing.after)
+	if len(questions) < 100 {
+		t.Fatalf("only %d questions", len(questions))
+	}
+	for i, at := range questions[1:] {
+		if pause := time.Duration(at-questions[i]) * pingEvery; pause < time.Second {
+			t.Fatalf("%v between two questions: %s", pause, story[questions[i]:at])
 		}
 	}
 }

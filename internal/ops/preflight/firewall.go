@@ -100,7 +100,11 @@ func masterRules(c *config.Cluster, masters, nodes source) rules {
 		head += fmt.Sprintf("# Nodes need %s, too. These rules admit only the nodes that cluster.yaml names.\n", join(nodes.tcp, ", "))
 	}
 	head += "# Run the part for your firewall on every master, and again when a master is added.\n"
-	return rules{head: head, all: api, sources: []source{masters, nodes}}
+	r := rules{head: head, all: api, sources: []source{masters, nodes}}
+	if vips := c.FrontDoor.VIPs(); len(vips) > 0 && len(c.FrontDoor.VIPHooks.Take) == 0 {
+		r.pinged = vips[0]
+	}
+	return r
 }
 
 // nodeRules returns what every node needs, also a master that is one.
@@ -135,7 +139,8 @@ type rules struct {
 	head    string // comments for all firewalls
 	all     []int  // TCP, from everybody
 	sources []source
-	pods    []string // ranges whose traffic is accepted and forwarded
+	pods    []string   // ranges whose traffic is accepted and forwarded
+	pinged  netip.Addr // the virtual IP that masters ping; firewalld and ufw allow pings by default
 }
 
 func (r rules) String() string {
@@ -225,6 +230,11 @@ func (r rules) nftables() string {
 	}
 	if len(r.all) > 0 {
 		fmt.Fprintf(&b, "#   tcp dport { %s } accept\n", join(r.all, ", "))
+	}
+	if r.pinged.Is4() {
+		fmt.Fprintf(&b, "#   ip daddr %s icmp type echo-request accept\n#   ip saddr %[1]s icmp type echo-reply accept\n", r.pinged)
+	} else if r.pinged.Is6() {
+		fmt.Fprintf(&b, "#   ip6 daddr %s icmpv6 type echo-request accept\n#   ip6 saddr %[1]s icmpv6 type echo-reply accept\n", r.pinged)
 	}
 	if len(r.pods) > 0 {
 		b.WriteString("# and for both the input and the forward chain:\n#   ct state established,related accept\n#   ct status dnat accept\n" + pods.String() +

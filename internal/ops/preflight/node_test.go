@@ -40,6 +40,19 @@ func TestFirewallRulesForNodes(t *testing.T) {
 	}
 }
 
+func TestFirewallRulesAdmitPingsToTheVirtualIP(t *testing.T) {
+	c := config.DefaultV1()
+	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11"}}
+	for vip, want := range map[string]string{
+		"10.0.0.10,fd00::10": "ip daddr 10.0.0.10 icmp type echo-request accept", "fd00::10": "ip6 saddr fd00::10 icmpv6 type echo-reply accept",
+	} {
+		c.FrontDoor.VIP = vip
+		if got := RulesFor(c, true, "nftables"); !strings.Contains(got, want) {
+			t.Errorf("%s:\n%s", vip, got)
+		}
+	}
+}
+
 func TestKubeProxyNeedsItsKernel(t *testing.T) {
 	for release, old := range map[string]bool{"4.19.0": true, "5.10.0-32-amd64": true, "5.13.0": false, "6.1.0-9": false, "": false} {
 		for _, nftables := range []bool{true, false} {

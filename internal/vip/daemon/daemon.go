@@ -85,12 +85,17 @@ type balancer struct {
 	addresses []string
 }
 
-func (b balancer) Check(ctx context.Context) error {
+func (b balancer) Check(ctx context.Context) (usable int, err error) {
 	s, err := b.Status(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return serves(s, b.addresses)
+	for _, backend := range s.Backends {
+		if backend.Usable {
+			usable++
+		}
+	}
+	return usable, serves(s, b.addresses)
 }
 
 // serves is Check's verdict. A balancer without a ready API server tries all that listen, so it counts as

@@ -1,4 +1,4 @@
-// Package link puts a virtual IP on a network interface, and tells and asks the neighbours about it.
+// Package link puts a virtual IP on a network interface, tells and asks the neighbours about it, and pings it.
 //
 // The address is a /32 or /128 with a lifetime, so the kernel removes it unless it is put there again.
 // It is deprecated from the start and stands behind the machine's own address, so it is not chosen as

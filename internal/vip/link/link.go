@@ -14,7 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// ErrConfigured is returned by Find if something else has given this machine the address.
+// ErrConfigured is returned by Find if something else has given this machine the address, and its neighbours
+// could therefore send packets to a master that is not the holder.
 var ErrConfigured = errors.New("something else has configured it on this machine")
 
 // Place says where an address belongs: on the interface called Name, else on the one with the address
@@ -22,7 +23,7 @@ var ErrConfigured = errors.New("something else has configured it on this machine
 type Place struct {
 	Address netip.Addr
 	Name    string
-	Beside  netip.Addr
+	Beside  netip.Addr // set if hooks route the address
 }
 
 // Places returns those of f's virtual IPs on the master self. With hooks they need not be in its subnet.
@@ -44,6 +45,8 @@ type Link struct {
 	net.Interface
 	Address netip.Addr
 	Has     bool // the address is there, behind the machine's own
+
+	configured bool // something else keeps the address on this machine
 }
 
 // Find returns the interface if it can carry the address now: it is up, and has an address of the
@@ -61,7 +64,9 @@ func (p Place) Find() (Link, error) {
 }
 
 func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
-	if slices.ContainsFunc(all, func(a address) bool { return a.Addr() == p.Address && !a.ours() }) {
+	// A cloud's agent may add an address that is routed to the machine. That attracts no packets.
+	foreign := slices.IndexFunc(all, func(a address) bool { return a.Addr() == p.Address && !a.ours() })
+	if foreign >= 0 && (!p.Beside.IsValid() || !all[foreign].IsSingleIP()) {
 		return Link{}, fmt.Errorf("%s: %w", p.Address, ErrConfigured)
 	}
 	index, bits := 0, -1
@@ -83,7 +88,7 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	case interfaces[i].Flags&net.FlagRunning == 0:
 		return Link{}, fmt.Errorf("%s is down", interfaces[i].Name)
 	}
-	l := Link{Interface: interfaces[i], Address: p.Address}
+	l := Link{Interface: interfaces[i], Address: p.Address, configured: foreign >= 0}
 	own := slices.IndexFunc(all, func(a address) bool {
 		return a.index == l.Index && a.Addr() != p.Address && a.Addr().Is4() == p.Address.Is4() &&
 			!a.Addr().IsLinkLocalUnicast() && a.flags&linux.IFA_F_TENTATIVE == 0
@@ -93,7 +98,7 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	}
 	// With IPv4 the first address is the default source. With IPv6 the newest is always first.
 	at := slices.IndexFunc(all, func(a address) bool { return a.index == l.Index && a.Addr() == p.Address })
-	l.Has = at > own || at >= 0 && p.Address.Is6()
+	l.Has = l.configured || at > own || at >= 0 && p.Address.Is6()
 	return l, nil
 }
 
@@ -104,6 +109,9 @@ func Lifetime(d time.Duration) time.Duration {
 
 // Put adds the address, or renews it. The kernel removes it after Lifetime(lifetime).
 func (l Link) Put(lifetime time.Duration) error {
+	if l.configured {
+		return nil
+	}
 	if !l.Has { // it may be on another interface, or ahead of the machine's own
 		if err := Remove(l.Address); err != nil {
 			return err

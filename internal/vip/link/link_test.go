@@ -31,7 +31,9 @@ func misplaced(change func([]net.Interface, []address)) string {
 		{Place{Address: v4}, []address{vip, other}, "no interface is in the subnet"},
 		{Place{Address: v4}, []address{on(3, "10.0.0.11/24", 0)}, "eth2 is down"},
 		{Place{Address: v4}, []address{own, on(1, "10.0.0.10/32", unix.IFA_F_PERMANENT)}, ErrConfigured.Error()},
-		{Place{Address: v4}, []address{on(1, "10.0.0.10/24", 0)}, ErrConfigured.Error()}, // from DHCP
+		{Place{Address: v4}, []address{on(1, "10.0.0.10/24", 0)}, ErrConfigured.Error()},                                   // from DHCP
+		{Place{Address: v4, Beside: own.Addr()}, []address{on(1, "10.0.0.10/32", unix.IFA_F_PERMANENT), own}, "eth0 true"}, // from a cloud's agent
+		{Place{Address: v4, Beside: own.Addr()}, []address{own, on(2, "10.0.0.10/24", 0)}, ErrConfigured.Error()},
 		{Place{Address: v4, Name: "eth1"}, []address{own, other}, "eth1 false"},
 		{Place{Address: netip.MustParseAddr("10.0.0.255")}, []address{own}, "the broadcast address of 10.0.0.0/24"},
 		{Place{Address: netip.MustParseAddr("10.0.0.255")}, []address{on(1, "10.0.0.11/23", 0)}, "eth0 false"},

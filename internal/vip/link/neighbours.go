@@ -16,6 +16,14 @@ import (
 	"github.com/hactl/hactl/internal/base/linux"
 )
 
+const (
+	// Pause is the least time between two announcements, or two neighbour solicitations: RFC 4861's RetransTimer,
+	// and a margin. It also keeps ARP far below the 15 packets a second at which switches shut a port.
+	Pause = 1050 * time.Millisecond
+	// maxAdvertisements is how many unsolicited ones may follow a change (RFC 4861, 7.2.6).
+	maxAdvertisements = 3
+)
+
 // Neighbours speaks ARP or neighbour discovery about a Link's address.
 type Neighbours struct {
 	link Link
@@ -61,24 +69,34 @@ func (l Link) bindICMP(fd int) error {
 // Close closes the socket.
 func (n *Neighbours) Close() error { return n.file.Close() }
 
-// Announce tells all neighbours that the address is here.
-func (n *Neighbours) Announce() error {
+// Announce tells all neighbours that the address is here. before is how often they have been told so far.
+// Calls must be at least Pause apart.
+func (n *Neighbours) Announce(before int) (err error) {
 	addr, mac := n.link.Address, n.link.HardwareAddr
 	if addr.Is6() {
+		if before >= maxAdvertisements {
+			return nil
+		}
 		return n.sendICMP(ndp(advertisement, override, addr, targetMAC, mac), netip.IPv6LinkLocalAllNodes())
 	}
-	// Some devices learn only from requests, and others only from replies.
-	return errors.Join(n.sendARP(arp(arpRequest, mac, addr, noMAC, addr), nil), n.sendARP(arp(arpReply, mac, addr, mac, addr), nil))
+	// Some devices learn only from requests, and others only from replies. After the first time they take turns.
+	if before%2 == 0 {
+		err = n.sendARP(arp(arpRequest, mac, addr, noMAC, addr))
+	}
+	if before%2 == 1 || before == 0 {
+		err = errors.Join(err, n.sendARP(arp(arpReply, mac, addr, mac, addr)))
+	}
+	return err
 }
 
 // Ask asks once who has the address, listens for the whole of wait, and returns the machine that
-// claimed it last, or nil. If likely is not nil, IPv4 asks only that machine.
-func (n *Neighbours) Ask(likely net.HardwareAddr, wait time.Duration) (owner net.HardwareAddr, err error) {
+// claimed it last, or nil.
+func (n *Neighbours) Ask(wait time.Duration) (owner net.HardwareAddr, err error) {
 	addr, mac := n.link.Address, n.link.HardwareAddr
 	if addr.Is6() {
 		err = n.sendICMP(ndp(solicitation, 0, addr, sourceMAC, mac), solicitedNode(addr))
 	} else { // without a sender, so that no cache changes (RFC 5227, 2.1.1)
-		err = n.sendARP(arp(arpRequest, mac, netip.IPv4Unspecified(), noMAC, addr), likely)
+		err = n.sendARP(arp(arpRequest, mac, netip.IPv4Unspecified(), noMAC, addr))
 	}
 	if err == nil {
 		err = n.file.SetReadDeadline(time.Now().Add(wait))
@@ -96,9 +114,8 @@ func (n *Neighbours) Ask(likely net.HardwareAddr, wait time.Duration) (owner net
 	return nil, fmt.Errorf("ask for %s on %s: %w", addr, n.link.Name, err)
 }
 
-func (n *Neighbours) sendARP(packet []byte, mac net.HardwareAddr) error {
+func (n *Neighbours) sendARP(packet []byte) error {
 	to := &linux.SockaddrLinklayer{Protocol: etherARP, Ifindex: n.link.Index, Halen: macBytes, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
-	copy(to.Addr[:], mac)
 	return unix.Sendto(n.fd, packet, 0, to)
 }
 
@@ -113,10 +130,12 @@ func (l Link) Owner(ctx context.Context) (owner net.HardwareAddr, err error) {
 		return nil, err
 	}
 	defer n.Close()
-	for range 3 {
-		if owner, err = n.Ask(nil, 200*time.Millisecond); owner != nil || err != nil || ctx.Err() != nil {
-			break
-		}
+	wait := Pause
+	if l.Address.Is4() {
+		wait /= 2
+	}
+	for i := 0; i < 3 && owner == nil && err == nil && ctx.Err() == nil; i++ {
+		owner, err = n.Ask(wait)
 	}
 	return owner, errors.Join(err, ctx.Err())
 }

@@ -292,6 +292,7 @@ func TestHooks(t *testing.T) {
 	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/hook, take], release: [/bin/sh, DIR/hook, release], timeout: 1s}")
 	// The first take hangs.
 	l.must(os.WriteFile(filepath.Join(l.dir, "hook"), []byte(`cd "${0%/*}"
+[ "$HACTL_VIP_REPEAT" = false ] || exit 0
 echo "$1 $HACTL_VIP_MASTER $HACTL_VIP_TOKEN $HACTL_VIP" >>calls
 if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 `), 0o600))
@@ -325,5 +326,51 @@ if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 			t.Fatalf("the second lease has the token %d; the calls:\n%s", info.Token, l.read("calls"))
 		}
 		last = token
+	}
+}
+
+// The release of a master that has failed reaches the cloud after the take of its successor. The cloud's agent
+// has also given each master a permanent copy of the address.
+func TestALateReleaseIsRepaired(t *testing.T) {
+	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/take], release: [/bin/sh, DIR/release]}")
+	l.must(os.WriteFile(filepath.Join(l.dir, "take"), []byte(`cd "${0%/*}"
+if [ -e refuse ]; then echo the cloud refuses; exit 1; fi
+printf %s "$HACTL_VIP_MASTER" >route`), 0o600))
+	l.must(os.WriteFile(filepath.Join(l.dir, "release"), []byte(`cd "${0%/*}"; : >route; echo released >calls`), 0o600))
+	routed := func(not *machine) (to *machine) {
+		t.Helper()
+		l.await("a route", func() error {
+			name := l.read("route")
+			if i := slices.IndexFunc(l.masters, func(m *machine) bool { return m.name == name && m != not }); i >= 0 {
+				to = l.masters[i]
+				return nil
+			}
+			return fmt.Errorf("it leads to %q", name)
+		})
+		return to
+	}
+	l.startAll()
+	first := routed(nil)
+	first.kill("vip")
+	routed(first)
+	l.must(os.WriteFile(filepath.Join(l.dir, "calls"), nil, 0o600))
+	first.start("vip") // it owes a release
+	l.await("the release", func() error {
+		if l.read("calls") == "" {
+			return errors.New("it has not run")
+		}
+		return nil
+	})
+	holder := routed(nil)
+
+	for _, m := range l.masters {
+		m.sh("ip address replace " + l.v4 + "/32 dev eth0 valid_lft forever preferred_lft 0")
+	}
+	l.must(os.WriteFile(filepath.Join(l.dir, "refuse"), nil, 0o600))
+	holder.says("take hook: exit status 1: the cloud refuses")
+	holder.says("holding")
+	l.must(errors.Join(os.Remove(filepath.Join(l.dir, "route")), os.Remove(filepath.Join(l.dir, "refuse"))))
+	if have := strings.Join(routed(nil).virtual(), ""); !strings.Contains(have, "valid_lft forever") {
+		t.Errorf("the permanent copy was changed: %s", have)
 	}
 }
