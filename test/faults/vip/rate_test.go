@@ -142,12 +142,14 @@ func fewPackets(l *lab) {
 	first := l.settled()
 	l.sends(taps[first], 6, arp)
 	first.cutOff()
+	first.stopping.Store(true) // its API server is on the test's address, which the others still reach
 	second := l.holder(first)
 	if !strings.Contains(l.read("log"), "the holder has fallen silent") {
 		l.Error("the others waited for the lease to expire")
 	}
 	l.sends(taps[second], 4, arp) // its advertisements are over
 	first.connect()
+	first.stopping.Store(false)
 	l.sends(taps[second], 1, advertisement)                                  // for the neighbours that were cut off, too
 	l.settled().block("meta l4proto { icmp, ipv6-icmp } @th,0,8 { 8, 128 }") // without pings, the others ask
 	l.sends(taps[l.holder()], 6, arp)
