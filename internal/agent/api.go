@@ -56,7 +56,7 @@ func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
 func (a *Agent) node() report.Node {
 	p := &a.parts
 	n := report.Node{
-		Self: a.self, Layout: a.cfg.Layout, Manager: a.cfg.Manager,
+		Self: a.self, Layout: a.cfg.Layout, Manager: a.cfg.Manager, Lone: len(a.cfg.Cluster.Masters) == 1,
 		Peers: p.gossip.Report, Rendezvous: p.rendezvous.Report, Blocked: p.ports.Blocked,
 		Watchdog: p.watchdog.Report, Quarantined: p.quarantine.Reason,
 		Member: p.rejoiner.Report, SyncTime: p.upkeep.SyncTime, FullIn: p.upkeep.FullIn, Cache: p.cache.Report,

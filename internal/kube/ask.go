@@ -27,7 +27,7 @@ type Refusal struct {
 
 // askTimeout is how long a program may take to check its flags: about a second, but more if 100
 // MB have to be read from a slow disk.
-const askTimeout = 30 * time.Second
+const askTimeout = 3 * time.Minute
 
 // Ask checks the flags that c gives to Kubernetes' binaries on master, and the files on their
 // command lines, with the binaries themselves, before anything runs with them.

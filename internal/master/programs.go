@@ -59,7 +59,7 @@ func (p *Binaries) Find(ctx context.Context) error {
 		return exitcode.Errorf(exitcode.Failed, "binaries are missing:\n%w", err).
 			WithHint("make build kube, or --kube-bin DIR (HACTL_KUBE_BIN) for Kubernetes' binaries")
 	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	apiserver := filepath.Join(p.KubeBin, kubeComponents[0])
 	out, err := exec.CommandContext(ctx, apiserver, "--version").Output()

@@ -23,8 +23,24 @@ const (
 	firstRetake, lastRetake = 2 * time.Second, 30 * time.Second
 )
 
+// pace has the times that depend on whether another master could take over.
+type pace struct {
+	ttl, renewEvery, holdFor time.Duration
+	checkEvery               time.Duration
+	leastGrace               time.Duration // for any failed check
+}
+
+var (
+	usualPace = pace{ttl: lease.DefaultTTL, renewEvery: renewEvery, holdFor: holdFor, checkEvery: checkEvery}
+	// lonePace is for the only master, whose clients would have no address while it is slow. It renews
+	// within holdFor, or a master that joins would take its address for a stranger's.
+	lonePace = pace{ttl: 15 * time.Second, renewEvery: time.Second, holdFor: 10 * time.Second, checkEvery: time.Second, leastGrace: 30 * time.Second}
+)
+
 // remaining is how long a holder may still have the addresses.
-func remaining(s lease.Status, now time.Duration) time.Duration { return s.Renewed + holdFor - now }
+func (p pace) remaining(s lease.Status, now time.Duration) time.Duration {
+	return s.Renewed + p.holdFor - now
+}
 
 // hold has the addresses for one lease.
 func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
@@ -91,7 +107,7 @@ func (k *Keeper) retake(ctx context.Context, token int64) {
 			pause = firstRetake / 2
 		case <-time.After(pause):
 		}
-		if s, _ := k.elector.Status(); remaining(s, lease.Boottime{}.Now()) <= 0 {
+		if s, _ := k.elector.Status(); k.remaining(s, lease.Boottime{}.Now()) <= 0 {
 			continue // another master may be about to take it
 		}
 		err := k.hooks.take(ctx, token, true)
@@ -130,7 +146,7 @@ func (k *Keeper) keep(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := k.changes.Next()
 		s, renewed := k.elector.Status()
-		left, wait := remaining(s, lease.Boottime{}.Now()), putEvery
+		left, wait := k.remaining(s, lease.Boottime{}.Now()), putEvery
 		if left > 0 {
 			renewed, wait = nil, min(wait, left)
 		} else if all[0].there {

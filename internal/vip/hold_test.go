@@ -27,7 +27,7 @@ func overstays(left func(lease.Status, time.Duration) time.Duration) string {
 }
 
 func TestHoldMutants(t *testing.T) {
-	if broken := overstays(remaining); broken != "" {
+	if broken := overstays(usualPace.remaining); broken != "" {
 		t.Errorf("broken: %s", broken)
 	}
 	for name, from := range map[string]func(lease.Status) time.Duration{
@@ -35,8 +35,24 @@ func TestHoldMutants(t *testing.T) {
 		"a renewal counts without an answer":    func(s lease.Status) time.Duration { return s.LoopedAt },
 		"the address stays for the whole lease": func(s lease.Status) time.Duration { return s.Until - holdFor },
 	} {
-		if overstays(func(s lease.Status, now time.Duration) time.Duration { s.Renewed = from(s); return remaining(s, now) }) == "" {
+		if overstays(func(s lease.Status, now time.Duration) time.Duration {
+			s.Renewed = from(s)
+			return usualPace.remaining(s, now)
+		}) == "" {
 			t.Errorf("not caught: %s", name)
 		}
+	}
+}
+
+// The only master keeps its address through a slow moment, and is safe when others join.
+func TestTheOnlyMasterIsPatient(t *testing.T) {
+	p := lonePace
+	switch {
+	case p.remaining(lease.Status{}, 5*time.Second) <= 0:
+		t.Error("a renewal that takes seconds costs the address")
+	case p.holdFor+link.Lifetime(0) >= p.ttl:
+		t.Error("if it freezes, the address outlives the lease")
+	case p.renewEvery >= usualPace.holdFor:
+		t.Error("a master that joins may see no renewal")
 	}
 }

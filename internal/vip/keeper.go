@@ -53,7 +53,7 @@ type Balancer interface {
 	Abandon(ctx context.Context) error
 }
 
-// Config sets up a Keeper. Only Hooks is optional.
+// Config sets up a Keeper. Only Hooks and Lone are optional.
 type Config struct {
 	Places    []link.Place // the addresses, which move together
 	Lock      *etcdlock.Lock
@@ -61,6 +61,7 @@ type Config struct {
 	Alive     func(etcdlock.Candidate) bool // see etcdlock.Lock.Enlist
 	Balancer  Balancer
 	Hooks     Hooks
+	Lone      bool // the configuration has no other master
 	// Report is told the state in words after each check, several times a second.
 	Report func(state string)
 	Logger *slog.Logger
@@ -68,6 +69,7 @@ type Config struct {
 
 // Keeper is one master's part in moving the addresses.
 type Keeper struct {
+	pace
 	cfg       Config
 	addresses string // as in the lease
 	elector   *lease.Elector
@@ -94,13 +96,16 @@ func New(cfg Config) (*Keeper, error) {
 	if len(texts) == 0 {
 		return nil, errors.New("vip: no address")
 	}
-	k := &Keeper{cfg: cfg, addresses: strings.Join(texts, ","), placements: make([]placement, len(texts))}
+	k := &Keeper{pace: usualPace, cfg: cfg, addresses: strings.Join(texts, ","), placements: make([]placement, len(texts))}
+	if cfg.Lone {
+		k.pace = lonePace
+	}
 	k.hooks = hookRunner{Hooks: cfg.Hooks, addresses: k.addresses, master: cfg.Candidate.Name, log: cfg.Logger, busy: make(chan struct{}, 1)}
 	k.unfit.Set(errors.New("not checked yet"))
 	var err error
 	k.elector, err = lease.New(lease.Config{
 		Lock: &earlyLock{Lock: cfg.Lock, me: cfg.Candidate.Name, silent: &k.silent, log: cfg.Logger}, Holder: cfg.Candidate.Name, Address: k.addresses,
-		RenewEvery: renewEvery, Delay: k.delay, Logger: cfg.Logger,
+		TTL: k.ttl, RenewEvery: k.renewEvery, Delay: k.delay, Logger: cfg.Logger,
 	})
 	return k, err
 }
@@ -256,7 +261,7 @@ func (k *Keeper) isHeld(ctx context.Context, address netip.Addr, wait time.Durat
 func (k *Keeper) check(ctx context.Context) {
 	var passed time.Time
 	var usable int
-	for ok := true; ok; ok = sleep.For(ctx, checkEvery) {
+	for ok := true; ok; ok = sleep.For(ctx, k.checkEvery) {
 		call, cancel := context.WithTimeout(ctx, grace)
 		now, err := k.cfg.Balancer.Check(call)
 		if now > usable {
@@ -286,7 +291,7 @@ func (k *Keeper) check(ctx context.Context) {
 		if err == nil {
 			passed = time.Now()
 		}
-		if ctx.Err() == nil && (err == nil || time.Since(passed) > patience) {
+		if ctx.Err() == nil && (err == nil || time.Since(passed) > max(patience, k.leastGrace)) {
 			k.note(&k.unfit, err)
 		}
 		k.cfg.Report(k.state())
@@ -313,7 +318,7 @@ func (k *Keeper) state() string {
 		return unfit.Error()
 	case failure != nil:
 		return failure.Error()
-	case s.Role == lease.Holding && remaining(s, lease.Boottime{}.Now()) > 0:
+	case s.Role == lease.Holding && k.remaining(s, lease.Boottime{}.Now()) > 0:
 		if err, _ := k.retaken.Get(); err != nil {
 			return fmt.Sprintf("holding, token %d; %v", s.Token, err)
 		}

@@ -18,7 +18,7 @@ const virtualIP = "10.245.1.10"
 // NetworkManager, firewalld, and containerd 2. Its worker is a container.
 func TestVMSELinux(t *testing.T) {
 	v, s := setOutVM(t, vm.Enterprise, "m1", "w1")
-	const enforcing = "getenforce | grep -x Enforcing; firewall-cmd --state; nmcli -t connection show --active | grep ^lab:"
+	const enforcing = "getenforce | grep -x Enforcing && firewall-cmd --state && nmcli -t connection show --active | grep ^lab:"
 	s.resume([]step{
 		{"images", v.registry},
 		{"a desk", v.furnish},
@@ -43,7 +43,7 @@ func TestVMSELinux(t *testing.T) {
 		}},
 		{"a reboot", func(s site) { v.reboot(s); v.holdsVirtualIP(s); v.run(s, enforcing) }},
 		{"nothing of hactl is denied", func(s site) {
-			v.run(s, `grep -q DAEMON_START /var/log/audit/audit.log; test -z "$(grep -E 'denied.*comm="\(?(hactl|podmaster|kube-(api|sched|contr))' /var/log/audit/audit.log | tee /dev/stderr)"`)
+			v.run(s, `grep -q DAEMON_START /var/log/audit/audit.log*; test -z "$(grep -E 'denied.*comm="\(?(hactl|podmaster|kube-(api|sched|contr))' /var/log/audit/audit.log* | tee /dev/stderr)"`)
 		}},
 	})
 }

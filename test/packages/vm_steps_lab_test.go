@@ -18,7 +18,12 @@ func (v *vmSite) apply(s site) { v.desk(s, block(s.t, "README.md", "hactl apply"
 // application runs the README's commands. kube-proxy hears of the pod later than kubectl does.
 func (v *vmSite) application(s site) {
 	all := commands(block(s.t, "README.md", "--image=nginx"))
-	v.desk(s, strings.Join(all[:len(all)-1], "\n"))
+	for _, command := range all[:len(all)-1] {
+		if strings.Contains(command, "--timeout") { // five minutes are meant for a real machine
+			command = eventually(command)
+		}
+		v.desk(s, command)
+	}
 	v.serves(s)
 }
 
@@ -34,7 +39,8 @@ func (v *vmSite) policy(s site) {
 	const fetch = "kubectl exec client -- sh -c 'timeout 20 wget -qO- http://web || echo refused'"
 	v.desk(s, `kubectl -n kube-system rollout status --timeout=20m daemonset/kube-network-policies
 		echo '{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": {"podSelector": {}}}' | kubectl apply -f -
-		`+eventually(fetch+" | grep -x refused")+"kubectl delete networkpolicy closed\n"+eventually(fetch+" | grep 'this is web'"))
+		`+eventually(fetch+" | grep -x refused")+`for i in 1 2; do `+fetch+` | grep -x refused; done # not only slow
+		`+"kubectl delete networkpolicy closed\n"+eventually(fetch+" | grep 'this is web'"))
 }
 
 // greedy reports its confinement, and then takes more memory than it may.
@@ -69,7 +75,7 @@ func (v *vmSite) restarts(s site, command string) {
 	defer cancel()
 	old, err := v.machine.BootID(ctx)
 	s.ok(err)
-	v.run(s, fmt.Sprintf("systemd-run --on-active=3 --timer-property=AccuracySec=1s sh -c %q", command))
+	v.run(s, fmt.Sprintf("systemd-run --on-active=15 --timer-property=AccuracySec=1s sh -c %q", command))
 	s.ok(v.machine.AwaitBoot(ctx, old))
 }
 
@@ -135,7 +141,7 @@ func (v *vmSite) nothingRestarted(s site) {
 // leftovers lists what a reset must remove, and a reboot must not bring back.
 const leftovers = `pgrep -a '^(hactl|podmaster|kube|containerd-shim|pause|podwork|flanneld|coredns)' || true
 	ls -d /var/lib/hactl/* /etc/kubernetes/pki/* /var/lib/kubelet/pods/* /etc/cni/net.d/* /sys/class/net/{cni0,flannel.1} \
-		/etc/systemd/system/{hactl,kube-,podmaster,kubelet.service.d/}* /etc/systemd/system.conf.d/*hactl* 2>/dev/null || true
+		/etc/systemd/system/{hactl*,kube-*,podmaster*,kubelet.service,kubelet.service.d/*} /etc/systemd/system.conf.d/*hactl* 2>/dev/null || true
 	grep /var/lib/kubelet /proc/mounts || true
 	grep -Hx active /sys/class/watchdog/*/state || true`
 

@@ -30,13 +30,17 @@ type Node struct {
 	Cache       func() *status.Cache
 	Rendezvous  func() *status.Rendezvous
 	Blocked     func() []status.Blocked
+	Lone        bool // the configuration has no other master
 }
 
 // Gather returns the answer to GET /v1/node.
 func (n Node) Gather(ctx context.Context) (*status.Node, error) {
 	sources := collect.Local{Layout: n.Layout, Manager: n.Manager}.Sources()
 	sources.Name, sources.Address, sources.Version = n.Self.Name, n.Self.Address, version.Release
-	sources.Peers, sources.Watchdog, sources.OwnEtcd, sources.Overloaded = n.Peers, n.watchdog, n.Member(), pressure.Overloaded
+	sources.Peers, sources.Watchdog, sources.OwnEtcd = n.Peers, n.watchdog, n.Member()
+	if n.Lone { // another master that asks may not wait longer, and would get nothing instead of a part
+		sources.Overloaded = pressure.Overloaded
+	}
 	sources.OwnEtcd.Sync, sources.OwnEtcd.FullIn = status.In(n.SyncTime()), status.In(n.FullIn())
 	if n.Spare != nil {
 		sources.OwnEtcd.Spare = n.Spare()

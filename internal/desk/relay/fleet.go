@@ -44,7 +44,7 @@ type Fleet struct {
 }
 
 const (
-	reportTime  = 15 * time.Second // hactl status takes 3 at most, once it has started
+	reportTime  = 30 * time.Second // once it has started, hactl status takes 3 at most, or 15 on an overloaded master
 	reportBytes = 4 << 20
 )
 

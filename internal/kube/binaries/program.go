@@ -30,7 +30,7 @@ func Component(name string) Program {
 
 // versionTimeout is how long a binary may take to print its version. Loading 100 MB from a slow
 // disk takes a few seconds.
-const versionTimeout = 30 * time.Second
+const versionTimeout = 2 * time.Minute
 
 // Check returns an error unless the binary at path reports the version.
 func (p Program) Check(ctx context.Context, path, version string) error {

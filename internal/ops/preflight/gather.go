@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -36,7 +37,7 @@ type Config struct {
 	Restoring bool
 }
 
-// gatherTimeout limits each examination.
+// gatherTimeout limits each examination, unless the machine is overloaded.
 const gatherTimeout = 10 * time.Second
 
 // Gather examines the machine. It takes a few seconds, and ends soon after ctx.
@@ -80,7 +81,7 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	var wg sync.WaitGroup
 	look := func(g func(context.Context)) {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
+			ctx, cancel := pressure.WithTimeout(ctx, gatherTimeout)
 			defer cancel()
 			g(ctx)
 		})

@@ -82,11 +82,14 @@ func withToken(t *joining.Ticket) credential {
 // tryFor is how long one of several servers may take to answer.
 const tryFor = 3 * time.Second
 
+// lastTryFor replaces it for the last server, since no other is left to try.
+const lastTryFor = 10 * time.Second
+
 // ask connects to the first server that answers, and reads what the masters have published for
 // nodes. The caller closes the client.
 func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]string, error) {
 	var errs []error
-	for _, server := range c.servers {
+	for i, server := range c.servers {
 		cfg := c.Config
 		cfg.Server, cfg.ServerName = "https://"+server, pki.APIServerName
 		api, err := apiclient.New(cfg)
@@ -94,7 +97,11 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 			return nil, nil, err
 		}
 		var m struct{ Data map[string]string }
-		short, cancel := context.WithTimeout(ctx, tryFor)
+		limit := tryFor
+		if i == len(c.servers)-1 {
+			limit = lastTryFor
+		}
+		short, cancel := context.WithTimeout(ctx, limit)
 		err = api.Do(short, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/"+joining.ConfigMap, nil, &m)
 		cancel()
 		if err == nil {

@@ -53,7 +53,7 @@ func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.La
 	}
 	hooks := c.FrontDoor.VIPHooks
 	keeper, err := vip.New(vip.Config{
-		Places: link.Places(c.FrontDoor, self), Lock: lock,
+		Places: link.Places(c.FrontDoor, self), Lock: lock, Lone: len(c.Masters) == 1,
 		Candidate: etcdlock.Candidate{Name: self.Name, Address: self.Address, ID: rand.Text(), Since: time.Now().UTC(), Host: me.Host, PID: me.PID, Start: me.Start},
 		Alive: func(c etcdlock.Candidate) bool {
 			return process.Identity{Host: c.Host, PID: c.PID, Start: c.Start}.Alive()

@@ -44,7 +44,7 @@ func AgentVersion(ctx context.Context, l layout.Layout, cluster *config.Cluster,
 
 // get reads JSON from an agent. feature is what an agent without that path cannot do.
 func get(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), path string, into any, feature string) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	answer, err := open(ctx, path)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Code == http.StatusNotFound {

@@ -46,10 +46,6 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 	var reportErr error
 	f.Report, reportErr = cfg.Report(ctx)
 	var all sync.WaitGroup
-	all.Go(func() {
-		f.Programs = binaries.Look(ctx, cfg.From)
-		f.askFlags(ctx, cfg, "")
-	})
 	for i, m := range cfg.Cluster.Masters {
 		all.Go(func() {
 			f.Servers[i] = serverOf(ctx, cfg.Cluster, m, admin)
@@ -67,6 +63,9 @@ func Gather(ctx context.Context, cfg Config) (Facts, error) {
 		})
 	})
 	all.Wait()
+	// Only now, because these start large programs, which would keep a small machine from answering in time.
+	f.Programs = binaries.Look(ctx, cfg.From)
+	f.askFlags(ctx, cfg, "")
 	if emulates, _ := f.emulates(); emulates != "" && upgrade.Minor(emulates) < upgrade.Minor(f.to()) && len(f.Refusals) == 0 && f.RefusalsErr == nil {
 		f.askFlags(ctx, cfg, emulates)
 	}
@@ -92,7 +91,7 @@ func ask(k pki.Kubeconfig, what func(*apiclient.Client) error) error {
 }
 
 // serverTimeout is how long an API server may take to answer: its metrics have several megabytes.
-const serverTimeout = 20 * time.Second
+const serverTimeout = time.Minute
 
 // serverOf asks one master's API server.
 func serverOf(ctx context.Context, c *config.Cluster, m config.Master, admin pki.Kubeconfig) Server {

@@ -96,8 +96,9 @@ const healthyWithin = 2 * time.Minute
 // awaitHealthy waits until the cluster can spare what the part restarts, and for up to a minute until
 // this machine is not overloaded.
 func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
-	ctx, cancel := context.WithTimeout(ctx, healthyWithin)
+	ctx, cancel := pressure.WithTimeout(ctx, healthyWithin)
 	defer cancel()
+	poll := sleep.Poller{Every: time.Second}
 	for began, said := time.Now(), false; ; {
 		report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
 		if err != nil {
@@ -115,7 +116,7 @@ func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.
 			said = true
 			m.say("%s: waits until this machine is less busy, or a minute has passed: %v", m.self.Name, busy)
 		}
-		if !sleep.For(ctx, time.Second) {
+		if !poll.Pause(ctx) {
 			return errors.New(strings.Join(obstacles, "; "))
 		}
 	}

@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// changeTimeout limits a part, which may have to wait for other masters before its restart.
+// changeTimeout limits a part, which may have to wait for other masters before its restart. An overloaded
+// machine gets more time, because a rollback would only start the slow server once more.
 const changeTimeout = 5 * time.Minute
 
 // runner does the parts of one master, and keeps the upgrade's record up to date.
@@ -125,7 +127,7 @@ func (h runner) do(ctx context.Context, r upgrade.Record, part upgrade.Part, res
 		defer cancel()
 		return false, h.Work.Gather(ctx, r)
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := pressure.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	// An interrupted part may itself be the problem, and has to be completed.
 	if !h.Work.Begun(r, part) {
@@ -139,7 +141,7 @@ func (h runner) do(ctx context.Context, r upgrade.Record, part upgrade.Part, res
 // rollBack undoes the part on this master, or returns why that failed.
 func (h runner) rollBack(ctx context.Context, r upgrade.Record, part upgrade.Part) string {
 	h.Say("%s: rolling back to %s", h.Name, r.From)
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := pressure.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := h.Work.Change(ctx, r, part, r.From); err != nil {
 		h.Say("%s: could not roll back: %v", h.Name, err)
