@@ -189,12 +189,14 @@ func (g *Gate) process(ctx context.Context, term *lease.Term) error {
 	if err != nil {
 		return err
 	}
-	enc := json.NewEncoder(orders)
 	for target := g.target; ; target = "" {
 		deadline, renewed := g.shutsAt(term)
 		// A stopped process does not read, and keeps the last deadline that it knows.
-		_ = orders.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
-		if err := enc.Encode(gateOrder{Target: target, Deadline: deadline}); err != nil {
+		order, err := json.Marshal(gateOrder{Target: target, Deadline: deadline})
+		if err == nil {
+			err = writeWithin(orders, order, roomWithin)
+		}
+		if err != nil {
 			g.log.Debug("the gate's process does not read its new deadline", "err", err)
 		}
 		select {

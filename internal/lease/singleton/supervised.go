@@ -161,11 +161,32 @@ func (g *supervised) send(message any) error {
 		return err
 	}
 	// A stopped supervisor does not read, but the pipe has room for some thousand orders.
-	_ = g.orders.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
-	if _, err := g.orders.Write(b); err != nil {
+	if err := writeWithin(g.orders, b, roomWithin); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
 	return nil
+}
+
+// roomWithin is how long an order waits for room in a full pipe.
+const roomWithin = 100 * time.Millisecond
+
+// writeWithin writes b, and gives up if the pipe stays full for limit. What fits is written without a
+// deadline, because on a busy machine that may pass before this process runs again.
+func writeWithin(pipe *os.File, b []byte, limit time.Duration) error {
+	raw, err := pipe.SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = raw.Control(func(fd uintptr) {
+		n, _ := unix.Write(int(fd), b) // it does not block, and Write repeats an error
+		b = b[max(n, 0):]
+	})
+	if err != nil || len(b) == 0 {
+		return err
+	}
+	_ = pipe.SetWriteDeadline(time.Now().Add(limit))
+	_, err = pipe.Write(b)
+	return err
 }
 
 // confirmEvery is how often a supervisor that has suspended its command hears from podmaster.
