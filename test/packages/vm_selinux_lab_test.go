@@ -34,6 +34,7 @@ func TestVMSELinux(t *testing.T) {
 		{"an application", v.application},
 		{"a memory limit", v.memoryLimit},
 		{"pods on both sides", v.acrossTheFirewall},
+		{"nothing was restarted", v.nothingRestarted},
 		{"the network is reloaded", func(s site) {
 			for _, command := range []string{"firewall-cmd --reload", "systemctl restart NetworkManager", "nmcli connection up lab"} {
 				v.run(s, command)
@@ -45,6 +46,7 @@ func TestVMSELinux(t *testing.T) {
 		{"nothing of hactl is denied", func(s site) {
 			v.run(s, `grep -q DAEMON_START /var/log/audit/audit.log*; test -z "$(grep -E 'denied.*comm="\(?(hactl|podmaster|kube-(api|sched|contr))' /var/log/audit/audit.log* | tee /dev/stderr)"`)
 		}},
+		{"reset", func(s site) { v.run(s, "hactl reset --yes --force"); v.isClean(s) }},
 	})
 }
 
