@@ -4,7 +4,7 @@
 # Lines that begin with #- are examples of what is off by default.
 
 # hactl/v1alpha1 is only a control plane. Write hactl/v1 for a whole cluster: then
-# mastersAsNodes and addons have other defaults.
+# mastersAsNodes, addons and kubernetes.version have other defaults.
 apiVersion: hactl/v1alpha1
 kind: Cluster
 
@@ -111,9 +111,10 @@ frontDoor:
   #-   take: [/usr/local/bin/take-vip]
   #-   release: [/usr/local/bin/release-vip]
   #-   timeout: 10s
+  #-   repeat: true               # run take again every 30 s, which repairs a route; it must be safe to repeat
 
 kubernetes:
-  version: v1.36.3
+  version: v1.36.3                # for hactl/v1, delete this line: the default is then the packages' version
   binDir: /opt/hactl/kube         # kube-apiserver, kube-scheduler, kube-controller-manager, kubectl
   serviceCIDR: 10.96.0.0/16
   clusterCIDR: 10.244.0.0/16      # pods; with dual stack, both have two ranges: 10.244.0.0/16,fd00:10:244::/56

@@ -96,7 +96,7 @@ func loadFiles(read func(name string) ([]byte, error), files []string, args stri
 		if errors.Is(err, fs.ErrNotExist) {
 			err = err.WithHint("hactl config print-defaults > %s", files[0])
 			if files[0] == (layout.Layout{}).ConfigFile() {
-				err.Hint += ", for a new master; on your own machine: hactl context add FILE, or run this on a master"
+				err.Hint += ", for a new master; on your own machine: --config cluster.yaml, if the command has that flag, or run this on a master"
 			}
 		}
 		return nil, err

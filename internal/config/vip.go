@@ -29,6 +29,7 @@ type VIPHooks struct {
 	Take    []string      `yaml:"take,omitempty"`
 	Release []string      `yaml:"release,omitempty"`
 	Timeout time.Duration `yaml:"timeout,omitempty"` // for one run; see Limit
+	Repeat  bool          `yaml:"repeat,omitempty"`  // the holder runs Take again and again
 }
 
 // Limit is how long a hook may run: Timeout, or by default 10s.
@@ -127,7 +128,7 @@ func (k *checker) vipHooks(h VIPHooks) {
 	}
 	absolute("take", h.Take)
 	absolute("release", h.Release)
-	if len(h.Take) == 0 && (len(h.Release) > 0 || h.Timeout != 0) {
+	if len(h.Take) == 0 && (len(h.Release) > 0 || h.Timeout != 0 || h.Repeat) {
 		k.bad(at+"take", "", "missing: the command that brings the address to a master")
 	}
 	if h.Timeout != 0 && (h.Timeout < time.Second || h.Timeout > maxHookTimeout) {

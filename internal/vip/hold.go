@@ -99,7 +99,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 // still right, and a cloud that refuses this master would refuse the next one, too.
 func (k *Keeper) retake(ctx context.Context, token int64) {
 	defer k.retaken.Set(nil)
-	for pause := firstRetake; k.routed(); pause = min(2*pause, lastRetake) {
+	for pause := firstRetake; k.routed() && k.cfg.Hooks.Repeat; pause = min(2*pause, lastRetake) {
 		select {
 		case <-ctx.Done():
 			return

@@ -17,11 +17,12 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 )
 
-// Hooks are commands that tell a cloud or a router where the addresses are. Take is repeated during a lease.
+// Hooks are commands that tell a cloud or a router where the addresses are.
 // Release follows every lease in which Take has run, also if it failed, or its process was killed.
 type Hooks struct {
 	Take, Release []string
 	Timeout       time.Duration // for one run, after which its process group is killed
+	Repeat        bool          // Take runs again and again during a lease
 	// Owed is a file that has the token from the start of Take to the end of Release.
 	Owed string
 }

@@ -48,6 +48,9 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 	case u.Name == master.VIP:
 		f := c.FrontDoor
 		parts = append(c.EtcdClientURLs(), fmt.Sprintf("%s %q %q %q %q %v", self.Address, c.VirtualAddresses(), f.VIPInterface, f.VIPHooks.Take, f.VIPHooks.Release, f.VIPHooks.Limit()))
+		if f.VIPHooks.Repeat {
+			parts = append(parts, "repeat")
+		}
 	case u.Name == master.Agent:
 		parts = []string{self.Address} // it picks up changes of everything else
 	case u.Name == master.APIServer, strings.HasPrefix(u.Name, master.Podmaster) && ofKubernetes(c, u.Name):

@@ -59,7 +59,7 @@ func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.La
 			return process.Identity{Host: c.Host, PID: c.PID, Start: c.Start}.Alive()
 		},
 		Balancer: balancer{lb.NewClient(l.LBAdminSocket()), c.VirtualAddresses()},
-		Hooks:    vip.Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Owed: l.VIPTokenFile()},
+		Hooks:    vip.Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, Owed: l.VIPTokenFile()},
 		Report:   notifier(), Logger: log,
 	})
 	if err != nil {

@@ -292,7 +292,6 @@ func TestHooks(t *testing.T) {
 	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/hook, take], release: [/bin/sh, DIR/hook, release], timeout: 1s}")
 	// The first take hangs.
 	l.must(os.WriteFile(filepath.Join(l.dir, "hook"), []byte(`cd "${0%/*}"
-[ "$HACTL_VIP_REPEAT" = false ] || exit 0
 echo "$1 $HACTL_VIP_MASTER $HACTL_VIP_TOKEN $HACTL_VIP" >>calls
 if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 `), 0o600))
@@ -332,7 +331,7 @@ if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 // The release of a master that has failed reaches the cloud after the take of its successor. The cloud's agent
 // has also given each master a permanent copy of the address.
 func TestALateReleaseIsRepaired(t *testing.T) {
-	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/take], release: [/bin/sh, DIR/release]}")
+	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/take], release: [/bin/sh, DIR/release], repeat: true}")
 	l.must(os.WriteFile(filepath.Join(l.dir, "take"), []byte(`cd "${0%/*}"
 if [ -e refuse ]; then echo the cloud refuses; exit 1; fi
 printf %s "$HACTL_VIP_MASTER" >route`), 0o600))
