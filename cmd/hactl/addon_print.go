@@ -52,7 +52,7 @@ func printAddon(out io.Writer, a addon.Info) error {
 		fmt.Fprintf(&b, "kept        %s\n", plain.Text(ref.String()))
 	}
 	for _, r := range a.Repairs {
-		what := strings.Join(append([]string{r.Ref.String()}, r.Fields...), " ")
+		what := strings.Join(append([]string{r.String()}, r.Fields...), " ")
 		fmt.Fprintf(&b, "repaired    %s; %dx, last at %s\n", plain.Text(what), r.Times, r.Last.Format(time.RFC3339))
 	}
 	_, err := io.WriteString(out, b.String())

@@ -111,7 +111,7 @@ func (p *Parts) entered(name string, s addons.Status) {
 func (p *Parts) repaired(name string, repairs []addons.Repair) {
 	var names []string
 	for _, r := range repairs[:min(len(repairs), addons.MaxListed)] {
-		names = append(names, strings.Join(append([]string{r.Ref.String()}, r.Fields...), " "))
+		names = append(names, strings.Join(append([]string{r.String()}, r.Fields...), " "))
 	}
 	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: "repair", Reason: "drift", Detail: strings.Join(names, ", "), Result: "ok"})
 }
