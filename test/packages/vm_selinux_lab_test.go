@@ -14,40 +14,59 @@ import (
 
 const virtualIP = "10.245.1.10"
 
-// TestVMSELinux makes a master of a machine that is set up as Red Hat's systems are, with SELinux enforcing,
-// NetworkManager, firewalld, and containerd 2. Its worker is a container.
-func TestVMSELinux(t *testing.T) {
+// enforcing succeeds on a machine that is set up as Red Hat's systems are.
+const enforcing = "getenforce | grep -x Enforcing && firewall-cmd --state && nmcli -t connection show --active | grep ^lab:"
+
+// TestVMSELinuxMaster makes a master with a virtual IP of a machine with SELinux enforcing, NetworkManager and
+// firewalld. Its pods run on a container, because the emulated processors are too slow for both.
+func TestVMSELinuxMaster(t *testing.T) {
 	v, s := setOutVM(t, vm.Enterprise, "m1", "w1")
-	const enforcing = "getenforce | grep -x Enforcing && firewall-cmd --state && nmcli -t connection show --active | grep ^lab:"
 	s.resume([]step{
 		{"images", v.registry},
 		{"a desk", v.furnish},
 		{"first boot", func(s site) { v.firstBoot(s); v.run(s, eventually(enforcing)) }},
-		{"containerd 2", v.installContainerd},
 		{"the firewall is found", func(s site) {
 			v.writeFile(s, vm.Address(), fmt.Sprintf("workers: [{name: w1, address: %s}]", s.Host(1).Address()),
-				"mastersAsNodes: schedulable", "frontDoor: {vip: "+virtualIP+"}")
+				"mastersAsNodes: none", "frontDoor: {vip: "+virtualIP+"}")
 			s.refuses(block(s.t, "README.md", "hactl apply"), "firewall", "nothing was changed")
 		}},
 		{"it is opened", v.openFirewall},
 		{"a cluster", v.apply},
 		{"an application", v.application},
-		{"a memory limit", v.memoryLimit},
-		{"pods on both sides", v.acrossTheFirewall},
 		{"nothing was restarted", v.nothingRestarted},
 		{"the network is reloaded", func(s site) {
 			for _, command := range []string{"firewall-cmd --reload", "systemctl restart NetworkManager", "nmcli connection up lab"} {
 				v.run(s, command)
 				v.holdsVirtualIP(s)
 			}
-			v.acrossTheFirewall(s)
 		}},
 		{"a reboot", func(s site) { v.reboot(s); v.holdsVirtualIP(s); v.run(s, enforcing) }},
-		{"nothing of hactl is denied", func(s site) {
-			v.run(s, `grep -q DAEMON_START /var/log/audit/audit.log*; test -z "$(grep -E 'denied.*comm="\(?(hactl|podmaster|kube-(api|sched|contr))' /var/log/audit/audit.log* | tee /dev/stderr)"`)
-		}},
 		{"reset", func(s site) { v.run(s, "hactl reset --yes --force"); v.isClean(s) }},
+		{"nothing of hactl is denied", v.nothingDenied},
 	})
+}
+
+// TestVMSELinuxWorker makes a worker of such a machine, with containerd 2. Its master is a container.
+func TestVMSELinuxWorker(t *testing.T) {
+	v, s := setOutVM(t, vm.Enterprise, "w1", "m1")
+	s.resume([]step{
+		{"images", v.registry},
+		{"a desk", v.furnish},
+		{"first boot", func(s site) { v.firstBoot(s); v.run(s, eventually(enforcing)) }},
+		{"containerd 2", v.installContainerd},
+		{"the firewall is opened", func(s site) {
+			v.writeFile(s, s.Host(1).Address(), fmt.Sprintf("workers: [{name: w1, address: %s}]", vm.Address()))
+			v.openFirewall(s)
+		}},
+		{"a cluster", v.apply},
+		{"a memory limit", v.memoryLimit},
+		{"pods on both sides, after a reload", func(s site) { v.run(s, "firewall-cmd --reload"); v.acrossTheFirewall(s) }},
+		{"nothing of hactl is denied", v.nothingDenied},
+	})
+}
+
+func (v *vmSite) nothingDenied(s site) {
+	v.run(s, `grep -q DAEMON_START /var/log/audit/audit.log*; test -z "$(grep -E 'denied.*comm="\(?(hactl|podmaster|kube-(api|sched|contr))' /var/log/audit/audit.log* | tee /dev/stderr)"`)
 }
 
 // containerdPackage makes a package that is laid out like Docker's containerd.io, whose settings turn the CRI off.
@@ -70,16 +89,19 @@ func (v *vmSite) installContainerd(s site) {
 	v.run(s, "apt-get update; "+install+"/var/tmp/containerd.io.deb; systemctl enable --now containerd; ctr version | grep "+version)
 }
 
-// openFirewall runs the commands for firewalld that hactl prints.
+// openFirewall runs the commands for firewalld that hactl prints. The last ones are those for a node.
 func (v *vmSite) openFirewall(s site) {
 	rules := v.desk(s, "hactl preflight --firewall -f cluster.yaml")
-	v.run(s, strings.Join(regexp.MustCompile(`(?ms)^# firewalld$.*?^firewall-cmd --reload$`).FindAllString(rules, -1), "\n"))
+	all := regexp.MustCompile(`(?ms)^# firewalld$.*?^firewall-cmd --reload$`).FindAllString(rules, -1)
+	if v.node == "w1" {
+		all = all[len(all)-1:]
+	}
+	v.run(s, strings.Join(all, "\n"))
 }
 
 func (v *vmSite) holdsVirtualIP(s site) {
 	s.t.Helper()
 	v.desk(s, eventually("kubectl --server https://"+virtualIP+":6443 get --raw /readyz"))
-	v.serves(s)
 }
 
 // A pod on each node reaches one on the other, and the API.
