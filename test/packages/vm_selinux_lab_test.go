@@ -17,6 +17,9 @@ const virtualIP = "10.245.1.10"
 // enforcing succeeds on a machine that is set up as Red Hat's systems are.
 const enforcing = "getenforce | grep -x Enforcing && firewall-cmd --state && nmcli -t connection show --active | grep ^lab:"
 
+// reloadFirewall is what firewall-cmd --reload does, which gives up after 25 s.
+const reloadFirewall = "busctl --timeout=600 call org.fedoraproject.FirewallD1 /org/fedoraproject/FirewallD1 org.fedoraproject.FirewallD1 reload"
+
 // TestVMSELinuxMaster makes a master with a virtual IP of a machine with SELinux enforcing, NetworkManager and
 // firewalld. Its pods run on a container, because the emulated processors are too slow for both.
 func TestVMSELinuxMaster(t *testing.T) {
@@ -35,7 +38,7 @@ func TestVMSELinuxMaster(t *testing.T) {
 		{"an application", v.application},
 		{"nothing was restarted", v.nothingRestarted},
 		{"the network is reloaded", func(s site) {
-			for _, command := range []string{"firewall-cmd --reload", "systemctl restart NetworkManager", "nmcli connection up lab"} {
+			for _, command := range []string{reloadFirewall, "systemctl restart NetworkManager", "nmcli connection up lab"} {
 				v.run(s, command)
 				v.holdsVirtualIP(s)
 			}
@@ -60,7 +63,7 @@ func TestVMSELinuxWorker(t *testing.T) {
 		}},
 		{"a cluster", v.apply},
 		{"a memory limit", v.memoryLimit},
-		{"pods on both sides, after a reload", func(s site) { v.run(s, "firewall-cmd --reload"); v.acrossTheFirewall(s) }},
+		{"pods on both sides, after a reload", func(s site) { v.run(s, reloadFirewall); v.acrossTheFirewall(s) }},
 		{"nothing of hactl is denied", v.nothingDenied},
 	})
 }
