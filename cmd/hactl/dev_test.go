@@ -12,11 +12,11 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Without a configuration on this machine, a user probably means the cluster of hactl dev.

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // namedServer stands in for a master's API server: it sends its name, and then echoes what it gets.

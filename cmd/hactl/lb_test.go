@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // hactlLB runs `hactl lb ARGS…` in this process.

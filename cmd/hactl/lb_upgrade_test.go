@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // installHactl puts this program at path like a package manager: it writes a new file beside it,

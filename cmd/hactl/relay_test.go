@@ -14,10 +14,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/relay"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
+	"github.com/hactl/hactl/test/remotetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // desk is an administrator's machine with the current context prod, whose masters m1 to m3 run a script as hactl.

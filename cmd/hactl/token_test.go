@@ -12,10 +12,10 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // tokenMaster is a master with etcd, on which token commands run.

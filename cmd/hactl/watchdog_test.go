@@ -15,13 +15,13 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // nobody is a supervisor whose units have no processes.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // A cleanup record releases only the lease for which it was made, even if it has no receipt, like one of an

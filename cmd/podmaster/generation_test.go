@@ -9,9 +9,9 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The first endpoint is in another cluster. podmaster takes the lock in that of its machine, and ends

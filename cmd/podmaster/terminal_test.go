@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // terminal is a pseudo terminal with podmaster in the foreground, as when a person types its

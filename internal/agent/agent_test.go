@@ -10,8 +10,8 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // newAgent returns the agent of a single master, or of its spare, that has only the shared keys.

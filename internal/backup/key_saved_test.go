@@ -7,7 +7,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/hactl/hactl/internal/base/lenient/lenienttest"
+	"github.com/hactl/hactl/test/lenienttest"
 )
 
 func TestKeysAsPeopleSaveAndTypeThem(t *testing.T) {

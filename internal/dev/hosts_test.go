@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // API servers that ignore SIGTERM, like one that waits for an etcd without a quorum, get their

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func TestOneDamagedMemberStopsOnlyItself(t *testing.T) {

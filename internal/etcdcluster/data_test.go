@@ -13,7 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func TestReadData(t *testing.T) {

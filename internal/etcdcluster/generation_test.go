@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // If not all others answered at a member's start, it stops when one of them says later that

@@ -2,7 +2,7 @@ package etcdcluster
 
 import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func adminOf(ms []*membertest.Master) *etcdadmin.Admin {

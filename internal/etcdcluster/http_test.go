@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // etcd's HTTP listener answers everybody who can connect. So its socket is in a directory that

@@ -19,10 +19,10 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestThreeMembers(t *testing.T) {

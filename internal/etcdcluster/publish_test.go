@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // etcd is ready right after it has applied its own name. If it is not, it is stuck.

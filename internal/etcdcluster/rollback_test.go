@@ -14,8 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // logAt is the history of a member whose log ends, all committed, at index.

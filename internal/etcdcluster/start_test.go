@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func TestDecideStart(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func TestMutualTLS(t *testing.T) {

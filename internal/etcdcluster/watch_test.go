@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // Agents make an event of each term that a leader's status names.

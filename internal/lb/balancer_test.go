@@ -16,7 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func three(t *testing.T) (*testCA, [3]*apiServer) {

@@ -20,9 +20,9 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/hactl/hactl/internal/base/socketfile"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb/handover"
 	"github.com/hactl/hactl/internal/lb/listen"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const successorEnv = "LB_TEST_SUCCESSOR"

@@ -24,9 +24,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb/handover"
 	"github.com/hactl/hactl/internal/lb/listen"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // dnsServer answers every query with its addresses, or with a failure if it has none.

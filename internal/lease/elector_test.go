@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 // bubbleClock is a Clock that reads the bubble's time.

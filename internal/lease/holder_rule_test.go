@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 const quick = 1300 * time.Millisecond

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 // The model: three electors compete for one lock in memory, in a synctest bubble. The network

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 // A backup is restored that contains the current holder's lease, or only an earlier one. Its

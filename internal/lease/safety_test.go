@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

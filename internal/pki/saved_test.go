@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/lenient/lenienttest"
+	"github.com/hactl/hactl/test/lenienttest"
 )
 
 func TestTokensAsPeopleSaveThem(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/base/health"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestNewRefuses(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Time limits for one command, and for waiting until the cluster has done something. They are

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // startKWOK simulates all nodes of the cluster until the test ends.

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Place is the destination for backups.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestAlerts causes one fault after another in a cluster that a real Prometheus monitors. Each

@@ -13,8 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // applySecret makes an add-on of one Secret, with a command on that master, and waits until it is ready.

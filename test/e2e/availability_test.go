@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // fault is a failure that the test has caused.

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // takesNewCertificates checks that a new name in the configuration appears in the certificate that

@@ -25,9 +25,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // showsElsewhere opens the dashboard on a machine that has nothing but the file for it.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/acceptance"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestThreeMasters follows a cluster from up to down: refused commands, failures that clients do

@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestEmulation takes real binaries and their data through the states of an upgrade, its rollback, a

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestFullOfHistory changes a large object until etcd is full of its old revisions. The agents make

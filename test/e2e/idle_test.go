@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // rests checks that no frequent loop of an idle master reads the configuration, or a CA's key.

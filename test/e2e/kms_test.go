@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc"
 	kmsv2 "k8s.io/kms/apis/v2"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // kmsPlugin is a KMS v2 plugin that never reveals its key.

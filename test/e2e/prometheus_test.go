@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // prometheus is a real Prometheus that monitors a cluster with the files that hactl renders.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // recover destroys the data of two of three masters. Then it runs the command that status suggests,

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // workload is a node that KWOK simulates, a Deployment on it, and a Secret.

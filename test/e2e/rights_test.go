@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // ask runs kubectl with a kubeconfig of the cluster's folder.

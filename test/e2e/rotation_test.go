@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // rotated starts a cluster whose keys will be changed, by default with three masters.

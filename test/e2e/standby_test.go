@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestWarmScheduler has two real schedulers stand by: that of the master m1, and one with a configuration file

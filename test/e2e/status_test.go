@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // report is the part of `status -o json` that the tests use. It does not use the product's types,

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/history/once"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // appends starts updates that are not idempotent, through the front door. judge ends them, and fails the test

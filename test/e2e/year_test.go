@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/clock"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const day = 24 * time.Hour

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // If ownerEnv is set, the test binary only brings up a lab and waits to be killed.

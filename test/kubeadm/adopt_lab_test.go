@@ -17,13 +17,13 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/informer"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
 

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // clients use the cluster through its endpoint, with the credentials that kubeadm once gave out.

@@ -1,2 +1,3 @@
-// Package layers has one test: imports point down the list of directories in ARCHITECTURE.md.
+// Package layers checks how the code is organised, above all that imports point down the list of
+// directories in ARCHITECTURE.md.
 package layers

@@ -23,7 +23,7 @@ var owned = []struct {
 	{"internal/base/majority", `healthy >= voters/2+1`, regexp.MustCompile(`/ ?2 ?\+ ?1\b`)},
 }
 
-// Tests and their helper packages, whose names end in "test", are exempt.
+// Tests are exempt.
 func TestSharedThingsHaveOneOwner(t *testing.T) {
 	for _, o := range owned {
 		if !o.pattern.MatchString(o.example) {
@@ -34,7 +34,7 @@ func TestSharedThingsHaveOneOwner(t *testing.T) {
 	repository := os.DirFS(root)
 	check := func(path string, _ fs.DirEntry, err error) error {
 		dir := filepath.Dir(path)
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(dir, "test") {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		text, err := fs.ReadFile(repository, path)

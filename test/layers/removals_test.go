@@ -61,7 +61,7 @@ func TestNothingIsRemovedUnchecked(t *testing.T) {
 	}
 	repository := os.DirFS(root)
 	check := func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && (strings.HasSuffix(path, "test") || entry.Name() == "testdata") {
+		if err == nil && entry.IsDir() && entry.Name() == "testdata" {
 			return fs.SkipDir
 		}
 		if err != nil || entry.IsDir() || strings.HasSuffix(path, "_test.go") || filepath.Ext(path) == ".md" {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Two masters get new addresses, one after the other: the configuration is changed, and the same

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The agents make backups on schedule, one for the whole cluster, and restore one as a test, in memory:

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // ill is a fault of a machine, and what bootstrap says about it.

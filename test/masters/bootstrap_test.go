@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Three machines become a cluster by the same command, run on all at the same time. Running it

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // onlyNoCloud makes cloud-init read a directory on the disk and nothing else: no metadata service, and no

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // signRequests does what docs/certificates.md tells the owner of a CA.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Three masters become five, both new ones at the same time. Three of the five are lost, and

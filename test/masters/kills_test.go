@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // entries returns all entries of a command's journal, as HACTL_TEST_KILL_AT names them.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 var three = []string{"m1", "m2", "m3"}

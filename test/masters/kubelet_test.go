@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The kubelet's files, which a user writes before and after bootstrap.

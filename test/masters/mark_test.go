@@ -19,9 +19,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A master is replaced while it is off, and then switched on again. It runs no singleton and serves

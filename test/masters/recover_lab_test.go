@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/recovery"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Two of three masters are gone. `hactl recover` is killed again and again, and continues each

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/history"
 	"github.com/hactl/hactl/internal/drill/history/configmaps"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // past records what clients of the API wrote and read.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/restore"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Backups are in a bucket, and all masters are lost with everything on them. The bucket, its

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // With default settings every master has the backup, so one command line restores it everywhere.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The units that hactl writes for SELinux serve, hide the sockets, and make backups. The lab's kernel has

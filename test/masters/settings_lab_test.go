@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A running master gets another address. After bootstrap has run on all masters, everything on it

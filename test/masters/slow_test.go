@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // slowDisk delays each sync of an etcd member's files with strace, until the returned func is

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A master that is only cut off is recovered, and the cut heals. Each front door stays in its cluster.

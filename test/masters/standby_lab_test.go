@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Warm schedulers work in their units' sandbox, and one takes over when the holder loses its power.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The key of the Secrets is in a file that only extraArgs names. The agent's test restore, in its

@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const kubeDir = "/srv/kube" // kubernetes.binDir

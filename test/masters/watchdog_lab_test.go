@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // events asks one host for all masters' events after the given time.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A user's pod, for which Kubernetes chooses the node.

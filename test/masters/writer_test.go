@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // writer creates ConfigMaps through every front door in turn, without a pause, and remembers those

@@ -23,7 +23,6 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/base/etcdclient"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -32,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // emulated runs the programs of the arm64 packages with qemu-user.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // patience is the time limit for each wait, on a busy machine.

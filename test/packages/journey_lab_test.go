@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
 

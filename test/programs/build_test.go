@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestFindBuildsOnce(t *testing.T) {

@@ -24,10 +24,10 @@ import (
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/agent/logship"
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const username, password = "4711", `pa$$: "${w}" #1`

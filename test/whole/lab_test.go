@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // site is a cluster in a test. Its methods end the test if they fail.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestApplier(t *testing.T) {

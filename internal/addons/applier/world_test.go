@@ -29,13 +29,13 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // server is a real kube-apiserver without controllers: no pod runs, and no finalizer is removed.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // mutant tells a master something false before each of its calls.

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // Files, by what they enable.

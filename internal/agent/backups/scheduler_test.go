@@ -23,9 +23,9 @@ import (
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // A backup that another master makes is no failure. Only the reason says so, not the message.

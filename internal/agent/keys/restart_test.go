@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // podmasters are units that run a shell each.

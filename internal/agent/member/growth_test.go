@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // The time left is always reported as a number, and as a warning only if somebody should act.

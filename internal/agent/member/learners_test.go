@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestLearnersArePromotedOrRemoved(t *testing.T) {

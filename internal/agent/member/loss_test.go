@@ -10,9 +10,9 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestLeadershipLeavesAHostThatLosesPackets(t *testing.T) {

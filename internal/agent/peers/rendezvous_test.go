@@ -17,16 +17,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/mesh/meshtest"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const patience = 2 * time.Minute

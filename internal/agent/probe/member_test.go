@@ -14,8 +14,8 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/watchdog"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // If a member answers no reads, but reports that it is at work, the watchdog does not restart it.

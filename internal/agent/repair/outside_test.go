@@ -16,9 +16,9 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // If a machine's member does not belong to the cluster, only its agent keeps running, after the

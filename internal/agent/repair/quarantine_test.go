@@ -17,12 +17,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // A host that has recovered is not rebooted, even if etcd could not be told yet.

@@ -21,7 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }

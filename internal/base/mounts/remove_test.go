@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/mounts/mountstest"
+	"github.com/hactl/hactl/test/mountstest"
 )
 
 func TestRemovalEntersNoMountAndFollowsNoLink(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
 	"github.com/hactl/hactl/internal/ops/preflight/probe"
+	"github.com/hactl/hactl/test/remotetest"
 )
 
 // network is three masters and some workers, with a firewall between them.

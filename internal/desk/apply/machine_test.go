@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
+	"github.com/hactl/hactl/test/remotetest"
 )
 
 func TestAFileThatArrivesInPartReplacesNothing(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/remotetest"
 )
 
 func write(t *testing.T, o Options, wantChanged bool) *api.Config {

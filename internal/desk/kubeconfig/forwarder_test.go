@@ -21,8 +21,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // desk is client-go with a written file, whose plugin and forwarder are real processes.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
+	"github.com/hactl/hactl/test/remotetest"
 )
 
 // The input stays open, as it does when a connection is lost without a word.

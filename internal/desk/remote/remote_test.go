@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/desk/remote/remotetest"
+	"github.com/hactl/hactl/test/remotetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func session(t *testing.T, cfg Config) func(name string) *Host {

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // Each addition that a member has leaves no trace if it is off, and the others work on.

@@ -13,13 +13,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/test/history/once"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // etcdList is a once.List in one key.

@@ -24,14 +24,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/repeat"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestWhatWeRelyOnInEtcd lists what hactl uses in etcd although etcd does not promise it. If it fails

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // onMessage is a slog.Handler that calls f when something is logged.

@@ -10,9 +10,9 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestDowngradeWaitsForEveryMember(t *testing.T) {

@@ -1,6 +1,6 @@
 package etcdadmin
 
-import "github.com/hactl/hactl/internal/etcdcluster/membertest"
+import "github.com/hactl/hactl/test/membertest"
 
 func adminOf(ms []*membertest.Master) *Admin {
 	var eps []string

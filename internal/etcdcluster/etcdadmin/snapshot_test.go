@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestSaveSnapshot(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 func TestKinds(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
+	"github.com/hactl/hactl/test/membertest"
 )
 
 // appendUnheard appends an entry to the log of a stopped member, as if the leader had died

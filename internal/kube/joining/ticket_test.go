@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/lenient/lenienttest"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/lenienttest"
 )
 
 func ca(tb testing.TB) []byte {

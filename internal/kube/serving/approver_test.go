@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // cluster is a fake API server with nodes and signing requests. The lab's tests use a real one.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // drop makes the kernel drop all packets that arrive for c, or stop that.

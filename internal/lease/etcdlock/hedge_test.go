@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // etcd uses the same code for being too busy, which is temporary, and for being full, which is

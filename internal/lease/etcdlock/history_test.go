@@ -10,10 +10,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/history"
-	"github.com/hactl/hactl/internal/lease/history/linear"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/history/linear"
 )
 
 func leaseID(id int64) clientv3.LeaseID { return clientv3.LeaseID(id) }

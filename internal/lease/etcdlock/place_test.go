@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // Names as people write them. Only harmful ones are refused.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // Nothing is deleted if any of the keys has changed, and other singletons' keys never are.

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // An etcd that was restored to an older state uses the same revisions again. No holder or

@@ -1,4 +1,4 @@
-// Package history records the calls of a lease.Lock and their answers. Package linear judges
+// Package history records the calls of a lease.Lock and their answers. test/history/linear judges
 // such a history: it looks for an order in which a single lock could have given all these
 // answers.
 //

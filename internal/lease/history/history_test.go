@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
 )
 
 // tick is a clock that advances by a second each time it is read.

@@ -17,11 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMain(m *testing.M) {

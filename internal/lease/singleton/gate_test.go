@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // frozenLock is a lock whose renewals are never answered.

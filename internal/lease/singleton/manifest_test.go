@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
+	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // manifestTest has a Manifest on a lock in memory. Its pod "runs" while the file exists, and while

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func notifier(t *testing.T) *Notifier {

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func dialEtcd(t *testing.T, cluster *etcdtest.Cluster) *etcdlock.Client {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // standsBy writes its PID when it starts, and again when its lease begins.

@@ -17,8 +17,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"go.uber.org/goleak"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/mesh/meshtest"
+	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const patience = 2 * time.Minute

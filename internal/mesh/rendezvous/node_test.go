@@ -19,10 +19,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/mesh/meshtest"
+	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const patience = 2 * time.Minute

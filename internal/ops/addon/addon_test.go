@@ -21,7 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 const web = `apiVersion: apps/v1

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/mounts/mountstest"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/test/mountstest"
 )
 
 // Each case places the directories of kubeadm's etcd and of hactl as an administrator might. An undo must spare

@@ -16,8 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // recorder is a fake systemd that records its commands; other methods are not called.

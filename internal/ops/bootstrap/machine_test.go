@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/ops/bootstrap/hosttest"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hosttest"
 )
 
 type machine struct{ *hosttest.Machine }

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/mounts/mountstest"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/mountstest"
 )
 
 // etcd's own disk is emptied. Other mounts stay, and so do backups, wherever they are.

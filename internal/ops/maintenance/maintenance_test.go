@@ -10,10 +10,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 var (

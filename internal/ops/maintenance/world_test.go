@@ -16,11 +16,11 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }

@@ -19,10 +19,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func portOn(t *testing.T, addr net.Addr) config.Port {

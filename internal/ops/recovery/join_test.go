@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/agent"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // supervised is a host as its agent's supervisor sees it: only etcd runs.

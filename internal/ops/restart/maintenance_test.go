@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // besideMaintenance says who may take down a part of m1 while a master is in maintenance.

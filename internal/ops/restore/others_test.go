@@ -14,9 +14,9 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // serveAPI answers with the certificate of a new cluster's API server, and returns the port and that cluster's CA.

@@ -25,13 +25,13 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/ops/bootstrap/hosttest"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/hosttest"
 )
 
 type machine struct{ *hosttest.Machine }

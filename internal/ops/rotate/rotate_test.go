@@ -12,8 +12,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // A master that is not yet in this machine's configuration also has the old key.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }

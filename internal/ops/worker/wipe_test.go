@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/mounts/mountstest"
+	"github.com/hactl/hactl/test/mountstest"
 )
 
 func TestResetKeepsWhatIsOnVolumes(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/manifest"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestAddonsFromAnyMember(t *testing.T) {

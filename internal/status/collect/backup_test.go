@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // Information about the last backup is needed most when the quorum is lost.

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // background runs a daemon until the test ends.

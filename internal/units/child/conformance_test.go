@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 var (

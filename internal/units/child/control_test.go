@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 func TestProcessesAndSignalByName(t *testing.T) {

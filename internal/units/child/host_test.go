@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 // Bootstrap installs all units, but starts etcd alone: the others may only run once it is a voter.

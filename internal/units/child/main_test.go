@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 func TestParseMessage(t *testing.T) {

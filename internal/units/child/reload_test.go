@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 func TestReload(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 func notifying(u units.Unit) units.Unit { u.Notify = true; return u }

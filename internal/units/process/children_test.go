@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // family starts a shell script, and waits until it has n descendants.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func init() {

@@ -19,8 +19,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The test binary is also the stand-in, the entry, and the program.

@@ -17,7 +17,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/internal/units/unitstest"
+	"github.com/hactl/hactl/test/unitstest"
 )
 
 // prefixed gives the units of one test unique names on a shared host.

@@ -15,11 +15,11 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }

@@ -19,9 +19,9 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	masters "github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // narrow forwards connections to a server, and can cut one of them after a given amount of data.

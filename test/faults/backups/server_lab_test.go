@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

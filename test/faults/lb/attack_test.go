@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // attackEnv is set for the test binary when it runs as an attacker.

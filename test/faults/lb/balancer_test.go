@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // balancer is a running load balancer, ours or HAProxy.

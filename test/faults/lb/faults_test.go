@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // fault affects API servers, or hactl's balancer.

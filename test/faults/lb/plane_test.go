@@ -24,10 +24,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/firewall"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // patience is the time limit for each wait, on a slow machine.

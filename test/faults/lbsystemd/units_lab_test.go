@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

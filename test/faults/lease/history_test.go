@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/history"
-	"github.com/hactl/hactl/internal/lease/history/linear"
+	"github.com/hactl/hactl/test/history/linear"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // lockHistory has the requests of every podmaster, guard and ExecStopPost= to the lock, with the

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/lease/leasetest"
 	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // A program whose disk hangs cannot be killed. So its lock is not released when podmaster stops. The

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // hostFaults affect a podmaster that runs a command under systemd, its host, or the etcd member

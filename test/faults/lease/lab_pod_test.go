@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

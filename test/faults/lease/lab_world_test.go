@@ -18,11 +18,11 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestMain(m *testing.M) {

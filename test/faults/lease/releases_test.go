@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // During an upgrade, podmasters of the first release and of today share a lock. Today's have

@@ -19,12 +19,12 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/history/terms"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // world is an etcd, the candidates, and the sink behind their gates.

@@ -19,12 +19,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
-	"github.com/hactl/hactl/internal/etcdcluster/membertest"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // An API server works on while its own member is stopped, gone, and back.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 func TestPauseResumeAndTheirDryRuns(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 const old, young = "v1.36.3", "v1.37.3"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // children waits until pid has a child, and returns the pids of all its children.

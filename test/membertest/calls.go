@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,12 +13,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/hactl/hactl/internal/base/testwait"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
-	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Observed returns how many values a histogram has.
@@ -61,7 +63,7 @@ func WithDamagedLeader(t *testing.T) (bad *Master, good []*Master) {
 // NewRawKV returns a client that does not try again.
 func NewRawKV(t *testing.T, m *Master) clientv3.KV {
 	t.Helper()
-	conn, err := wire.Dial(m.Cfg.ClientURL, nil)
+	conn, err := grpc.NewClient("passthrough:///"+strings.TrimPrefix(m.Cfg.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

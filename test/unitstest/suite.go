@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Limit is how long a single step may take before the test fails.

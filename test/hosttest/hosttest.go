@@ -19,10 +19,10 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdtest"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // Machine is a machine in a directory. As a units.Host it runs a real etcd member, and only pretends to
