@@ -105,6 +105,7 @@ frontDoor:
   port: 6443                      # every balancer listens here
   sans: []                        # further names and addresses for the API servers' certificate
   #- virtual: false               # true: host is an address that keepalived, say, moves among the masters; all listen there
+  #- allAddresses: false          # true: each balancer listens on all addresses of its master, as kubeadm's API server does
   #- vip: 10.245.1.10             # a free address that hactl moves among the masters; for dual stack two, with a comma
   #- vipInterface: eth0           # by default the one in its subnet
   #- vipHooks:                    # for clouds and routed networks, in place of ARP and neighbour discovery

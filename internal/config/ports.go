@@ -86,6 +86,14 @@ func (c *Cluster) APIServerAddress(m Master) string { return hostPort(m.Address,
 // BalancerAddress is host:port of m's own load balancer.
 func (c *Cluster) BalancerAddress(m Master) string { return hostPort(m.Address, c.FrontDoor.Port) }
 
+// BalancerSockets returns where m's balancer listens. It can only get the virtual ones from systemd.
+func (c *Cluster) BalancerSockets(m Master) (own string, virtual []string) {
+	if c.FrontDoor.AllAddresses {
+		return hostPort("", c.FrontDoor.Port), nil
+	}
+	return c.BalancerAddress(m), c.VirtualAddresses()
+}
+
 // AgentAddress is host:port of m's agent API (mTLS).
 func (c *Cluster) AgentAddress(m Master) string { return hostPort(m.Address, c.Agent.Port) }
 

@@ -82,6 +82,9 @@ type FrontDoor struct {
 	// keepalived, so every master's balancer also listens there. As with Backup, Marshal omits it
 	// unless it is set.
 	Virtual bool `yaml:"virtual,omitempty"`
+	// AllAddresses means that a master's balancer listens on every address of its machine, as kubeadm's API
+	// server does.
+	AllAddresses bool `yaml:"allAddresses,omitempty"`
 	// VIP is an address that hactl moves, or an IPv4 and an IPv6 address with a comma between them.
 	VIP          string   `yaml:"vip,omitempty"`
 	VIPInterface string   `yaml:"vipInterface,omitempty"` // empty: the one in VIP's subnet

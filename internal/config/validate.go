@@ -65,6 +65,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.proxy(c.Proxy)
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
+	k.allAddresses(c)
 	k.vip(c)
 	k.kubernetes(c)
 	k.dns(c)

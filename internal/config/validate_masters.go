@@ -159,6 +159,18 @@ func (k *checker) frontDoor(f FrontDoor) {
 	}
 }
 
+// allAddresses checks that nothing else needs the balancer's port on a master.
+func (k *checker) allAddresses(c *Cluster) {
+	const field = "frontDoor.allAddresses"
+	switch {
+	case !c.FrontDoor.AllAddresses:
+	case c.FrontDoor.VIP != "":
+		k.bad(field, true, "frontDoor.vip needs a socket of its own: remove either; without allAddresses, clients must use a master's address or the virtual IP")
+	case len(c.Masters) > 1 && slices.ContainsFunc(c.Masters, func(m Master) bool { return m.MetricsAddress() == m.Address }):
+		k.bad(field, true, "masters with loopback addresses share a machine, so each can only listen on its own")
+	}
+}
+
 // virtual checks that the control-plane endpoint can move among the masters.
 func (k *checker) virtual(c *Cluster) {
 	const field = "frontDoor.virtual"

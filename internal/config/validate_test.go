@@ -79,6 +79,7 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.FrontDoor = FrontDoor{Host: "k8s.example.com", Port: 6443, Virtual: true} }, "frontDoor.virtual", "true", "k8s.example.com into frontDoor.sans"},
 		{func(c *Cluster) { c.FrontDoor = FrontDoor{Host: "127.0.0.1", Port: 6443, Virtual: true} }, "frontDoor.virtual", "true", "on every machine"},
 		{func(c *Cluster) { c.FrontDoor = FrontDoor{Host: "10.245.1.12", Port: 6443, Virtual: true} }, "frontDoor.virtual", "true", "a master's own address"},
+		{func(c *Cluster) { c.FrontDoor.AllAddresses, c.FrontDoor.VIP = true, "10.245.1.250" }, "frontDoor.allAddresses", "true", "remove either"},
 		{func(c *Cluster) { c.FrontDoor.Port = 0 }, "frontDoor.port", "0", "1 to 65535"},
 		{func(c *Cluster) { c.FrontDoor.Port = 65536 }, "frontDoor.port", "65536", "1 to 65535"},
 		{func(c *Cluster) { c.FrontDoor.SANs = []string{"a.b", "A.b"} }, "frontDoor.sans[1]", "A.b", "same as frontDoor.sans[0]"},

@@ -34,3 +34,16 @@ func TestOnlyNodesServeLoopback(t *testing.T) {
 		}
 	}
 }
+
+func TestAllAddressesNeedOneSocket(t *testing.T) {
+	c, l := config.Default(), layout.Layout{Root: t.TempDir()}
+	c.Masters = []config.Master{{Name: "m1", Address: "192.0.2.1"}}
+	c.FrontDoor.Host, c.FrontDoor.Virtual, c.FrontDoor.AllAddresses = "192.0.2.9", true, true
+	if err := atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var o Options
+	if o.OnMaster(l, c, "m1"); len(o.Listen) != 1 || o.Listen[0] != ":6443" || o.Virtual != nil || o.Loopback != "" {
+		t.Errorf("it listens at %q, %q and %q", o.Listen, o.Virtual, o.Loopback)
+	}
+}

@@ -45,14 +45,15 @@ func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string
 	}
 	o.Balancer.Master = true
 	if len(o.Listen) == 0 {
-		o.Listen, o.Virtual = []string{cluster.BalancerAddress(m)}, cluster.VirtualAddresses()
+		own, virtual := cluster.BalancerSockets(m)
+		o.Listen, o.Virtual = []string{own}, virtual
 		for _, a := range cluster.FrontDoor.VIPs() {
 			o.Balancer.Data.Virtual = append(o.Balancer.Data.Virtual, netip.AddrPortFrom(a, uint16(cluster.FrontDoor.Port)))
 		}
 		// Every node has the API at the same address. It is not in the socket unit, so that a master
 		// becomes a node by a reload, which interrupts no client. Masters that share a machine are no nodes.
 		_, err := os.Stat(filepath.Join(l.State(), layout.WorkerJournalName))
-		if ip := net.ParseIP(m.Address); (err == nil || cluster.MastersAreNodes()) && !ip.IsLoopback() {
+		if ip := net.ParseIP(m.Address); (err == nil || cluster.MastersAreNodes()) && !ip.IsLoopback() && !cluster.FrontDoor.AllAddresses {
 			o.Loopback = net.JoinHostPort("127.0.0.1", strconv.Itoa(cluster.FrontDoor.Port))
 		}
 	}

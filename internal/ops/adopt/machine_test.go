@@ -219,14 +219,6 @@ func TestResetSparesAMasterThatKubeadmHasBack(t *testing.T) {
 	}
 }
 
-func TestAnAPIServerWithOneAddressIsAwaitedThere(t *testing.T) {
-	s := session{cluster: config.Default(), self: config.Master{Address: "127.0.1.1"}}
-	s.before = &before{Pods: map[string]staticPod{plan.APIServer: {Argv: []string{plan.APIServer, "--bind-address=127.0.1.1"}}}}
-	if got := s.divertToBridge(); got != "127.0.1.1:6443" {
-		t.Error(got)
-	}
-}
-
 func TestAMemberThatDoesNotStartOnlyReturnsToAnOldCluster(t *testing.T) {
 	for _, c := range []struct {
 		own, peer string

@@ -26,7 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -252,17 +252,25 @@ func unhealthy(masters []config.Master, members []etcdadmin.MemberStatus, except
 
 // awaitReady waits until an API server is ready at host:port.
 func (s *session) awaitReady(ctx context.Context, address string) error {
-	api, err := kube.API(s.layout.Kubeconfig("admin"))
+	return s.until(ctx, func(ctx context.Context) error { return ready(ctx, s.layout, address) })
+}
+
+// ready asks over a new connection whether one of this cluster's API servers is ready at host:port.
+func ready(ctx context.Context, l layout.Layout, address string) error {
+	k, err := pki.ReadKubeconfig(l.Kubeconfig("admin"))
+	if err != nil {
+		return err
+	}
+	// Every API server's certificate has this name; kubeadm's lack the loopback addresses.
+	api, err := apiclient.New(apiclient.Config{Server: "https://" + address, ServerName: "kubernetes", CA: k.CA, Cert: k.Cert, Key: k.Key})
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	return s.until(ctx, func(ctx context.Context) error {
-		if api.At("https://"+address).Do(ctx, http.MethodGet, "/readyz", nil, nil) != nil {
-			return fmt.Errorf("the API is not ready at %s", address)
-		}
-		return nil
-	})
+	if api.Do(ctx, http.MethodGet, "/readyz", nil, nil) != nil { // the reason varies too much to be printed each time
+		return fmt.Errorf("the API is not ready at %s", address)
+	}
+	return nil
 }
 
 // bridgeUnit is an API server that serves at hactl's port while a master has no other there. It uses the
@@ -278,6 +286,9 @@ func (s *session) startBridge(ctx context.Context) (string, error) {
 		c.APIServer.ExtraArgs["etcd-servers"] = strings.Join(others, ",")
 		// The kubernetes Service has one port for all masters, and others may have nothing at this one yet.
 		c.APIServer.ExtraArgs["endpoint-reconciler-type"] = "none"
+	}
+	if c.FrontDoor.AllAddresses {
+		c.APIServer.ExtraArgs["bind-address"] = "0.0.0.0" // both families; see diversions
 	}
 	maps.Copy(c.APIServer.ExtraArgs, s.cluster.APIServer.ExtraArgs)
 	p, err := bootstrap.Plan(&c, s.self.Name, s.layout, master.Binaries{Hactl: s.cfg.Hactl, Podmaster: s.cfg.Podmaster, KubeBin: c.Kubernetes.BinDir})

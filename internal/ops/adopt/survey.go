@@ -153,17 +153,7 @@ func readNames(l layout.Layout, f *plan.Facts) error {
 	for _, ip := range cert.IPAddresses {
 		f.Names = append(f.Names, ip.String())
 	}
-	addresses, err := net.InterfaceAddrs()
-	if err != nil {
-		return err
-	}
-	for _, a := range addresses {
-		address, _, _ := strings.Cut(a.String(), "/")
-		f.Addresses = append(f.Addresses, address)
-	}
-	kubelet, err := pki.ReadKubeconfig(l.Kubeconfig("kubelet"))
-	f.KubeletServer = strings.TrimPrefix(kubelet.Server, "https://")
-	return err
+	return nil
 }
 
 // readDoors adds the files of HAProxy and keepalived.

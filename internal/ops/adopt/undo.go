@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,35 +167,20 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 	if _, err := s.bridgeBack(ctx); err != nil { // unless stop has done it
 		return "", err
 	}
-	direct := s.divertToBridge()
+	diverted := s.diversions(localAddresses())
+	if err := divert.Set(diverted); err != nil {
+		s.Say("requests to this master may fail while its API server starts: %v", err)
+	}
 	if err := units.StopInstalled(ctx, s.cfg.Host, bootstrap.Socket, master.Balancer); err != nil {
 		return "", err
 	}
 	if err := s.before.restore(s.before.Pods[plan.APIServer].File); err != nil {
 		return "", err
 	}
-	if err := s.awaitReady(ctx, direct); err != nil {
+	if err := s.awaitKubeadmsServer(ctx, diverted); err != nil {
 		return "", err
 	}
-	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert.Lift()
-}
-
-// divertToBridge spares clients the start of kubeadm's API server, which first lets them wait, and then
-// answers 403 until it has read the roles. It returns an address of that server which is not diverted.
-func (s *session) divertToBridge() (direct string) {
-	if s.alone() || !plan.ListensEverywhere(s.before.Pods[plan.APIServer].Argv) {
-		return s.cluster.BalancerAddress(s.self)
-	}
-	var from []netip.AddrPort
-	for _, address := range append(s.cluster.VirtualAddresses(), s.cluster.BalancerAddress(s.self)) {
-		a, _ := netip.ParseAddrPort(address) // the configuration is valid
-		from = append(from, a)
-	}
-	to, _ := netip.ParseAddrPort(s.cluster.APIServerAddress(s.self))
-	if err := divert.Set(to, from...); err != nil {
-		s.Say("requests to this master may fail while its API server starts: %v", err)
-	}
-	return fmt.Sprint("127.0.0.1:", s.cluster.FrontDoor.Port)
+	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert.Set(nil)
 }
 
 // returnControllers keeps the turn until they work, so that the last working ones are not stopped.

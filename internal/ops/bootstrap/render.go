@@ -47,7 +47,8 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 		case master.Agent:
 			s.Reads, s.Writes, s.Hidden = []string{c.APIServer.OwnAuthorization()}, agentDirs(c, l), nil
 		case master.Balancer:
-			s.Socket = &units.Socket{Description: "hactl front door", Addresses: append([]string{c.BalancerAddress(self)}, c.VirtualAddresses()...)}
+			own, virtual := c.BalancerSockets(self)
+			s.Socket = &units.Socket{Description: "hactl front door", Addresses: append([]string{own}, virtual...)}
 		}
 		plan.Services = append(plan.Services, h.Supervised(s))
 	}

@@ -60,6 +60,12 @@ func TestUnits(t *testing.T) {
 	if !strings.Contains(moves[Socket], "ListenStream=10.0.0.1:6443\nListenStream=10.0.0.10:6443\n") {
 		t.Errorf("a front door that moves:\n%s", moves[Socket])
 	}
+	all := render(t, func(c *config.Cluster) {
+		c.FrontDoor.Host, c.FrontDoor.Virtual, c.FrontDoor.AllAddresses = "10.0.0.10", true, true
+	})
+	if !strings.Contains(all[Socket], "ListenStream=6443\n") || strings.Count(all[Socket], "ListenStream=") != 1 {
+		t.Errorf("a second socket could not be bound beside the one for all addresses:\n%s", all[Socket])
+	}
 }
 
 // Secret files named by the configuration are visible to the agent, and to the unit whose command

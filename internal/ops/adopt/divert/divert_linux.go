@@ -2,6 +2,7 @@ package divert
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -17,58 +18,68 @@ const (
 	tcpSYN   = 0x02
 )
 
-// Set diverts new connections, also this machine's own, from those addresses that have the family of to.
-func Set(to netip.AddrPort, from ...netip.AddrPort) error {
-	var conn nftables.Conn
-	table, destination := &nftables.Table{Name: name, Family: nftables.TableFamilyIPv4}, uint32(16)
-	if to.Addr().Is6() {
-		table.Family, destination = nftables.TableFamilyIPv6, 24
+// Set diverts new connections, also this machine's own, from each key of routes to its value, which has the
+// same family. Other addresses are no longer diverted, but their connections go on.
+func Set(routes map[netip.AddrPort]netip.AddrPort) error {
+	return errors.Join(set(nftables.TableFamilyIPv4, routes), set(nftables.TableFamilyIPv6, routes))
+}
+
+// set changes one family's table, since a kernel may lack the other family.
+func set(family nftables.TableFamily, routes map[netip.AddrPort]netip.AddrPort) error {
+	var rules [][]expr.Any
+	for from, to := range routes {
+		if from.Addr().Is6() == (family == nftables.TableFamilyIPv6) {
+			rules = append(rules, rule(family, from, to))
+		}
 	}
-	conn.FlushTable(conn.AddTable(table))
+	var conn nftables.Conn
+	if len(rules) == 0 && !slices.ContainsFunc(tables(&conn), func(t *nftables.Table) bool { return t.Family == family }) {
+		return nil
+	}
+	table := conn.AddTable(&nftables.Table{Name: name, Family: family})
+	conn.FlushTable(table)
 	for hookName, hook := range map[string]*nftables.ChainHook{"prerouting": nftables.ChainHookPrerouting, "output": nftables.ChainHookOutput} {
 		chain := conn.AddChain(&nftables.Chain{Table: table, Name: hookName, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: nftables.ChainPriorityRef(priority)})
-		for _, f := range from {
-			if f.Addr().BitLen() != to.Addr().BitLen() {
-				continue
-			}
-			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(
-				opensConnection(),
-				has(expr.PayloadBaseNetworkHeader, destination, f.Addr().AsSlice()),
-				has(expr.PayloadBaseTransportHeader, 2, port(f)),
-				[]expr.Any{
-					&expr.Immediate{Register: 1, Data: to.Addr().AsSlice()},
-					&expr.Immediate{Register: 2, Data: port(to)},
-					&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(table.Family), RegAddrMin: 1, RegProtoMin: 2},
-				},
-			)})
+		for _, exprs := range rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
 		}
 	}
+	// For connections that were diverted, the kernel needs those chains, and some rule that uses connection tracking.
+	unused := conn.AddChain(&nftables.Chain{Table: table, Name: "keep-tracking"})
+	conn.AddRule(&nftables.Rule{Table: table, Chain: unused, Exprs: []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATE}}})
 	return commit(&conn)
 }
 
-// Lift lets new connections through again. Diverted ones go on: for them, the kernel needs the empty chains,
-// and some rule that uses connection tracking.
-func Lift() error {
-	return change(func(conn *nftables.Conn, table *nftables.Table) {
-		conn.FlushTable(table)
-		unused := conn.AddChain(&nftables.Chain{Table: table, Name: "keep-tracking"})
-		conn.AddRule(&nftables.Rule{Table: table, Chain: unused, Exprs: []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATE}}})
-	})
+func rule(family nftables.TableFamily, from, to netip.AddrPort) []expr.Any {
+	destination := uint32(16) // its offset in the IP header
+	if family == nftables.TableFamilyIPv6 {
+		destination = 24
+	}
+	return slices.Concat(
+		opensConnection(),
+		has(expr.PayloadBaseNetworkHeader, destination, from.Addr().AsSlice()),
+		has(expr.PayloadBaseTransportHeader, 2, port(from)),
+		[]expr.Any{
+			&expr.Immediate{Register: 1, Data: to.Addr().AsSlice()},
+			&expr.Immediate{Register: 2, Data: port(to)},
+			&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(family), RegAddrMin: 1, RegProtoMin: 2},
+		},
+	)
 }
 
-// Remove deletes the table, which may break diverted connections.
-func Remove() error { return change((*nftables.Conn).DelTable) }
-
-// change does nothing if there is no table.
-func change(do func(*nftables.Conn, *nftables.Table)) error {
+// Remove deletes the tables, which may break diverted connections.
+func Remove() error {
 	var conn nftables.Conn
-	tables, _ := conn.ListTables() // without nftables, Set has failed too
-	for _, table := range tables {
-		if table.Name == name {
-			do(&conn, table)
-		}
+	for _, table := range tables(&conn) {
+		conn.DelTable(table)
 	}
 	return commit(&conn)
+}
+
+// tables returns those that Set has made.
+func tables(conn *nftables.Conn) []*nftables.Table {
+	all, _ := conn.ListTables() // without nftables, Set has failed too
+	return slices.DeleteFunc(all, func(t *nftables.Table) bool { return t.Name != name })
 }
 
 func commit(conn *nftables.Conn) error {

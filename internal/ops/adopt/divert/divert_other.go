@@ -8,10 +8,7 @@ import (
 )
 
 // Set needs Linux.
-func Set(netip.AddrPort, ...netip.AddrPort) error { return errors.ErrUnsupported }
-
-// Lift has nothing to do.
-func Lift() error { return nil }
+func Set(map[netip.AddrPort]netip.AddrPort) error { return errors.ErrUnsupported }
 
 // Remove has nothing to do.
 func Remove() error { return nil }

@@ -28,28 +28,43 @@ func TestMain(m *testing.M) {
 	}
 }
 
+type routes = map[netip.AddrPort]netip.AddrPort
+
 func TestOnlyNewConnectionsChangeTheirWay(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
 		from, to, other := serve(t, host), serve(t, host), serve(t, host)
-		must(t, Lift())
+		must(t, Set(nil))
 		old := dial(t, from)
 		reaches(t, old, from)
 		for range 2 {
-			must(t, Set(to, from, netip.MustParseAddrPort("127.0.0.2:1")))
+			must(t, Set(routes{from: to}))
 		}
 		diverted := dial(t, from)
 		reaches(t, diverted, to)
 		reaches(t, old, from)
 		reaches(t, dial(t, other), other)
 
-		must(t, Lift())
+		must(t, Set(nil))
 		reaches(t, diverted, to)
 		reaches(t, dial(t, from), from)
 
-		must(t, Set(to, from))
+		must(t, Set(routes{from: to}))
 		must(t, Remove())
 		reaches(t, dial(t, from), from)
 	}
+}
+
+func TestOneFamilyIsLiftedBeforeTheOther(t *testing.T) {
+	from4, to4, from6, to6 := serve(t, "127.0.0.1"), serve(t, "127.0.0.1"), serve(t, "[::1]"), serve(t, "[::1]")
+	must(t, Set(routes{from4: to4, from6: to6}))
+	diverted := dial(t, from6)
+	reaches(t, diverted, to6)
+	must(t, Set(routes{from4: to4}))
+	reaches(t, diverted, to6)
+	reaches(t, dial(t, from6), from6)
+	reaches(t, dial(t, from4), to4)
+	must(t, Remove())
+	reaches(t, dial(t, from4), from4)
 }
 
 func must(t *testing.T, err error) {

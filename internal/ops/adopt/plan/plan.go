@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,9 +32,6 @@ type Facts struct {
 	Names []string
 	// Doors are the configurations of HAProxy and keepalived on this master, by file.
 	Doors map[string]*frontdoor.Door
-	// Addresses are this master's. KubeletServer is the host:port at which its kubelet uses the API.
-	Addresses     []string
-	KubeletServer string
 	// Resolved are the addresses of the control-plane endpoint, if that is a name.
 	Resolved []string
 }
@@ -108,7 +104,7 @@ func Make(f Facts) Plan {
 			p.Cluster = read // with the defaults that the file will have
 		}
 	}
-	p.differs("The API servers move to port %d, and hactl's balancers take port %d, on each master's own address but not on 127.0.0.1. "+
+	p.differs("The API servers move to port %d, and hactl's balancers take port %d. "+
 		"Pods reach the kubernetes Service at port %[1]d: allow it in firewalls and NetworkPolicies.", c.APIServer.Port, c.FrontDoor.Port)
 	p.differs("The masters need the ports %d, %d and %d among each other.", c.Agent.Port, c.Agent.GossipPort, c.Agent.JoinPort)
 	p.differs("The control plane runs as systemd units: its pods leave kube-system, and its logs are in hactl logs.")
@@ -137,7 +133,7 @@ func (p *Plan) masters(f Facts) []master {
 		pod := f.Manifests[file]
 		switch name := pod.Component(); {
 		case strings.HasPrefix(pod.Metadata.Name, "kube-vip"):
-			p.Refuse("let keepalived hold its address, and remove this manifest; after hactl adopt commit, frontDoor.vip can replace keepalived", "%s: kube-vip needs the API server at 127.0.0.1, where hactl's does not listen", file)
+			p.differs("kube-vip stays in use. It reads admin.conf only when it starts: restart it after hactl has renewed that file, or rotated the CA.")
 		case name == "":
 		case own[name].Component() != "":
 			p.Refuse("move the copy out of that directory: the kubelet starts every file there", "%s is a second manifest of %s", file, name)
@@ -256,6 +252,7 @@ func (p *Plan) imported(doc map[string]any, m master, all []master) *config.Clus
 		c.Masters = append(c.Masters, config.Master{Name: each.name(), Address: each.address()})
 	}
 	c.FrontDoor.Port, _ = strconv.Atoi(cmp.Or(m[APIServer].Flag("secure-port"), "6443")) // Validate reports 0
+	c.FrontDoor.AllAddresses = ListensEverywhere(m[APIServer].Argv())
 	return c
 }
 
@@ -273,7 +270,6 @@ func (p *Plan) endpoint(f Facts) {
 	if samePort && !isMaster(host) {
 		c.FrontDoor.Host = host
 	}
-	targets := map[string]string{f.KubeletServer: "the kubelet"}
 	for _, file := range slices.Sorted(maps.Keys(f.Doors)) {
 		d := f.Doors[file]
 		concerned := slices.ContainsFunc(d.Servers, func(s frontdoor.Server) bool { return s.Port == c.FrontDoor.Port })
@@ -282,23 +278,6 @@ func (p *Plan) endpoint(f Facts) {
 		}
 		if concerned {
 			p.differs("%s stays in use: hactl neither changes nor replaces it.", file)
-		}
-		for _, server := range d.Servers {
-			targets[net.JoinHostPort(server.Host, strconv.Itoa(server.Port))] = file
-		}
-	}
-	for _, a := range append([]string{host}, f.Resolved...) {
-		if samePort {
-			targets[net.JoinHostPort(a, strconv.Itoa(c.FrontDoor.Port))] = "controlPlaneEndpoint"
-		}
-	}
-	// kubeadm's API server listens on all addresses of its machine, hactl's balancer on these.
-	for _, target := range slices.Sorted(maps.Keys(targets)) {
-		h, port, _ := net.SplitHostPort(target)
-		a, _ := netip.ParseAddr(h)
-		here := h == "localhost" || a.IsLoopback() || slices.Contains(f.Addresses, h)
-		if here && port == strconv.Itoa(c.FrontDoor.Port) && !isMaster(h) && (!c.FrontDoor.Virtual || h != c.FrontDoor.Host) {
-			p.Refuse("use the master's advertised address, or one that keepalived moves", "%s uses the API at %s, where hactl would not listen", targets[target], target)
 		}
 	}
 	serviceIP, _ := c.Kubernetes.ServiceIP()

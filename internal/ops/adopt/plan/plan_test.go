@@ -37,8 +37,8 @@ func written(t *testing.T, lines string) Facts {
 	dir := t.TempDir()
 	f := Facts{
 		Kubeadm:   "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: " + version + "\n" + lines,
-		Manifests: map[string]Pod{}, Addresses: []string{"127.0.0.1", "192.0.2.1"}, KubeletServer: "192.0.2.1:6443",
-		Names: []string{"m1", "kubernetes", "kubernetes.default.svc.cluster.local", "10.96.0.1", "192.0.2.1"},
+		Manifests: map[string]Pod{},
+		Names:     []string{"m1", "kubernetes", "kubernetes.default.svc.cluster.local", "10.96.0.1", "192.0.2.1"},
 	}
 	ok(os.WriteFile(filepath.Join(dir, "config"), []byte(f.Kubeadm+`
 ---
@@ -171,9 +171,23 @@ func TestWhatIsKept(t *testing.T) {
 			name: "keepalived, and HAProxy at another port", kubeadm: "controlPlaneEndpoint: api.example.test:8443",
 			change: func(f *Facts) {
 				door(frontdoor.Door{Virtual: []string{"192.0.2.9"}})(f)
-				f.Resolved, f.Addresses, f.Names = []string{"192.0.2.9"}, append(f.Addresses, "192.0.2.9"), append(f.Names, "api.example.test")
+				f.Resolved, f.Names = []string{"192.0.2.9"}, append(f.Names, "api.example.test")
 			},
 			want: []string{"host: 192.0.2.9", "virtual: true", "- api.example.test", "door.conf stays in use"},
+		},
+		{
+			name: "kube-vip", kubeadm: "controlPlaneEndpoint: 192.0.2.9",
+			change: func(f *Facts) {
+				var pod Pod
+				pod.Metadata.Name = "kube-vip"
+				f.Manifests["vip.yaml"] = pod
+			},
+			want: []string{"host: 192.0.2.9", "allAddresses: true", "kube-vip stays in use"},
+		},
+		{
+			name:   "HAProxy in front of localhost",
+			change: door(frontdoor.Door{Servers: []frontdoor.Server{{HostPort: frontdoor.HostPort{Host: "localhost", Port: 6443}}}}),
+			want:   []string{"allAddresses: true", "door.conf stays in use"},
 		},
 		{name: "a balancer elsewhere", kubeadm: "controlPlaneEndpoint: 192.0.2.9", want: []string{"host: 192.0.2.9"}},
 		{name: "too old to encrypt", change: func(f *Facts) {
@@ -207,11 +221,6 @@ func TestWhatIsRefused(t *testing.T) {
 		{want: "etcd has no member m3", change: func(f *Facts) { f.Members = f.Members[:2] }},
 		{want: "has no static pod etcd", change: func(f *Facts) { delete(f.Manifests, "etcd.yaml") }},
 		{want: "old.bak is a second manifest", change: func(f *Facts) { f.Manifests["old.bak"] = f.Manifests["etcd.yaml"] }},
-		{want: "kube-vip needs", change: func(f *Facts) {
-			var pod Pod
-			pod.Metadata.Name = "kube-vip"
-			f.Manifests["vip.yaml"] = pod
-		}},
 		{want: "m1 and m2 differ in apiServer.extraArgs.v", change: func(f *Facts) {
 			c := f.Mirrors[5].Spec.Containers[0]
 			c.Args = []string{"--v=4"}
@@ -222,9 +231,6 @@ func TestWhatIsRefused(t *testing.T) {
 			c.Image = "registry.example.test:5000/kube-apiserver:v1.36.3"
 			f.Mirrors[5].Spec.Containers = []container{c}
 		}},
-		{want: "the kubelet uses the API at 127.0.0.1:6443", change: func(f *Facts) { f.KubeletServer = "127.0.0.1:6443" }},
-		{want: "door.conf uses the API at localhost:6443", change: door(frontdoor.Door{Servers: []frontdoor.Server{{HostPort: frontdoor.HostPort{Host: "localhost", Port: 6443}}}})},
-		{want: "controlPlaneEndpoint uses the API at 192.0.2.9", kubeadm: "controlPlaneEndpoint: 192.0.2.9", change: func(f *Facts) { f.Addresses = append(f.Addresses, "192.0.2.9") }},
 		{want: "--config", kubeadm: args("scheduler", "config=/etc/kubernetes/scheduler.yaml")},
 		{want: "etcd-servers-overrides", kubeadm: args("apiServer", "etcd-servers-overrides=/events#https://192.0.2.8:2379")},
 		{want: "--anonymous-auth=false", kubeadm: args("apiServer", "anonymous-auth=false")},
@@ -255,6 +261,8 @@ func TestDepartures(t *testing.T) {
 			c.Name, c.Etcd.Backup.Keep, c.FrontDoor.SANs = "other", 3, append(c.FrontDoor.SANs, "more.example.test")
 		},
 		"singletons.kube-controller-manager.extraArgs.leader-elect singletons.kube-scheduler.extraArgs.leader-elect": Make(f).Elections.Join,
+
+		"frontDoor.allAddresses": func(c *config.Cluster) { c.FrontDoor.AllAddresses = false },
 
 		"frontDoor.sans":     func(c *config.Cluster) { c.FrontDoor.SANs = nil },
 		"kubernetes.version": func(c *config.Cluster) { c.Kubernetes.Version = "v1.38.0" },
