@@ -13,11 +13,10 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/settings"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/collect"
 )
@@ -72,21 +71,13 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := pki.New(pki.Config{Dir: o.Layout.PKI(), Cluster: cluster.Name})
-	if err != nil {
-		return nil, err
-	}
-	key, err := keys.ReadGossipKey()
+	key, err := connect.GossipKey(o.Layout)
 	if err != nil {
 		return nil, pki.WithHint(err)
 	}
-	conf, err := master.EtcdTLS(o.Layout)
+	client, err := connect.Etcd(o.Layout, cluster.EtcdClientURLs()...)
 	if err != nil {
 		return nil, pki.WithHint(err)
-	}
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: cluster.EtcdClientURLs(), TLS: conf})
-	if err != nil {
-		return nil, err
 	}
 	defer client.Close()
 	store, err := addons.NewStore(client, key)

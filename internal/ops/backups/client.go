@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // Config says on which master a Client works.
@@ -53,11 +53,7 @@ func Open(cfg Config) (c *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	store, err := pki.New(pki.Config{Dir: l.PKI()})
-	if err != nil {
-		return nil, err
-	}
-	gossip, err := store.ReadGossipKey()
+	gossip, err := connect.GossipKey(l)
 	if err != nil {
 		return nil, err
 	}

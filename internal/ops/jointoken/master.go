@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 )
@@ -100,11 +101,7 @@ func open(o Options) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	store, err := pki.New(pki.Config{Dir: o.Layout.PKI(), Cluster: cluster.Name})
-	if err != nil {
-		return nil, err
-	}
-	key, err := store.ReadGossipKey()
+	key, err := connect.GossipKey(o.Layout)
 	if err != nil {
 		return nil, err
 	}
@@ -123,11 +120,7 @@ func (t *session) connect() (*clientv3.Client, error) {
 	if t.Etcd != nil {
 		return etcdclient.New(*t.Etcd)
 	}
-	conf, err := master.EtcdTLS(t.Layout)
-	if err != nil {
-		return nil, err
-	}
-	return etcdclient.New(etcdclient.Config{Endpoints: t.cluster.EtcdClientURLs(), TLS: conf})
+	return connect.Etcd(t.Layout, t.cluster.EtcdClientURLs()...)
 }
 
 func (t *session) close() { _ = t.client.Close() }

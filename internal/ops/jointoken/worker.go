@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -25,9 +26,9 @@ func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, un
 	if err != nil {
 		return t, pki.WithHint(err)
 	}
-	api, err := kube.API(l.Kubeconfig("super-admin"))
+	api, err := connect.API(l)
 	if err != nil {
-		return t, pki.WithHint(err)
+		return t, err
 	}
 	defer api.Close()
 	// An agent publishes this too, but the machine may join before it has done so.
@@ -89,9 +90,9 @@ func listWorkers(ctx context.Context, o Options) []joining.Token {
 
 // RevokeWorkers revokes the worker join tokens with the given IDs. Nodes that joined with them stay.
 func RevokeWorkers(ctx context.Context, o Options, ids []string) error {
-	api, err := kube.API(o.Layout.Kubeconfig("super-admin"))
+	api, err := connect.API(o.Layout)
 	if err != nil {
-		return pki.WithHint(err)
+		return err
 	}
 	defer api.Close()
 	if o.DryRun {

@@ -11,13 +11,11 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
@@ -74,16 +72,16 @@ func newSession(o Options, cluster *config.Cluster) *session {
 
 // connected calls f with a session on a master.
 func connected[T any](ctx context.Context, o Options, f func(context.Context, *session) (*T, error)) (*T, error) {
-	cluster, store, err := upgrade.Connect(o.Layout)
+	cluster, etcd, err := connect.Cluster(o.Layout)
 	if err != nil {
 		return nil, pki.WithHint(err)
 	}
-	defer store.Close()
+	defer etcd.Close()
 	s := newSession(o, cluster)
-	s.etcd = store.Client
+	s.etcd = etcd
 	s.report = func(ctx context.Context) (*status.Report, error) { return api.ClusterReport(ctx, cluster, o.Layout) }
-	if s.api, err = kube.API(o.Layout.Kubeconfig("super-admin")); err != nil {
-		return nil, pki.WithHint(err)
+	if s.api, err = connect.API(o.Layout); err != nil {
+		return nil, err
 	}
 	defer s.api.Close()
 	if o.Timeout > 0 {
@@ -125,29 +123,16 @@ func (s *session) plan(step, note string) {
 // until calls f until there is nothing left to wait for. An error without an exit code is a reason to wait, too:
 // servers come and go during maintenance.
 func (s *session) until(ctx context.Context, hint string, f func(context.Context) (waits string, err error)) error {
-	last := "the cluster does not respond"
-	for {
-		waits, err := f(ctx)
-		switch _, final := errors.AsType[*exitcode.Error](err); {
-		case final:
-			return err
-		case err != nil:
-			waits = err.Error()
-		case waits == "":
-			return nil
-		}
-		if ctx.Err() == nil { // otherwise everything seems to be down
-			last = plain.Text(waits)
-			s.SayWaiting(last)
-		}
-		if sleep.For(ctx, s.pause) {
-			continue
-		}
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return exitcode.Errorf(exitcode.TimedOut, "still waiting: %s", last).WithHint("%s", hint)
-		}
-		return exitcode.Errorf(exitcode.Failed, "%w", context.Cause(ctx)).WithHint("%s", hint)
-	}
+	return steps.Wait{
+		Every: s.pause, Passing: steps.Uncoded, Unanswered: errors.New("the cluster does not respond"),
+		Say: func(why string) { s.SayWaiting(plain.Text(why)) },
+		Ended: func(ctx context.Context, reason error) error {
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return exitcode.Errorf(exitcode.TimedOut, "still waiting: %s", plain.Text(reason.Error())).WithHint("%s", hint)
+			}
+			return exitcode.Errorf(exitcode.Failed, "%w", context.Cause(ctx)).WithHint("%s", hint)
+		},
+	}.Until(ctx, f)
 }
 
 // errChanged makes until try again.

@@ -1,8 +1,9 @@
-// Package steps runs a command that changes a machine as a list of named steps, and has the lock
-// that allows only one such command at a time.
+// Package steps has what every command needs to do its work in front of a user: a Runner, which runs a list of
+// named steps and prints the progress; Wait, the one way to wait; Confirm, the question; and the Lock that
+// allows only one command at a time to change a machine. Package connect has a command's clients.
 //
 // Every step must detect work that is already done. An interrupted command is then continued by
 // running it again, from the first step.
 //
-// Upgrades and rotations do not use this package: their state is cluster-wide, in etcd.
+// Upgrades and rotations have no list of steps: their state is cluster-wide, in etcd.
 package steps
