@@ -11,13 +11,11 @@ import (
 	"sync"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/settings"
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/base/pressure"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -30,8 +28,6 @@ const (
 	renewEvery = 3 * time.Second
 	stopTime   = 2 * time.Second
 
-	// watchTime is how long one watch lasts. After a restore it would wait for a revision that is gone.
-	watchTime = time.Minute
 	// requestTime limits a round of requests to etcd, retryTime is the pause after one that has failed.
 	requestTime = 30 * time.Second
 	retryTime   = 2 * time.Second
@@ -124,7 +120,13 @@ func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(conte
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watching.Go(func() { p.watch(ctx, prefix, changed) })
+	signal := func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+	watching.Go(func() { etcdrecord.Notify(ctx, p.Settings.Client, prefix, signal) })
 	var retry <-chan time.Time
 	for said := ""; ; {
 		select {
@@ -142,24 +144,6 @@ func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(conte
 			fallthrough
 		default:
 			retry = time.After(retryTime)
-		}
-	}
-}
-
-// watch signals when a watch begins, after which a read misses nothing, and at each change.
-func (p *Parts) watch(ctx context.Context, prefix string, changed chan<- struct{}) {
-	for {
-		began := time.Now()
-		limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), watchTime)
-		for range p.Settings.Client.Watch(limited, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify()) {
-			select {
-			case changed <- struct{}{}:
-			default:
-			}
-		}
-		cancel()
-		if !sleep.For(ctx, max(0, time.Second-time.Since(began))) || ctx.Err() != nil {
-			return
 		}
 	}
 }

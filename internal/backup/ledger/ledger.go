@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -173,59 +174,48 @@ func Remembered(ctx context.Context, member *clientv3.Client) (State, int64, err
 	return read(ctx, member, clientv3.WithSerializable())
 }
 
-func read(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOption) (s State, revision int64, err error) {
-	resp, err := client.Get(ctx, stateKey, opts...)
-	if err != nil {
-		return s, 0, fmt.Errorf("read the state of the backups from etcd: %w", err)
-	}
-	if len(resp.Kvs) == 0 {
-		return s, 0, nil
-	}
-	if err := json.Unmarshal(resp.Kvs[0].Value, &s); err != nil {
-		return s, 0, fmt.Errorf("read the state of the backups from etcd: %w", err)
-	}
-	revision = resp.Kvs[0].ModRevision
-	restored, err := restoredSince(ctx, client, revision, opts...)
-	if restored {
-		s = s.afterRestore()
-	}
-	return s, revision, err
+func stateRecord(client *clientv3.Client) etcdrecord.Key[State] {
+	return etcdrecord.Key[State]{KV: client, Name: stateKey, What: "the state of the backups"}
 }
 
-// restoredSince reports whether the cluster was restored from a backup after the revision. A
-// recovery does not count: it keeps the cluster's last state.
-func restoredSince(ctx context.Context, client *clientv3.Client, revision int64, opts ...clientv3.OpOption) (bool, error) {
+func read(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOption) (State, int64, error) {
+	e, err := stateRecord(client).Get(ctx, opts...)
+	if err != nil {
+		return e.Value, 0, err
+	}
+	err = e.Value.noteRestore(ctx, client, e.Revision, opts...)
+	return e.Value, e.Revision, err
+}
+
+// noteRestore corrects a state that was written at the revision, if the cluster was restored from a backup
+// after that. A recovery does not count: it keeps the cluster's last state.
+func (s *State) noteRestore(ctx context.Context, client *clientv3.Client, revision int64, opts ...clientv3.OpOption) error {
+	if revision == 0 {
+		return nil
+	}
 	resp, err := client.Get(ctx, generations, append(opts, clientv3.WithPrefix())...)
 	if err != nil {
-		return false, fmt.Errorf("read from etcd when the cluster was restored: %w", err)
+		return fmt.Errorf("read from etcd when the cluster was restored: %w", err)
 	}
-	return slices.ContainsFunc(resp.Kvs, func(kv *mvccpb.KeyValue) bool {
+	if slices.ContainsFunc(resp.Kvs, func(kv *mvccpb.KeyValue) bool {
 		var g struct{ Cause string }
 		return kv.ModRevision > revision && json.Unmarshal(kv.Value, &g) == nil && g.Cause == "restored"
-	}), nil
+	}) {
+		*s = s.afterRestore()
+	}
+	return nil
 }
 
 // Update changes the state. change may be called more than once.
 func (l *Ledger) Update(ctx context.Context, change func(*State)) error {
-	for {
-		s, revision, err := read(ctx, l.client)
-		if err != nil {
-			return err
+	_, err := stateRecord(l.client).Update(ctx, func(s *State, revision int64) error {
+		err := s.noteRestore(ctx, l.client, revision)
+		if err == nil {
+			change(s)
 		}
-		change(&s)
-		value, err := json.Marshal(s)
-		if err != nil {
-			return err
-		}
-		txn, err := l.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(stateKey), "=", revision)).
-			Then(clientv3.OpPut(stateKey, string(value))).Commit()
-		if err != nil {
-			return fmt.Errorf("write the state of the backups to etcd: %w", err)
-		}
-		if txn.Succeeded {
-			return nil
-		}
-	}
+		return err
+	})
+	return err
 }
 
 // Lock excludes other programs that do the same, Saving or TestRestoring, until the returned func is called

@@ -9,10 +9,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/etcdclient"
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // Key is the record's key in etcd.
@@ -30,85 +30,47 @@ type Store struct{ Client *clientv3.Client }
 // Connect loads the configuration of the master in l, and connects to its cluster's etcd. The caller
 // closes the Store.
 func Connect(l layout.Layout) (*config.Cluster, Store, error) {
-	cluster, err := config.Load(l)
-	if err != nil {
-		return nil, Store{}, err
-	}
-	conf, err := master.EtcdTLS(l)
-	if err != nil {
-		return nil, Store{}, err
-	}
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: cluster.EtcdClientURLs(), TLS: conf})
+	cluster, client, err := connect.Cluster(l)
 	return cluster, Store{client}, err
 }
 
 // Close closes the client.
 func (s Store) Close() { _ = s.Client.Close() }
 
-// Read returns the record, or ErrNone.
-func (s Store) Read(ctx context.Context) (Record, error) {
-	r, _, err := s.read(ctx)
-	return r, err
+func (s Store) key() etcdrecord.Key[Record] {
+	return etcdrecord.Key[Record]{KV: s.Client, Name: Key, What: "the upgrade", Timeout: callTimeout, Decode: decode}
 }
 
-func (s Store) read(ctx context.Context, opts ...clientv3.OpOption) (Record, int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	resp, err := s.Client.Get(ctx, Key, opts...)
-	if err != nil {
-		return Record{}, 0, fmt.Errorf("read the upgrade from etcd: %w", err)
-	}
-	if len(resp.Kvs) == 0 {
-		return Record{}, 0, ErrNone
-	}
-	var r Record
-	if err := json.Unmarshal(resp.Kvs[0].Value, &r); err != nil {
-		return r, 0, fmt.Errorf("read the upgrade from etcd: %w", err)
+// decode refuses a record that this release could not carry out.
+func decode(value []byte) (r Record, err error) {
+	if err := json.Unmarshal(value, &r); err != nil {
+		return r, fmt.Errorf("read the upgrade from etcd: %w", err)
 	}
 	if r.Format < format || r.Format > formatEmulation {
-		return r, 0, fmt.Errorf("read the upgrade from etcd: it has format %d, and this hactl knows %d to %d", r.Format, format, formatEmulation)
+		return r, fmt.Errorf("read the upgrade from etcd: it has format %d, and this hactl knows %d to %d", r.Format, format, formatEmulation)
 	}
-	return r, resp.Kvs[0].ModRevision, nil
+	return r, nil
 }
+
+// Read returns the record, or ErrNone.
+func (s Store) Read(ctx context.Context) (Record, error) { return s.read(ctx) }
 
 // Peek is Read without a quorum: the record may be slightly out of date.
 func (s Store) Peek(ctx context.Context) (Record, error) {
-	r, _, err := s.read(ctx, clientv3.WithSerializable())
-	return r, err
+	return s.read(ctx, clientv3.WithSerializable())
+}
+
+func (s Store) read(ctx context.Context, opts ...clientv3.OpOption) (Record, error) {
+	e, err := s.key().Get(ctx, opts...)
+	if err == nil && e.Revision == 0 {
+		err = ErrNone
+	}
+	return e.Value, err
 }
 
 // Change calls change to modify the record, writes the result to etcd, and returns it. If somebody
 // else has written the record meanwhile, it starts again with the new one. If there is no record,
 // change gets a zero one. If change returns an error, nothing is written.
 func (s Store) Change(ctx context.Context, change func(*Record) error) (Record, error) {
-	for {
-		r, revision, err := s.read(ctx)
-		if err != nil && !errors.Is(err, ErrNone) {
-			return r, err
-		}
-		if err := change(&r); err != nil {
-			return r, err
-		}
-		text, err := json.Marshal(r)
-		if err != nil {
-			return r, fmt.Errorf("write the upgrade to etcd: %w", err)
-		}
-		written, err := s.swap(ctx, revision, string(text))
-		if err != nil {
-			return r, fmt.Errorf("write the upgrade to etcd: %w", err)
-		}
-		if written {
-			return r, nil
-		}
-	}
-}
-
-func (s Store) swap(ctx context.Context, revision int64, text string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	resp, err := s.Client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(Key), "=", revision)).Then(clientv3.OpPut(Key, text)).Commit()
-	if err != nil {
-		return false, err
-	}
-	return resp.Succeeded, nil
+	return s.key().Update(ctx, func(r *Record, _ int64) error { return change(r) })
 }

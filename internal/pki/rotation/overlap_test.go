@@ -23,12 +23,12 @@ func TestOverlapPausesBeforeAndAfterIssue(t *testing.T) {
 	}
 	for _, stage := range []Stage{Trust, Issue} {
 		err := r.Run(ctx)
-		now, getErr := r.Store.get(ctx)
-		if later := (*PostponedError)(nil); !errors.As(err, &later) || getErr != nil || now.order.Stage != stage {
-			t.Fatalf("%v, %v, at %+v; want a pause at %s", err, getErr, now.order, stage)
+		now, getErr := r.Store.order.Get(ctx)
+		if later := (*PostponedError)(nil); !errors.As(err, &later) || getErr != nil || now.Value.Stage != stage {
+			t.Fatalf("%v, %v, at %+v; want a pause at %s", err, getErr, now.Value, stage)
 		}
-		now.order.Used = now.order.Used.Add(-time.Hour)
-		if _, err := r.Store.put(ctx, *now.order, now.revision); err != nil {
+		now.Value.Used = now.Value.Used.Add(-time.Hour)
+		if _, err := r.Store.put(ctx, *now.Value, now.Revision); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -92,11 +92,11 @@ func (r *Rotation) step(ctx context.Context, o Order, revision int64, renewed bo
 	if err != nil {
 		return step{}, err.Error()
 	}
-	now, err := r.Store.get(ctx)
+	now, err := r.Store.order.Get(ctx)
 	if err != nil {
 		return step{}, err.Error()
 	}
-	if now.revision != revision {
+	if now.Revision != revision {
 		return step{do: giveUp}, ""
 	}
 	reports, err := r.Store.reports(ctx)
@@ -113,22 +113,22 @@ func (r *Rotation) step(ctx context.Context, o Order, revision int64, renewed bo
 // open writes the first order of this run to etcd, that of an interrupted rotation or a new one,
 // and returns it.
 func (r *Rotation) open(ctx context.Context) (Order, int64, error) {
-	last, err := r.Store.get(ctx)
+	last, err := r.Store.order.Get(ctx)
 	if err != nil {
 		return Order{}, 0, err
 	}
 	var o Order
-	if last.order != nil && last.order.Stage != Done {
-		o = last.order.reopened(last.cluster)
-		r.say(fmt.Sprintf("continuing the rotation that %s was running at %s", last.order.By, last.order.At.Format(time.RFC3339)))
+	if last.Value != nil && last.Value.Stage != Done {
+		o = last.Value.reopened(last.Cluster)
+		r.say(fmt.Sprintf("continuing the rotation that %s was running at %s", last.Value.By, last.Value.At.Format(time.RFC3339)))
 	} else if o, err = r.Begin(); err != nil {
 		return Order{}, 0, err
 	}
-	o.Cluster = last.cluster
+	o.Cluster = last.Cluster
 	if r.Pause != nil {
 		o.Pause = *r.Pause
 	}
-	revision, err := r.put(ctx, &o, last.revision)
+	revision, err := r.put(ctx, &o, last.Revision)
 	return o, revision, err
 }
 
@@ -139,10 +139,10 @@ func (r *Rotation) put(ctx context.Context, o *Order, old int64) (int64, error) 
 	for {
 		revision, err := r.Store.put(ctx, *o, old)
 		if err != nil { // etcd may have written it all the same
-			now, getErr := r.Store.get(ctx)
+			now, getErr := r.Store.order.Get(ctx)
 			switch {
-			case getErr == nil && now.order != nil && now.order.Round == o.Round && now.order.Used.Equal(o.Used):
-				revision, err = now.revision, nil
+			case getErr == nil && now.Value != nil && now.Value.Round == o.Round && now.Value.Used.Equal(o.Used):
+				revision, err = now.Revision, nil
 			case errors.Is(err, ErrTakenOver) && getErr == nil:
 				return 0, err
 			}

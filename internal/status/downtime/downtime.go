@@ -5,12 +5,14 @@ package downtime
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -87,38 +89,32 @@ func (all Roster) Machines() (machines []status.Maintenance) {
 	return machines
 }
 
-// Put writes a record of this roster, or a new one. It returns false if that record has changed since the
-// roster was read or, for a new one, if any other was added: a decision that rests on the roster is void then.
+// Put writes a record of this roster, or a new one. It returns false if that record has changed
+// since the roster was read or, for a new one, if any other was added: a decision that rests on the roster is void then.
 func (all Roster) Put(ctx context.Context, kv clientv3.KV, r Record) (bool, error) {
 	r.Cluster = all.cluster
-	text, err := json.Marshal(r)
-	if err != nil {
-		return false, err
-	}
-	unchanged := r.unchanged()
+	key := r.key(kv)
+	unchanged := key.At(r.revision)
 	if r.revision == 0 {
 		unchanged = clientv3.Compare(clientv3.CreateRevision(layout.KeyMaintenance).WithPrefix(), "<", all.revision+1)
 	}
-	return r.commit(ctx, kv, unchanged, clientv3.OpPut(r.key(), string(text)))
+	_, err := key.PutIf(ctx, unchanged, r)
+	return written(err)
 }
 
 // Remove deletes the record. It returns false if that has changed since it was read.
 func (r Record) Remove(ctx context.Context, kv clientv3.KV) (bool, error) {
-	return r.commit(ctx, kv, r.unchanged(), clientv3.OpDelete(r.key()))
+	key := r.key(kv)
+	return written(key.DeleteIf(ctx, key.At(r.revision)))
 }
 
-func (r Record) key() string { return layout.KeyMaintenance + r.Machine }
-
-func (r Record) unchanged() clientv3.Cmp {
-	return clientv3.Compare(clientv3.ModRevision(r.key()), "=", r.revision)
+func (r Record) key(kv clientv3.KV) etcdrecord.Key[Record] {
+	return etcdrecord.Key[Record]{KV: kv, Name: layout.KeyMaintenance + r.Machine, What: "the maintenance of " + r.Machine, Timeout: timeout}
 }
 
-func (r Record) commit(ctx context.Context, kv clientv3.KV, condition clientv3.Cmp, op clientv3.Op) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	done, err := kv.Txn(ctx).If(condition).Then(op).Commit()
-	if err != nil {
-		return false, fmt.Errorf("write the maintenance of %s to etcd: %w", r.Machine, err)
+func written(err error) (bool, error) {
+	if errors.Is(err, etcdrecord.ErrChanged) {
+		return false, nil
 	}
-	return done.Succeeded, nil
+	return err == nil, err
 }
