@@ -132,7 +132,7 @@ func ignoreCheckFlag() cli.Flag {
 // upgradeOptions reads the flags of any upgrade command.
 func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 	o = control.Options{
-		Layout: layoutOf(c), Name: c.String("name"), Elsewhere: !systemdRuns(layoutOf(c)),
+		Layout: layoutOf(c), Name: c.String("name"), Offline: !systemdRuns(layoutOf(c)),
 		From: c.String("from"), Hactl: c.Bool("hactl"), Package: c.String("package"), Ignore: c.StringSlice("ignore"), TwoSteps: c.Int("steps") == 2,
 		Canary: c.Duration("canary"), Between: c.Duration("pause-between"), Follow: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), By: by(), Progress: e.stderr,

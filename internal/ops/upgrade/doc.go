@@ -16,7 +16,8 @@
 //     until a finalization begins, which is a record of its own (ADR 37).
 //   - If a part fails, the upgrade stops until a user decides how to continue.
 //
-// This package has the record and Decide, a pure function. The rest is in its subpackages:
+// This package has the record, whose Kind says what it does, and Decide, a pure function. The rest is in
+// its subpackages:
 //
 //	plan        the pre-upgrade checks
 //	control     what a user does: start, pause, continue, finalize, roll back, show the progress

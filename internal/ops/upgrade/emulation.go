@@ -24,10 +24,10 @@ func NewFinal(emulated, runs string, masters []string) (Record, error) {
 // Setup returns the binaries that a part runs when it has the version From or To, and what they
 // emulate; empty: nothing.
 func (r Record) Setup(version string) (binaries, emulates string) {
-	switch {
-	case r.Final && version == r.From:
+	switch final := r.Kind() == KindFinalization; {
+	case final && version == r.From:
 		return r.To, r.Emulates
-	case !r.Final && Minor(version) > Minor(r.Emulates):
+	case !final && Minor(version) > Minor(r.Emulates):
 		return version, r.Emulates
 	}
 	return version, ""

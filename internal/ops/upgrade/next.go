@@ -53,13 +53,12 @@ func Decide(r Record, now time.Time) Next {
 
 // parts returns the parts that each master does, in their order.
 func (r Record) parts() []Part {
-	if r.Program == ProgramHactl {
+	switch kind := r.Kind(); {
+	case kind.OfHactl():
 		return []Part{Programs, Hactl}
-	}
-	if r.Final {
+	case kind == KindFinalization:
 		return []Part{APIServer, Controllers}
-	}
-	if r.Down() {
+	case r.Down():
 		return []Part{Programs, Controllers, APIServer}
 	}
 	return []Part{Programs, APIServer, Controllers}

@@ -59,18 +59,18 @@ func TestOrder(t *testing.T) {
 		}
 		half.Finish(friday)
 	}
-	back, err := half.Back("somebody", friday)
-	if got := inWords(back.Steps()); err != nil || got != "m1 programs, m1 kube-apiserver" || !back.WayBack || !back.UnderWay() {
+	back, err := half.Rollback("somebody", friday)
+	if got := inWords(back.Steps()); err != nil || got != "m1 programs, m1 kube-apiserver" || !back.IsRollback || !back.UnderWay() {
 		t.Errorf("back from the middle: %s, %v, %+v", got, err, back)
 	}
 	unchanged := begun(t, old, young, "m1")
-	if back, err := unchanged.Back("somebody", friday); err != nil || back.UnderWay() {
+	if back, err := unchanged.Rollback("somebody", friday); err != nil || back.UnderWay() {
 		t.Errorf("back from the beginning: %v, %+v", err, back)
 	}
 	if _, err := half.Begin("m2", friday.Add(canary)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := half.Back("somebody", friday); !errors.Is(err, ErrAtWork) {
+	if _, err := half.Rollback("somebody", friday); !errors.Is(err, ErrAtWork) {
 		t.Errorf("back while m2 is at work: %v", err)
 	}
 	// If a part failed, and its way back, too, that master changes again in both directions.
@@ -80,7 +80,7 @@ func TestOrder(t *testing.T) {
 	if got := inWords(ill.Steps()); !strings.HasPrefix(got, "m2 kube-apiserver, ") {
 		t.Errorf("on from a failure: %s", got)
 	}
-	if back, err = ill.Back("somebody", friday); err != nil || inWords(back.Steps()) != "m2 programs, m1 programs, m2 kube-apiserver, m1 kube-apiserver" {
+	if back, err = ill.Rollback("somebody", friday); err != nil || inWords(back.Steps()) != "m2 programs, m1 programs, m2 kube-apiserver, m1 kube-apiserver" {
 		t.Errorf("back from a failure: %s, %v", inWords(back.Steps()), err)
 	}
 	// m2 is lost, and was removed from the cluster.

@@ -30,15 +30,17 @@ const ProgramHactl = "hactl"
 
 // Record is the state of an upgrade, in etcd and in the output of `hactl upgrade status -o json`.
 type Record struct {
-	Format  int       `json:"format"`            // 1, 2 or 3: agents reject what they could not carry out
-	Program string    `json:"program,omitempty"` // hactl; empty: Kubernetes
-	From    string    `json:"from"`              // the old version
-	To      string    `json:"to"`
-	Masters []Master  `json:"masters"` // in rollout order; the first is the canary
-	By      string    `json:"by"`      // the user who started it
-	WayBack bool      `json:"wayBack"` // it undoes the previous one
-	Began   time.Time `json:"began"`
-	Ended   time.Time `json:"ended,omitzero"`
+	// Format, Program, IsRollback and Final are how the Kind is stored. The format is 1, 2 or 3: agents
+	// reject what they could not carry out.
+	Format     int       `json:"format"`
+	Program    string    `json:"program,omitempty"` // hactl; empty: Kubernetes
+	From       string    `json:"from"`              // the old version
+	To         string    `json:"to"`
+	Masters    []Master  `json:"masters"` // in rollout order; the first is the canary
+	By         string    `json:"by"`      // the user who started it
+	IsRollback bool      `json:"wayBack"`
+	Began      time.Time `json:"began"`
+	Ended      time.Time `json:"ended,omitzero"`
 	// Canary is how long the others wait after the first master has changed, and Between how
 	// long each waits after the one before it.
 	Canary  Seconds `json:"canarySeconds"`
@@ -102,9 +104,9 @@ type Failure struct {
 	Part   Part      `json:"part"`
 	Why    string    `json:"why"`
 	At     time.Time `json:"at"`
-	// Back is true if the master runs as before. Otherwise NotBack says why it does not.
-	Back    bool   `json:"back"`
-	NotBack string `json:"notBack,omitempty"`
+	// RolledBack is true if the master runs as before. Otherwise RollbackError says why it does not.
+	RolledBack    bool   `json:"back"`
+	RollbackError string `json:"notBack,omitempty"`
 }
 
 // Seconds is a duration that is a number in JSON.
@@ -144,16 +146,16 @@ func NewHactl(from, to string, masters []string, runs map[string]string) Record 
 // ErrAtWork is returned while a part is in progress.
 var ErrAtWork = errors.New("a master is at work")
 
-// Back returns the record of the rollback, which returns everything that runs the new version to
+// Rollback returns the record of the rollback, which returns everything that runs the new version to
 // the old one. by is the user who started it. The masters in down, whose API server is down, go
 // first, and the others in reverse order.
-func (r Record) Back(by string, now time.Time, down ...string) (Record, error) {
+func (r Record) Rollback(by string, now time.Time, down ...string) (Record, error) {
 	if r.Doing != nil {
 		return r, ErrAtWork
 	}
-	back := Record{Format: r.Format, Program: r.Program, From: r.To, To: r.From, By: by, Began: now, WayBack: !r.WayBack, Masters: slices.Clone(r.Masters)}
+	back := Record{Format: r.Format, Program: r.Program, From: r.To, To: r.From, By: by, Began: now, IsRollback: !r.IsRollback, Masters: slices.Clone(r.Masters)}
 	back.Emulate(r.Emulates)
-	if r.Final { // all have the new binaries
+	if r.Kind() == KindFinalization { // all have the new binaries
 		for i, m := range back.Masters {
 			back.Masters[i] = Master{Name: m.Name, Ready: r.To, APIServer: r.To, Controllers: r.To}
 		}
@@ -171,7 +173,7 @@ func (r Record) Back(by string, now time.Time, down ...string) (Record, error) {
 // are some only in a rollback, until they run the old version again.
 func (r Record) Broken(down []string) (masters []string) {
 	for _, m := range r.Masters {
-		if r.WayBack && r.Program == "" && m.APIServer != r.To && slices.Contains(down, m.Name) {
+		if r.Kind() == KindKubernetesRollback && m.APIServer != r.To && slices.Contains(down, m.Name) {
 			masters = append(masters, m.Name)
 		}
 	}
@@ -207,7 +209,7 @@ func (r *Record) Include(master string) {
 
 // Of returns the name of what is upgraded, for people.
 func (r Record) Of() string {
-	if r.Program == ProgramHactl {
+	if r.Kind().OfHactl() {
 		return "hactl"
 	}
 	return "Kubernetes"
@@ -266,15 +268,15 @@ func (r *Record) set(master string, part Part, version string, now time.Time) {
 	}
 }
 
-// Fail records that the part in progress has failed. notBack says why the master does not run as
+// Fail records that the part in progress has failed. rollbackErr says why the master does not run as
 // before; empty: it does.
-func (r *Record) Fail(why, notBack string, now time.Time) {
+func (r *Record) Fail(why, rollbackErr string, now time.Time) {
 	if r.Doing == nil {
 		return
 	}
 	d := *r.Doing
-	r.Failed, r.Doing = &Failure{Master: d.Master, Part: d.Part, Why: why, At: now, Back: notBack == "", NotBack: notBack}, nil
-	if notBack != "" {
+	r.Failed, r.Doing = &Failure{Master: d.Master, Part: d.Part, Why: why, At: now, RolledBack: rollbackErr == "", RollbackError: rollbackErr}, nil
+	if rollbackErr != "" {
 		r.set(d.Master, d.Part, "", now)
 	}
 }

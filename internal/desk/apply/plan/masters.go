@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
 // masters adds the stages that leave all masters running with c.
@@ -109,13 +108,13 @@ func (p *planner) upgrades() (tasks []Task) {
 		f := p.Machines[m.Name]
 		return f.inControlPlane() && p.Packages.update(Hactl, f, "") != nil
 	})
-	switch ofHactl := underWay && p.Upgrade.Program == upgrade.ProgramHactl; {
+	switch ofHactl := underWay && p.Upgrade.Kind().OfHactl(); {
 	case ofHactl:
 		tasks = append(tasks, Task{Machine: p.lead, Action: UpgradeHactl, About: "continue the upgrade of hactl to " + p.Upgrade.To})
 	case found && behind && !underWay && !older(pkg.Version, lead.Installed[Hactl]):
 		tasks = append(tasks, Task{Machine: p.lead, Action: UpgradeHactl, Packages: []Package{pkg}, About: "upgrade hactl on all masters to " + pkg.Version})
 	}
-	if p.running != p.wanted || underWay && p.Upgrade.Program == "" && !p.finalizing() {
+	if p.running != p.wanted || underWay && !p.Upgrade.Kind().OfHactl() && !p.finalizing() {
 		tasks = append(tasks, Task{
 			Machine: p.lead, Action: UpgradeKubernetes, Packages: p.Packages.kube(lead, p.wanted), Kubernetes: p.wanted,
 			About: "upgrade Kubernetes on all masters, and the add-ons, to " + p.wanted,

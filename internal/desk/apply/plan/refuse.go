@@ -84,7 +84,7 @@ func (p *planner) refuseBusyMasters(joins bool) {
 		p.refuse(p.lead, "hactl status there", "it does not report the cluster's status")
 	case underWay && p.Upgrade.Paused != nil:
 		p.refuse(p.lead, "hactl upgrade apply continues it", "%s has paused the upgrade", plain.Text(p.Upgrade.Paused.By))
-	case underWay && (p.Upgrade.WayBack || p.Upgrade.Program == "" && p.Upgrade.To != p.wanted):
+	case underWay && (p.Upgrade.Kind().IsRollback() || !p.Upgrade.Kind().OfHactl() && p.Upgrade.To != p.wanted):
 		p.refuse(p.lead, "hactl upgrade status", "the masters are on their way to %s", plain.Word(p.Upgrade.To))
 	case underWay && p.finalizing() && !p.Finalize:
 		p.refuse(p.lead, "hactl apply --finalize", "the upgrade to %s is partly finalized", p.wanted)

@@ -52,7 +52,7 @@ func Apply(ctx context.Context, o Options) error {
 
 // asksForMoreThan reports whether r only comes before the upgrade of Kubernetes that o asks for.
 func (o Options) asksForMoreThan(r upgrade.Record) bool {
-	return o.From != "" && (r.Final || r.Program == upgrade.ProgramHactl && !r.WayBack)
+	return o.From != "" && (r.Kind() == upgrade.KindFinalization || r.Kind() == upgrade.KindHactl)
 }
 
 // errDeclined ends Apply when the user has answered no.
@@ -71,7 +71,7 @@ const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master fro
 
 // beginKubernetes stores the binaries where the other masters fetch them, and writes the record.
 func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
-	if s.Elsewhere && !s.DryRun {
+	if s.Offline && !s.DryRun {
 		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up --kube-bin DIR")
 	}
 	dir, done, err := s.openBinaries(ctx)
@@ -111,7 +111,7 @@ func (s *session) beginHactl(ctx context.Context) (begun bool, err error) {
 	if proceed, err := s.show(p); !proceed {
 		return false, err
 	}
-	if s.Elsewhere {
+	if s.Offline {
 		return false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("hactl dev up, with the new binary")
 	}
 	r := *p.Record
@@ -145,7 +145,7 @@ func (s *session) show(p *plan.Plan) (proceed bool, err error) {
 
 func (s *session) confirm(r upgrade.Record) error {
 	question := fmt.Sprintf("Upgrade %s to %s on all masters?", r.Of(), r.To)
-	if r.Final {
+	if r.Kind() == upgrade.KindFinalization {
 		question = fmt.Sprintf("Finalize Kubernetes %s, and give up the rollback to %s?", r.To, r.From)
 	}
 	yes, err := s.Confirm(question)
@@ -171,12 +171,12 @@ func (s *session) write(ctx context.Context, r upgrade.Record) error {
 
 // resume continues the upgrade that is in progress, unless the options ask for another one.
 func (s *session) resume(ctx context.Context, now upgrade.Record) error {
-	ofHactl := now.Program == upgrade.ProgramHactl
+	ofHactl := now.Kind().OfHactl()
 	if s.Hactl && !ofHactl || s.From != "" && ofHactl && !s.Hactl {
 		return exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).
 			WithHint("hactl upgrade apply without arguments continues it; hactl upgrade rollback undoes it")
 	}
-	if s.From != "" && !ofHactl && !now.Final {
+	if s.From != "" && !ofHactl && now.Kind() != upgrade.KindFinalization {
 		dir, done, err := s.openBinaries(ctx)
 		if err != nil {
 			return err

@@ -63,7 +63,7 @@ func TestARollbackEndsTheCommandThatFollows(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Progress = onWrite(func() {
-		if _, err := s.store.Change(ctx, func(r *upgrade.Record) error { r.WayBack, r.Ended = true, time.Now(); return nil }); err != nil {
+		if _, err := s.store.Change(ctx, func(r *upgrade.Record) error { r.IsRollback, r.Ended = true, time.Now(); return nil }); err != nil {
 			t.Error(err)
 		}
 	})
@@ -87,7 +87,7 @@ func TestWhatFollowsAnUpgradeThatWasContinued(t *testing.T) {
 		more bool
 	}{
 		"hactl, before Kubernetes": {both, upgrade.Record{Program: upgrade.ProgramHactl}, true},
-		"a rollback of hactl":      {both, upgrade.Record{Program: upgrade.ProgramHactl, WayBack: true}, false},
+		"a rollback of hactl":      {both, upgrade.Record{Program: upgrade.ProgramHactl, IsRollback: true}, false},
 		"only hactl":               {Options{Hactl: true}, upgrade.Record{Program: upgrade.ProgramHactl}, false},
 		"finalize, before another": {Options{From: "dir"}, upgrade.Record{Final: true}, true},
 		"Kubernetes itself":        {Options{From: "dir"}, upgrade.Record{}, false},
@@ -107,8 +107,8 @@ func TestWhatCanBeRolledBack(t *testing.T) {
 		"no upgrade":                    {upgrade.Record{}, false},
 		"one in progress":               {upgrade.Record{Format: 1}, true},
 		"a finished one":                {upgrade.Record{Format: 1, Ended: ended}, true},
-		"a rollback in progress":        {upgrade.Record{Format: 1, WayBack: true}, false},
-		"a finished rollback":           {upgrade.Record{Format: 1, WayBack: true, Ended: ended}, false},
+		"a rollback in progress":        {upgrade.Record{Format: 1, IsRollback: true}, false},
+		"a finished rollback":           {upgrade.Record{Format: 1, IsRollback: true, Ended: ended}, false},
 		"before etcd converts its data": {upgrade.Record{Format: 2, OneWay: true}, true},
 		"after that":                    {upgrade.Record{Format: 2, OneWay: true, Ended: ended}, false},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
 )
 
@@ -32,7 +33,7 @@ func (s *session) beginFinal(ctx context.Context) (p *plan.Plan, begun bool, err
 	switch {
 	case err != nil:
 		return nil, false, err
-	case now.UnderWay() && !now.Final:
+	case now.UnderWay() && now.Kind() != upgrade.KindFinalization:
 		return nil, false, exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).WithHint("hactl upgrade apply continues it")
 	case now.UnderWay():
 		p = plan.Rest(s.cluster.Name, now)
@@ -47,7 +48,7 @@ func (s *session) beginFinal(ctx context.Context) (p *plan.Plan, begun bool, err
 	if proceed, err := s.show(p); !proceed {
 		return p, false, err
 	}
-	if s.Elsewhere {
+	if s.Offline {
 		return nil, false, exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("the same command on a master, without --root")
 	}
 	if err := s.confirm(*p.Record); err != nil {

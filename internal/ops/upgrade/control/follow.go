@@ -26,7 +26,7 @@ func (s *session) follow(ctx context.Context) error {
 	forward := false
 	for {
 		r, err := s.store.Read(ctx)
-		if forward = forward || err == nil && !r.WayBack; forward && r.WayBack {
+		if forward = forward || err == nil && !r.Kind().IsRollback(); forward && r.Kind().IsRollback() {
 			return exitcode.Errorf(exitcode.Refused, "the upgrade is being rolled back to %s", plain.Text(r.To)).WithHint("hactl upgrade status")
 		}
 		text := ""
@@ -74,7 +74,7 @@ func sayNext(r upgrade.Record, now time.Time) string {
 
 func partInWords(part upgrade.Part, r upgrade.Record) string {
 	to := r.To
-	if r.Final {
+	if r.Kind() == upgrade.KindFinalization {
 		return "restarts " + string(part) + " without the emulation of " + r.From
 	}
 	switch part {
@@ -92,7 +92,7 @@ func partInWords(part upgrade.Part, r upgrade.Record) string {
 // outcome reports whether an upgrade has ended or stopped, and how.
 func outcome(r upgrade.Record) (done bool, err error) {
 	onward := "once the cause is gone, hactl upgrade apply continues"
-	if !r.WayBack && !r.Final {
+	if r.Kind() == upgrade.KindKubernetes || r.Kind() == upgrade.KindHactl {
 		onward += "; hactl upgrade rollback undoes everything"
 	}
 	switch f := r.Failed; {
@@ -100,10 +100,10 @@ func outcome(r upgrade.Record) (done bool, err error) {
 		return true, nil
 	case r.Doing != nil:
 		return false, nil
-	case f != nil && f.Back:
+	case f != nil && f.RolledBack:
 		return true, exitcode.Errorf(exitcode.Failed, "%s: %s: %s. It runs as before, and no other master starts", f.Master, f.Part, f.Why).WithHint("%s", onward)
 	case f != nil:
-		return true, exitcode.Errorf(exitcode.Failed, "%s: %s: %s. Rolling it back failed, too: %s", f.Master, f.Part, f.Why, f.NotBack).
+		return true, exitcode.Errorf(exitcode.Failed, "%s: %s: %s. Rolling it back failed, too: %s", f.Master, f.Part, f.Why, f.RollbackError).
 			WithHint("journalctl -u hactl-upgrade -u kube-apiserver there; %s", onward)
 	case r.Paused != nil:
 		return true, exitcode.Errorf(exitcode.Refused, "%s paused the upgrade", r.Paused.By).WithHint("hactl upgrade apply continues")

@@ -16,9 +16,9 @@ import (
 type Options struct {
 	Layout layout.Layout
 	Name   string // of this master; empty: determined from its addresses
-	// Elsewhere means that this machine's systemd does not run the master in Layout, so an upgrade can
+	// Offline means that this machine's systemd does not run the master in Layout, so an upgrade can
 	// only be planned.
-	Elsewhere bool
+	Offline bool
 
 	// From is the directory or archive with Kubernetes' new binaries; empty: the newest on this machine.
 	From string

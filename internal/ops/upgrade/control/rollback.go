@@ -43,11 +43,11 @@ func Rollback(ctx context.Context, o Options) error {
 // reversible refuses if r is not an upgrade that can be rolled back.
 func reversible(r upgrade.Record) error {
 	switch {
-	case r.Format == 0:
+	case r.Kind() == upgrade.KindNone:
 		return exitcode.Errorf(exitcode.Refused, "there is no upgrade to undo").WithHint("hactl upgrade plan --from DIR")
-	case r.WayBack && r.UnderWay():
+	case r.Kind().IsRollback() && r.UnderWay():
 		return exitcode.Errorf(exitcode.Refused, "the rollback to %s is in progress", r.To).WithHint("hactl upgrade apply continues it")
-	case r.WayBack:
+	case r.Kind().IsRollback():
 		return exitcode.Errorf(exitcode.Refused, "the last upgrade has already been undone").WithHint("hactl upgrade plan --from DIR")
 	case r.OneWay && !r.UnderWay():
 		return exitcode.Errorf(exitcode.Refused, "hactl %s cannot be rolled back: once all masters ran it, its etcd converted the data", r.To).
@@ -61,7 +61,7 @@ func (s *session) checkRollback(ctx context.Context, r upgrade.Record) error {
 	if err := plan.CheckIgnore(s.Ignore); err != nil {
 		return badIgnore(err, "rollback")
 	}
-	if r.Program == upgrade.ProgramHactl {
+	if r.Kind().OfHactl() {
 		return nil
 	}
 	found := plan.Rollback(ctx, s.Layout, r, s.Ignore)
@@ -103,13 +103,13 @@ func (s *session) turn(r *upgrade.Record, checked upgrade.Record, down []string)
 	if !r.Began.Equal(checked.Began) {
 		return exitcode.Errorf(exitcode.Refused, "%s started another step, to %s, in the meantime", r.By, r.To).WithHint("hactl upgrade status")
 	}
-	if !r.UnderWay() && r.Program == "" { // masters may have joined while it awaited its finalization
+	if !r.UnderWay() && !r.Kind().OfHactl() { // masters may have joined while it awaited its finalization
 		for _, m := range s.cluster.Masters {
 			r.Include(m.Name)
 		}
 	}
 	if s.pause(r); r.Doing == nil {
-		*r, err = r.Back(s.By, time.Now().UTC(), down...)
+		*r, err = r.Rollback(s.By, time.Now().UTC(), down...)
 	}
 	return err
 }

@@ -43,8 +43,8 @@ func reportOf(c *config.Cluster, r upgrade.Record) Report {
 	if r.UnderWay() && r.Emulates != "" {
 		report.EmulatedVersion = r.Emulates
 	}
-	report.AwaitsFinalize = report.EmulatedVersion != "" && (r.Final || !r.UnderWay())
-	if r.Format != 0 {
+	report.AwaitsFinalize = report.EmulatedVersion != "" && (r.Kind() == upgrade.KindFinalization || !r.UnderWay())
+	if r.Kind() != upgrade.KindNone {
 		next := upgrade.Decide(r, time.Now())
 		report.Upgrade, report.Next = &r, &next
 	}
@@ -70,23 +70,16 @@ func (report Report) Table(w io.Writer) error {
 		fmt.Fprintf(w, "%s: there was no upgrade\n", plain.Text(report.Cluster))
 		return nil
 	}
-	what := "upgrade"
-	if r.WayBack {
-		what = "rollback"
-	}
-	if r.Final {
-		what = "finalization"
-	}
-	fmt.Fprintf(w, "%s: %s from %s %s to %s, started %s by %s\n", plain.Text(report.Cluster), what, r.Of(), plain.Text(r.From), plain.Text(r.To),
+	fmt.Fprintf(w, "%s: %s from %s %s to %s, started %s by %s\n", plain.Text(report.Cluster), r.Kind().Noun(), r.Of(), plain.Text(r.From), plain.Text(r.To),
 		r.Began.UTC().Format("2006-01-02 15:04 UTC"), plain.Text(r.By))
 	fmt.Fprintln(w, plain.Text(sayNext(*r, time.Now())))
 	fmt.Fprintln(w)
 	rows := plain.Rows{{"MASTER", "BINARIES", "KUBE-APISERVER", "CONTROLLERS"}}
-	if r.Program == upgrade.ProgramHactl {
+	if r.Kind().OfHactl() {
 		rows = plain.Rows{{"MASTER", "BINARIES", "HACTL"}}
 	}
 	for _, m := range r.Masters {
-		if r.Program == upgrade.ProgramHactl {
+		if r.Kind().OfHactl() {
 			rows.Add(m.Name, m.Ready, m.Hactl)
 			continue
 		}

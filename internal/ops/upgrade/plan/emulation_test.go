@@ -81,11 +81,11 @@ func TestRollbackIsSafeUntilFinalized(t *testing.T) {
 		"a patch release":   {upgrade.Record{Format: 1, From: "v1.36.1", Ended: now}, "", 0, ""},
 	} {
 		c.r.To = young
-		found := judgeWayBack(c.r, config.Emulating(c.emulated), nil)
+		found := judgeRollbackData(c.r, config.Emulating(c.emulated), nil)
 		if found.Count(Error) != c.errors || (len(found) == 0) != (c.says == "") || !strings.Contains(found.String(), c.says) {
 			t.Errorf("%s: %s", name, found)
 		}
-		if judgeWayBack(c.r, config.Emulating(c.emulated), []string{CheckEmulation}).Count(Error) > 0 {
+		if judgeRollbackData(c.r, config.Emulating(c.emulated), []string{CheckEmulation}).Count(Error) > 0 {
 			t.Errorf("%s: it cannot be ignored", name)
 		}
 	}

@@ -21,19 +21,19 @@ func Rollback(ctx context.Context, l layout.Layout, r upgrade.Record, ignore []s
 	if err == nil {
 		err = ask(admin, func(c *apiclient.Client) (err error) { found, err = nodes(ctx, c); return err })
 	}
-	return append(judgeWayBack(r, config.ReadEmulation(l), ignore), judgeRollback(found, err, r.From, ignore)...)
+	return append(judgeRollbackData(r, config.ReadEmulation(l), ignore), judgeRollback(found, err, r.From, ignore)...)
 }
 
-// judgeWayBack checks that the old version can read the data. now is this master's emulation, which a
+// judgeRollbackData checks that the old version can read the data. now is this master's emulation, which a
 // restore may have ended.
-func judgeWayBack(r upgrade.Record, now config.Emulation, ignore []string) finding.List {
+func judgeRollbackData(r upgrade.Record, now config.Emulation, ignore []string) finding.List {
 	const problem, fix = "%s, and Kubernetes does not promise that %s reads everything that %s wrote", "restore a backup from before that, with the old version"
 	v := verdict{Check: CheckEmulation}
 	switch {
 	case upgrade.Minor(r.From) >= upgrade.Minor(r.To):
 	case r.Emulates == "":
 		v.Add(Warning, fix, problem, "the upgrade took one step", r.From, r.To)
-	case r.Final || !r.UnderWay() && now.Version() == "":
+	case r.Kind() == upgrade.KindFinalization || !r.UnderWay() && now.Version() == "":
 		v.Add(Error, fix, problem, "the upgrade was finalized", r.From, r.To)
 	}
 	return finding.NewList(v.Findings, ignore)

@@ -30,7 +30,7 @@ func secondStep(t *testing.T) upgrade.Record {
 }
 
 func undo(t *testing.T, r upgrade.Record) upgrade.Record {
-	back, err := r.Back("somebody", time.Now())
+	back, err := r.Rollback("somebody", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestAFinalizationThatFails(t *testing.T) {
 	m.ill, m.broken = nil, young
 	r.Resume([]string{"m1"}, time.Now())
 	r = m.carryOut(r)
-	if want := []string{"kube-apiserver " + young, "kube-apiserver " + emulating}; r.Failed == nil || !r.Failed.Back || !slices.Equal(m.calls, want) {
+	if want := []string{"kube-apiserver " + young, "kube-apiserver " + emulating}; r.Failed == nil || !r.Failed.RolledBack || !slices.Equal(m.calls, want) {
 		t.Fatalf("%+v, restarts %q", r.Failed, m.calls)
 	}
 	m.broken = ""

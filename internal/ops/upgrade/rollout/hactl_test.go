@@ -108,7 +108,7 @@ func TestHactlUpAndBack(t *testing.T) {
 	if err := host.Run(t.Context()); err != nil || h.runs != youngHactl || h.UnderWay() || h.Failed != nil {
 		t.Fatalf("%v: it runs %s: %+v", err, h.runs, h.Record)
 	}
-	back, err := h.Back("somebody", time.Now())
+	back, err := h.Rollback("somebody", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestHactlUpAndBack(t *testing.T) {
 func TestAHactlThatDoesNotWorkIsPutBack(t *testing.T) {
 	h, host := newHactlHost(t)
 	h.broken = youngHactl
-	if err := host.Run(t.Context()); err != nil || h.Failed == nil || !h.Failed.Back || h.runs != oldHactl {
+	if err := host.Run(t.Context()); err != nil || h.Failed == nil || !h.Failed.RolledBack || h.runs != oldHactl {
 		t.Errorf("%v: it runs %s: %+v", err, h.runs, h.Failed)
 	}
 	// A program with the wrong checksum is rejected, too.

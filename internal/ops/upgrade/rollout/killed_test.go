@@ -148,7 +148,7 @@ func TestKilledAtEachStep(t *testing.T) {
 					if err := b.Run(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					back, err := b.record.Back("somebody", time.Now())
+					back, err := b.record.Rollback("somebody", time.Now())
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -159,7 +159,7 @@ func TestKilledAtEachStep(t *testing.T) {
 					err = b.Run(t.Context())
 				}
 				f := b.record.Failed
-				if err != nil || b.runs() != c.want || (f != nil) != (c.broken != "") || f != nil && !f.Back || f == nil && b.record.UnderWay() {
+				if err != nil || b.runs() != c.want || (f != nil) != (c.broken != "") || f != nil && !f.RolledBack || f == nil && b.record.UnderWay() {
 					t.Errorf("killed at step %d: %v: it runs %s, want %s: %+v", last, err, b.runs(), c.want, f)
 				}
 			}

@@ -85,7 +85,7 @@ func (k kubernetesWork) Gather(ctx context.Context, r upgrade.Record) error {
 
 // Begun implements work.
 func (k kubernetesWork) Begun(r upgrade.Record, part upgrade.Part) bool {
-	if r.Final {
+	if r.Kind() == upgrade.KindFinalization {
 		e := k.Emulation()
 		return *ofPart(&e, part) == ""
 	}
@@ -95,7 +95,7 @@ func (k kubernetesWork) Begun(r upgrade.Record, part upgrade.Part) bool {
 // Change implements work.
 func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgrade.Part, version string) error {
 	version, emulates := r.Setup(version)
-	if !r.Final {
+	if r.Kind() != upgrade.KindFinalization {
 		if err := k.switchTo(ctx, r, part, version, emulates); err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgra
 	if err := k.emulate(part, emulates); err != nil {
 		return err
 	}
-	if part == r.Last() && !r.Final { // by itself it would do so later, maybe under the user's next command
+	if part == r.Last() && r.Kind() != upgrade.KindFinalization { // by itself it would do so later, maybe under the user's next command
 		k.RestartAgent(ctx)
 	}
 	if err := k.Restart(ctx, r, part); err != nil {
@@ -256,7 +256,7 @@ func (m *host) prove(ctx context.Context, r upgrade.Record, part upgrade.Part) e
 		return proveWrite(ctx, client, m.self.Name)
 	}
 	report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
-	if err != nil || r.WayBack && Unserved(report) { // the API servers are rolled back next
+	if err != nil || r.Kind().IsRollback() && Unserved(report) { // the API servers are rolled back next
 		return err
 	}
 	return proveScheduling(ctx, client, m.self.Name)

@@ -70,7 +70,7 @@ func TestABrokenAPIServerIsNotInItsOwnWay(t *testing.T) {
 		if Unserved(r) {
 			r.Singletons[0].Holder = ""
 		}
-		back, err := up.Back("somebody", time.Now(), Down(r)...)
+		back, err := up.Rollback("somebody", time.Now(), Down(r)...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -69,7 +69,7 @@ func Run(ctx context.Context, o Options) error {
 		Name: m.self.Name, Store: store, Program: r.Program,
 		Healthy: m.awaitHealthy, Say: m.say, Record: m.record, Journaled: o.Journaled,
 	}
-	if r.Program == upgrade.ProgramHactl {
+	if r.Kind().OfHactl() {
 		loop.Work, err = m.hactl(ctx)
 	} else {
 		loop.Work = m.kubernetes()

@@ -79,7 +79,7 @@ func (h runner) Run(ctx context.Context) error {
 			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "next in the rollout order", Detail: r.From + " to " + r.To,
 			Result: "ok", Took: time.Since(began).Seconds(),
 		}
-		if r.Final {
+		if r.Kind() == upgrade.KindFinalization {
 			e.Detail = "finalized " + r.To
 		}
 		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }

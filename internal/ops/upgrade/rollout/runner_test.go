@@ -140,7 +140,7 @@ func TestUpAndBack(t *testing.T) {
 	if store.UnderWay() || store.Failed != nil || !maps.Equal(m.runs, want) || m.config != young {
 		t.Errorf("up: runs %v, configured %s: %+v", m.runs, m.config, store.Record)
 	}
-	back, err := store.Back("somebody", time.Now())
+	back, err := store.Rollback("somebody", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestWhatFailsIsPutBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := store.Failed
-	if f == nil || f.Part != upgrade.APIServer || !f.Back || !strings.Contains(f.Why, "exit status 1") || m.runs[upgrade.APIServer] != old || m.config != old {
+	if f == nil || f.Part != upgrade.APIServer || !f.RolledBack || !strings.Contains(f.Why, "exit status 1") || m.runs[upgrade.APIServer] != old || m.config != old {
 		t.Errorf("runs %v, %+v", m.runs, f)
 	}
 	if want := []string{"programs: ok", "kube-apiserver: exit status 1"}; !slices.Equal(m.results, want) {
@@ -188,7 +188,7 @@ func TestWhatFailsIsPutBack(t *testing.T) {
 	m = newMachine(t)
 	h, store = m.host(record(t, old, young))
 	m.unproven = errors.New("no write")
-	if err := h.Run(t.Context()); err != nil || store.Failed == nil || store.Failed.Back || store.Failed.NotBack != "no write" {
+	if err := h.Run(t.Context()); err != nil || store.Failed == nil || store.Failed.RolledBack || store.Failed.RollbackError != "no write" {
 		t.Errorf("%v, %+v", err, store.Failed)
 	}
 }
@@ -201,7 +201,7 @@ func TestNothingChangesBeforeAllIsWell(t *testing.T) {
 		m := newMachine(t)
 		spoil(m)
 		h, store := m.host(record(t, old, young))
-		if err := h.Run(t.Context()); err != nil || store.Failed == nil || !store.Failed.Back || len(m.calls) > 0 {
+		if err := h.Run(t.Context()); err != nil || store.Failed == nil || !store.Failed.RolledBack || len(m.calls) > 0 {
 			t.Errorf("%s: %v, %+v, restarts %v", what, err, store.Failed, m.calls)
 		}
 	}
