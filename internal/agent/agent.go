@@ -1,31 +1,34 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-
-	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/addons"
+	"github.com/hactl/hactl/internal/agent/backups"
+	"github.com/hactl/hactl/internal/agent/keys"
+	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/lifecycle"
-	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/member"
+	"github.com/hactl/hactl/internal/agent/peers"
+	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/agent/telemetry"
+	"github.com/hactl/hactl/internal/agent/upgrades"
+	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/ops/restart"
-	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -49,49 +52,48 @@ type Config struct {
 
 // Agent is the agent of one master. No part has access to it.
 type Agent struct {
-	cfg     Config
-	self    config.Master
-	index   int  // of self among all masters
-	isSpare bool // this machine has no member, and waits for a lost master
+	*shared
+	group *supervise.Group
 
-	// What several parts are given.
-	key      []byte // the gossip key
-	registry *prometheus.Registry
-	events   *event.Recorder
-	etcd     *etcdconn.Conn
-	probes   *probe.Probes
-	balancer *lb.Client
-	safety   *restart.Probes // decides whether the cluster can do without a unit
-
-	group supervise.Group
-	parts parts
+	// The parts that the API or another part takes an input from, or whose creation can fail.
+	rotations   *keys.Rotations
+	gossip      *peers.Gossip
+	clocks      *peers.Clocks
+	ports       *peers.Ports
+	rendezvous  *peers.Rendezvous
+	rejoiner    *member.Rejoiner
+	upkeep      *member.Upkeep
+	loss        *member.PacketLoss
+	watchdog    *repair.Watchdog
+	quarantine  *repair.Quarantine
+	maintenance *withdraw.Keeper
+	missing     *spare.Missing
+	standby     *spare.Standby // nil: this machine is no spare
+	backups     *backups.Scheduler
+	upgrade     *upgrades.Follower
+	drills      *drill.Target
+	addons      *addons.Parts
+	troubles    *kubetasks.Troubles
+	nodes       *kubetasks.Nodes
+	cache       *kubetasks.CacheCheck
+	telemetry   *telemetry.Telemetry
+	failures    *report.PartFailures
 }
 
 // New creates an agent's parts without starting them. It returns an error if the master's keys or
 // certificates are missing or invalid.
 func New(cfg Config) (*Agent, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	if cfg.Notify == nil {
 		cfg.Notify = func(string) {}
 	}
-	index := slices.IndexFunc(cfg.Cluster.Masters, func(m config.Master) bool { return m.Name == cfg.Name })
-	if index < 0 {
-		return nil, fmt.Errorf("agent: no master %q in the configuration", cfg.Name)
+	s, err := newShared(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("agent: %w", err)
 	}
-	a := &Agent{
-		cfg: cfg, self: cfg.Cluster.Masters[index], index: index, isSpare: spare.StandsBy(cfg.Cluster, cfg.Layout),
-		registry: prometheus.NewRegistry(), events: event.NewRecorder(cfg.Layout.EventsFile(), cfg.Name, cfg.Logger),
-		balancer: lb.NewClient(cfg.Layout.LBAdminSocket()), group: supervise.Group{Logger: cfg.Logger},
-	}
-	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	a.parts.failures = report.NewPartFailures(&a.group, a.events.Record, a.registry)
-	// Each of these may use what those before it have created.
-	for _, wire := range []func() error{a.wireShared, a.wireMember, a.wirePeers, a.wireRepair, a.wireJobs, a.wireKubernetes, a.wireAddons} {
-		if err := wire(); err != nil {
-			return nil, fmt.Errorf("agent: %w", err)
-		}
+	a, err := wire(s)
+	if err != nil {
+		return nil, fmt.Errorf("agent: %w", err)
 	}
 	return a, nil
 }
@@ -100,12 +102,12 @@ func New(cfg Config) (*Agent, error) {
 // its ports is taken.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.etcd.Close()
-	tcp, err := net.Listen("tcp", a.cfg.Cluster.AgentAddress(a.self))
+	tcp, err := net.Listen("tcp", a.Cluster.AgentAddress(a.self))
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	defer tcp.Close()
-	local, err := api.ListenUnix(a.cfg.Layout.AgentSocket())
+	local, err := api.ListenUnix(a.Layout.AgentSocket())
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -122,6 +124,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	return a.group.Run(ctx, append(a.list(),
 		supervise.Part{Name: "metrics", Run: func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }, Essential: true},
 		supervise.Part{Name: "api", Run: server.Run, Essential: true},
-		supervise.Part{Name: "notify", Run: lifecycle.Notifier{Notify: a.cfg.Notify, Every: a.cfg.WatchdogEvery, Alive: a.parts.watchdog.Alive}.Run},
+		supervise.Part{Name: "notify", Run: lifecycle.Notifier{Notify: a.Notify, Every: a.WatchdogEvery, Alive: a.watchdog.Alive}.Run},
 	)...)
 }

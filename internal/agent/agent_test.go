@@ -35,7 +35,7 @@ func newAgent(t *testing.T, isSpare bool) *Agent {
 
 // An agent issues missing certificates before it needs them.
 func TestAnAgentMakesItsOwnCertificates(t *testing.T) {
-	if _, err := os.Stat(filepath.Join(newAgent(t, false).cfg.Layout.PKI(), "apiserver.crt")); err != nil {
+	if _, err := os.Stat(filepath.Join(newAgent(t, false).Layout.PKI(), "apiserver.crt")); err != nil {
 		t.Error(err)
 	}
 }
@@ -62,7 +62,7 @@ func TestWiring(t *testing.T) {
 
 func TestATakenPortEndsTheAgent(t *testing.T) {
 	a := newAgent(t, false)
-	other, err := net.Listen("tcp", a.cfg.Cluster.AgentAddress(a.self))
+	other, err := net.Listen("tcp", a.Cluster.AgentAddress(a.self))
 	if err != nil {
 		t.Fatal(err)
 	}

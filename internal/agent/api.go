@@ -23,7 +23,7 @@ import (
 
 // newAPI connects the API's routes to the parts.
 func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
-	c, l := a.cfg.Cluster, a.cfg.Layout
+	c, l := a.Cluster, a.Layout
 	tlsConfig, err := api.ServerTLS(l)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
 		return nil, err
 	}
 	node := a.node()
-	shown, err := (&report.Metrics{Cluster: c, Self: a.self, Layout: l, IsSpare: a.isSpare, Own: a.registry, Logger: a.cfg.Logger}).Handlers()
+	shown, err := (&report.Metrics{Cluster: c, Self: a.self, Layout: l, IsSpare: a.isSpare, Own: a.registry, Logger: a.Logger}).Handlers()
 	if err != nil {
 		return nil, err
 	}
@@ -45,34 +45,33 @@ func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
 	records := member.Records{Cluster: c, Layout: l, Self: a.etcd.Own()}
 	return api.New(api.Config{
 		Listener: tcp, TLS: tlsConfig, Masters: a.masterAddresses(), Local: local, ReadersCA: readersCA,
-		Master: a.self.Name, Node: node.Gather, Health: a.endpoints(), Watchdog: a.parts.watchdog.Watchdog, Missing: a.parts.missing.Answer,
+		Master: a.self.Name, Node: node.Gather, Health: a.endpoints(), Watchdog: a.watchdog.Watchdog, Missing: a.missing.Answer,
 		Holding: records.Holding, Generation: records.Generation, History: records.History, Discard: records.Discard,
 		Events:   func(_ context.Context, q event.Query) ([]event.Event, error) { return a.events.Read(q) },
-		Handlers: a.handlers(), Shown: shown, Logger: a.cfg.Logger, Registerer: a.registry,
+		Handlers: a.handlers(), Shown: shown, Logger: a.Logger, Registerer: a.registry,
 	})
 }
 
 // node lists what each part adds to this master's status.
 func (a *Agent) node() report.Node {
-	p := &a.parts
 	n := report.Node{
-		Self: a.self, Layout: a.cfg.Layout, Manager: a.cfg.Manager, Lone: len(a.cfg.Cluster.Masters) == 1,
-		Peers: p.gossip.Report, Rendezvous: p.rendezvous.Report, Blocked: p.ports.Blocked,
-		Watchdog: p.watchdog.Report, Quarantined: p.quarantine.Reason,
-		Member: p.rejoiner.Report, SyncTime: p.upkeep.SyncTime, FullIn: p.upkeep.FullIn, Cache: p.cache.Report,
-		Notices: []func() []status.WatchNotice{p.upkeep.Notices, p.rotations.Notices, p.troubles.Notices, p.upgrade.Notices, p.telemetry.Notices, p.failures.Notices},
+		Self: a.self, Layout: a.Layout, Manager: a.Manager, Lone: len(a.Cluster.Masters) == 1,
+		Peers: a.gossip.Report, Rendezvous: a.rendezvous.Report, Blocked: a.ports.Blocked,
+		Watchdog: a.watchdog.Report, Quarantined: a.quarantine.Reason,
+		Member: a.rejoiner.Report, SyncTime: a.upkeep.SyncTime, FullIn: a.upkeep.FullIn, Cache: a.cache.Report,
+		Notices: []func() []status.WatchNotice{a.upkeep.Notices, a.rotations.Notices, a.troubles.Notices, a.upgrade.Notices, a.telemetry.Notices, a.failures.Notices},
 	}
 	if a.isSpare {
-		n.Spare = p.standby.Report
+		n.Spare = a.standby.Report
 	}
 	return n
 }
 
 func (a *Agent) endpoints() health.Endpoints {
-	alive := a.parts.watchdog.Alive
+	alive := a.watchdog.Alive
 	return health.Endpoints{
 		Live:     map[string]health.Check{"watchdog": alive},
-		Ready:    map[string]health.Check{"watchdog": alive, "names": func(context.Context) error { return a.parts.gossip.Conflicts() }},
+		Ready:    map[string]health.Check{"watchdog": alive, "names": func(context.Context) error { return a.gossip.Conflicts() }},
 		Gatherer: a.registry,
 	}
 }
@@ -80,18 +79,18 @@ func (a *Agent) endpoints() health.Endpoints {
 // handlers are for other masters only: binaries for an upgrade, drills, this machine's metrics of the
 // last week, and its part of `hactl support`.
 func (a *Agent) handlers() map[string]http.Handler {
-	c, l := a.cfg.Cluster, a.cfg.Layout
+	c, l := a.Cluster, a.Layout
 	all := artifacts.Handlers(l, c.Kubernetes.BinDir, artifacts.HactlStoreIn(c.Kubernetes.BinDir))
 	maps.Copy(all, job.Handlers(c, l))
-	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.parts.drills, a.parts.drills
+	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.drills, a.drills
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })
-	all["GET "+support.Path] = report.Support{Cluster: c, Self: a.self, Layout: l, Logger: a.cfg.Logger}
+	all["GET "+support.Path] = report.Support{Cluster: c, Self: a.self, Layout: l, Logger: a.Logger}
 	return all
 }
 
 func (a *Agent) masterAddresses() []netip.Addr {
 	var out []netip.Addr
-	for _, m := range a.cfg.Cluster.Masters {
+	for _, m := range a.Cluster.Masters {
 		if ip, err := netip.ParseAddr(m.Address); err == nil {
 			out = append(out, ip)
 		}

@@ -1,5 +1,6 @@
-// Package agent is the daemon of each master. This package only creates its parts and connects them;
-// parts.go lists them. Each part declares its inputs as fields, and they are grouped by subject:
+// Package agent is the daemon of each master. This package only creates its parts and connects them.
+// Each part declares its inputs as fields: what all may use (shared.go), and what it takes from
+// other parts (wire.go). parts.go lists those that run. They are grouped by subject:
 //
 //	repair      the watchdog, quarantine and reboot
 //	member      the etcd member: learners, rebuilds, upkeep, the stand-in

@@ -15,265 +15,274 @@ import (
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
-	"github.com/hactl/hactl/internal/agent/observe"
 	"github.com/hactl/hactl/internal/agent/peers"
-	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
+	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/ops/upgrade"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/internal/units/staticpod"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
-// wireShared issues missing certificates, and creates the connections that need them.
-func (a *Agent) wireShared() error {
-	c, l := a.cfg.Cluster, a.cfg.Layout
-	host, err := master.New(c, a.self.Name, l, master.Binaries{})
+// wire creates the parts that others take an input from. A part can only get another part as an
+// argument, and that is a local variable here, so a wrong order does not compile.
+func wire(s *shared) (*Agent, error) {
+	c, l, log, record := s.Cluster, s.Layout, s.Logger, s.events.Record
+	gossip, err := peers.NewGossip(peers.GossipConfig{Cluster: c, Self: s.self, Key: s.key, Balancer: s.balancer, Logger: log, Registerer: s.registry})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	a.parts.bindings = kubetasks.Bindings{Bind: host.Bind, Troubles: &a.parts.troubles, Logger: a.cfg.Logger}
-	a.parts.certificates = keys.NewCertificates(host, a.events.Record, a.cfg.Logger, a.registry)
-	a.parts.certificates.Ensure()
-	report.RegisterVIP(a.registry, c.FrontDoor, a.self)
-	if a.etcd, err = etcdconn.Dial(c, a.index, l); err != nil {
-		return err
-	}
-	if a.probes, err = probe.New(c, a.self, l); err != nil {
-		return err
-	}
-	a.parts.maintenance = a.newKeeper()
-	a.safety = &restart.Probes{
-		Maintenance: a.parts.maintenance.Master,
-		Endpoints:   c.EtcdClientURLs(), Own: a.index, TLS: a.etcd.TLS, Quorum: a.etcd.Quorum,
-		OtherAPIServer: func(ctx context.Context) error { return a.probes.Others(ctx, a.probes.Ready) },
-		Lone:           func() bool { return a.etcd.Present(len(c.Masters)) == 1 },
-	}
-	for _, m := range c.Masters {
-		a.safety.Names = append(a.safety.Names, m.Name)
-	}
-	store, err := pki.New(pki.Config{Dir: l.PKI()})
+	rendezvous, err := s.newRendezvous()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	keys.RegisterCAExpiry(a.registry, store)
-	a.key, err = store.ReadGossipKey()
-	return err
+	clocks := &peers.Clocks{Cluster: c, Self: s.self, Layout: l}
+	missing := spare.NewMissing(spare.MissingConfig{
+		Cluster: c, Self: s.self, Etcd: s.etcd, ConfigHash: rendezvous.ConfigHash, Registerer: s.registry,
+		AgentAlive: func(name string) bool { return clocks.Answers(name) || gossip.Alive(name) },
+	})
+	rejoiner, err := s.newRejoiner()
+	if err != nil {
+		return nil, err
+	}
+	upkeep, err := s.newUpkeep(gossip)
+	if err != nil {
+		return nil, err
+	}
+	maintenance := s.newMaintenance(upkeep.Admin)
+	safety := s.newSafety(maintenance)
+	permits := s.newPermits(safety)
+	watchdog, err := repair.NewWatchdog(repair.WatchdogConfig{
+		Cluster: c, Self: s.self, Layout: l, Manager: s.Manager, Probes: s.probes, Quorum: s.etcd.Quorum,
+		Clocks: clocks.Check, Certificates: s.certificates.Check, Permit: permits.Permit, Record: record, Logger: log, Registerer: s.registry,
+	})
+	if err != nil {
+		return nil, err
+	}
+	book, err := ledger.New(s.etcd.Cluster, s.key, c.Name)
+	if err != nil {
+		return nil, err
+	}
+	addons, err := s.newAddons()
+	if err != nil {
+		return nil, err
+	}
+	troubles, group := &kubetasks.Troubles{}, &supervise.Group{Logger: log}
+	nodes := &kubetasks.Nodes{Cluster: c, Layout: l, Member: s.etcd.Own(), Troubles: troubles, Record: record, Logger: log}
+	return &Agent{
+		shared: s, group: group, gossip: gossip, rendezvous: rendezvous, clocks: clocks, missing: missing, rejoiner: rejoiner,
+		upkeep: upkeep, maintenance: maintenance, watchdog: watchdog, addons: addons, troubles: troubles, nodes: nodes,
+
+		loss:       s.newPacketLoss(gossip),
+		quarantine: s.newQuarantine(watchdog, rejoiner, permits),
+		backups:    s.newBackups(book, missing),
+		standby:    s.newStandby(book, rejoiner, rendezvous),
+		rotations:  s.newRotations(safety, nodes),
+		upgrade:    s.newUpgrade(),
+		drills:     s.newDrills(),
+		ports:      &peers.Ports{Cluster: c, Self: s.self, Layout: l, APIServerTLS: s.probes.TLS, Logger: log},
+		cache:      &kubetasks.CacheCheck{Cluster: c, Self: s.self, Layout: l, Manager: s.Manager, Member: s.etcd.Own(), Record: record, Logger: log},
+		telemetry:  &telemetry.Telemetry{Cluster: c, Self: s.self, Layout: l, Journal: s.underSystemd, Addons: telemetry.AddonsIn(s.etcd.Own()), Logger: log},
+		failures:   report.NewPartFailures(group, record, s.registry),
+	}, nil
 }
 
-func (a *Agent) wireMember() error {
-	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
-	own, err := etcdconf.FromConfig(c, l, a.self.Name)
+func (s *shared) newRendezvous() (*peers.Rendezvous, error) {
+	machine, err := rendezvous.MachineID(s.Layout)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	share, err := c.Etcd.DefragShare()
-	if err != nil {
-		return err
-	}
-	admin := func(endpoints []string) *etcdadmin.Admin {
-		return etcdadmin.New(etcdadmin.Config{Endpoints: endpoints, TLS: a.etcd.TLS, Logger: log})
-	}
+	orders, err := token.New(s.etcd.Cluster, s.key, s.Cluster.Name)
+	return &peers.Rendezvous{
+		Layout: s.Layout, Cluster: s.Cluster, Self: s.self, Machine: machine, Orders: orders, Now: time.Now,
+		Record: s.events.Record, Logger: s.Logger, Registerer: s.registry,
+	}, err
+}
+
+func (s *shared) newRejoiner() (*member.Rejoiner, error) {
+	c, l := s.Cluster, s.Layout
 	others := func(which func(config.Master) bool) *etcdadmin.Admin {
 		var endpoints []string
 		for _, m := range c.Masters {
-			if m.Name != a.self.Name && which(m) {
+			if m.Name != s.Name && which(m) {
 				endpoints = append(endpoints, m.EtcdClientURL())
 			}
 		}
-		return admin(endpoints)
+		return s.admin(endpoints)
 	}
-	p.learners = &member.Learners{Self: a.etcd.Own(), Exist: a.etcd.HasLearner, Admin: admin(c.EtcdClientURLs()), TLS: a.etcd.TLS, Logger: log}
-	p.rejoiner = &member.Rejoiner{
-		Cluster: c, Etcd: own, Self: a.etcd.Own(), Master: a.self,
+	own, err := etcdconf.FromConfig(c, l, s.Name)
+	return &member.Rejoiner{
+		Cluster: c, Etcd: own, Self: s.etcd.Own(), Master: s.self,
 		Admin: others(func(config.Master) bool { return true }), AdminOf: others,
-		Generations: func(ctx context.Context) []etcddata.ReportedGeneration {
-			return api.Generations(ctx, c, l, a.self.Name)
-		},
-		Manager: a.cfg.Manager, Record: a.events.Record, Logger: log,
-	}
-	p.upkeep = &member.Upkeep{
-		Admin: etcdadmin.New(etcdadmin.Config{
-			Endpoints: c.EtcdClientURLs(), TLS: a.etcd.TLS, Logger: log, Kubernetes: etcdconf.KubernetesKeysOf(c),
-		}),
-		Client: a.etcd.Cluster, Self: a.self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
-		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: a.probes.MemberGauges,
-		OtherDisks: func() []upkeep.Disk { return p.gossip.Disks() }, // gossip is created later, since it announces this disk
-		Calm:       a.deferral("defragmentation"), Record: a.events.Record, Logger: log,
-	}
-	p.loss = &member.PacketLoss{Balancer: a.balancer.StatusAfter, Own: a.etcd.Own(), Others: a.soundMembers, Record: a.events.Record}
-	return nil
+		Generations: func(ctx context.Context) []etcddata.ReportedGeneration { return api.Generations(ctx, c, l, s.Name) },
+		Manager:     s.Manager, Record: s.events.Record, Logger: s.Logger,
+	}, err
 }
 
-// deferral lets optional work wait while the machine is overloaded or its API server is not ready.
-func (a *Agent) deferral(work string) pressure.Deferral {
-	return pressure.Deferral{Work: work, Logger: a.cfg.Logger, Busy: func(ctx context.Context) error {
-		if err := pressure.CPU(ctx); err != nil {
-			return err
+func (s *shared) newUpkeep(gossip *peers.Gossip) (*member.Upkeep, error) {
+	c, l := s.Cluster, s.Layout
+	share, err := c.Etcd.DefragShare()
+	return &member.Upkeep{
+		Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: s.etcd.TLS, Logger: s.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c)}),
+		Client: s.etcd.Cluster, Self: s.self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
+		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: s.probes.MemberGauges, OtherDisks: gossip.Disks,
+		Calm: s.deferral("defragmentation"), Record: s.events.Record, Logger: s.Logger,
+	}, err
+}
+
+func (s *shared) newPacketLoss(gossip *peers.Gossip) *member.PacketLoss {
+	return &member.PacketLoss{Balancer: s.balancer.StatusAfter, Own: s.etcd.Own(), Record: s.events.Record, Others: func() map[string]*clientv3.Client {
+		members := map[string]*clientv3.Client{}
+		for i, m := range s.Cluster.Masters {
+			if i != s.index && !gossip.Lossy(m.Name) {
+				members[m.Name] = s.etcd.Member(i)
+			}
 		}
-		return a.probes.APIServerReady(ctx)
+		return members
 	}}
 }
 
-// soundMembers returns the members of the other masters that do not say that they lose packets.
-func (a *Agent) soundMembers() map[string]*clientv3.Client {
-	members := map[string]*clientv3.Client{}
-	for i, m := range a.cfg.Cluster.Masters {
-		if i != a.index && !a.parts.gossip.Lossy(m.Name) {
-			members[m.Name] = a.etcd.Member(i)
-		}
+func (s *shared) newMaintenance(admin *etcdadmin.Admin) *withdraw.Keeper {
+	return &withdraw.Keeper{
+		Self: s.Name, Changes: &etcdconn.Changes{Client: s.etcd.Cluster, Prefix: layout.KeyMaintenance}, Read: s.readMaintenance,
+		Peek: func(ctx context.Context) (downtime.Roster, error) {
+			return downtime.Read(ctx, s.etcd.Own(), clientv3.WithSerializable())
+		},
+		Report: func(ctx context.Context) (*status.Report, error) { return api.ClusterReport(ctx, s.Cluster, s.Layout) },
+		MoveLeader: func(ctx context.Context) error {
+			_, err := admin.MoveLeader(ctx, "")
+			return err
+		},
+		Outside: func() bool { return collect.ReadOutside(s.Layout).Why != "" },
+		Manager: s.Manager, Record: s.events.Record, Marker: s.Layout.WithdrawnFile(),
 	}
-	return members
 }
 
-func (a *Agent) wirePeers() error {
-	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
-	machine, err := rendezvous.MachineID(l)
-	if err != nil {
-		return err
+// newSafety returns what decides whether the cluster can do without a unit.
+func (s *shared) newSafety(maintenance *withdraw.Keeper) *restart.Probes {
+	c := s.Cluster
+	safety := &restart.Probes{
+		Maintenance: maintenance.Master, Endpoints: c.EtcdClientURLs(), Own: s.index, TLS: s.etcd.TLS, Quorum: s.etcd.Quorum,
+		OtherAPIServer: func(ctx context.Context) error { return s.probes.Others(ctx, s.probes.Ready) },
+		Lone:           func() bool { return s.etcd.Present(len(c.Masters)) == 1 },
 	}
-	orders, err := token.New(a.etcd.Cluster, a.key, c.Name)
-	if err != nil {
-		return err
+	for _, m := range c.Masters {
+		safety.Names = append(safety.Names, m.Name)
 	}
-	p.rendezvous = &peers.Rendezvous{
-		Layout: l, Cluster: c, Self: a.self, Machine: machine, Orders: orders, Now: time.Now,
-		Record: a.events.Record, Logger: log, Registerer: a.registry,
-	}
-	p.clocks = &peers.Clocks{Cluster: c, Self: a.self, Layout: l}
-	p.ports = &peers.Ports{Cluster: c, Self: a.self, Layout: l, APIServerTLS: a.probes.TLS, Logger: log}
-	p.missing = spare.NewMissing(spare.MissingConfig{
-		Cluster: c, Self: a.self, Etcd: a.etcd, ConfigHash: p.rendezvous.ConfigHash, Registerer: a.registry,
-		AgentAlive: func(name string) bool { return p.clocks.Answers(name) || p.gossip.Alive(name) },
-	})
-	p.gossip, err = peers.NewGossip(peers.GossipConfig{
-		Cluster: c, Self: a.self, Key: a.key, Balancer: a.balancer, APIServerReady: a.probes.APIServerReady, SyncTime: p.upkeep.SyncTime,
-		Lossy: p.loss.Lossy, Logger: log, Registerer: a.registry,
-	})
-	return err
+	return safety
 }
 
-func (a *Agent) wireRepair() (err error) {
-	c, l, p := a.cfg.Cluster, a.cfg.Layout, &a.parts
-	permits := restart.NewPermits(restart.PermitsConfig{
-		Client: a.etcd.Cluster, Self: a.self.Name, Turns: watchdog.Turns{Index: a.index, Masters: len(c.Masters)},
-		Window: c.Watchdog.Window, Budget: c.Watchdog.ClusterBudget, File: filepath.Join(l.State(), layout.RestartsAloneName), Probes: a.safety,
+func (s *shared) newPermits(safety *restart.Probes) *restart.Permits {
+	c := s.Cluster
+	return restart.NewPermits(restart.PermitsConfig{
+		Client: s.etcd.Cluster, Self: s.Name, Turns: watchdog.Turns{Index: s.index, Masters: len(c.Masters)}, Probes: safety,
+		Window: c.Watchdog.Window, Budget: c.Watchdog.ClusterBudget, File: filepath.Join(s.Layout.State(), layout.RestartsAloneName),
 	})
-	p.watchdog, err = repair.NewWatchdog(repair.WatchdogConfig{
-		Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, Probes: a.probes,
-		Quorum: a.etcd.Quorum, Clocks: p.clocks.Check, Certificates: p.certificates.Check, Permit: permits.Permit,
-		Record: a.events.Record, Logger: a.cfg.Logger, Registerer: a.registry,
-	})
-	if err != nil {
-		return err
-	}
-	p.quarantine = &repair.Quarantine{
-		Client: a.etcd.Cluster, Marks: &etcdconn.Changes{Client: a.etcd.Cluster, Prefix: layout.KeyQuarantined},
-		Self: a.self.Name, Masters: func() int { return a.etcd.Present(c.Seats()) },
-		File: l.QuarantineFile(), StateDir: l.State(),
-		Units: p.watchdog.Units, Manager: a.cfg.Manager, Balancer: a.balancer, RebootAfter: a.cfg.RebootAfter, Record: a.events.Record,
+}
+
+func (s *shared) newQuarantine(watchdog *repair.Watchdog, rejoiner *member.Rejoiner, permits *restart.Permits) *repair.Quarantine {
+	c, l := s.Cluster, s.Layout
+	q := &repair.Quarantine{
+		Client: s.etcd.Cluster, Marks: &etcdconn.Changes{Client: s.etcd.Cluster, Prefix: layout.KeyQuarantined},
+		Self: s.Name, Masters: func() int { return s.etcd.Present(c.Seats()) }, File: l.QuarantineFile(), StateDir: l.State(),
+		Units: watchdog.Units, Manager: s.Manager, Balancer: s.balancer, RebootAfter: s.RebootAfter, Record: s.events.Record,
 		Outsider: &repair.Outsider{
-			Layout: l, Units: master.UnitNames(c), Client: a.etcd.Cluster, Manager: a.cfg.Manager, Follows: p.rejoiner.Follows, Record: a.events.Record,
+			Layout: l, Units: master.UnitNames(c), Client: s.etcd.Cluster, Manager: s.Manager, Follows: rejoiner.Follows, Record: s.events.Record,
 		},
 	}
-	for _, s := range c.Singletons {
-		p.quarantine.Singletons = append(p.quarantine.Singletons, s.Name)
+	for _, singleton := range c.Singletons {
+		q.Singletons = append(q.Singletons, singleton.Name)
 	}
 	if c.Watchdog.Reboot == config.RebootAllowed {
-		p.quarantine.Reboot = repair.Reboot{Client: a.etcd.Cluster, Self: a.self.Name, Manager: a.cfg.Manager, Permit: permits.Reboot}.Do
+		q.Reboot = repair.Reboot{Client: s.etcd.Cluster, Self: s.Name, Manager: s.Manager, Permit: permits.Reboot}.Do
 	}
-	return nil
+	return q
 }
 
-// wireJobs creates the parts that run commands, and the target of drills.
-func (a *Agent) wireJobs() error {
-	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
-	_, underSystemd := a.cfg.Manager.(staticpod.Host)
-	book, err := ledger.New(a.etcd.Cluster, a.key, c.Name)
-	if err != nil {
-		return err
+func (s *shared) newBackups(book *ledger.Ledger, missing *spare.Missing) *backups.Scheduler {
+	c, l := s.Cluster, s.Layout
+	return &backups.Scheduler{
+		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: s.Name, Self: s.etcd.Own(), Hactl: backups.Command(c, l, s.underSystemd),
+		IsSpare: s.isSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: missing.ToReplace,
+		Calm: s.deferral("test restore"), Record: s.events.Record, Logger: s.Logger, Metrics: s.registry,
 	}
-	p.backups = &backups.Scheduler{
-		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: a.self.Name, Self: a.etcd.Own(), Hactl: backups.Command(c, l, underSystemd),
-		IsSpare: a.isSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: p.missing.ToReplace,
-		Calm: a.deferral("test restore"), Record: a.events.Record, Logger: log, Metrics: a.registry,
-	}
-	store := upgrade.Store{Client: a.etcd.Own()}
-	if a.isSpare {
-		store.Client = a.etcd.Cluster // a spare has no member, but is upgraded, too
-		p.standby = &spare.Standby{
-			Cluster: c, Layout: l, Self: a.self, Backups: book.State, Members: p.rejoiner.Admin.Members, Maintenance: a.readMaintenance,
-			Busy:       func(ctx context.Context) (bool, error) { return restart.Taken(ctx, a.etcd.Cluster) },
-			Missing:    func(ctx context.Context) api.Witnesses { return api.AskWitnesses(ctx, c, l, log) },
-			ConfigHash: p.rendezvous.ConfigHash, Hactl: spare.Command(underSystemd), Record: a.events.Record, Logger: log,
-		}
-		p.standby.Register(a.registry)
-	}
-	p.upgrade = &upgrades.Follower{
-		Name: a.self.Name, Kubernetes: c.Kubernetes, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
-		Start: func(ctx context.Context) error { return upgrades.Start(ctx, underSystemd, l, a.self.Name) }, Logger: log,
-	}
-	p.drills = a.newDrills()
-	return nil
 }
 
-func (a *Agent) wireKubernetes() error {
-	c, l, p, log := a.cfg.Cluster, a.cfg.Layout, &a.parts, a.cfg.Logger
-	p.nodes = kubetasks.Nodes{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: &p.troubles, Record: a.events.Record, Logger: log}
-	a.registry.MustRegister(observe.NewAddons(a.etcd.Cluster))
-	p.cache = &kubetasks.CacheCheck{Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, Member: a.etcd.Own(), Record: a.events.Record, Logger: log}
-	_, underSystemd := a.cfg.Manager.(staticpod.Host)
-	p.telemetry = &telemetry.Telemetry{Cluster: c, Self: a.self, Layout: l, Journal: underSystemd, Addons: telemetry.AddonsIn(a.etcd.Own()), Logger: log}
-	p.rotations = &keys.Rotations{
-		Cluster: c, Self: a.self, Layout: l, Manager: a.cfg.Manager, IsSpare: a.isSpare, Etcd: a.etcd.Cluster, Key: a.key,
-		Certificates: p.certificates, Probes: a.probes, Safety: a.safety, Publish: p.nodes.Publish, Record: a.events.Record, Logger: log,
+// newStandby returns nil unless this machine is a spare.
+func (s *shared) newStandby(book *ledger.Ledger, rejoiner *member.Rejoiner, rendezvous *peers.Rendezvous) *spare.Standby {
+	if !s.isSpare {
+		return nil
 	}
-	return nil
+	standby := &spare.Standby{
+		Cluster: s.Cluster, Layout: s.Layout, Self: s.self, Backups: book.State, Members: rejoiner.Admin.Members, Maintenance: s.readMaintenance,
+		Busy:       func(ctx context.Context) (bool, error) { return restart.Taken(ctx, s.etcd.Cluster) },
+		Missing:    func(ctx context.Context) api.Witnesses { return api.AskWitnesses(ctx, s.Cluster, s.Layout, s.Logger) },
+		ConfigHash: rendezvous.ConfigHash, Hactl: spare.Command(s.underSystemd), Record: s.events.Record, Logger: s.Logger,
+	}
+	standby.Register(s.registry)
+	return standby
 }
 
-func (a *Agent) wireAddons() error {
-	c, l := a.cfg.Cluster, a.cfg.Layout
-	store, err := addons.NewStore(a.etcd.Cluster, a.key)
-	pin := etcddata.Pin(l.State())
-	a.parts.addons = &agentaddons.Parts{
-		Settings:   settings.Config{Client: a.etcd.Cluster, Store: store, Master: a.self.Name, Cluster: c},
-		Lock:       etcdlock.Config{Endpoints: c.EtcdClientURLs(), TLS: a.etcd.TLS, Pin: &pin},
-		Kubeconfig: l.Kubeconfig("super-admin"), Record: a.events.Record, Logger: a.cfg.Logger,
+func (s *shared) newUpgrade() *upgrades.Follower {
+	store := upgrade.Store{Client: s.etcd.Own()}
+	if s.isSpare {
+		store.Client = s.etcd.Cluster // a spare has no member, but is upgraded, too
 	}
-	return err
+	return &upgrades.Follower{
+		Name: s.Name, Kubernetes: s.Cluster.Kubernetes, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
+		Start: func(ctx context.Context) error { return upgrades.Start(ctx, s.underSystemd, s.Layout, s.Name) }, Logger: s.Logger,
+	}
+}
+
+func (s *shared) newRotations(safety *restart.Probes, nodes *kubetasks.Nodes) *keys.Rotations {
+	return &keys.Rotations{
+		Cluster: s.Cluster, Self: s.self, Layout: s.Layout, Manager: s.Manager, IsSpare: s.isSpare, Etcd: s.etcd.Cluster, Key: s.key,
+		Certificates: s.certificates, Probes: s.probes, Safety: safety, Publish: nodes.Publish, Record: s.events.Record, Logger: s.Logger,
+	}
+}
+
+func (s *shared) newAddons() (*agentaddons.Parts, error) {
+	c, l := s.Cluster, s.Layout
+	store, err := addons.NewStore(s.etcd.Cluster, s.key)
+	return &agentaddons.Parts{
+		Settings:   settings.Config{Client: s.etcd.Cluster, Store: store, Master: s.Name, Cluster: c},
+		Lock:       etcdlock.Config{Endpoints: c.EtcdClientURLs(), TLS: s.etcd.TLS, Pin: new(etcddata.Pin(l.State()))},
+		Kubeconfig: l.Kubeconfig("super-admin"), Record: s.events.Record, Logger: s.Logger,
+	}, err
 }
 
 // newDrills returns what causes failures on this master on purpose, and repairs them.
-func (a *Agent) newDrills() *drill.Target {
+func (s *shared) newDrills() *drill.Target {
 	h := drill.Host{
-		File: filepath.Join(a.cfg.Layout.State(), layout.DrillName), Units: a.cfg.Manager, Own: master.Agent,
-		Balancer: a.balancer,
-		Machine:  drill.Shared{Units: a.cfg.Manager, Own: master.Agent},
-		Record:   a.events.Record, Logger: a.cfg.Logger,
+		File: filepath.Join(s.Layout.State(), layout.DrillName), Units: s.Manager, Own: master.Agent,
+		Balancer: s.balancer,
+		Machine:  drill.Shared{Units: s.Manager, Own: master.Agent},
+		Record:   s.events.Record, Logger: s.Logger,
 	}
-	if m, own := a.cfg.Manager.(staticpod.Host); own {
-		machine := &drill.Machine{Systemd: m.Manager, Dir: a.cfg.Layout.State()}
-		for _, p := range a.cfg.Cluster.Ports(a.self) {
-			if p.Address == a.self.Address && p.Port != a.cfg.Cluster.Agent.Port {
+	if m, own := s.Manager.(staticpod.Host); own {
+		machine := &drill.Machine{Systemd: m.Manager, Dir: s.Layout.State()}
+		for _, p := range s.Cluster.Ports(s.self) {
+			if p.Address == s.self.Address && p.Port != s.Cluster.Agent.Port {
 				machine.Ports = append(machine.Ports, p.Port)
 			}
 		}

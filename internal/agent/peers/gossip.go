@@ -24,15 +24,12 @@ const readyEvery = 5 * time.Second
 
 // GossipConfig has the inputs of Gossip.
 type GossipConfig struct {
-	Cluster        *config.Cluster
-	Self           config.Master
-	Key            []byte
-	Balancer       *lb.Client // this master's
-	APIServerReady health.Check
-	SyncTime       func() time.Duration // of etcd's disk; 0: unknown
-	Lossy          func() bool          // this machine loses packets
-	Logger         *slog.Logger
-	Registerer     prometheus.Registerer
+	Cluster    *config.Cluster
+	Self       config.Master
+	Key        []byte
+	Balancer   *lb.Client // this master's
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
 }
 
 // Gossip is this master's gossip node, and what the agent tells it and learns from it.
@@ -45,7 +42,7 @@ type Gossip struct {
 // NewGossip creates the node without starting it.
 func NewGossip(cfg GossipConfig) (*Gossip, error) {
 	c, g := cfg.Cluster, &Gossip{cfg: cfg}
-	g.announced = g.meta(false)
+	g.announced = g.meta()
 	node := gossip.Config{
 		Name: cfg.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(cfg.Self), Key: cfg.Key, Meta: g.announced,
 		Logger: cfg.Logger, Registerer: cfg.Registerer,
@@ -58,19 +55,26 @@ func NewGossip(cfg GossipConfig) (*Gossip, error) {
 	return g, err
 }
 
-// meta is what this master tells the others.
-func (g *Gossip) meta(ready bool) gossip.Meta {
+// meta is what this master tells the others until an Announcer knows more.
+func (g *Gossip) meta() gossip.Meta {
 	c, self := g.cfg.Cluster, g.cfg.Self
-	return gossip.Meta{
-		Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self),
-		Agent: c.AgentAddress(self), Ready: ready, Sync: int(g.cfg.SyncTime().Milliseconds()), Lossy: g.cfg.Lossy(),
-	}
+	return gossip.Meta{Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self), Agent: c.AgentAddress(self)}
 }
 
-// Announce gossips whether this master's API server is ready, and how good its disk and network are, until ctx ends.
-func (g *Gossip) Announce(ctx context.Context) error {
+// Announcer gossips whether this master's API server is ready, and how good its disk and network are.
+type Announcer struct {
+	Gossip         *Gossip
+	APIServerReady health.Check
+	SyncTime       func() time.Duration // of etcd's disk; 0: unknown
+	Lossy          func() bool          // this machine loses packets
+}
+
+// Run announces each change until ctx ends.
+func (a Announcer) Run(ctx context.Context) error {
+	g := a.Gossip
 	return supervise.Every(ctx, readyEvery, func(ctx context.Context) error {
-		now := g.meta(g.cfg.APIServerReady(ctx) == nil)
+		now := g.meta()
+		now.Ready, now.Sync, now.Lossy = a.APIServerReady(ctx) == nil, int(a.SyncTime().Milliseconds()), a.Lossy()
 		if now == g.announced {
 			return nil
 		}
