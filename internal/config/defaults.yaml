@@ -24,7 +24,7 @@ token:
 #-   jump: bastion.example.com
 
 # The machines of the control plane: 1, 3 or 5 (an even number tolerates no more
-# failures than one master fewer). name: a DNS label; address: an IP address.
+# failures than one master fewer). name: a host name; address: an IP address.
 masters:
   - name: m1
     address: 10.245.1.11
@@ -98,6 +98,7 @@ masters:
 #-   url: http://proxy.example.com:3128
 #-   noProxy: [example.com, 10.0.0.0/8]
 #-   credentialsFile: proxy-login # one line, USER:PASSWORD
+#-   apiServer: false # true: for OIDC issuers and webhooks, too; not with a login
 
 # Where clients reach the API: the load balancers.
 frontDoor:

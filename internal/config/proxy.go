@@ -18,6 +18,7 @@ type Proxy struct {
 	URL             string   `yaml:"url,omitempty"`             // http://HOST:PORT; empty: there is none
 	NoProxy         []string `yaml:"noProxy,omitempty"`         // domains, addresses and ranges, besides the cluster's own
 	CredentialsFile string   `yaml:"credentialsFile,omitempty"` // one line, USER:PASSWORD
+	APIServer       bool     `yaml:"apiServer,omitempty"`       // the API servers use it, too
 }
 
 // ProxyConfig returns the proxy, with the cluster's own addresses and names among its exceptions.
@@ -58,7 +59,7 @@ func OnMachine(file string) string {
 func (k *checker) proxy(p Proxy) {
 	u, err := url.Parse(strings.TrimSuffix(p.URL, "/"))
 	switch {
-	case p.URL == "" && (len(p.NoProxy) > 0 || p.CredentialsFile != ""):
+	case p.URL == "" && (len(p.NoProxy) > 0 || p.CredentialsFile != "" || p.APIServer):
 		k.bad("proxy.url", "", "missing: the proxy, as http://HOST:PORT")
 	case p.URL == "":
 	case strings.Contains(p.URL, "@"): // the value is not printed
@@ -66,15 +67,18 @@ func (k *checker) proxy(p Proxy) {
 	case err != nil || !isServer(u) || u.Port() == "" || u.Path != "" || strings.ContainsAny(p.URL, "?#%"): // programs differ in the default port
 		k.bad("proxy.url", p.URL, "must be http://HOST:PORT, or https://HOST:PORT for a proxy that itself has TLS")
 	}
+	if p.APIServer && p.CredentialsFile != "" {
+		k.bad("proxy.apiServer", true, "does not go with proxy.credentialsFile: every user of a master could read the password in the API server's unit")
+	}
 	for i, entry := range p.NoProxy {
-		if !isException(entry) {
+		if !IsProxyException(entry) {
 			k.bad(fmt.Sprintf("proxy.noProxy[%d]", i), entry, "must be one domain, address or range, such as example.com, 10.0.0.5 or 10.0.0.0/8")
 		}
 	}
 }
 
-// isException reports whether Go understands an entry of NO_PROXY. It would take any other for a name.
-func isException(entry string) bool {
+// IsProxyException reports whether Go understands an entry of NO_PROXY. It would take any other for a name.
+func IsProxyException(entry string) bool {
 	if _, err := netip.ParsePrefix(entry); err == nil {
 		return true
 	}

@@ -48,7 +48,7 @@ type Token struct {
 
 // Master is one machine of the control plane.
 type Master struct {
-	Name    string `yaml:"name"`    // a DNS label, unique
+	Name    string `yaml:"name"`    // a host name, unique
 	Address string `yaml:"address"` // an IP address that the other masters reach, unique
 	// SecondAddress is its address of the other family, if it is a node of a dual-stack cluster.
 	SecondAddress string `yaml:"secondAddress,omitempty"`

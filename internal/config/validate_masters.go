@@ -28,7 +28,7 @@ func (k *checker) masters(c *Cluster) {
 	loopback := 0
 	for i, m := range c.Masters {
 		at := fmt.Sprintf("masters[%d]", i)
-		k.label(at+".name", m.Name, "the master's name")
+		k.masterName(at+".name", m.Name)
 		if first, twice := names[m.Name]; twice && m.Name != "" {
 			k.bad(at+".name", m.Name, "same as masters[%d].name", first)
 		} else {
@@ -56,6 +56,16 @@ func (k *checker) masters(c *Cluster) {
 	}
 	if c.Discovery != nil {
 		k.discovery(*c.Discovery)
+	}
+}
+
+// masterName checks a name that is also a node's, and the value of its label kubernetes.io/hostname.
+func (k *checker) masterName(path, name string) {
+	switch {
+	case !strings.Contains(name, "."):
+		k.label(path, name, "the master's name")
+	case len(name) > 63 || !objectName.MatchString(name) || strings.Trim(name, "0123456789.") == "":
+		k.bad(path, name, "must be a host name, not an address: at most 63 lower-case letters, digits, inner dashes and dots")
 	}
 }
 

@@ -66,6 +66,11 @@ func (h *Host) Units() ([]units.Unit, error) {
 		Notify: true, After: []string{Etcd},
 		StartTimeout: apiServerStart, StopTimeout: kube.StopTimeout(h.config),
 	}
+	if h.config.Proxy.APIServer {
+		if server.Env, err = h.config.ProxyConfig().Environ(); err != nil {
+			return nil, err
+		}
+	}
 	units := []units.Unit{h.hactl(Etcd, "etcd member", 30*time.Second, "etcd", "run")}
 	if h.config.Tunnels() {
 		units = append(units, h.hactl(Egress, "the API server's way to Services", 10*time.Second, "egress", "proxy"))

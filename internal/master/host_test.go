@@ -60,6 +60,23 @@ func TestUnits(t *testing.T) {
 }
 
 // A frozen podmaster must be dead before another one can take over its term.
+func TestOnlyTheAPIServerGetsTheProxyAndOnlyIfAsked(t *testing.T) {
+	for _, asked := range []bool{true, false} {
+		h := testHost(t)
+		h.config.Proxy = config.Proxy{URL: "http://proxy:3128", APIServer: asked}
+		all, err := h.Units()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, u := range all {
+			env := strings.Join(u.Env, " ")
+			if has := strings.Contains(env, "HTTPS_PROXY=http://proxy:3128"); has != (asked && u.Name == APIServer) || has && !strings.Contains(env, "127.0.1.3") {
+				t.Errorf("proxy.apiServer is %v, and %s has %q", asked, u.Name, env)
+			}
+		}
+	}
+}
+
 func TestWatchdogFiresWithinTheTTL(t *testing.T) {
 	h := testHost(t)
 	units, err := h.Units()

@@ -356,6 +356,7 @@ func TestOwnUnitsAreTheMasters(t *testing.T) {
 
 func TestSelf(t *testing.T) {
 	c := good(t).Cluster
+	c.Masters = append(c.Masters, config.Master{Name: "m4.example.com", Address: "10.245.1.14"})
 	ip := netip.MustParseAddr
 	cases := []struct {
 		wanted, hostname string
@@ -370,6 +371,7 @@ func TestSelf(t *testing.T) {
 		{"", "pc", []netip.Addr{ip("127.0.0.1"), ip("fe80::1")}, "pc with no address"},
 		{"", "pc", []netip.Addr{ip("::ffff:10.245.1.12")}, "m2"},
 		{"x", "m1", nil, `no master "x"`},
+		{"", "m4.Example.com", nil, "m4.example.com"},
 	}
 	for _, tc := range cases {
 		m, err := Self(c, tc.wanted, tc.hostname, tc.addresses)

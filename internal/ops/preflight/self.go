@@ -28,8 +28,10 @@ func Self(c *config.Cluster, wanted, hostname string, addresses []netip.Addr) (c
 		return here[0], nil
 	}
 	short, _, _ := strings.Cut(hostname, ".")
-	if m, ok := c.MasterByName(strings.ToLower(short)); ok {
-		return m, nil
+	for _, name := range []string{hostname, short} {
+		if m, ok := c.MasterByName(strings.ToLower(name)); ok {
+			return m, nil
+		}
 	}
 	if len(here) > 1 {
 		return config.Master{}, fmt.Errorf("this machine has the addresses of %d masters, and its name %s is none of theirs", len(here), hostname)
