@@ -93,7 +93,7 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	b := &before{Master: p.Master, Config: string(text), Etcd: p.Etcd, Elections: p.Elections}
+	b := &before{Master: p.Master, Config: string(text), Etcd: p.Etcd, Disk: p.Disk, Elections: p.Elections}
 	if err := errors.Join(s.use(b), b.capture(s.layout, f.Manifests)); err != nil {
 		return "", err
 	}
@@ -138,6 +138,9 @@ resources:
 
 // install writes what hactl needs. Of the files that kubeadm's pods use, it only renews certificates.
 func (s *session) install(ctx context.Context) (string, error) {
+	if err := s.before.linkState(s.layout); err != nil {
+		return "", err
+	}
 	// All masters need the same gossip key. Whoever has the key of etcd's CA can make a master's certificate anyway.
 	block, _ := pem.Decode(s.before.Files[filepath.Join(s.layout.PKI(), "etcd", "ca.key")].Data)
 	if block == nil {

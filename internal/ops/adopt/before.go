@@ -28,6 +28,8 @@ type before struct {
 	Last   bool   `json:"last"`   // its turn is the last, so it is the first to return
 	Config string `json:"config"` // cluster.yaml
 	Etcd   string `json:"etcd"`   // the minor release of kubeadm's, such as 3.7
+	// Disk is the directory on etcd's disk that hactl makes for its state; empty: it needs none.
+	Disk string `json:"disk,omitempty"`
 
 	Elections plan.Elections       `json:"elections"` // they are in Config, too
 	Pods      map[string]staticPod `json:"pods"`      // by component

@@ -24,41 +24,54 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 	for name, c := range map[string]struct {
 		data           string
 		bind, link, at string // what is mounted or linked there
-		refusal        string
+		file           string // of the user's
+		refusal, disk  string
 	}{
 		"side by side":               {data: usual},
 		"a link to another place":    {data: usual, link: "/srv", at: state},
+		"a link into kubeadm's":      {data: usual, link: usual + "/hactl", at: state},
 		"one disk, mounted twice":    {data: usual, bind: usual, at: state, refusal: "inside"},
 		"a link to kubeadm's":        {data: usual, link: usual, at: state, refusal: "inside"},
-		"a link into kubeadm's":      {data: usual, link: usual + "/hactl", at: state, refusal: "inside"},
+		"a link into its data":       {data: usual, link: usual + "/member", at: state, refusal: "inside"},
 		"below hactl's":              {data: state + "/kubeadm", refusal: "inside"},
 		"below hactl's member":       {data: state + "/etcd/kubeadm", refusal: "inside"},
-		"a disk for hactl":           {data: usual, bind: "/srv", at: state, refusal: "different mounts"},
-		"a disk for kubeadm's":       {data: usual, bind: "/srv", at: usual, refusal: "different mounts"},
-		"both on one disk, by binds": {data: "/srv/etcd", bind: "/srv/hactl", at: state, refusal: "different mounts"},
+		"a disk for hactl":           {data: usual, bind: "/srv", at: state, refusal: "hactl is in use"},
+		"both on one disk, by binds": {data: "/srv/etcd", bind: "/srv/hactl", at: state, refusal: "hactl is in use"},
+		"a disk for kubeadm's":       {data: usual, bind: "/srv", at: usual, disk: usual + "/hactl"},
+		"a directory on a disk":      {data: "/data/etcd", bind: "/srv", at: "/data", disk: "/data/hactl"},
+		"the user's on that disk":    {data: "/data/etcd", bind: "/srv", at: "/data", file: "/data/hactl/notes", refusal: "data/hactl is in use"},
+		"the user's in hactl's":      {data: usual, bind: "/srv", at: usual, file: state + "/notes", refusal: "lib/hactl is in use"},
+		"a disk that units lack":     {data: "/home/etcd", bind: "/srv", at: "/home", refusal: "cannot see"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
-			err := errors.Join(os.MkdirAll(l.Under(c.data), 0o700), os.MkdirAll(l.Under("/var/lib"), 0o700), os.MkdirAll(l.Under(c.bind+c.link), 0o700))
-			if c.bind != "" {
-				err = errors.Join(err, os.MkdirAll(l.Under(c.at), 0o700), unix.Mount(l.Under(c.bind), l.Under(c.at), "", unix.MS_BIND, ""))
-				t.Cleanup(func() { _ = unix.Unmount(l.Under(c.at), unix.MNT_DETACH) })
-			} else if c.link != "" {
-				err = errors.Join(err, os.Symlink(l.Under(c.link), l.Under(c.at)))
-			}
-			if err != nil {
+			if err := errors.Join(os.MkdirAll(l.Under("/var/lib"), 0o700), os.MkdirAll(l.Under(c.bind+c.link), 0o700)); err != nil {
 				t.Fatal(err)
+			}
+			if c.bind != "" {
+				bind(t, l.Under(c.bind), l.Under(c.at))
+			} else if c.link != "" {
+				if err := os.Symlink(l.Under(c.link), l.Under(c.at)); err != nil {
+					t.Fatal(err)
+				}
 			}
 			log := filepath.Join(l.Under(c.data), "member/wal/0")
 			put(t, log, "log")
+			if c.file != "" {
+				put(t, l.Under(c.file), "the user's")
+			}
 
 			var p plan.Plan
-			checkDataPlace(&p, l, l.Under(c.data))
+			placeData(&p, l, l.Under(c.data))
 			if err := Refusal(p); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("the plan says %v, want %q", err, c.refusal)
 			}
+			b := before{Pods: map[string]staticPod{plan.Etcd: {Data: c.data}}}
 			if c.refusal == "" {
-				if err := errors.Join(moveMember(l.Under(c.data), l.EtcdData()), moveMember(l.EtcdData(), l.Under(c.data))); err != nil {
+				if b.Disk = p.Disk; strings.TrimPrefix(p.Disk, l.Root) != c.disk {
+					t.Errorf("hactl's state would be in %q, want %q", p.Disk, c.disk)
+				}
+				if err := errors.Join(b.linkState(l), moveMember(l.Under(c.data), l.EtcdData()), moveMember(l.EtcdData(), l.Under(c.data))); err != nil {
 					t.Errorf("the plan has passed, but: %v", err)
 				}
 			}
@@ -67,7 +80,6 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 			put(t, backup, "the user's")
 			put(t, l.EventsFile(), "{}")
 			put(t, l.BackendsFile(), "{}")
-			b := before{Pods: map[string]staticPod{plan.Etcd: {Data: c.data}}}
 			if err := b.removeAdded(l); err != nil {
 				t.Fatal(err)
 			}
@@ -77,6 +89,74 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func bind(t *testing.T, source, at string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(source, 0o700), os.MkdirAll(at, 0o700), unix.Mount(source, at, "", unix.MS_BIND, "")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH) })
+}
+
+// Each case is what a kill leaves of an apply or an undo. From there, either command can go on.
+func TestTheLinkToEtcdsDiskIsMadeAndRemovedAfterAnyKill(t *testing.T) {
+	for name, c := range map[string]struct{ empty, dir, link bool }{
+		"nothing": {}, "an empty directory": {empty: true}, "no link yet": {dir: true}, "both": {dir: true, link: true}, "only the link": {link: true},
+	} {
+		for _, apply := range []bool{true, false} {
+			l := layout.Layout{Root: t.TempDir()}
+			b := before{Pods: map[string]staticPod{plan.Etcd: {Data: "/var/lib/etcd"}}, Disk: l.Under("/var/lib/etcd/hactl")}
+			log := l.Under("/var/lib/etcd/member/wal/0")
+			put(t, log, "log")
+			var err error
+			if c.empty {
+				err = os.Mkdir(l.State(), 0o700)
+			}
+			if c.dir {
+				err = os.Mkdir(b.Disk, 0o700)
+			}
+			if c.link {
+				err = errors.Join(err, os.Symlink(b.Disk, l.State()))
+			}
+			if apply {
+				err = errors.Join(err, b.linkState(l), os.WriteFile(l.EventsFile(), nil, 0o600))
+				if !exists(filepath.Join(b.Disk, filepath.Base(l.EventsFile()))) {
+					t.Errorf("%s: hactl's state is not on the disk", name)
+				}
+			}
+			if err := errors.Join(err, b.removeAdded(l)); err != nil || exists(l.State()) || exists(b.Disk) || !exists(log) {
+				t.Errorf("%s, apply %v: %v; the link exists: %v, its target: %v, etcd's data: %v", name, apply, err, exists(l.State()), exists(b.Disk), exists(log))
+			}
+		}
+	}
+}
+
+func TestTheLinkReplacesNothing(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	b := before{Pods: map[string]staticPod{plan.Etcd: {Data: "/data/etcd"}}, Disk: l.Under("/data/hactl")}
+	notes := filepath.Join(l.State(), "notes")
+	put(t, notes, "the user's")
+	if b.linkState(l) == nil || exists(b.Disk) {
+		t.Error("hactl's directory was made although the disk is not mounted")
+	}
+	put(t, l.Under("/data/etcd/member/wal/0"), "log")
+	if b.linkState(l) == nil || b.removeAdded(l) != nil || !exists(notes) {
+		t.Error("the user's directory was replaced")
+	}
+	if err := errors.Join(os.Rename(l.State(), l.Under("/own")), os.Symlink(l.Under("/own"), l.State())); err != nil {
+		t.Fatal(err)
+	}
+	if b.linkState(l) == nil || b.removeAdded(l) != nil || !exists(notes) {
+		t.Error("the user's link was replaced")
+	}
+}
+
+func TestDataOfAnotherUserIsRefused(t *testing.T) {
+	var p plan.Plan
+	if refuseForeign(&p, t.TempDir(), os.Geteuid()+1); Refusal(p) == nil {
+		t.Error("hactl's member would fail in its turn")
 	}
 }
 

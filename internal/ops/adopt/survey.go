@@ -21,7 +21,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/frontdoor"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -202,7 +201,7 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 		p.Refuse("hactl kube get "+c.Kubernetes.Version, "%s lacks the binaries of Kubernetes %s", bin.Dir, c.Kubernetes.Version)
 	}
 	_, etcd := manifestOf(f.Manifests, plan.Etcd)
-	checkDataPlace(&p, l, l.Under(etcd.Flag("data-dir")))
+	placeData(&p, l, l.Under(etcd.Flag("data-dir")))
 	self, _ := c.MasterByName(p.Master)
 	theirs := []int{c.FrontDoor.Port, config.EtcdClientPort, config.EtcdPeerPort, config.EtcdMetricsPort, config.ControllerManagerPort, config.SchedulerPort}
 	for _, port := range c.Ports(self) {
@@ -216,21 +215,6 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-// checkDataPlace refuses unless a rename can move the member's data from kubeadm's directory to hactl's, and
-// the removal of either would spare the other.
-func checkDataPlace(p *plan.Plan, l layout.Layout, theirs string) {
-	const fix = "hactl moves the data without copying it: keep the two directories apart, on one mount; etcd's disk must not be mounted at either"
-	for _, ours := range []string{l.State(), l.EtcdData()} {
-		if mounts.Within(theirs, ours) || mounts.Within(ours, theirs) {
-			p.Refuse(fix, "%s and %s are the same directory, or one is inside the other", theirs, ours)
-			return
-		}
-	}
-	if !mounts.Same(theirs, l.EtcdData()) {
-		p.Refuse(fix, "%s and %s are on different file systems, or on different mounts of one", theirs, l.EtcdData())
-	}
 }
 
 // listens reports whether something may listen at one of this machine's addresses: only a refusal says no.

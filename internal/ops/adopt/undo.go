@@ -254,7 +254,7 @@ func (b *before) removeAdded(l layout.Layout, keep ...string) error {
 		err = errors.Join(err, failed)
 	}
 	_ = syscall.Rmdir(l.State()) // it stays if it is a link or a mount point, or if others use it
-	return err
+	return errors.Join(err, b.unlinkState(l))
 }
 
 // added lists what hactl writes outside its state, whether kubeadm had it or not.

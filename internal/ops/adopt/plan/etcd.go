@@ -12,10 +12,11 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
-// etcd upgrades and downgrades by one minor release at a time.
+// etcd upgrades and downgrades by one minor release at a time. Its guide advises 3.6.11 before 3.7, but the
+// patches since 3.6.4 change neither what members store nor what they send each other (design/decisions/0042).
 const (
-	EtcdRelease = "3.7"    // hactl's
-	oldestEtcd  = "3.6.11" // from which etcd supports a rolling upgrade to that
+	EtcdRelease = "3.7"   // hactl's
+	oldestEtcd  = "3.6.4" // that of kubeadm 1.34.0
 )
 
 // ReleaseOf returns the minor release of a version of etcd, such as 3.7.
@@ -37,7 +38,7 @@ func (p *Plan) members(masters []master, members []etcdadmin.MemberStatus) {
 		case !m.Reachable || m.LeaderID == "" || m.Role == etcdadmin.Learner || len(m.Alarms)+len(m.ClusterAlarms) > 0:
 			p.Refuse(repair, "the etcd member %s is not a healthy voter", m.Name)
 		case !CanReturnTo(ReleaseOf(m.Version)) || semver.Compare("v"+m.Version, "v"+oldestEtcd) < 0:
-			p.Refuse("upgrade etcd first: to a newer patch by the image in /etc/kubernetes/manifests/etcd.yaml, one master at a time, otherwise by kubeadm upgrade",
+			p.Refuse("kubeadm upgrade, to one of 1.34 to 1.37; an etcd that is too new needs a newer hactl",
 				"the etcd member %s is %s: only data of %s to %s.x can go to hactl and back", m.Name, m.Version, oldestEtcd, EtcdRelease)
 		case p.Etcd != "" && p.Etcd != ReleaseOf(m.Version):
 			p.Refuse("finish kubeadm upgrade on all masters", "the etcd member %s is %s, and another is of %s", m.Name, m.Version, p.Etcd)
@@ -46,7 +47,7 @@ func (p *Plan) members(masters []master, members []etcdadmin.MemberStatus) {
 		}
 	}
 	if p.Etcd == ReleaseOf(oldestEtcd) {
-		p.differs("etcd is upgraded from %s to %s. hactl adopt undo downgrades it again.", p.Etcd, EtcdRelease)
+		p.Differs("etcd is upgraded from %s to %s. hactl adopt undo downgrades it again.", p.Etcd, EtcdRelease)
 	}
 	for _, m := range masters {
 		peer := config.Master{Address: m.address()}.EtcdPeerURL()
@@ -70,7 +71,7 @@ func (p *Plan) etcdArgs(m master) map[string]string {
 	}
 	args, _ := parseFlags(m[Etcd].Argv())
 	if url := args["listen-metrics-urls"]; url != "http://"+net.JoinHostPort(self.MetricsAddress(), "2381") && url != "" {
-		p.differs("etcd's metrics are only at 127.0.0.1:%d, no longer at %s.", config.EtcdMetricsPort, url)
+		p.Differs("etcd's metrics are only at 127.0.0.1:%d, no longer at %s.", config.EtcdMetricsPort, url)
 	}
 	maps.DeleteFunc(args, func(name, value string) bool {
 		want, known := usual[name]

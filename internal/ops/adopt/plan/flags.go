@@ -80,7 +80,7 @@ func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[
 // onlyOurs handles a flag that hactl sets and the cluster does not.
 func (p *Plan) onlyOurs(args map[string]string, component, name string) {
 	if name == "authentication-config" && args["oidc-issuer-url"] != "" { // hactl's file has the issuer
-		p.differs("Anonymous requests only get the health checks, so kubeadm join needs --discovery-file instead of a token alone.")
+		p.Differs("Anonymous requests only get the health checks, so kubeadm join needs --discovery-file instead of a token alone.")
 		return
 	}
 	if value, keep := kept[name]; keep {
@@ -90,7 +90,7 @@ func (p *Plan) onlyOurs(args map[string]string, component, name string) {
 	for beginning, noticed := range added {
 		if strings.HasPrefix(name, beginning) {
 			if noticed != "" {
-				p.differs("%s", noticed)
+				p.Differs("%s", noticed)
 			}
 			return
 		}

@@ -41,6 +41,7 @@ type Plan struct {
 	Cluster     *config.Cluster `json:"-"` // nil if the facts do not add up to one
 	Elections   Elections       `json:"-"`
 	Etcd        string          `json:"-"`      // the minor release of kubeadm's
+	Disk        string          `json:"-"`      // where this master's hactl keeps its state, if etcd has a disk of its own
 	Master      string          `json:"master"` // the one whose facts these are
 	Differences []string        `json:"differences"`
 	Refusals    []Refusal       `json:"refusals"`
@@ -59,7 +60,8 @@ func (p *Plan) Refuse(fix, format string, args ...any) {
 	}
 }
 
-func (p *Plan) differs(format string, args ...any) {
+// Differs adds a difference, once.
+func (p *Plan) Differs(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Differences, text) {
 		p.Differences = append(p.Differences, text)
 	}
@@ -95,6 +97,7 @@ func Make(f Facts) Plan {
 	}
 	p.Elections = takeElections(p.Cluster)
 	p.endpoint(f)
+	p.proxy(masters)
 	for _, fault := range append(config.FieldErrors(p.Cluster.Validate()), p.Cluster.Unusable()...) {
 		p.Refuse("hactl cannot run this cluster", "cluster.yaml: %v", fault)
 	}
@@ -104,24 +107,24 @@ func Make(f Facts) Plan {
 			p.Cluster = read // with the defaults that the file will have
 		}
 	}
-	p.differs("The API servers move to port %d, and hactl's balancers take port %d. "+
+	p.Differs("The API servers move to port %d, and hactl's balancers take port %d. "+
 		"Pods reach the kubernetes Service at port %[1]d: allow it in firewalls and NetworkPolicies.", c.APIServer.Port, c.FrontDoor.Port)
-	p.differs("The masters need the ports %d, %d and %d among each other.", c.Agent.Port, c.Agent.GossipPort, c.Agent.JoinPort)
-	p.differs("The control plane runs as systemd units: its pods leave kube-system, and its logs are in hactl logs.")
-	p.differs("Scheduling and controllers pause for 15 s whenever their leader stops, as with kubeadm, until hactl adopt commit.")
-	p.differs("hactl renews the masters' certificates, and rewrites admin.conf. Copies of admin.conf stay valid.")
-	p.differs("etcd no longer listens on 127.0.0.1:2379, needs TLS 1.3, and lets only the API servers' certificate write Kubernetes' keys.")
+	p.Differs("The masters need the ports %d, %d and %d among each other.", c.Agent.Port, c.Agent.GossipPort, c.Agent.JoinPort)
+	p.Differs("The control plane runs as systemd units: its pods leave kube-system, and its logs are in hactl logs.")
+	p.Differs("Scheduling and controllers pause for 15 s whenever their leader stops, as with kubeadm, until hactl adopt commit.")
+	p.Differs("hactl renews the masters' certificates, and rewrites admin.conf. Copies of admin.conf stay valid.")
+	p.Differs("etcd no longer listens on 127.0.0.1:2379, needs TLS 1.3, and lets only the API servers' certificate write Kubernetes' keys.")
 	switch {
 	case c.APIServer.ExtraArgs[EncryptionFlag] != "":
 	case c.Kubernetes.Minor() < kube.ReportsEncryption:
-		p.differs("Secrets stay unencrypted in etcd until you upgrade Kubernetes to 1.%d, and run hactl secrets rotate.", kube.ReportsEncryption)
+		p.Differs("Secrets stay unencrypted in etcd until you upgrade Kubernetes to 1.%d, and run hactl secrets rotate.", kube.ReportsEncryption)
 	default:
-		p.differs("hactl adopt commit encrypts the Secrets in etcd.")
+		p.Differs("hactl adopt commit encrypts the Secrets in etcd.")
 	}
-	p.differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")
-	p.differs("kubeadm reset on a master would delete the keys that hactl uses there.")
+	p.Differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")
+	p.Differs("kubeadm reset on a master would delete the keys that hactl uses there.")
 	if len(masters) == 1 {
-		p.differs("With one master, the API is down while etcd and the API server restart.")
+		p.Differs("With one master, the API is down while etcd and the API server restart.")
 	}
 	return p
 }
@@ -133,7 +136,7 @@ func (p *Plan) masters(f Facts) []master {
 		pod := f.Manifests[file]
 		switch name := pod.Component(); {
 		case strings.HasPrefix(pod.Metadata.Name, "kube-vip"):
-			p.differs("kube-vip stays in use. It reads admin.conf only when it starts: restart it after hactl has renewed that file, or rotated the CA.")
+			p.Differs("kube-vip stays in use. It reads admin.conf only when it starts: restart it after hactl has renewed that file, or rotated the CA.")
 		case name == "":
 		case own[name].Component() != "":
 			p.Refuse("move the copy out of that directory: the kubelet starts every file there", "%s is a second manifest of %s", file, name)
@@ -277,7 +280,7 @@ func (p *Plan) endpoint(f Facts) {
 			c.FrontDoor.Host, c.FrontDoor.Virtual, concerned = d.Virtual[i], true, true
 		}
 		if concerned {
-			p.differs("%s stays in use: hactl neither changes nor replaces it.", file)
+			p.Differs("%s stays in use: hactl neither changes nor replaces it.", file)
 		}
 	}
 	serviceIP, _ := c.Kubernetes.ServiceIP()

@@ -103,9 +103,9 @@ func commandLines(t *testing.T, p Plan) (file, lines string) {
 		t.Fatalf("the file is not the plan: %v\n%s", err, text)
 	}
 	p.Elections.Join(c)
-	api, err1 := kube.APIServer(layout.Layout{}, c, "m1")
-	manager, err2 := kube.ControllerManager(layout.Layout{}, c, "m1")
-	scheduler, err3 := kube.Scheduler(layout.Layout{}, c, "m1")
+	api, err1 := kube.APIServer(layout.Layout{}, c, p.Master)
+	manager, err2 := kube.ControllerManager(layout.Layout{}, c, p.Master)
+	scheduler, err3 := kube.Scheduler(layout.Layout{}, c, p.Master)
 	if err1 != nil || err2 != nil || err3 != nil {
 		t.Fatal(err1, err2, err3)
 	}
@@ -163,6 +163,16 @@ func TestWhatIsKept(t *testing.T) {
 				"encryption-provider-config: /etc/kubernetes/encryption.yaml", "egress-selector-config-file: /etc/kubernetes/egress-selector.yaml",
 			},
 		},
+		{name: "a proxy", kubeadm: "apiServer: {extraEnvs: [{name: https_proxy, value: 'proxy:3128'}, {name: no_proxy, value: .svc}]}\n" +
+			"scheduler: {extraEnvs: [{name: ftp_proxy, value: x}]}", want: []string{"url: http://proxy:3128", "- .svc", "apiServer: true"}},
+		{name: "node names with dots", change: func(f *Facts) {
+			for i := range f.Members {
+				name := f.Members[i].Name
+				f.Members[i].Name += ".example.test"
+				argv := f.Mirrors[4*i].Spec.Containers[0].Command
+				argv[slices.Index(argv, "--name="+name)] += ".example.test"
+			}
+		}, want: []string{"name: m1.example.test", "name: m3.example.test"}},
 		{name: "a name that is no label", kubeadm: "clusterName: Prod.A", want: []string{"name: prod-a", "manager --cluster-name=Prod.A;"}},
 		{name: "OIDC", kubeadm: args("apiServer", "oidc-issuer-url=https://id.example.test", "oidc-client-id=k"), want: []string{
 			"issuerURL: https://id.example.test", "api --authentication-config=/etc/kubernetes/authentication.yaml;", "--discovery-file",
@@ -236,7 +246,7 @@ func TestWhatIsRefused(t *testing.T) {
 		{want: "--anonymous-auth=false", kubeadm: args("apiServer", "anonymous-auth=false")},
 		{want: "--service-account-issuer twice", kubeadm: args("apiServer", "service-account-issuer=https://a.test", "service-account-issuer=https://b.test")},
 		{want: "max-request-bytes", kubeadm: args("etcd", "max-request-bytes=9000000")},
-		{want: "HTTPS_PROXY", kubeadm: "apiServer: {extraEnvs: [{name: HTTPS_PROXY, value: x}]}"},
+		{want: "the variable GOGC", kubeadm: "apiServer: {extraEnvs: [{name: GOGC, value: '50'}]}"},
 		{want: "/inside is not the machine's", kubeadm: "apiServer: {extraVolumes: [{name: a, hostPath: /outside, mountPath: /inside}]}"},
 	} {
 		t.Run(c.want, func(t *testing.T) {

@@ -39,7 +39,7 @@ type Pod struct {
 type container struct {
 	Image         string
 	Command, Args []string
-	Env           []struct{ Name string }
+	Env           []struct{ Name, Value string }
 	VolumeMounts  []struct{ Name, MountPath string }
 }
 
@@ -79,7 +79,9 @@ func (p Pod) strange() (all []string) {
 	}
 	c := p.Spec.Containers[0]
 	for _, env := range c.Env {
-		all = append(all, "it sets the variable "+env.Name)
+		if !isProxyVariable(env.Name) || env.Value == "" {
+			all = append(all, "it sets the variable "+env.Name)
+		}
 	}
 	sources := map[string]string{}
 	for _, v := range p.Spec.Volumes {

@@ -40,10 +40,12 @@ func TestEtcdsRulesForVersions(t *testing.T) {
 		}
 		return f
 	}
-	for _, v := range []string{"3.5.21", "3.6.8", "3.8.0", ""} {
+	for _, v := range []string{"3.5.21", "3.6.3", "3.8.0", ""} {
 		refuses(t, allAre(v), "m2 is "+v)
 	}
-	keeps(t, allAre("3.6.11"), "etcd is upgraded from 3.6 to 3.7")
+	for _, v := range []string{"3.6.4", "3.6.5", "3.6.6", "3.6.8", "3.6.11"} {
+		keeps(t, allAre(v), "etcd is upgraded from 3.6 to 3.7")
+	}
 	keeps(t, allAre("3.7.99"))
 	f.Members[1].Version = "3.6.11"
 	refuses(t, f, "another is of 3.7")
