@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -34,15 +35,17 @@ type story struct {
 	pods     string // the application's containers at the beginning
 	files    string // of kubeadm, at the beginning
 	scaled   int
+	visits   string // the visitor's log so far
+	addons   string // the containers of kube-proxy and CoreDNS at the beginning
 }
 
 func TestApplyUndoApplyCommit(t *testing.T) {
-	s := begin(t, programs.OldEtcd, []string{"m1", "m2", "m3"})
+	s := begin(t, Options{Release: Newest(programs.OldEtcd)}, []string{"m1", "m2", "m3"})
 	s.tell(t, s.parts())
 }
 
 func TestOneMasterGrowsToThree(t *testing.T) {
-	s := begin(t, programs.OldEtcd, []string{"m1"}, "m2", "m3")
+	s := begin(t, Options{Release: Newest(programs.OldEtcd)}, []string{"m1"}, "m2", "m3")
 	s.tell(t, s.alone())
 }
 
@@ -142,11 +145,25 @@ const (
 	planned = "/root/cluster.yaml"
 )
 
-func begin(t *testing.T, etcd Etcd, masters []string, spares ...string) *story {
-	ctx, dir, program := t.Context(), t.TempDir(), informer.Program(t)
-	c, err := Boot(ctx, dir, etcd, masters, []string{"w1"}, spares)
+// keepVariable keeps the lab of a failed test, if it is set.
+const keepVariable = "HACTL_LAB_KEEP"
+
+func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
+	ctx, program := t.Context(), informer.Program(t)
+	o.Detach = os.Getenv(keepVariable) != ""
+	dir, err := os.MkdirTemp("", "hactl-kubeadm-")
 	must(t, err)
-	t.Cleanup(func() { must(t, c.Down(context.WithoutCancel(ctx))) })
+	c, err := Boot(ctx, dir, o, masters, []string{"w1"}, spares)
+	if err != nil {
+		t.Fatal(err, os.RemoveAll(dir))
+	}
+	t.Cleanup(func() {
+		if o.Detach && t.Failed() {
+			t.Logf("the lab stays: go run ./test/hosts/cmd/lab exec --lab %[1]s m1 -- sh; then lab down --lab %[1]s, and remove %s", c.Name(), dir)
+			return
+		}
+		must(t, errors.Join(c.Down(context.WithoutCancel(ctx)), os.RemoveAll(dir)))
+	})
 	s := &story{clients: &clients{Cluster: c}}
 	if err := c.Start(ctx, dir); err != nil {
 		t.Fatal(err, s.diagnosis())
@@ -184,9 +201,13 @@ func (s *story) sh(t *testing.T, host, script string) string {
 // kubectl runs on the worker, with the kubeconfig from before.
 func (s *story) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := s.Exec(t.Context(), "w1", append([]string{hostcluster.Kubectl, "--kubeconfig", oldConf}, args...)...)
+	out, err := s.tryKubectl(t, args...)
 	must(t, err)
 	return out
+}
+
+func (s *story) tryKubectl(t *testing.T, args ...string) (string, error) {
+	return s.Exec(t.Context(), "w1", append([]string{hostcluster.Kubectl, "--kubeconfig", oldConf}, args...)...)
 }
 
 func (s *story) containers(t *testing.T) string {
@@ -204,7 +225,7 @@ func (s *story) kubeadmsFiles(t *testing.T) (all string) {
 func (s *story) staticPods(t *testing.T, want int) {
 	t.Helper()
 	testwait.For(t, "the static pods", 2*time.Minute, func() error {
-		out := s.kubectl(t, "get", "pods", "-n", "kube-system", "--no-headers")
+		out := s.kubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app", "--no-headers")
 		if strings.Count(out, "\n") != want || strings.Count(out, " 1/1 ") != want {
 			return errors.New(out)
 		}
@@ -318,13 +339,16 @@ func (s *story) returned(t *testing.T) {
 		t.Errorf("kubeadm has:\n%s\nit had:\n%s", got, s.files)
 	}
 	for _, m := range s.Masters {
-		if left := s.sh(t, m, "find /etc/systemd/system /var/lib -maxdepth 2 -name '*hactl*' ! -name '*.undone'; pgrep -a 'hactl|podmaster' || true"); left != "" {
+		if left := s.sh(t, m, "find /etc/systemd/system /var/lib "+disk+" -maxdepth 2 -name '*hactl*' ! -name '*.undone'; pgrep -a 'hactl|podmaster' || true"); left != "" {
 			t.Errorf("left on %s:\n%s", m, left)
 		}
 	}
 	s.serviceLeadsTo(t, 6443)
-	const noCoreDNS = "--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration" // this cluster never had it
-	if out, err := s.Exec(t.Context(), "m1", "kubeadm", "upgrade", "plan", s.Version, noCoreDNS); err != nil || !strings.Contains(out, "Cluster version: ") {
+	argv := []string{"kubeadm", "upgrade", "plan", s.Version}
+	if !s.Complete {
+		argv = append(argv, "--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration")
+	}
+	if out, err := s.Exec(t.Context(), "m1", argv...); err != nil || !strings.Contains(out, "Cluster version: ") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -343,6 +367,10 @@ func (s *story) commit(t *testing.T) {
 	t.Log(s.sh(t, "m1", `: >/root/out; `+hostcluster.Hactl+` adopt commit --timeout=3m >/root/out 2>&1 &
 until grep -q ' trust: ' /root/out; do kill -0 $! || { cat /root/out; exit 1; }; sleep 0.2; done; kill -9 $!; wait; cat /root/out`))
 	s.adopt(t, "commit", "decide:done", "elections:done", "encrypt:done")
+	s.isCommitted(t)
+}
+
+func (s *story) isCommitted(t *testing.T) {
 	defer s.healthy(t)
 	if all := s.controllers(t); strings.Count(all, "\n") != 1 || !strings.Contains(all, "--leader-elect=false") {
 		t.Errorf("want one controller manager, elected by podmaster:\n%s", all)
@@ -437,6 +465,9 @@ func (s *story) intact(t *testing.T) {
 	}
 	s.kubectl(t, "get", "secrets", "-o", "yaml")
 	s.kubectl(t, "logs", "deployment/app") // from a kubelet with a self-signed certificate
+	if s.Complete {
+		s.visited(t)
+	}
 }
 
 func (s *story) diagnosis() string {

@@ -1,6 +1,5 @@
 // Package kubeadm lets the real kubeadm make a cluster in the lab, as its guide to high availability
-// describes: stacked etcd, with keepalived and HAProxy on the masters. The cluster has no add-ons; each
-// node has its own pod network. The tests here are those of hactl adopt.
+// describes: stacked etcd, with keepalived and HAProxy on the masters. The tests here are those of hactl adopt.
 package kubeadm
 
 import (
@@ -9,10 +8,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
@@ -27,67 +29,130 @@ const (
 	Endpoint = VIP + ":8443"
 )
 
+// Options describe a cluster.
+type Options struct {
+	Release Release
+	// Complete adds kubeadm's kube-proxy and CoreDNS, a network among the nodes' pods, node names with dots,
+	// a proxy in kubeadm's environment, and a disk for etcd. They do not outlast a host's reboot.
+	Complete bool
+	// Detach keeps the lab until Down is called.
+	Detach bool
+}
+
 // Cluster is a lab with kubeadm's cluster. Its hosts also have hactl's binaries, but none of its files.
 type Cluster struct {
 	*whole.Cluster
+	Options
 	Version string // of Kubernetes
 }
 
-// Etcd chooses the release in etcd's image, whatever its tag says: programs.Peers or programs.OldEtcd.
-type Etcd = func(root string) (programs.Set, error)
+const (
+	archives = "/opt/images" // where the hosts see the images
+	disk     = "/srv/disk"
+	proxyURL = "http://10.245.1.1:3128" // nothing listens there, so a connection that takes this way fails
+)
 
-// archives is where the hosts see the images.
-const archives = "/opt/images"
+// Boot boots the hosts, of which kubeadm leaves the spares alone. dir is for images and programs, and must last
+// as long as the lab. The caller must call Down.
+func Boot(ctx context.Context, dir string, o Options, masters, workers, spares []string) (*Cluster, error) {
+	cfg := hosts.Config{Names: slices.Concat(masters, workers, spares), Detach: o.Detach}
+	version, err := Equip(ctx, dir, o, &cfg)
+	if err != nil {
+		return nil, err
+	}
+	bin := filepath.Join(dir, "bin")
+	if err := copyPrograms(ctx, bin, o.Release); err != nil {
+		return nil, err
+	}
+	lab, err := hostcluster.Up(ctx, bin, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Cluster{&whole.Cluster{Cluster: lab, Masters: masters, Workers: workers}, o, version}, nil
+}
 
-// Boot boots the hosts, of which kubeadm leaves the spares alone. dir is for the images, and must last as
-// long as the lab. The caller must call Down.
-func Boot(ctx context.Context, dir string, etcd Etcd, masters, workers, spares []string) (*Cluster, error) {
+// copyPrograms fills bin like that of this clone, but with the release's binaries.
+func copyPrograms(ctx context.Context, bin string, r Release) error {
 	root, err := programs.FindRoot(".")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	cfg := hosts.Config{Names: slices.Concat(masters, workers, spares)}
-	version, err := Equip(ctx, dir, etcd, &cfg)
-	if err != nil {
-		return nil, err
+	files := map[string]string{"hactl": filepath.Join(root, "bin", "hactl"), "podmaster": filepath.Join(root, "bin", "podmaster")}
+	for _, name := range binaries.Names() {
+		if files["kube/"+name], err = r.Program(name)(ctx); err != nil {
+			return err
+		}
 	}
-	lab, err := hostcluster.Up(ctx, filepath.Join(root, "bin"), cfg)
-	if err != nil {
-		return nil, err
+	for name, source := range files {
+		if out, err := exec.CommandContext(ctx, "install", "-D", source, filepath.Join(bin, name)).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
 	}
-	return &Cluster{&whole.Cluster{Cluster: lab, Masters: masters, Workers: workers}, version}, nil
+	return nil
 }
 
 // Equip gives hosts what kubeadm needs, and nothing of hactl. It returns the version of Kubernetes.
-func Equip(ctx context.Context, dir string, etcd Etcd, cfg *hosts.Config) (version string, err error) {
-	bin, version, err := programs.Find(ctx, programs.Kubeadm)
+func Equip(ctx context.Context, dir string, o Options, cfg *hosts.Config) (version string, err error) {
+	kubeadm, err1 := o.Release.Program("kubeadm")(ctx)
+	kubelet, err2 := o.Release.Program("kubelet")(ctx)
+	if err := errors.Join(err1, err2); err != nil {
+		return "", err
+	}
+	out, err := exec.CommandContext(ctx, kubeadm, "version", "-o", "short").Output()
 	if err != nil {
 		return "", err
 	}
-	cfg.Routed, cfg.Packages = true, append(cfg.Packages, "curl", "haproxy", "keepalived")
-	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: filepath.Join(bin, "kubeadm"), Target: "/usr/bin/kubeadm"}, hosts.Bind{Source: dir, Target: archives})
-	return version, errors.Join(node.Equip(ctx, cfg), writeImages(ctx, dir, version, etcd))
+	version = strings.TrimSpace(string(out))
+	if out, err = exec.CommandContext(ctx, kubeadm, "config", "images", "list", "--kubernetes-version", version).Output(); err != nil {
+		return "", err
+	}
+	cfg.Routed, cfg.Packages, cfg.Volumes = true, append(cfg.Packages, "curl", "haproxy", "keepalived"), append(cfg.Volumes, disk)
+	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: kubeadm, Target: "/usr/bin/kubeadm"}, hosts.Bind{Source: dir, Target: archives})
+	node.EquipWith(cfg, kubelet)
+	return version, o.writeImages(ctx, dir, strings.Fields(string(out)))
 }
 
-// writeImages writes podwork.tar and control-plane.tar.
-func writeImages(ctx context.Context, dir, version string, etcd Etcd) error {
-	image := func(name, tag string, set func(string) (programs.Set, error)) images.Image {
-		return images.Image{Name: "registry.k8s.io/" + name + ":" + tag, Programs: map[string]images.Source{"/usr/local/bin/" + name: images.From(set, name)}}
+// writeImages writes podwork.tar, and the named images to control-plane.tar and node.tar.
+func (o Options) writeImages(ctx context.Context, dir string, names []string) error {
+	files := map[string][]images.Image{}
+	for _, name := range names {
+		program, _, _ := strings.Cut(path.Base(name), ":")
+		source := o.Release.Program(program)
+		if program == "etcd" {
+			source = o.Release.Etcd
+		}
+		switch upstream, err := images.Upstream(name); {
+		case err != nil:
+			files["control-plane.tar"] = append(files["control-plane.tar"], images.Image{Name: name, Programs: map[string]images.Source{"/usr/local/bin/" + program: source}})
+		case program == "pause" || o.Complete:
+			image := upstream[0]
+			if program == "kube-proxy" {
+				image.Programs["/kube-proxy"] = source
+			} else if program == "coredns" {
+				image.User = "" // the lab's program has no file capability for port 53
+			}
+			files["node.tar"] = append(files["node.tar"], image)
+		}
 	}
-	all, err := images.Upstream("registry.k8s.io/pause:3.10.2")
-	if err != nil {
-		return err
+	for file, all := range files {
+		built, err := images.Build(ctx, all...)
+		if err != nil {
+			return err
+		}
+		if err := images.WriteArchive(filepath.Join(dir, file), built...); err != nil {
+			return err
+		}
 	}
-	all = append(all, image("etcd", "3.7.0-0", etcd))
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
-		all = append(all, image(name, version, programs.Kube))
+	_, err := node.Image(ctx, dir)
+	return err
+}
+
+// NodeName is the name of a host's node.
+func (c *Cluster) NodeName(host string) string {
+	if c.Complete {
+		return host + ".example.test"
 	}
-	built, err := images.Build(ctx, all...)
-	if err != nil {
-		return err
-	}
-	_, err = node.Image(ctx, dir)
-	return errors.Join(err, images.WriteArchive(filepath.Join(dir, "control-plane.tar"), built...), images.WriteArchive(filepath.Join(dir, "pause.tar"), built[0]))
+	return host
 }
 
 // Start runs kubeadm init on the first master, and kubeadm join on the other masters and the workers. dir is that of Boot.
@@ -113,19 +178,26 @@ func (c *Cluster) Start(ctx context.Context, dir string) error {
 		return err
 	}
 	kubeadm := func(host string, args ...string) error {
-		out, err := c.Exec(ctx, host, append([]string{"kubeadm", "--config=" + configFile}, args...)...)
+		argv := []string{"env"}
+		if c.Complete {
+			argv = append(argv, "http_proxy="+proxyURL, "https_proxy="+proxyURL, "no_proxy=localhost,10.245.0.0/16,10.244.0.0/16,10.96.0.0/12,.svc,"+c.NodeName(host))
+		}
+		out, err := c.Exec(ctx, host, slices.Concat(argv, []string{"kubeadm", "--config=" + configFile}, args)...)
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, out)
 		}
 		return nil
 	}
-	if err := kubeadm(c.Masters[0], "init", "--upload-certs", "--skip-phases=preflight,addon"); err != nil {
+	if err := kubeadm(c.Masters[0], "init", "--upload-certs", "--skip-phases=preflight"); err != nil {
 		return err
 	}
 	for _, name := range nodes[1:] { // etcd takes one learner at a time
 		if err := kubeadm(name, "join", "--skip-phases=preflight"); err != nil {
 			return err
 		}
+	}
+	if c.Complete {
+		return c.connectPods(ctx, nodes)
 	}
 	return nil
 }
@@ -135,11 +207,23 @@ const configFile = "/root/kubeadm.yaml"
 // files returns what the administrator writes on a host, and the script that starts its services.
 func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]string, script string) {
 	script = "systemctl enable -q --now containerd; systemctl enable -q kubelet; systemctl disable -q --now haproxy keepalived\n"
+	script += "ctr -n k8s.io images import " + archives + "/node.tar\n"
+	if c.Complete {
+		script = "rm " + cniFile + "; hostname " + c.NodeName(h.Name()) + "\n" + script
+	}
 	machine := fmt.Sprintf("nodeRegistration: {imagePullPolicy: Never, kubeletExtraArgs: [{name: node-ip, value: %s}]}\n", h.Address())
 	join := fmt.Sprintf(joinConfig, Endpoint, token) + machine
 	at := slices.Index(c.Masters, h.Name())
 	if at < 0 {
-		return map[string]string{configFile: join}, script + "ctr -n k8s.io images import " + archives + "/pause.tar"
+		return map[string]string{configFile: join}, script
+	}
+	if c.Complete {
+		script += "mkdir " + disk + "/lost+found\n"
+		if at == 2 {
+			script += "mkdir -m 700 " + disk + "/etcd; ln -s " + disk + "/etcd /var/lib/etcd\n"
+		} else {
+			script += "mkdir /var/lib/etcd; mount --bind " + disk + " /var/lib/etcd\n"
+		}
 	}
 	haproxy := haproxyConfig
 	for _, m := range c.Hosts()[:len(c.Masters)] {
@@ -151,7 +235,7 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 		"/etc/keepalived/keepalived.conf": fmt.Sprintf(keepalivedConfig, 110-at, VIP),
 	}
 	if at == 0 {
-		files[configFile] = fmt.Sprintf(initConfig, token, key, h.Address(), machine, c.Version, Endpoint) + node.KubeletSettings
+		files[configFile] = fmt.Sprintf(initConfig, token, key, h.Address(), machine, c.Version, Endpoint, !c.Complete) + node.KubeletSettings
 	}
 	return files, script + "ctr -n k8s.io images import " + archives + "/control-plane.tar; systemctl enable -q --now haproxy keepalived"
 }
@@ -168,12 +252,16 @@ kubernetesVersion: %s
 controlPlaneEndpoint: %s
 networking: {podSubnet: 10.244.0.0/16}
 apiServer: {extraArgs: [{name: etcd-compaction-interval, value: 20s}]} # the encryption waits for two
-dns: {disabled: true}
-proxy: {disabled: true}
+dns: {disabled: %[7]t}
+proxy: {disabled: %[7]t}
+---
+apiVersion: kubeproxy.config.k8s.io/v1alpha1
+kind: KubeProxyConfiguration
+conntrack: {maxPerCore: 0} # the table belongs to the whole machine
+oomScoreAdj: 0
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-resolvConf: ""
 `
 
 const joinConfig = `apiVersion: kubeadm.k8s.io/v1beta4

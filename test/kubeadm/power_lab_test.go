@@ -16,7 +16,7 @@ import (
 // TestMastersFailDuringAnAdoption cuts a master's power in the middle of its turns, and then loses one before
 // the commit.
 func TestMastersFailDuringAnAdoption(t *testing.T) {
-	s := begin(t, programs.OldEtcd, []string{"m1", "m2", "m3"}, "m4")
+	s := begin(t, Options{Release: Newest(programs.OldEtcd)}, []string{"m1", "m2", "m3"}, "m4")
 	s.powerCuts.Store(true)
 	s.tell(t, []part{
 		{"plan", s.plan},

@@ -21,7 +21,7 @@ func TestApplyAdopts(t *testing.T) {
 		Packages: []string{"apt", "openssh-client", "openssh-server", "sudo"},
 		Binds:    []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube"), Target: "/srv/now"}},
 	}
-	version, err := kubeadm.Equip(t.Context(), dir, programs.Peers, &cfg)
+	version, err := kubeadm.Equip(t.Context(), dir, kubeadm.Options{Release: kubeadm.Newest(programs.Peers)}, &cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

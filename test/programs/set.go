@@ -68,7 +68,22 @@ func BetweenNode(root string) (Set, error) {
 
 // Kubeadm is kubeadm of Kube's release. Only the tests of hactl adopt need it.
 func Kubeadm(root string) (Set, error) {
-	set, err := kubernetes(filepath.Join(root, "test", "kubeadm", "upstream"), "kubeadm")
+	return kubeadm(filepath.Join(root, "test", "kubeadm", "upstream"), "kubeadm")
+}
+
+// KubeadmOf is kubeadm of the release of Before or Between.
+func KubeadmOf(release func(root string) (Set, error)) func(root string) (Set, error) {
+	return func(root string) (Set, error) {
+		set, err := release(root)
+		if err != nil {
+			return Set{}, err
+		}
+		return kubeadm(set.Module, set.Name+"kubeadm")
+	}
+}
+
+func kubeadm(module, name string) (Set, error) {
+	set, err := kubernetes(module, name)
 	set.Released = false
 	set.Programs = []Program{{Name: "kubeadm", Package: "k8s.io/kubernetes/cmd/kubeadm", VersionArgs: []string{"version", "-o", "short"}}}
 	return set, err

@@ -3,6 +3,8 @@
 //	podwork pause               a sandbox: waits for SIGTERM
 //	podwork serve ADDRESS       answers HTTP requests with its host's name
 //	podwork say WORD            prints the word
+//	podwork get URL             fails unless the answer is 200
+//	podwork visit URL...        gets them twice a second, and prints each result
 //	podwork webhook ADDRESS DIR an admission webhook with DIR/tls.crt and DIR/tls.key, which
 //	                            refuses objects whose names begin with "refused"
 //	podwork work FILE LINGER    appends "BEGAN - NOW PID" to FILE every 5 ms, and
@@ -45,6 +47,10 @@ func run(args []string) error {
 		return err
 	case len(args) == 2 && args[0] == "serve":
 		return serve(args[1], stop)
+	case len(args) == 2 && args[0] == "get":
+		return get(args[1])
+	case len(args) >= 2 && args[0] == "visit":
+		return visit(args[1:], stop)
 	case len(args) == 3 && args[0] == "webhook":
 		return webhook(args[1], args[2], stop)
 	case len(args) == 3 && args[0] == "work":
@@ -54,7 +60,7 @@ func run(args []string) error {
 		}
 		return work(args[1], linger, stop)
 	default:
-		return errors.New("usage: podwork pause | serve ADDRESS | say WORD | webhook ADDRESS DIR | work FILE LINGER")
+		return errors.New("usage: podwork pause | serve ADDRESS | say WORD | get URL | visit URL... | webhook ADDRESS DIR | work FILE LINGER")
 	}
 }
 
