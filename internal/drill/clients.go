@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/history/configmaps"
 	"github.com/hactl/hactl/internal/drill/load"
@@ -64,7 +66,7 @@ type Seen struct {
 }
 
 const (
-	namespaces = "/api/v1/namespaces"
+	namespaces = string(apiclient.Namespaces)
 	// label marks the namespaces of drills, and until, an annotation, says when a drill has certainly ended.
 	label = "hactl.dev/drill"
 	until = "hactl.dev/drill-until"
@@ -101,7 +103,7 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 
 // furnish makes the namespace ready for the clients.
 func (c *Clients) furnish(ctx context.Context) error {
-	if err := c.api.Do(ctx, http.MethodPost, c.path+"/configmaps", named("beat"), nil); err != nil {
+	if err := c.api.Do(ctx, http.MethodPost, c.path+"/configmaps", apiclient.Named("beat"), nil); err != nil {
 		return err
 	}
 	// Pods need the service account that the controller manager creates.
@@ -118,7 +120,7 @@ func (c *Clients) furnish(ctx context.Context) error {
 	// Otherwise the cluster's own rules for pods would look like an outage. The API server may need
 	// a moment until it knows the service account, and waits for that itself.
 	err := c.api.Do(ctx, http.MethodPost, c.path+"/pods?dryRun=All", pod(0), nil)
-	if apiclient.Is(err, http.StatusBadRequest) || apiclient.Is(err, http.StatusForbidden) || apiclient.Is(err, http.StatusUnprocessableEntity) {
+	if apiclient.Is(err, http.StatusBadRequest, http.StatusForbidden, http.StatusUnprocessableEntity) {
 		return fmt.Errorf("the cluster does not accept the drill's pods, which never run; exempt namespaces with the label %s from that rule: %w", label, err)
 	}
 	return err
@@ -127,22 +129,14 @@ func (c *Clients) furnish(ctx context.Context) error {
 // alone returns ErrUnderWay if there is the namespace of another drill. If its command was killed, the
 // namespace is deleted as soon as that drill has certainly ended.
 func (c *Clients) alone(ctx context.Context) error {
-	var others struct {
-		Items []struct {
-			Metadata struct {
-				Name              string
-				Annotations       map[string]string
-				DeletionTimestamp string
-			}
-		}
-	}
+	var others corev1.NamespaceList
 	if err := c.api.Do(ctx, http.MethodGet, namespaces+"?labelSelector="+label, nil, &others); err != nil {
 		return fmt.Errorf("look for other drills: %w", err)
 	}
 	for _, o := range others.Items {
-		name, ends := o.Metadata.Name, o.Metadata.Annotations[until]
+		name, ends := o.Name, o.Annotations[until]
 		end, err := time.Parse(time.RFC3339, ends)
-		if name == c.namespace || o.Metadata.DeletionTimestamp != "" || err != nil { // without that time, it is not ours to delete
+		if name == c.namespace || o.DeletionTimestamp != nil || err != nil { // without that time, it is not ours to delete
 			continue
 		}
 		if time.Now().Before(end) {
@@ -182,8 +176,6 @@ func (c *Clients) End(ctx context.Context) error {
 }
 
 type object = map[string]any
-
-func named(name string) object { return object{"metadata": object{"name": name}} }
 
 // Run runs the clients until ctx ends, and returns what each one noticed.
 func (c *Clients) Run(ctx context.Context) []Seen {
@@ -285,16 +277,13 @@ func pod(i int) any {
 
 // judged returns the name of a pod if the scheduler has handled it.
 func judged(o json.RawMessage) string {
-	var p struct {
-		Metadata struct{ Name string }
-		Status   struct{ Conditions []struct{ Type string } }
-	}
+	var p corev1.Pod
 	if json.Unmarshal(o, &p) != nil {
 		return ""
 	}
 	for _, c := range p.Status.Conditions {
-		if c.Type == "PodScheduled" {
-			return p.Metadata.Name
+		if c.Type == corev1.PodScheduled {
+			return p.Name
 		}
 	}
 	return ""

@@ -8,22 +8,23 @@ import (
 	"net/http"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// frontProxyPath is where extension API servers find the CA for requests from API servers.
-const frontProxyPath = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"
+// frontProxyMap is the ConfigMap in which extension API servers find the CA for requests from API servers.
+const frontProxyMap = "extension-apiserver-authentication"
 
 // PublishFrontProxyCA makes extension API servers trust exactly the certificates in text. API
 // servers themselves only add theirs, and remove none.
 func PublishFrontProxyCA(ctx context.Context, client *http.Client, server string, text []byte) error {
 	const key = "requestheader-client-ca-file"
 	api := apiclient.Over(client, server)
-	var have struct{ Data map[string]string }
-	err := api.Do(ctx, http.MethodGet, frontProxyPath, nil, &have)
+	var have corev1.ConfigMap
+	err := api.Get(ctx, apiclient.ConfigMaps.System(), frontProxyMap, &have)
 	if err == nil && !sameCerts([]byte(have.Data[key]), text) {
-		patch := map[string]any{"data": map[string]string{key: string(text)}}
-		err = api.Write(ctx, http.MethodPatch, frontProxyPath, patch, nil)
+		err = api.Patch(ctx, apiclient.ConfigMaps.System(), frontProxyMap, map[string]any{"data": map[string]string{key: string(text)}})
 	}
 	if err != nil {
 		return fmt.Errorf("publish the front proxy's CA: %w", err)

@@ -14,16 +14,14 @@ import (
 // never becomes ready, and exits. So does a controller manager without its service accounts.
 func BrokenWebhook(ctx context.Context, api *apiclient.Client) *apiclient.Obstacle {
 	type object = map[string]any
-	const rbac = "rbac.authorization.k8s.io"
 	// Kinds without a roleRef ignore it.
-	o := object{"metadata": object{"name": "hactl-dry-run"}, "roleRef": object{"apiGroup": rbac, "kind": "ClusterRole", "name": "none"}}
-	for _, path := range []string{
-		"/apis/" + rbac + "/v1/clusterroles", "/apis/" + rbac + "/v1/clusterrolebindings",
-		"/apis/" + rbac + "/v1/namespaces/kube-system/roles", "/apis/" + rbac + "/v1/namespaces/kube-system/rolebindings",
-		"/api/v1/namespaces/kube-system/configmaps", "/api/v1/namespaces/kube-system/serviceaccounts",
+	o := object{"metadata": object{"name": "hactl-dry-run"}, "roleRef": object{"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "none"}}
+	for _, r := range []apiclient.Resource{
+		apiclient.ClusterRoles, apiclient.ClusterRoleBindings, apiclient.Roles.System(), apiclient.RoleBindings.System(),
+		apiclient.ConfigMaps.System(), apiclient.ServiceAccounts.System(),
 	} {
 		// A denial is about our object, and says nothing about those of Kubernetes.
-		if obstacle := apiclient.ObstacleOf(api.Write(ctx, http.MethodPost, path+"?dryRun=All", o, nil)); obstacle != nil && obstacle.Broken {
+		if obstacle := apiclient.ObstacleOf(api.Write(ctx, http.MethodPost, r.With("dryRun=All"), o, nil)); obstacle != nil && obstacle.Broken {
 			return obstacle
 		}
 	}

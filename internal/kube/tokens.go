@@ -37,7 +37,7 @@ func OldTokens(ctx context.Context, client *http.Client, server, id string) ([]s
 		Data     map[string][]byte
 	}
 	query := url.Values{"fieldSelector": {"type=kubernetes.io/service-account-token"}}
-	secrets, err := apiclient.List[secret](ctx, apiclient.Over(client, server), "/api/v1/secrets", query)
+	secrets, err := apiclient.List[secret](ctx, apiclient.Over(client, server), apiclient.Secrets, query)
 	if err != nil {
 		return nil, fmt.Errorf("list the tokens in Secrets: %w", err)
 	}

@@ -3,10 +3,10 @@ package kubetasks
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -27,10 +27,10 @@ func extensions(ctx context.Context, api *apiclient.Client) (called []service, d
 			called = append(called, *s)
 		}
 	}
-	for _, kind := range []string{"mutating", "validating"} {
+	for _, r := range []apiclient.Resource{apiclient.MutatingWebhooks, apiclient.ValidatingWebhooks} {
 		all, err := apiclient.List[struct {
 			Webhooks []struct{ ClientConfig struct{ Service *service } }
-		}](ctx, api, "/apis/admissionregistration.k8s.io/v1/"+kind+"webhookconfigurations", nil)
+		}](ctx, api, r, nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -46,7 +46,7 @@ func extensions(ctx context.Context, api *apiclient.Client) (called []service, d
 		Status   struct {
 			Conditions []struct{ Type, Status, Reason string }
 		}
-	}](ctx, api, "/apis/apiregistration.k8s.io/v1/apiservices", nil)
+	}](ctx, api, apiclient.APIServices, nil)
 	down = map[string]string{}
 	for _, a := range all {
 		add(a.Spec.Service)
@@ -62,26 +62,16 @@ func extensions(ctx context.Context, api *apiclient.Client) (called []service, d
 // address returns where API servers connect to s. It is empty if a failure there would say nothing about
 // the way: s is missing, has no cluster IP, or has no ready endpoint.
 func (s service) address(ctx context.Context, api *apiclient.Client) string {
-	in := "/namespaces/" + url.PathEscape(s.Namespace)
-	var object struct {
-		Spec struct{ ClusterIP string }
-	}
-	if api.Do(ctx, http.MethodGet, "/api/v1"+in+"/services/"+url.PathEscape(s.Name), nil, &object) != nil {
+	var object corev1.Service
+	if api.Get(ctx, apiclient.Services.In(s.Namespace), s.Name, &object) != nil {
 		return ""
 	}
 	ip, err := netip.ParseAddr(object.Spec.ClusterIP)
 	if err != nil {
 		return ""
 	}
-	all, _ := apiclient.List[struct { // after an error there are none
-		Endpoints []struct{ Conditions struct{ Ready *bool } }
-	}](ctx, api, "/apis/discovery.k8s.io/v1"+in+"/endpointslices", url.Values{"labelSelector": {"kubernetes.io/service-name=" + s.Name}})
-	for _, slice := range all {
-		for _, e := range slice.Endpoints {
-			if e.Conditions.Ready == nil || *e.Conditions.Ready {
-				return netip.AddrPortFrom(ip, cmp.Or(s.Port, 443)).String()
-			}
-		}
+	if ready, _ := api.ServiceReady(ctx, s.Namespace, s.Name); !ready { // also after an error
+		return ""
 	}
-	return ""
+	return netip.AddrPortFrom(ip, cmp.Or(s.Port, 443)).String()
 }

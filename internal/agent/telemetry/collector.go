@@ -12,10 +12,13 @@ import (
 	"path/filepath"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -101,11 +104,8 @@ func (c *collector) lookUp(ctx context.Context) error {
 		return err
 	}
 	defer api.Close()
-	var service struct {
-		Spec struct{ ClusterIP string }
-	}
-	path := "/api/v1/namespaces/" + builtin.LoggingNamespace + "/services/" + builtin.CollectorService
-	if err := api.Do(ctx, http.MethodGet, path, nil, &service); err != nil {
+	var service corev1.Service
+	if err := api.Get(ctx, apiclient.Services.In(builtin.LoggingNamespace), builtin.CollectorService, &service); err != nil {
 		return err
 	}
 	c.address = net.JoinHostPort(service.Spec.ClusterIP, builtin.CollectorPort)

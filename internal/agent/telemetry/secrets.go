@@ -10,6 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -54,13 +57,8 @@ func (s secret) keeper(l layout.Layout) func(context.Context, func(error)) {
 
 // keep writes the Secret's data if it is missing, due, or from before a rotation.
 func (s secret) keep(ctx context.Context, api *apiclient.Client, pkiDir string) error {
-	path := "/api/v1/namespaces/" + s.namespace + "/secrets/" + builtin.CertificateSecret
-	var have struct {
-		Metadata struct {
-			ResourceVersion string `json:"resourceVersion"`
-		} `json:"metadata"`
-		Data map[string][]byte `json:"data"`
-	}
+	path := apiclient.Secrets.In(s.namespace).Named(builtin.CertificateSecret)
+	var have corev1.Secret
 	if err := api.Do(ctx, http.MethodGet, path, nil, &have); err != nil {
 		return fmt.Errorf("read Secret %s/%s: %w", s.namespace, builtin.CertificateSecret, err)
 	}
@@ -82,9 +80,9 @@ func (s secret) keep(ctx context.Context, api *apiclient.Client, pkiDir string) 
 	if maps.EqualFunc(data, have.Data, bytes.Equal) {
 		return nil
 	}
-	have.Data = data
 	// With the resourceVersion, only the first of several masters writes.
-	if err := api.Do(ctx, http.MethodPatch, path, have, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
+	patch := map[string]any{"metadata": metav1.ObjectMeta{ResourceVersion: have.ResourceVersion}, "data": data}
+	if err := api.Do(ctx, http.MethodPatch, path, patch, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
 		return fmt.Errorf("write Secret %s/%s: %w", s.namespace, builtin.CertificateSecret, err)
 	}
 	return nil

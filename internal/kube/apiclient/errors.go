@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -21,10 +22,18 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("the API server answered %d: %s", e.Code, e.Message)
 }
 
-// Is reports whether err is an answer with that HTTP status.
-func Is(err error, code int) bool {
+// Is reports whether err is an answer with one of the HTTP statuses.
+func Is(err error, codes ...int) bool {
 	var e *Error
-	return errors.As(err, &e) && e.Code == code
+	return errors.As(err, &e) && slices.Contains(codes, e.Code)
+}
+
+// Ignore returns nil for an answer with one of the HTTP statuses, and otherwise err.
+func Ignore(err error, codes ...int) error {
+	if Is(err, codes...) {
+		return nil
+	}
+	return err
 }
 
 // translate turns an error of client-go into an Error, or into the connection's error without

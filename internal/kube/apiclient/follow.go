@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
@@ -31,19 +33,17 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 		var err error
 		if version == "" {
 			var all []json.RawMessage
-			if all, version, err = list[json.RawMessage](ctx, c, path, nil); err == nil {
+			if all, version, err = list(ctx, c, path, nil, whole[json.RawMessage]); err == nil {
 				listed(version, all)
 			}
 		}
 		if err == nil {
 			err = c.Watch(ctx, path+"?watch=1&allowWatchBookmarks=true&resourceVersion="+version, func(kind string, object json.RawMessage) error {
-				var o struct {
-					Metadata struct{ ResourceVersion string }
-				}
+				var o metav1.PartialObjectMetadata
 				if err := json.Unmarshal(object, &o); err != nil {
 					return err
 				}
-				if version = o.Metadata.ResourceVersion; kind != "BOOKMARK" {
+				if version = o.ResourceVersion; kind != "BOOKMARK" {
 					changed(kind, object)
 				}
 				return nil

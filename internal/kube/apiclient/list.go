@@ -17,18 +17,25 @@ import (
 // node with GPU labels has 42 KB.
 const pageSize = 100
 
-// List returns all objects at path that match the query, whatever their number and size.
-func List[T any](ctx context.Context, c *Client, path string, query url.Values) ([]T, error) {
-	all, _, err := list[T](ctx, c, path, query)
+// List returns all objects of r that match the query, whatever their number and size.
+func List[T any](ctx context.Context, c *Client, r Resource, query url.Values) ([]T, error) {
+	return Collect(ctx, c, r, query, whole[T])
+}
+
+func whole[T any](object T) T { return object }
+
+// Collect is List for large objects. It decodes one at a time, and only holds what keep returns.
+func Collect[T, Kept any](ctx context.Context, c *Client, r Resource, query url.Values, keep func(T) Kept) ([]Kept, error) {
+	all, _, err := list(ctx, c, string(r), query, keep)
 	if Is(err, http.StatusGone) { // etcd was compacted between two pages
-		all, _, err = list[T](ctx, c, path, query)
+		all, _, err = list(ctx, c, string(r), query, keep)
 	}
 	return all, err
 }
 
 // list also returns the resource version of the list.
-func list[T any](ctx context.Context, c *Client, path string, query url.Values) ([]T, string, error) {
-	var all []T
+func list[T, Kept any](ctx context.Context, c *Client, path string, query url.Values, keep func(T) Kept) ([]Kept, string, error) {
+	var all []Kept
 	var version string
 	pages := pager.ListPager{PageSize: pageSize, PageFn: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		q := url.Values{"limit": {strconv.FormatInt(o.Limit, 10)}}
@@ -47,7 +54,7 @@ func list[T any](ctx context.Context, c *Client, path string, query url.Values) 
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
 		var item T
 		err := json.Unmarshal(o.(*runtime.Unknown).Raw, &item)
-		all = append(all, item)
+		all = append(all, keep(item))
 		return err
 	})
 	if err != nil {

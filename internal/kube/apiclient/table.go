@@ -8,15 +8,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Table returns the rows that `kubectl get -o wide` shows for the objects at path, each by the names of
+// Table returns the rows that `kubectl get -o wide` shows for the objects of r, each by the names of
 // the columns. They are a small part of the objects' size.
-func (c *Client) Table(ctx context.Context, path string) ([]map[string]string, error) {
+func (c *Client) Table(ctx context.Context, r Resource) ([]map[string]string, error) {
 	var t metav1.Table
-	if err := newClient(c.server, c.connections, asTable{c.via}).Do(ctx, http.MethodGet, path+"?includeObject=None", nil, &t); err != nil {
+	if err := newClient(c.server, c.connections, asTable{c.via}).Do(ctx, http.MethodGet, r.With("includeObject=None"), nil, &t); err != nil {
 		return nil, err
 	}
 	if t.Kind != "Table" {
-		return nil, fmt.Errorf("%s: got a %q instead of a table", path, t.Kind)
+		return nil, fmt.Errorf("%s: got a %q instead of a table", r, t.Kind)
 	}
 	rows := make([]map[string]string, len(t.Rows))
 	for i, row := range t.Rows {

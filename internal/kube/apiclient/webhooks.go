@@ -2,23 +2,35 @@ package apiclient
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	admissionv1 "k8s.io/api/admissionregistration/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
 // lookupTimeout limits the search for the webhook that has stopped a write.
 const lookupTimeout = 5 * time.Second
 
-// webhook contains the fields of an admission webhook that matter here.
-type webhook struct {
-	Name  string
-	Rules []rule
+// WebhookConfiguration is an object of ValidatingWebhooks, or of MutatingWebhooks, which has the same fields and one more.
+type WebhookConfiguration = admissionv1.ValidatingWebhookConfiguration
+
+type webhook = admissionv1.ValidatingWebhook
+
+// ServiceReady reports whether a Service, such as that of a webhook, has a ready endpoint.
+func (c *Client) ServiceReady(ctx context.Context, namespace, name string) (bool, error) {
+	query := url.Values{"labelSelector": {discoveryv1.LabelServiceName + "=" + name}}
+	ready, err := Collect(ctx, c, EndpointSlices.In(namespace), query, func(s discoveryv1.EndpointSlice) bool {
+		return slices.ContainsFunc(s.Endpoints, func(e discoveryv1.Endpoint) bool {
+			return e.Conditions.Ready == nil || *e.Conditions.Ready // unknown counts as ready
+		})
+	})
+	return slices.Contains(ready, true), err
 }
 
-type rule struct{ APIGroups, Resources []string }
-
-func (r rule) matches(t target) bool {
+func (t target) matches(r admissionv1.RuleWithOperations) bool {
 	return slices.ContainsFunc(r.APIGroups, func(g string) bool { return g == "*" || g == t.group }) &&
 		slices.ContainsFunc(r.Resources, func(name string) bool {
 			name, _, _ = strings.Cut(name, "/")
@@ -46,9 +58,7 @@ func (c *Client) webhookNamed(ctx context.Context, name string, broken bool) *Ob
 
 // slowWebhooks returns the webhooks that may have held a request until its deadline, or nil.
 func (c *Client) slowWebhooks(ctx context.Context, t target) *Obstacle {
-	objects, ids := c.configurations(ctx, func(w webhook) bool {
-		return slices.ContainsFunc(w.Rules, func(r rule) bool { return r.matches(t) })
-	})
+	objects, ids := c.configurations(ctx, func(w webhook) bool { return slices.ContainsFunc(w.Rules, t.matches) })
 	if len(ids) == 0 {
 		return nil
 	}
@@ -62,19 +72,16 @@ func (c *Client) slowWebhooks(ctx context.Context, t target) *Obstacle {
 func (c *Client) configurations(ctx context.Context, such func(webhook) bool) (objects, ids []string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
 	defer cancel()
-	type configuration struct {
-		Metadata struct{ Name string }
-		Webhooks []webhook
-	}
-	for _, kind := range []string{"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"} {
-		resource := strings.ToLower(kind)
+	search := func(kind string, r Resource) {
 		// If this fails, the caller still has the error that it wanted to explain.
-		all, _ := List[configuration](ctx, c, "/apis/admissionregistration.k8s.io/v1/"+resource+"s", nil)
+		all, _ := List[WebhookConfiguration](ctx, c, r, nil)
 		for _, one := range all {
 			if slices.ContainsFunc(one.Webhooks, such) {
-				objects, ids = append(objects, kind+" "+one.Metadata.Name), append(ids, resource+"/"+one.Metadata.Name)
+				objects, ids = append(objects, kind+" "+one.Name), append(ids, strings.ToLower(kind)+"/"+one.Name)
 			}
 		}
 	}
+	search("MutatingWebhookConfiguration", MutatingWebhooks)
+	search("ValidatingWebhookConfiguration", ValidatingWebhooks)
 	return objects, ids
 }

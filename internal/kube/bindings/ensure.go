@@ -8,6 +8,9 @@ import (
 	"net/http"
 	"time"
 
+	authorizationv1 "k8s.io/api/authorization/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -17,17 +20,17 @@ import (
 // subjects the rights: roles are missing, or RBAC is not what decides.
 var ErrNoRight = errors.New("the bindings have no effect")
 
-// settling is how long an API server may take to learn of a new binding, and look is the pause
+// propagationTimeout is how long an API server may take to learn of a new binding, and checkEvery is the pause
 // between two checks.
 const (
-	settling = 10 * time.Second
-	look     = 100 * time.Millisecond
+	propagationTimeout = 10 * time.Second
+	checkEvery         = 100 * time.Millisecond
 )
 
 // client creates and repairs bindings.
 type client struct{ *apiclient.Client }
 
-const resource = "/apis/" + rbacGroup + "/v1/clusterrolebindings"
+const resource = apiclient.ClusterRoleBindings
 
 // Ensure creates or repairs the bindings, and describes the changes. If it returns no error, all
 // bindings exist, and the API server that was asked applies them. kubeconfig is the path of
@@ -48,14 +51,14 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 		}
 		return changes, err
 	}
-	asked, cancel := context.WithTimeout(ctx, settling)
+	asked, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	for {
 		err := c.confirm(ctx)
 		if !errors.Is(err, ErrNoRight) || len(changes) == 0 {
 			return changes, err
 		}
-		if !sleep.For(asked, look) {
+		if !sleep.For(asked, checkEvery) {
 			return changes, err
 		}
 	}
@@ -66,12 +69,12 @@ func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
 	for _, want := range wanted {
 		change, err := c.ensure(ctx, want)
 		if err != nil {
-			first = cmp.Or(first, fmt.Errorf("binding %s: %w", want.Metadata.Name, err))
+			first = cmp.Or(first, fmt.Errorf("binding %s: %w", want.Name, err))
 			if o := apiclient.ObstacleOf(err); o == nil || o.Broken {
 				break
 			}
 		} else if change != "" {
-			changes = append(changes, want.Metadata.Name+": "+change)
+			changes = append(changes, want.Name+": "+change)
 		}
 	}
 	return changes, first
@@ -79,31 +82,29 @@ func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
 
 // ensure returns what it changed; "": nothing.
 func (c client) ensure(ctx context.Context, want binding) (string, error) {
-	path := resource + "/" + want.Metadata.Name
 	have := &binding{}
-	switch err := c.Do(ctx, http.MethodGet, path, nil, have); {
+	switch err := c.Get(ctx, resource, want.Name, have); {
 	case apiclient.Is(err, http.StatusNotFound):
 		have = nil
 	case err != nil:
 		return "", err
 	}
-	do, subjects := mend(have, want)
+	do, subjects := reconcile(have, want)
 	want.Subjects = subjects
 	switch do {
 	case keep:
 		return "", nil
 	case add:
 		// Change only the subjects, and only if nobody else has changed the binding.
-		patch := map[string]any{"metadata": metadata{want.Metadata.Name, have.Metadata.ResourceVersion, nil}, "subjects": subjects}
-		return "subjects added", c.Write(ctx, http.MethodPatch, path, patch, nil)
+		patch := map[string]any{"metadata": metav1.ObjectMeta{Name: want.Name, ResourceVersion: have.ResourceVersion}, "subjects": subjects}
+		return "subjects added", c.Patch(ctx, resource, want.Name, patch)
 	case replace:
-		old := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]string{"resourceVersion": have.Metadata.ResourceVersion}}
-		if err := c.Write(ctx, http.MethodDelete, path, old, nil); err != nil {
+		if err := c.DeleteIf(ctx, resource, want.Name, metav1.Preconditions{ResourceVersion: &have.ResourceVersion}); err != nil {
 			return "", err
 		}
-		return "bound to " + want.RoleRef.Name + " again", c.Write(ctx, http.MethodPost, resource, want, nil)
+		return "bound to " + want.RoleRef.Name + " again", c.Create(ctx, resource, want, nil)
 	default:
-		err := c.Write(ctx, http.MethodPost, resource, want, nil)
+		err := c.Create(ctx, resource, want, nil)
 		if apiclient.Is(err, http.StatusConflict) {
 			return "", nil // another master was faster
 		}
@@ -113,14 +114,14 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 
 // confirm asks the API server whether the subjects have their rights.
 func (c client) confirm(ctx context.Context) error {
-	for _, who := range counts {
-		r := review{APIVersion: "authorization.k8s.io/v1", Kind: "SubjectAccessReview", Spec: who}
-		if err := c.Write(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/subjectaccessreviews", r, &r); err != nil {
+	for _, who := range required {
+		r := authorizationv1.SubjectAccessReview{Spec: *who.DeepCopy()}
+		if err := c.Create(ctx, apiclient.SubjectAccessReviews, r, &r); err != nil {
 			return fmt.Errorf("ask for the rights of %s: %w", who.User, err)
 		}
 		if !r.Status.Allowed {
 			return fmt.Errorf("%w: %s has no right to %s %s (%s); Kubernetes' own roles come back when an API server starts",
-				ErrNoRight, who.User, who.Attributes.Verb, who.Attributes.Resource, r.Status.Reason)
+				ErrNoRight, who.User, who.ResourceAttributes.Verb, who.ResourceAttributes.Resource, r.Status.Reason)
 		}
 	}
 	return nil

@@ -16,6 +16,9 @@ import (
 	"sync"
 	"testing"
 
+	authorizationv1 "k8s.io/api/authorization/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -42,25 +45,25 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	refuse := func(code int, why string) { answer(code, map[string]string{"message": why}) }
 	if strings.HasSuffix(r.URL.Path, "/subjectaccessreviews") {
-		var q review
+		var q authorizationv1.SubjectAccessReview
 		_ = json.Unmarshal(body, &q)
 		q.Status.Allowed = !c.noRoles && slices.ContainsFunc(wanted[:2], func(b binding) bool {
-			s := c.bindings[b.Metadata.Name].Subjects
+			s := c.bindings[b.Name].Subjects
 			return len(s) > 0 && (s[0].Name == q.Spec.User || slices.Contains(q.Spec.Groups, s[0].Name))
 		})
 		answer(http.StatusCreated, q)
 		return
 	}
-	name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, resource), "/")
+	name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, string(resource)), "/")
 	have, known := c.bindings[name]
 	var sent binding
 	_ = json.Unmarshal(body, &sent)
 	if r.Method != http.MethodGet {
-		c.writes = append(c.writes, r.Method+" "+name+sent.Metadata.Name)
+		c.writes = append(c.writes, r.Method+" "+name+sent.Name)
 	}
 	switch {
 	case r.Method == http.MethodPost:
-		if _, known := c.bindings[sent.Metadata.Name]; known {
+		if _, known := c.bindings[sent.Name]; known {
 			refuse(http.StatusConflict, "already exists")
 			return
 		}
@@ -72,7 +75,7 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		delete(c.bindings, name)
 		answer(http.StatusOK, have)
 	case r.Method == http.MethodPatch:
-		if sent.Metadata.ResourceVersion != have.Metadata.ResourceVersion {
+		if sent.ResourceVersion != have.ResourceVersion {
 			refuse(http.StatusConflict, "the object has been modified")
 			return
 		}
@@ -85,8 +88,8 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *cluster) put(b binding) {
-	b.Metadata.ResourceVersion = fmt.Sprint(len(c.writes) + 1)
-	c.bindings[b.Metadata.Name] = b
+	b.ResourceVersion = fmt.Sprint(len(c.writes) + 1)
+	c.bindings[b.Name] = b
 }
 
 // serve starts c and writes a kubeconfig for it.
@@ -138,7 +141,7 @@ func TestEnsure(t *testing.T) {
 	}
 
 	// Bindings that somebody emptied, deleted or bound to another role are restored.
-	emptied, other, gone := wanted[2], wanted[3], wanted[4].Metadata.Name
+	emptied, other, gone := wanted[2], wanted[3], wanted[4].Name
 	emptied.Subjects, other.RoleRef.Name = nil, "view"
 	c.put(emptied)
 	c.put(other)
@@ -147,8 +150,8 @@ func TestEnsure(t *testing.T) {
 		t.Errorf("mended: %v, %v", changes, err)
 	}
 	for _, want := range wanted {
-		have := c.bindings[want.Metadata.Name]
-		if have.Metadata.ResourceVersion = ""; !reflect.DeepEqual(have, want) {
+		have := c.bindings[want.Name]
+		if have.ResourceVersion = ""; !reflect.DeepEqual(have, want) {
 			t.Errorf("%+v, want %+v", have, want)
 		}
 	}
@@ -178,15 +181,15 @@ func TestEnsureKeepsWhatChangedMeanwhile(t *testing.T) {
 	b := wanted[0]
 	b.Subjects = nil
 	c.put(b)
-	ada := subject{APIGroup: rbacGroup, Kind: "User", Name: "ada"}
+	ada := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "User", Name: "ada"}
 	c.meddle = func(*http.Request) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		b.Subjects, b.Metadata.ResourceVersion = []subject{ada}, "99"
-		c.bindings[b.Metadata.Name] = b
+		b.Subjects, b.ResourceVersion = []rbacv1.Subject{ada}, "99"
+		c.bindings[b.Name] = b
 	}
 	_, err := Ensure(t.Context(), serve(t, c))
-	if err == nil || !strings.Contains(err.Error(), "has been modified") || !reflect.DeepEqual(c.bindings[b.Metadata.Name].Subjects, []subject{ada}) {
+	if err == nil || !strings.Contains(err.Error(), "has been modified") || !reflect.DeepEqual(c.bindings[b.Name].Subjects, []rbacv1.Subject{ada}) {
 		t.Errorf("%v; %v", err, c.bindings)
 	}
 }

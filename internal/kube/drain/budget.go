@@ -18,7 +18,7 @@ type Budget struct {
 
 // Budgets lists the disruption budgets of all namespaces. A node's own credentials do not permit that.
 func Budgets(ctx context.Context, api *apiclient.Client) ([]Budget, error) {
-	return apiclient.List[Budget](ctx, api, "/apis/policy/v1/poddisruptionbudgets", nil)
+	return apiclient.List[Budget](ctx, api, apiclient.DisruptionBudgets, nil)
 }
 
 // Disruptions returns how many of the budget's healthy pods are among pods.

@@ -4,15 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-const nodes = "/api/v1/nodes"
-
-// Node has the fields of a Node that matter here.
+// Node has the fields of a Node that matter here. A list of whole ones would be many times as large.
 type Node struct {
 	Metadata struct{ Name string }
 	Spec     struct {
@@ -37,13 +36,13 @@ type Taint struct{ Key, Value, Effect string }
 
 // Nodes lists all nodes. A node's own credentials do not permit that.
 func Nodes(ctx context.Context, api *apiclient.Client) ([]Node, error) {
-	return apiclient.List[Node](ctx, api, nodes, nil)
+	return apiclient.List[Node](ctx, api, apiclient.Nodes, nil)
 }
 
 // Find returns the node with that name; nil: there is none.
 func Find(ctx context.Context, api *apiclient.Client, name string) (*Node, error) {
 	var n Node
-	switch err := api.Do(ctx, http.MethodGet, nodes+"/"+url.PathEscape(name), nil, &n); {
+	switch err := api.Get(ctx, apiclient.Nodes, name, &n); {
 	case apiclient.Is(err, http.StatusNotFound):
 		return nil, nil
 	case err != nil:
@@ -54,13 +53,13 @@ func Find(ctx context.Context, api *apiclient.Client, name string) (*Node, error
 
 // Cordon keeps new pods away from a node, or ends that.
 func Cordon(ctx context.Context, api *apiclient.Client, name string, on bool) error {
-	return api.Write(ctx, http.MethodPatch, nodes+"/"+url.PathEscape(name), object{"spec": object{"unschedulable": on}}, nil)
+	return api.Patch(ctx, apiclient.Nodes, name, object{"spec": object{"unschedulable": on}})
 }
 
 // Heartbeat returns a text that changes whenever the node's kubelet renews its lease; empty: it has no lease.
 func Heartbeat(ctx context.Context, api *apiclient.Client, name string) (string, error) {
 	var lease struct{ Spec struct{ RenewTime string } }
-	err := api.Do(ctx, http.MethodGet, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"+url.PathEscape(name), nil, &lease)
+	err := api.Get(ctx, apiclient.Leases.In(corev1.NamespaceNodeLease), name, &lease)
 	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return "", fmt.Errorf("ask for the lease of node %s: %w", name, err)
 	}

@@ -9,6 +9,10 @@ import (
 	"net/url"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -45,12 +49,12 @@ func ready(all []Condition) bool { return slices.Contains(all, Condition{"Ready"
 
 // Pods lists the pods on a node.
 func Pods(ctx context.Context, api *apiclient.Client, node string) ([]Pod, error) {
-	return apiclient.List[Pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	return apiclient.List[Pod](ctx, api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
 }
 
 // PodsIn lists the pods in a namespace.
 func PodsIn(ctx context.Context, api *apiclient.Client, namespace string) ([]Pod, error) {
-	return apiclient.List[Pod](ctx, api, "/api/v1/namespaces/"+url.PathEscape(namespace)+"/pods", nil)
+	return apiclient.List[Pod](ctx, api, apiclient.Pods.In(namespace), nil)
 }
 
 func (p Pod) String() string {
@@ -89,13 +93,13 @@ func (p Pod) DaemonSet() string {
 // Moves reports whether a pod has to move to another node. Pods that have ended, static pods and
 // pods of DaemonSets do not.
 func (p Pod) Moves() bool {
-	_, static := p.Metadata.Annotations["kubernetes.io/config.mirror"]
+	_, static := p.Metadata.Annotations[corev1.MirrorPodAnnotationKey]
 	return !static && p.Status.Phase != "Succeeded" && p.Status.Phase != "Failed" && p.DaemonSet() == ""
 }
 
 // IgnoresCordon reports whether the pod may be scheduled on a cordoned node.
 func (p Pod) IgnoresCordon() bool {
-	return p.tolerates(Taint{Key: "node.kubernetes.io/unschedulable", Effect: "NoSchedule"})
+	return p.tolerates(Taint{Key: corev1.TaintNodeUnschedulable, Effect: "NoSchedule"})
 }
 
 func (p Pod) tolerates(taint Taint) bool {
@@ -107,19 +111,15 @@ func (p Pod) tolerates(taint Taint) bool {
 // Evict asks Kubernetes to delete the pod, but not a later one of the same name. A pod that is gone is no error.
 // If a disruption budget forbids it, the answer is http.StatusTooManyRequests.
 func (p Pod) Evict(ctx context.Context, api *apiclient.Client, dryRun bool) error {
-	m, options := p.Metadata, object{}
+	m, options := p.Metadata, &metav1.DeleteOptions{}
 	if m.UID != "" {
-		options["preconditions"] = object{"uid": m.UID}
+		options.Preconditions = metav1.NewUIDPreconditions(m.UID)
 	}
-	path := "/api/v1/namespaces/" + m.Namespace + "/pods/" + m.Name + "/eviction"
+	path := apiclient.Pods.In(m.Namespace).Named(m.Name) + "/eviction"
 	if dryRun {
-		path, options["dryRun"] = path+"?dryRun=All", []string{"All"}
+		path, options.DryRun = path+"?dryRun=All", []string{metav1.DryRunAll}
 	}
-	err := api.Write(ctx, http.MethodPost, path, object{
-		"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": m.Name, "namespace": m.Namespace}, "deleteOptions": options,
-	}, nil)
-	if apiclient.Is(err, http.StatusNotFound) || apiclient.Is(err, http.StatusConflict) {
-		return nil
-	}
-	return err
+	return apiclient.Ignore(api.Write(ctx, http.MethodPost, path, policyv1.Eviction{
+		TypeMeta: metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"}, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace}, DeleteOptions: options,
+	}, nil), http.StatusNotFound, http.StatusConflict)
 }

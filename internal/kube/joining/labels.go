@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -31,8 +33,8 @@ func Relabel(ctx context.Context, api *apiclient.Client, s *Settings) error {
 	if s == nil {
 		return nil
 	}
-	var have configMap
-	if err := api.Do(ctx, http.MethodGet, configMaps+"/"+labelRecord, nil, &have); err != nil && !apiclient.Is(err, http.StatusNotFound) {
+	var have corev1.ConfigMap
+	if err := api.Get(ctx, configMaps, labelRecord, &have); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return fmt.Errorf("read ConfigMap %s: %w", labelRecord, err)
 	}
 	var before Settings
@@ -57,7 +59,7 @@ func Relabel(ctx context.Context, api *apiclient.Client, s *Settings) error {
 // Several masters can call it at the same time.
 func LabelNew(ctx context.Context, api *apiclient.Client, s *Settings, lasting time.Duration) error {
 	return watchNodes(ctx, api, NewLabel, lasting, func(ctx context.Context, n Node) error {
-		m, named := s.Machine(n.Metadata.Name)
+		m, named := s.Machine(n.Name)
 		if !named {
 			return nil // another master may have a newer configuration
 		}
@@ -68,13 +70,12 @@ func LabelNew(ctx context.Context, api *apiclient.Client, s *Settings, lasting t
 // Label gives a node the labels and taints of is, and removes those that only was has. It is no error if
 // there is no such node.
 func Label(ctx context.Context, api *apiclient.Client, node string, was, is Machine) (err error) {
-	path := nodes + "/" + url.PathEscape(node)
 	for range labelAttempts {
 		var n struct {
-			Metadata metadata
-			Spec     struct{ Taints []object }
+			Metadata metav1.ObjectMeta
+			Spec     struct{ Taints []object } // they are written back, also with fields that corev1.Taint lacks
 		}
-		if err = api.Do(ctx, http.MethodGet, path, nil, &n); err == nil {
+		if err = api.Get(ctx, apiclient.Nodes, node, &n); err == nil {
 			labels := object{NewLabel: nil}
 			for key := range was.Labels {
 				labels[key] = nil
@@ -83,10 +84,10 @@ func Label(ctx context.Context, api *apiclient.Client, node string, was, is Mach
 				labels[key] = value
 			}
 			// A patch replaces the whole list of taints, so it must not apply to a node that has changed.
-			err = api.Write(ctx, http.MethodPatch, path, object{
+			err = api.Patch(ctx, apiclient.Nodes, node, object{
 				"metadata": object{"resourceVersion": n.Metadata.ResourceVersion, "labels": labels},
 				"spec":     object{"taints": retaint(n.Spec.Taints, was.Taints, is.Taints)},
-			}, nil)
+			})
 		}
 		if !apiclient.Is(err, http.StatusConflict) {
 			break

@@ -8,13 +8,13 @@ import (
 	"net/url"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // LeftLabel is the label with which a node asks to be deleted, since it may not do that itself.
 const LeftLabel = "hactl/left"
-
-const nodes = "/api/v1/nodes"
 
 // RemoveLeft deletes nodes that ask for it, until the time lasting has passed, and calls gone for
 // each. Several masters can call it at the same time. Nodes with Restrictions are left to an
@@ -25,14 +25,13 @@ func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duratio
 			return nil
 		}
 		// But not a node that has changed, or joined again, since: its next event decides.
-		same := object{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": object{"uid": n.Metadata.UID, "resourceVersion": n.Metadata.ResourceVersion}}
-		err := api.Write(ctx, http.MethodDelete, nodes+"/"+url.PathEscape(n.Metadata.Name), same, nil)
+		err := api.DeleteIf(ctx, apiclient.Nodes, n.Name, metav1.Preconditions{UID: &n.UID, ResourceVersion: &n.ResourceVersion})
 		switch {
-		case apiclient.Is(err, http.StatusConflict) || apiclient.Is(err, http.StatusNotFound):
+		case apiclient.Is(err, http.StatusConflict, http.StatusNotFound):
 		case err != nil:
-			return fmt.Errorf("delete node %s, which left: %w", n.Metadata.Name, err)
+			return fmt.Errorf("delete node %s, which left: %w", n.Name, err)
 		default:
-			gone(n.Metadata.Name)
+			gone(n.Name)
 		}
 		return nil
 	})
@@ -44,7 +43,7 @@ func watchNodes(ctx context.Context, api *apiclient.Client, selector string, las
 	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
 	defer cancel()
 	query := url.Values{"watch": {"true"}, "labelSelector": {selector}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
-	return api.Watch(ctx, nodes+"?"+query.Encode(), func(kind string, raw json.RawMessage) error {
+	return api.Watch(ctx, apiclient.Nodes.With(query.Encode()), func(kind string, raw json.RawMessage) error {
 		var n Node
 		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" {
 			return err

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // removed returns which of a set of nodes that ask to go RemoveLeft deletes. It sees each node's YAML
@@ -28,7 +30,7 @@ func removed(t *testing.T, blind ...string) (gone []string) {
 		if err := yaml.Unmarshal([]byte(strings.NewReplacer(blind...).Replace(text)), &o); err != nil {
 			t.Fatal(err)
 		}
-		s.objects[nodes+"/"+name] = o
+		s.objects[apiclient.Nodes.Named(name)] = o
 	}
 	before := len(s.objects)
 	if err := RemoveLeft(t.Context(), api, time.Second, func(name string) { gone = append(gone, name) }); err != nil {

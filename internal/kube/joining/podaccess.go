@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/url"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -13,28 +15,24 @@ const PodAccessLabel = "hactl/pod-access-failed"
 
 // TellPodAccess sets or removes a node's PodAccessLabel. It only writes a change.
 func TellPodAccess(ctx context.Context, api *apiclient.Client, node string, failed bool) error {
-	path := nodes + "/" + url.PathEscape(node)
-	var n Node
-	err := api.Do(ctx, http.MethodGet, path, nil, &n)
-	if _, labeled := n.Metadata.Labels[PodAccessLabel]; err == nil && labeled != failed {
+	var n metav1.PartialObjectMetadata
+	err := api.Get(ctx, apiclient.Nodes, node, &n)
+	if _, labeled := n.Labels[PodAccessLabel]; err == nil && labeled != failed {
 		labels := object{PodAccessLabel: nil}
 		if failed {
 			labels[PodAccessLabel] = "true"
 		}
-		err = api.Write(ctx, http.MethodPatch, path, object{"metadata": object{"labels": labels}}, nil)
+		err = api.Patch(ctx, apiclient.Nodes, node, object{"metadata": object{"labels": labels}})
 	}
-	if apiclient.Is(err, http.StatusNotFound) {
-		return nil
-	}
-	return err
+	return apiclient.Ignore(err, http.StatusNotFound)
 }
 
 // WithoutPodAccess returns the first few nodes that have PodAccessLabel.
 func WithoutPodAccess(ctx context.Context, api *apiclient.Client) (names []string, err error) {
-	var list struct{ Items []Node }
-	err = api.Do(ctx, http.MethodGet, nodes+"?limit=5&labelSelector="+url.QueryEscape(PodAccessLabel), nil, &list)
+	var list metav1.PartialObjectMetadataList
+	err = api.Do(ctx, http.MethodGet, apiclient.Nodes.With("limit=5&labelSelector="+url.QueryEscape(PodAccessLabel)), nil, &list)
 	for _, n := range list.Items {
-		names = append(names, n.Metadata.Name)
+		names = append(names, n.Name)
 	}
 	return names, err
 }

@@ -12,6 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
@@ -30,28 +33,11 @@ const (
 	KeyKubelet    = "kubelet" // the KubeletConfiguration for all nodes
 )
 
-const (
-	configMaps = "/api/v1/namespaces/kube-system/configmaps"
-	rbac       = "/apis/rbac.authorization.k8s.io/v1"
-	roles      = rbac + "/namespaces/kube-system/roles"
-	// managed is the label of objects that hactl keeps up to date. Objects without it belong to
-	// somebody else.
-	managed = "app.kubernetes.io/managed-by"
-)
+// managed is the label of objects that hactl keeps up to date. Objects without it belong to
+// somebody else.
+const managed = "app.kubernetes.io/managed-by"
 
-type metadata struct {
-	Name            string            `json:"name"`
-	ResourceVersion string            `json:"resourceVersion,omitempty"`
-	Labels          map[string]string `json:"labels,omitempty"`
-}
-
-type configMap struct {
-	APIVersion string            `json:"apiVersion"`
-	Kind       string            `json:"kind"`
-	Metadata   metadata          `json:"metadata"`
-	Data       map[string]string `json:"data"`
-	Immutable  bool              `json:"immutable,omitempty"`
-}
+var configMaps = apiclient.ConfigMaps.System()
 
 // CA has the cluster's CAs for nodes, in PEM.
 type CA struct{ Trusted, Signer []byte }
@@ -110,9 +96,9 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 		}
 	}
 	for _, r := range rights() {
-		err := api.Do(ctx, http.MethodGet, r.path+"/"+r.name, nil, nil)
+		err := api.Get(ctx, r.resource, r.name, nil)
 		if apiclient.Is(err, http.StatusNotFound) {
-			err = api.Write(ctx, http.MethodPost, r.path, r.object, nil)
+			err = api.Create(ctx, r.resource, r.object, nil)
 		}
 		if err != nil && !apiclient.Is(err, http.StatusConflict) { // conflict: another master was faster
 			return fmt.Errorf("let nodes read their configuration: %s: %w", r.name, err)
@@ -122,26 +108,23 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 }
 
 func publish(ctx context.Context, api *apiclient.Client, name string, data map[string]string, keep bool) error {
-	want := configMap{"v1", "ConfigMap", metadata{Name: name, Labels: map[string]string{managed: "hactl"}}, data, false}
-	var have configMap
-	err := api.Do(ctx, http.MethodGet, configMaps+"/"+name, nil, &have)
+	want := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{managed: "hactl"}}, Data: data}
+	var have corev1.ConfigMap
+	err := api.Get(ctx, configMaps, name, &have)
 	switch {
 	case apiclient.Is(err, http.StatusNotFound):
-		err = api.Write(ctx, http.MethodPost, configMaps, want, nil)
+		err = api.Create(ctx, configMaps, want, nil)
 	case err != nil || !keep || maps.Equal(have.Data, data):
-	case have.Metadata.Labels[managed] != "hactl" && name != ConfigMap: // it is kubeadm's, or the administrator's
-	case have.Immutable:
-		if err = api.Write(ctx, http.MethodDelete, configMaps+"/"+name, nil, nil); err == nil {
-			err = api.Write(ctx, http.MethodPost, configMaps, want, nil)
+	case have.Labels[managed] != "hactl" && name != ConfigMap: // it is kubeadm's, or the administrator's
+	case have.Immutable != nil && *have.Immutable:
+		if err = api.Delete(ctx, configMaps, name); err == nil {
+			err = api.Create(ctx, configMaps, want, nil)
 		}
 	default:
-		want.Metadata = have.Metadata
-		err = api.Write(ctx, http.MethodPut, configMaps+"/"+name, want, nil)
+		want.ResourceVersion, want.Labels = have.ResourceVersion, have.Labels
+		err = api.Write(ctx, http.MethodPut, configMaps.Named(name), want, nil)
 	}
-	if apiclient.Is(err, http.StatusConflict) {
-		return nil // another master was faster
-	}
-	return err
+	return apiclient.Ignore(err, http.StatusConflict) // another master was faster
 }
 
 type object = map[string]any
@@ -214,35 +197,28 @@ func kubeadmConfiguration(c *config.Cluster) object {
 }
 
 type right struct {
-	path, name string
-	object     object
+	resource apiclient.Resource
+	name     string
+	object   any
 }
 
 // rights allow nodes, and machines with a token, to read what Publish writes, and the latter also
 // to check whether there is a node with their name.
 func rights() []right {
-	const readers, getNodes, api = "hactl:node-configuration", "kubeadm:get-nodes", "rbac.authorization.k8s.io"
-	subject := func(name string) object { return object{"apiGroup": api, "kind": "Group", "name": name} }
-	role := func(kind, name string, rule object) object {
-		return object{"apiVersion": api + "/v1", "kind": kind, "metadata": metadata{Name: name}, "rules": []object{rule}}
-	}
-	binding := func(kind, name string, subjects ...object) object {
-		return object{
-			"apiVersion": api + "/v1", "kind": kind + "Binding", "metadata": metadata{Name: name},
-			"roleRef": object{"apiGroup": api, "kind": kind, "name": name}, "subjects": subjects,
-		}
-	}
-	read := func(resource string, names ...string) object {
-		rule := object{"apiGroups": []string{""}, "resources": []string{resource}, "verbs": []string{"get"}}
-		if len(names) > 0 {
-			rule["resourceNames"] = names
-		}
-		return rule
+	readers, getNodes := metav1.ObjectMeta{Name: "hactl:node-configuration"}, metav1.ObjectMeta{Name: "kubeadm:get-nodes"}
+	tokens := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: group}
+	nodes := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: "system:nodes"}
+	read := func(resource string, names ...string) []rbacv1.PolicyRule {
+		return []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{resource}, Verbs: []string{"get"}, ResourceNames: names}}
 	}
 	return []right{
-		{roles, readers, role("Role", readers, read("configmaps", ConfigMap, KubeletConfig, "kubeadm-config"))},
-		{rbac + "/namespaces/kube-system/rolebindings", readers, binding("Role", readers, subject(group), subject("system:nodes"))},
-		{rbac + "/clusterroles", getNodes, role("ClusterRole", getNodes, read("nodes"))},
-		{rbac + "/clusterrolebindings", getNodes, binding("ClusterRole", getNodes, subject(group))},
+		{apiclient.Roles.System(), readers.Name, rbacv1.Role{ObjectMeta: readers, Rules: read("configmaps", ConfigMap, KubeletConfig, "kubeadm-config")}},
+		{apiclient.RoleBindings.System(), readers.Name, rbacv1.RoleBinding{
+			ObjectMeta: readers, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: readers.Name}, Subjects: []rbacv1.Subject{tokens, nodes},
+		}},
+		{apiclient.ClusterRoles, getNodes.Name, rbacv1.ClusterRole{ObjectMeta: getNodes, Rules: read("nodes")}},
+		{apiclient.ClusterRoleBindings, getNodes.Name, rbacv1.ClusterRoleBinding{
+			ObjectMeta: getNodes, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: getNodes.Name}, Subjects: []rbacv1.Subject{tokens},
+		}},
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
@@ -73,7 +75,7 @@ func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *store) data(t *testing.T, name string) map[string]any {
 	t.Helper()
-	o, ok := s.objects[configMaps+"/"+name]
+	o, ok := s.objects[configMaps.Named(name)]
 	if !ok {
 		t.Fatalf("there is no ConfigMap %s", name)
 	}
@@ -125,7 +127,7 @@ func TestPublish(t *testing.T) {
 	}
 	// Settings that hactl manages follow the configuration; the administrator's changes stay.
 	s.data(t, KubeletConfig)[KeyKubelet] = "maxPods: 50"
-	own := s.objects[configMaps+"/kubeadm-config"]
+	own := s.objects["/api/v1/namespaces/kube-system/configmaps/kubeadm-config"]
 	own["metadata"] = map[string]any{"name": "kubeadm-config"}
 	c.Masters = c.Masters[:1]
 	c.Kubernetes.Version = "v1.37.0"
@@ -138,7 +140,7 @@ func TestPublish(t *testing.T) {
 		t.Error("a kubelet that is newer than the emulated version could join")
 	}
 	// Nobody can keep nodes from following by making the ConfigMap their own.
-	s.objects[configMaps+"/"+ConfigMap] = map[string]any{"metadata": map[string]any{"name": ConfigMap}, "immutable": true}
+	s.objects[configMaps.Named(ConfigMap)] = map[string]any{"metadata": map[string]any{"name": ConfigMap}, "immutable": true}
 	publish()
 	if want := []string{"DELETE " + ConfigMap, "POST " + ConfigMap}; !slices.Equal(s.writes, want) {
 		t.Errorf("it wrote %v, want %v", s.writes, want)
@@ -171,18 +173,18 @@ func TestTokens(t *testing.T) {
 		t.Fatalf("%q, %v", text, err)
 	}
 	id, _, _ := strings.Cut(text, ".")
-	made := s.objects[secrets+"/"+namePrefix+id]
+	made := s.objects[secrets.Named(namePrefix+id)]
 	data := made["stringData"].(map[string]any)
-	if data["auth-extra-groups"] != group || data["expiration"] != until.Format(time.RFC3339) || made["type"] != tokenType {
+	if data["auth-extra-groups"] != group || data["expiration"] != until.Format(time.RFC3339) || made["type"] != "bootstrap.kubernetes.io/token" {
 		t.Errorf("%v", made)
 	}
 	// The API server returns stringData as data. Tokens for other purposes are not listed.
 	show := func(name string, data map[string][]byte) {
-		text, err := json.Marshal(secret{Metadata: metadata{Name: name}, Data: data})
+		text, err := json.Marshal(corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data})
 		if err == nil {
 			var o map[string]any
 			err = json.Unmarshal(text, &o)
-			s.objects[secrets+"/"+name] = o
+			s.objects[secrets.Named(name)] = o
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -4,17 +4,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
-// Node contains the fields of a Node that decide whether it may have itself deleted.
-type Node struct {
-	Metadata struct {
-		Name, UID, ResourceVersion string
-		Labels                     map[string]string
-		OwnerReferences            []struct{ Kind, Name string }
-	}
-	Spec struct{ Taints []struct{ Key string } }
-}
+// Node is a Node that may ask to be deleted.
+type Node corev1.Node
 
 // Restrictions lists what n carries that a node cannot remove from itself, according to Kubernetes'
 // admission plugin NodeRestriction. A node that is deleted registers again without all that.
@@ -24,12 +19,12 @@ func (n Node) Restrictions() (found []string) {
 			found = append(found, "taint "+t.Key)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(n.Metadata.Labels)) {
+	for _, key := range slices.Sorted(maps.Keys(n.Labels)) {
 		if restricted(key) {
 			found = append(found, "label "+key)
 		}
 	}
-	for _, o := range n.Metadata.OwnerReferences {
+	for _, o := range n.OwnerReferences {
 		found = append(found, "owner "+o.Kind+" "+o.Name)
 	}
 	return found
@@ -37,9 +32,8 @@ func (n Node) Restrictions() (found []string) {
 
 // conditionTaints are set and removed by Kubernetes, according to what the node itself reports.
 var conditionTaints = []string{
-	"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable", "node.kubernetes.io/unschedulable",
-	"node.kubernetes.io/memory-pressure", "node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure",
-	"node.kubernetes.io/network-unavailable",
+	corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable, corev1.TaintNodeUnschedulable, corev1.TaintNodeNetworkUnavailable,
+	corev1.TaintNodeMemoryPressure, corev1.TaintNodeDiskPressure, corev1.TaintNodePIDPressure,
 }
 
 // kubeletLabels are the labels in Kubernetes' own domains that a node may change, besides those in

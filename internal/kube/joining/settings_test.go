@@ -48,7 +48,7 @@ type oneNode struct {
 }
 
 func (n *oneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path != nodes+"/w1" {
+	if r.URL.Path != "/api/v1/nodes/w1" {
 		n.store.ServeHTTP(w, r)
 		return
 	}

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -18,21 +21,9 @@ import (
 // bindings maintains its bindings.
 const group = "system:bootstrappers:kubeadm:default-node-token"
 
-const (
-	secrets    = "/api/v1/namespaces/kube-system/secrets"
-	tokenType  = "bootstrap.kubernetes.io/token"
-	namePrefix = "bootstrap-token-"
-)
+const namePrefix = "bootstrap-token-"
 
-// secret contains the fields of a Secret that matter here.
-type secret struct {
-	APIVersion string            `json:"apiVersion"`
-	Kind       string            `json:"kind"`
-	Type       string            `json:"type"`
-	Metadata   metadata          `json:"metadata"`
-	Data       map[string][]byte `json:"data,omitempty"`
-	StringData map[string]string `json:"stringData,omitempty"`
-}
+var secrets = apiclient.Secrets.System()
 
 // Token describes a worker token, without its secret.
 type Token struct {
@@ -45,8 +36,8 @@ type Token struct {
 // as ID.SECRET.
 func CreateToken(ctx context.Context, api *apiclient.Client, until time.Time, note string) (string, error) {
 	id, key := strings.ToLower(rand.Text()[:6]), strings.ToLower(rand.Text()[:16])
-	s := secret{
-		APIVersion: "v1", Kind: "Secret", Type: tokenType, Metadata: metadata{Name: namePrefix + id},
+	s := corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Name: namePrefix + id}, Type: corev1.SecretTypeBootstrapToken,
 		StringData: map[string]string{
 			"token-id": id, "token-secret": key, "description": note,
 			"usage-bootstrap-authentication": "true", "auth-extra-groups": group,
@@ -55,7 +46,7 @@ func CreateToken(ctx context.Context, api *apiclient.Client, until time.Time, no
 	if !until.IsZero() {
 		s.StringData["expiration"] = until.UTC().Format(time.RFC3339)
 	}
-	if err := api.Write(ctx, http.MethodPost, secrets, s, nil); err != nil {
+	if err := api.Create(ctx, secrets, s, nil); err != nil {
 		return "", fmt.Errorf("create a worker token: %w", err)
 	}
 	return id + "." + key, nil
@@ -64,7 +55,7 @@ func CreateToken(ctx context.Context, api *apiclient.Client, until time.Time, no
 // Tokens lists all tokens that can get a node's certificate, whoever created them, sorted by
 // expiry.
 func Tokens(ctx context.Context, api *apiclient.Client) ([]Token, error) {
-	all, err := apiclient.List[secret](ctx, api, secrets, url.Values{"fieldSelector": {"type=" + tokenType}})
+	all, err := apiclient.List[corev1.Secret](ctx, api, secrets, url.Values{"fieldSelector": {"type=" + string(corev1.SecretTypeBootstrapToken)}})
 	if err != nil {
 		return nil, fmt.Errorf("list the worker tokens: %w", err)
 	}
@@ -92,7 +83,7 @@ func RevokeToken(ctx context.Context, api *apiclient.Client, id string) error {
 	if !tokenForm.MatchString(id + "." + strings.Repeat("0", 16)) {
 		return fmt.Errorf("%w: %q is not an id of six letters and digits", ErrNoToken, id)
 	}
-	err := api.Write(ctx, http.MethodDelete, secrets+"/"+namePrefix+id, nil, nil)
+	err := api.Delete(ctx, secrets, namePrefix+id)
 	if apiclient.Is(err, http.StatusNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoToken, id)
 	}

@@ -10,11 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"time"
+
+	certificatesv1 "k8s.io/api/certificates/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -25,12 +26,12 @@ import (
 type kind struct {
 	name   string // part of its files' names
 	signer string // the name of Kubernetes' signer
-	usage  string
+	usage  certificatesv1.KeyUsage
 }
 
 var kinds = []kind{
-	{"kubelet-client", "kubernetes.io/kube-apiserver-client-kubelet", "client auth"},
-	{"kubelet-server", "kubernetes.io/kubelet-serving", "server auth"},
+	{"kubelet-client", certificatesv1.KubeAPIServerClientKubeletSignerName, certificatesv1.UsageClientAuth},
+	{"kubelet-server", certificatesv1.KubeletServingSignerName, certificatesv1.UsageServerAuth},
 }
 
 func (k kind) current(dir string) string { return filepath.Join(dir, k.name+"-current.pem") }
@@ -133,8 +134,6 @@ func (k kind) place(dir string, text []byte) error {
 	return os.Rename(link, k.current(dir))
 }
 
-const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-
 // signedWithin is how long approving and signing may take; usually it takes a second.
 const signedWithin = 30 * time.Second
 
@@ -142,31 +141,24 @@ const signedWithin = 30 * time.Second
 func (k kind) signed(ctx context.Context, api *apiclient.Client, der []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, signedWithin)
 	defer cancel()
-	type object = map[string]any
-	var r struct {
-		Metadata struct{ Name string }
-		Status   struct {
-			Certificate []byte
-			Conditions  []struct{ Type, Message string }
-		}
-	}
-	err := api.Write(ctx, http.MethodPost, requests, object{
-		"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": object{"generateName": "csr-"},
-		"spec": object{
-			"request":    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
-			"signerName": k.signer, "usages": []string{"digital signature", k.usage},
+	var r certificatesv1.CertificateSigningRequest
+	err := api.Create(ctx, apiclient.SigningRequests, certificatesv1.CertificateSigningRequest{
+		ObjectMeta: metav1.ObjectMeta{GenerateName: "csr-"},
+		Spec: certificatesv1.CertificateSigningRequestSpec{
+			Request:    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
+			SignerName: k.signer, Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, k.usage},
 		},
 	}, &r)
 	for err == nil && len(r.Status.Certificate) == 0 {
 		for _, c := range r.Status.Conditions {
-			if c.Type != "Approved" {
-				return nil, fmt.Errorf("request %s: %s: %s", r.Metadata.Name, c.Type, c.Message)
+			if c.Type != certificatesv1.CertificateApproved {
+				return nil, fmt.Errorf("request %s: %s: %s", r.Name, c.Type, c.Message)
 			}
 		}
 		if !sleep.For(ctx, time.Second/2) {
-			return nil, fmt.Errorf("request %s is not signed yet: kubectl get csr, on a master", r.Metadata.Name)
+			return nil, fmt.Errorf("request %s is not signed yet: kubectl get csr, on a master", r.Name)
 		}
-		err = api.Do(ctx, http.MethodGet, requests+"/"+url.PathEscape(r.Metadata.Name), nil, &r)
+		err = api.Get(ctx, apiclient.SigningRequests, r.Name, &r)
 	}
 	return r.Status.Certificate, err
 }

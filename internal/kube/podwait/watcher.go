@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 const (
@@ -87,10 +88,10 @@ func (w *Watcher) Look(ctx context.Context, api API, admin bool) {
 
 func (w *Watcher) find(ctx context.Context, api API, admin bool) ([]Problem, error) {
 	var node corev1.Node
-	if err := api.Do(ctx, http.MethodGet, "/api/v1/nodes/"+url.PathEscape(w.Node), nil, &node); err != nil {
+	if err := api.Do(ctx, http.MethodGet, apiclient.Nodes.Named(w.Node), nil, &node); err != nil {
 		return nil, err
 	}
-	path := "/api/v1/namespaces/kube-system/pods"
+	path := string(apiclient.Pods.System())
 	if !admin {
 		path += "?fieldSelector=" + url.QueryEscape("spec.nodeName="+w.Node)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"path"
 	"strings"
 	"time"
 
@@ -18,11 +19,10 @@ type object = map[string]any
 
 const (
 	userPrefix = "system:node:"
-	admission  = "/apis/admissionregistration.k8s.io/v1/"
 	// refusal is the policy's message.
 	refusal = "this node was revoked with hactl cert revoke-node"
-	// look is the pause between two checks of an API server.
-	look = 200 * time.Millisecond
+	// checkEvery is the pause between two checks of an API server.
+	checkEvery = 200 * time.Millisecond
 )
 
 // PolicyName returns the name of the ValidatingAdmissionPolicy that denies the node's writes, and of
@@ -39,10 +39,10 @@ func PolicyName(node string) string {
 func deny(ctx context.Context, api *apiclient.Client, node string) error {
 	name, all := PolicyName(node), []string{"*"}
 	for _, o := range []struct {
-		resource string
+		resource apiclient.Resource
 		spec     object
 	}{
-		{"validatingadmissionpolicies", object{
+		{apiclient.AdmissionPolicies, object{
 			"failurePolicy": "Fail",
 			"matchConstraints": object{"resourceRules": []object{
 				{"apiGroups": all, "apiVersions": all, "operations": all, "resources": []string{"*/*"}},
@@ -50,11 +50,11 @@ func deny(ctx context.Context, api *apiclient.Client, node string) error {
 			"matchConditions": []object{{"name": "node", "expression": fmt.Sprintf("request.userInfo.username == %q", userPrefix+node)}},
 			"validations":     []object{{"expression": "false", "reason": "Forbidden", "message": refusal}},
 		}},
-		{"validatingadmissionpolicybindings", object{"policyName": name, "validationActions": []string{"Deny"}}},
+		{apiclient.PolicyBindings, object{"policyName": name, "validationActions": []string{"Deny"}}},
 	} {
-		err := api.Write(ctx, http.MethodPost, admission+o.resource, object{"metadata": object{"name": name}, "spec": o.spec}, nil)
+		err := api.Create(ctx, o.resource, object{"metadata": object{"name": name}, "spec": o.spec}, nil)
 		if err != nil && !apiclient.Is(err, http.StatusConflict) {
-			return fmt.Errorf("create %s/%s: %w", o.resource, name, err)
+			return fmt.Errorf("create %s/%s: %w", path.Base(string(o.resource)), name, err)
 		}
 	}
 	return nil
@@ -63,9 +63,9 @@ func deny(ctx context.Context, api *apiclient.Client, node string) error {
 // awaitDenial waits until the API server refuses to register the node. It tries that as the node,
 // with a dry run.
 func awaitDenial(ctx context.Context, server *apiclient.Client, node string) error {
-	thief := server.As(userPrefix+node, "system:nodes")
+	asNode := server.As(userPrefix+node, "system:nodes")
 	for {
-		err := thief.Write(ctx, http.MethodPost, "/api/v1/nodes?dryRun=All", object{"metadata": object{"name": node}}, nil)
+		err := asNode.Write(ctx, http.MethodPost, apiclient.Nodes.With("dryRun=All"), apiclient.Named(node), nil)
 		switch {
 		case err == nil || apiclient.Is(err, http.StatusConflict): // admission has let it pass
 		case strings.Contains(err.Error(), refusal):
@@ -73,7 +73,7 @@ func awaitDenial(ctx context.Context, server *apiclient.Client, node string) err
 		default:
 			return err
 		}
-		if !sleep.For(ctx, look) {
+		if !sleep.For(ctx, checkEvery) {
 			return fmt.Errorf("it does not apply the ValidatingAdmissionPolicy %s; is that admission plugin disabled? %w", PolicyName(node), context.Cause(ctx))
 		}
 	}

@@ -17,8 +17,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-
 // Exposure is what a node has access to.
 type Exposure struct {
 	Registered bool     // there is such a Node
@@ -31,15 +29,15 @@ func Inspect(ctx context.Context, api *apiclient.Client, node string) (e Exposur
 	if len(validation.IsDNS1123Subdomain(node)) > 0 {
 		return e, exitcode.Errorf(exitcode.Usage, "%q is not the name of a node", node).WithHint("kubectl get nodes")
 	}
-	err = api.Do(ctx, http.MethodGet, "/api/v1/nodes/"+node, nil, nil)
+	err = api.Get(ctx, apiclient.Nodes, node, nil)
 	if e.Registered = err == nil; err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return e, fmt.Errorf("ask for node %s: %w", node, err)
 	}
 	type pod struct {
 		Metadata struct{ Namespace, Name string }
-		Spec     any
+		Spec     any // a newer Kubernetes may name Secrets in fields that corev1.PodSpec lacks
 	}
-	pods, err := apiclient.List[pod](ctx, api, "/api/v1/pods", url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	pods, err := apiclient.List[pod](ctx, api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
 	if err != nil {
 		return e, fmt.Errorf("list the pods of node %s: %w", node, err)
 	}
@@ -86,7 +84,7 @@ func Node(ctx context.Context, api *apiclient.Client, servers map[string]*apicli
 			return fmt.Errorf("check that the API server of %s denies node %s: %w", master, node, err)
 		}
 	}
-	if err := remove(ctx, api, "/api/v1/nodes/"+node); err != nil {
+	if err := remove(ctx, api, apiclient.Nodes, node); err != nil {
 		return err
 	}
 	if err := removeRequests(ctx, api, node); err != nil {
@@ -101,10 +99,10 @@ func removeRequests(ctx context.Context, api *apiclient.Client, node string) err
 		Metadata struct{ Name string }
 		Spec     struct{ Username string }
 	}
-	all, err := apiclient.List[request](ctx, api, requests, nil)
+	all, err := apiclient.List[request](ctx, api, apiclient.SigningRequests, nil)
 	for _, r := range all {
 		if r.Spec.Username == userPrefix+node {
-			err = errors.Join(err, remove(ctx, api, requests+"/"+url.PathEscape(r.Metadata.Name)))
+			err = errors.Join(err, remove(ctx, api, apiclient.SigningRequests, r.Metadata.Name))
 		}
 	}
 	return err
@@ -115,7 +113,7 @@ func removePods(ctx context.Context, api *apiclient.Client, node string) error {
 	e, err := Inspect(ctx, api, node)
 	for _, pod := range e.Pods {
 		namespace, name, _ := strings.Cut(pod, "/")
-		err = errors.Join(err, remove(ctx, api, "/api/v1/namespaces/"+namespace+"/pods/"+name))
+		err = errors.Join(err, remove(ctx, api, apiclient.Pods.In(namespace), name))
 	}
 	if err != nil {
 		return err
@@ -136,9 +134,9 @@ func removePods(ctx context.Context, api *apiclient.Client, node string) error {
 }
 
 // remove deletes an object without waiting for a kubelet.
-func remove(ctx context.Context, api *apiclient.Client, path string) error {
-	if err := api.Write(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil); err != nil && !apiclient.Is(err, http.StatusNotFound) {
-		return fmt.Errorf("delete %s: %w", path, err)
+func remove(ctx context.Context, api *apiclient.Client, r apiclient.Resource, name string) error {
+	if err := api.ForceDelete(ctx, r, name); err != nil {
+		return fmt.Errorf("delete %s: %w", r.Named(name), err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *Secrets) write(ctx context.Context, keys []string) error {
 				return fmt.Errorf("%s in etcd is not the key of a Secret", key)
 			}
 			// The patch is empty. A Secret that has been deleted needs nothing.
-			err := api.Write(ctx, http.MethodPatch, "/api/v1/namespaces/"+namespace+"/secrets/"+name, struct{}{}, nil)
+			err := api.Patch(ctx, apiclient.Secrets.In(namespace), name, map[string]any{})
 			if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 				return fmt.Errorf("rewrite Secret %s/%s: %w", namespace, name, err)
 			}

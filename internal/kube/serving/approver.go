@@ -21,29 +21,30 @@ import (
 	"path/filepath"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-
 const (
-	// quiet is how long a watch lasts while there are no requests.
-	quiet = 5 * time.Minute
-	// again and seldom limit the pause before a request that was not approved is judged again: a
+	// idleWatch is how long a watch lasts while there are no requests.
+	idleWatch = 5 * time.Minute
+	// minRetry and maxRetry limit the pause before a request that was not approved is judged again: a
 	// node may not have reported its addresses yet.
-	again  = 2 * time.Second
-	seldom = time.Minute
-	// patience is how many rounds in a row may fail before that is a trouble: an API server that
+	minRetry = 2 * time.Second
+	maxRetry = time.Minute
+	// toleratedFailures is how many rounds in a row may fail before that is a trouble: an API server that
 	// starts or stops refuses a request now and then.
-	patience = 2
-	// breath is the pause between two watches, since a server may end each of them immediately.
-	breath = time.Second
-	// recent is how long a list of all nodes can be used for further requests of a watch: a
+	toleratedFailures = 2
+	// watchPause is the pause between two watches, since a server may end each of them immediately.
+	watchPause = time.Second
+	// maxListAge is how long a list of all nodes can be used for further requests of a watch: a
 	// thousand nodes may ask at the same time, and every list has a thousand nodes.
-	recent = 5 * time.Second
+	maxListAge = 5 * time.Second
 )
 
 // Config says where the facts come from.
@@ -66,22 +67,24 @@ type Approver struct {
 	cfg  Config
 	said map[string]string // by request: the reason why it is left to a person
 
-	lists  Facts     // only Nodes, AllServices and Namespaces
-	asked  time.Time // when they were read; zero: not during this watch
-	recent time.Duration
+	lists      Facts     // only Nodes, AllServices and Namespaces
+	asked      time.Time // when they were read; zero: not during this watch
+	maxListAge time.Duration
 
 	failures int  // rounds in a row that have failed although the API server could be reached
 	waited   bool // a request was waiting in the last round
 }
 
 // New returns an Approver without starting it.
-func New(cfg Config) *Approver { return &Approver{cfg: cfg, said: map[string]string{}, recent: recent} }
+func New(cfg Config) *Approver {
+	return &Approver{cfg: cfg, said: map[string]string{}, maxListAge: maxListAge}
+}
 
 // Run works until ctx ends. It logs an error once, and tries again.
 func (a *Approver) Run(ctx context.Context) error {
-	pause := backoff.Backoff{Base: again, Max: seldom}
+	pause := backoff.Backoff{Base: minRetry, Max: maxRetry}
 	last := ""
-	for lasting := quiet; ctx.Err() == nil; {
+	for lasting := idleWatch; ctx.Err() == nil; {
 		left, err := a.round(ctx, lasting)
 		text := ""
 		if err != nil && ctx.Err() == nil {
@@ -92,12 +95,12 @@ func (a *Approver) Run(ctx context.Context) error {
 		}
 		last = text
 		a.report(err)
-		rest := breath
-		switch lasting = quiet; {
-		case a.failures > patience && !a.waited: // a watch is cheap, and the status is degraded meanwhile
-			rest, lasting = again, again
+		rest := watchPause
+		switch lasting = idleWatch; {
+		case a.failures > toleratedFailures && !a.waited: // a watch is cheap, and the status is degraded meanwhile
+			rest, lasting = minRetry, minRetry
 		case err != nil:
-			rest, lasting = pause.Next(), again // only the end of a round shows that it works again
+			rest, lasting = pause.Next(), minRetry // only the end of a round shows that it works again
 		case left:
 			lasting = pause.Next()
 		default:
@@ -112,11 +115,11 @@ func (a *Approver) Run(ctx context.Context) error {
 // stopping while no request waits, is reported by others.
 func (a *Approver) report(err error) {
 	_, away := errors.AsType[*net.OpError](err)
-	busy := apiclient.Is(err, http.StatusTooManyRequests) || apiclient.Is(err, http.StatusServiceUnavailable)
+	busy := apiclient.Is(err, http.StatusTooManyRequests, http.StatusServiceUnavailable)
 	if a.failures++; err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
 		a.failures = 0
 	}
-	if a.failures <= patience {
+	if a.failures <= toleratedFailures {
 		err = nil
 	}
 	a.cfg.Trouble(err)
@@ -140,13 +143,13 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	a.asked = time.Time{}
 	var early *time.Timer
 	var denied error
-	err = api.Watch(ctx, requests+"?"+query.Encode(), func(kind string, object json.RawMessage) error {
+	err = api.Watch(ctx, apiclient.SigningRequests.With(query.Encode()), func(kind string, object json.RawMessage) error {
 		var r Request
 		if err := json.Unmarshal(object, &r); err != nil {
 			return err
 		}
 		if kind == "DELETED" || !r.waits() {
-			delete(said, r.Metadata.Name)
+			delete(said, r.Name)
 			return nil
 		}
 		a.waited = true
@@ -159,12 +162,12 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 		if why == nil {
 			return nil
 		}
-		said[r.Metadata.Name] = why.Error()
-		if a.said[r.Metadata.Name] != why.Error() {
+		said[r.Name] = why.Error()
+		if a.said[r.Name] != why.Error() {
 			if early == nil {
-				early = time.AfterFunc(again, cancel)
+				early = time.AfterFunc(minRetry, cancel)
 			}
-			a.cfg.Logger.Info("a kubelet's serving certificate is not approved here", "request", r.Metadata.Name, "from", r.Spec.Username, "reason", why)
+			a.cfg.Logger.Info("a kubelet's serving certificate is not approved here", "request", r.Name, "from", r.Spec.Username, "reason", why)
 		}
 		return nil
 	})
@@ -190,17 +193,17 @@ func (a *Approver) decide(ctx context.Context, api *apiclient.Client, r Request)
 	}
 	// If another master was faster, the version has changed, and nothing is left to do.
 	approval := map[string]any{
-		"metadata": map[string]any{"resourceVersion": r.Metadata.ResourceVersion},
+		"metadata": map[string]any{"resourceVersion": r.ResourceVersion},
 		"status": map[string]any{"conditions": []map[string]any{{
 			"type": "Approved", "status": "True", "reason": "HactlApprove", "message": "The node asks for its own name and addresses.",
 		}}},
 	}
-	err = api.Write(ctx, http.MethodPatch, requests+"/"+url.PathEscape(r.Metadata.Name)+"/approval", approval, nil)
-	if apiclient.Is(err, http.StatusConflict) || apiclient.Is(err, http.StatusNotFound) {
+	err = api.Write(ctx, http.MethodPatch, apiclient.SigningRequests.Named(r.Name)+"/approval", approval, nil)
+	if apiclient.Is(err, http.StatusConflict, http.StatusNotFound) {
 		return nil, nil
 	}
 	if err == nil {
-		a.cfg.Approved(r.Spec.Username[len(userPrefix):], r.Metadata.Name)
+		a.cfg.Approved(r.Spec.Username[len(userPrefix):], r.Name)
 	}
 	return nil, err
 }
@@ -212,11 +215,8 @@ func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err 
 	if err != nil {
 		return nil, err
 	}
-	type pod struct {
-		Metadata struct{ Namespace, Name string }
-	}
 	for _, ip := range csr.IPAddresses {
-		pods, err := apiclient.List[pod](ctx, api, "/api/v1/pods", url.Values{
+		pods, err := apiclient.List[metav1.PartialObjectMetadata](ctx, api, apiclient.Pods, url.Values{
 			"fieldSelector":   {"status.podIP=" + ip.String() + ",spec.hostNetwork=false,status.phase!=Succeeded,status.phase!=Failed"},
 			"resourceVersion": {"0"}, // from the API server's cache, because etcd would have to send all pods
 			"limit":           {"0"},
@@ -225,7 +225,7 @@ func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err 
 			return nil, fmt.Errorf("list the pods at %v: %w", ip, err)
 		}
 		if len(pods) > 0 {
-			return fmt.Errorf("%v is also the address of pod %s/%s", ip, pods[0].Metadata.Namespace, pods[0].Metadata.Name), nil
+			return fmt.Errorf("%v is also the address of pod %s/%s", ip, pods[0].Namespace, pods[0].Name), nil
 		}
 	}
 	return nil, nil
@@ -233,24 +233,21 @@ func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err 
 
 // list returns the facts that come from the API.
 func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
-	if f.Nodes, err = apiclient.List[Node](ctx, api, "/api/v1/nodes", nil); err != nil {
+	if f.Nodes, err = apiclient.List[Node](ctx, api, apiclient.Nodes, nil); err != nil {
 		return f, fmt.Errorf("list the nodes: %w", err)
 	}
-	if f.AllServices, err = apiclient.List[Service](ctx, api, "/api/v1/services", nil); err != nil {
+	if f.AllServices, err = apiclient.List[Service](ctx, api, apiclient.Services, nil); err != nil {
 		return f, fmt.Errorf("list the services: %w", err)
 	}
-	namespaces, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, "/api/v1/namespaces", nil)
-	if err != nil {
+	name := func(n corev1.Namespace) string { return n.Name }
+	if f.Namespaces, err = apiclient.Collect(ctx, api, apiclient.Namespaces, nil, name); err != nil {
 		return f, fmt.Errorf("list the namespaces: %w", err)
-	}
-	for _, n := range namespaces {
-		f.Namespaces = append(f.Namespaces, n.Metadata.Name)
 	}
 	return f, nil
 }
 
 func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
-	if time.Since(a.asked) > a.recent {
+	if time.Since(a.asked) > a.maxListAge {
 		if a.lists, err = list(ctx, api); err != nil {
 			return f, err
 		}

@@ -24,6 +24,8 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
+const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
+
 // cluster is a fake API server with nodes and signing requests. The lab's tests use a real one.
 type cluster struct {
 	mu       sync.Mutex
@@ -81,13 +83,13 @@ func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 		var sent Request
 		text, _ := io.ReadAll(r.Body)
 		_ = json.Unmarshal(text, &sent)
-		i := slices.IndexFunc(c.requests, func(r Request) bool { return r.Metadata.Name == name })
-		if c.requests[i].Metadata.ResourceVersion != sent.Metadata.ResourceVersion {
+		i := slices.IndexFunc(c.requests, func(r Request) bool { return r.Name == name })
+		if c.requests[i].ResourceVersion != sent.ResourceVersion {
 			http.Error(w, `{"message": "modified"}`, http.StatusConflict)
 			return
 		}
 		c.requests[i].Status = sent.Status
-		c.requests[i].Metadata.ResourceVersion += "0"
+		c.requests[i].ResourceVersion += "0"
 		c.approved = append(c.approved, name)
 	default:
 		http.Error(w, path, http.StatusNotFound)
@@ -97,7 +99,7 @@ func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 func (c *cluster) ask(t *testing.T, name string, q *question) {
 	t.Helper()
 	q.r.Spec.Request = signed(t, q.csr)
-	q.r.Metadata.Name, q.r.Metadata.ResourceVersion = name, "7"
+	q.r.Name, q.r.ResourceVersion = name, "7"
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.requests = append(c.requests, q.r)
@@ -143,7 +145,7 @@ func approver(t *testing.T, c *cluster, approved func(node, request string)) *Ap
 func TestManyRequestsAreCheap(t *testing.T) {
 	c := &cluster{nodes: asks(t, "w1").f.Nodes}
 	a := approver(t, c, func(string, string) {})
-	a.recent = time.Hour
+	a.maxListAge = time.Hour
 	for lists := 1; lists <= 2; lists++ {
 		for range 3 {
 			c.ask(t, fmt.Sprint("r", len(c.requests)), asks(t, "w1", "10.0.0.11"))
@@ -188,14 +190,14 @@ func TestTroubleIsReportedWhileItLasts(t *testing.T) {
 	a := approver(t, c, nil)
 	var trouble error
 	a.cfg.Trouble = func(err error) { trouble = err }
-	for round := 1; round <= patience+1; round++ {
+	for round := 1; round <= toleratedFailures+1; round++ {
 		_, err := a.round(t.Context(), time.Second)
-		if a.report(err); (trouble != nil) != (round > patience) {
+		if a.report(err); (trouble != nil) != (round > toleratedFailures) {
 			t.Errorf("round %d: %v, trouble %v", round, err, trouble)
 		}
 	}
 	for _, err := range []error{nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}, &apiclient.Error{Code: http.StatusTooManyRequests}} {
-		a.failures, a.waited = patience, false
+		a.failures, a.waited = toleratedFailures, false
 		if a.report(err); trouble != nil {
 			t.Errorf("after a round with %v: %v", err, trouble)
 		}

@@ -9,10 +9,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	certificatesv1 "k8s.io/api/certificates/v1"
+	corev1 "k8s.io/api/core/v1"
 )
 
 // signer is Kubernetes' signer for these certificates.
-const signer = "kubernetes.io/kubelet-serving"
+const signer = certificatesv1.KubeletServingSignerName
 
 const (
 	userPrefix = "system:node:"
@@ -21,42 +24,17 @@ const (
 	credentialID = "authentication.kubernetes.io/credential-id"
 )
 
-// Request contains the fields of a CertificateSigningRequest that matter here. The API server
-// sets all fields of Spec except Request, SignerName and Usages.
-type Request struct {
-	Metadata struct {
-		Name            string `json:"name"`
-		ResourceVersion string `json:"resourceVersion"`
-	} `json:"metadata"`
-	Spec struct {
-		Request    []byte              `json:"request"` // PEM
-		SignerName string              `json:"signerName"`
-		Usages     []string            `json:"usages"`
-		Username   string              `json:"username"`
-		Groups     []string            `json:"groups"`
-		Extra      map[string][]string `json:"extra"`
-	} `json:"spec"`
-	Status struct {
-		Conditions []struct {
-			Type string `json:"type"`
-		} `json:"conditions"`
-	} `json:"status"`
-}
+// Request is a CertificateSigningRequest. The API server sets all fields of Spec that matter here,
+// except Request, SignerName and Usages.
+type Request certificatesv1.CertificateSigningRequest
 
 // waits reports whether nobody has decided yet.
 func (r Request) waits() bool { return r.Spec.SignerName == signer && len(r.Status.Conditions) == 0 }
 
-// Node contains the fields of a Node that matter here.
+// Node contains the fields of a Node that matter here. The agent holds a list of all.
 type Node struct {
-	Metadata struct {
-		Name string `json:"name"`
-	} `json:"metadata"`
-	Status struct {
-		Addresses []struct {
-			Type    string `json:"type"`
-			Address string `json:"address"`
-		} `json:"addresses"`
-	} `json:"status"`
+	Metadata struct{ Name string }
+	Status   struct{ Addresses []corev1.NodeAddress }
 }
 
 // has reports whether ip is one of the node's addresses, according to the node.
@@ -128,13 +106,17 @@ func Judge(r Request, f Facts) error {
 }
 
 // checkUsages only accepts the usages that the signer expects: those of a server.
-func checkUsages(usages []string) error {
-	have := slices.Compact(slices.Sorted(slices.Values(usages)))
+func checkUsages(usages []certificatesv1.KeyUsage) error {
+	var asked []string
+	for _, u := range usages {
+		asked = append(asked, string(u))
+	}
+	have := slices.Compact(slices.Sorted(slices.Values(asked)))
 	rsa := []string{"digital signature", "key encipherment", "server auth"}
 	if slices.Equal(have, rsa) || slices.Equal(have, []string{rsa[0], rsa[2]}) {
 		return nil
 	}
-	return fmt.Errorf("it is to be used for %s", strings.Join(usages, ", "))
+	return fmt.Errorf("it is to be used for %s", strings.Join(asked, ", "))
 }
 
 func parse(text []byte) (*x509.CertificateRequest, error) {

@@ -14,6 +14,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	certificatesv1 "k8s.io/api/certificates/v1"
+	corev1 "k8s.io/api/core/v1"
 )
 
 const ownID = "X509SHA256=00ff"
@@ -57,15 +60,9 @@ func apiServer(t *testing.T) *x509.Certificate {
 func node(name string, addresses ...string) Node {
 	var n Node
 	n.Metadata.Name = name
-	n.Status.Addresses = append(n.Status.Addresses, struct {
-		Type    string `json:"type"`
-		Address string `json:"address"`
-	}{"Hostname", name})
+	n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: "Hostname", Address: name})
 	for _, a := range addresses {
-		n.Status.Addresses = append(n.Status.Addresses, struct {
-			Type    string `json:"type"`
-			Address string `json:"address"`
-		}{"InternalIP", a})
+		n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: "InternalIP", Address: a})
 	}
 	return n
 }
@@ -91,9 +88,9 @@ func asks(t *testing.T, name string, addresses ...string) *question {
 		Pods: ranges("fd00:10:244::/56", "10.244.0.0/16"), Namespaces: []string{"default", "prod"}, AllServices: []Service{vault()},
 		Own: []string{ownID}, Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("10.0.0.1")},
 	}}
-	q.r.Spec.SignerName, q.r.Spec.Usages = signer, []string{"digital signature", "server auth"}
+	q.r.Spec.SignerName, q.r.Spec.Usages = signer, []certificatesv1.KeyUsage{"digital signature", "server auth"}
 	q.r.Spec.Username, q.r.Spec.Groups = userPrefix+name, []string{nodesGroup, "system:authenticated"}
-	q.r.Spec.Extra = map[string][]string{credentialID: {"X509SHA256=other"}}
+	q.r.Spec.Extra = map[string]certificatesv1.ExtraValue{credentialID: {"X509SHA256=other"}}
 	q.csr.Subject = pkix.Name{CommonName: userPrefix + name, Organization: []string{nodesGroup}}
 	q.csr.DNSNames = []string{name}
 	for _, a := range addresses {
@@ -116,7 +113,7 @@ var cases = []struct {
 	{"another signer", but("w1", func(q *question) { q.r.Spec.SignerName = "kubernetes.io/kube-apiserver-client-kubelet" }), "signer"},
 	{"a user with a node's name", but("w1", func(q *question) { q.r.Spec.Groups = q.r.Spec.Groups[1:] }), "not a node"},
 	{"a service account", but("w1", func(q *question) { q.r.Spec.Username = "system:serviceaccount:a:b" }), "not a node"},
-	{"a client's certificate", but("w1", func(q *question) { q.r.Spec.Usages = []string{"digital signature", "client auth"} }), "used for"},
+	{"a client's certificate", but("w1", func(q *question) { q.r.Spec.Usages = []certificatesv1.KeyUsage{"digital signature", "client auth"} }), "used for"},
 	{"a client's, too", but("w1", func(q *question) { q.r.Spec.Usages = append(q.r.Spec.Usages, "client auth") }), "used for"},
 	{"for another node", but("w1", func(q *question) { q.r.Spec.Username = userPrefix + "w2" }), "asks for a certificate of"},
 	{"for administrators", but("w1", func(q *question) { q.csr.Subject.Organization = []string{nodesGroup, "system:masters"} }), "asks for a certificate of"},
@@ -234,7 +231,7 @@ func TestJudgeMutants(t *testing.T) {
 	for name, blind := range map[string]func(*question){
 		"any signer will do":               func(q *question) { q.r.Spec.SignerName = signer },
 		"anybody is a node":                func(q *question) { q.r.Spec.Groups = []string{nodesGroup} },
-		"any usage will do":                func(q *question) { q.r.Spec.Usages = []string{"digital signature", "server auth"} },
+		"any usage will do":                func(q *question) { q.r.Spec.Usages = []certificatesv1.KeyUsage{"digital signature", "server auth"} },
 		"who asks does not matter":         func(q *question) { q.r.Spec.Username = q.csr.Subject.CommonName },
 		"the organization does not matter": func(q *question) { q.csr.Subject.Organization = []string{nodesGroup} },
 		"the API servers have no names":    func(q *question) { q.f.APIServer = &x509.Certificate{} },

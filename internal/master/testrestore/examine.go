@@ -16,8 +16,11 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -67,8 +70,8 @@ func (c *client) examine(ctx context.Context, r Result, firstPages bool) (_ Resu
 	}
 	if r.Secrets == 0 { // a new one still shows that the key works
 		name := "test-restore-" + strings.ToLower(rand.Text())
-		for _, resource := range []string{"/api/v1/namespaces", "/api/v1/namespaces/" + name + "/secrets"} {
-			if err := c.call(ctx, http.MethodPost, resource, `{"metadata": {"name": "`+name+`"}}`, nil); err != nil {
+		for _, resource := range []apiclient.Resource{apiclient.Namespaces, apiclient.Secrets.In(name)} {
+			if err := c.call(ctx, http.MethodPost, string(resource), `{"metadata": {"name": "`+name+`"}}`, nil); err != nil {
 				return r, err
 			}
 		}
@@ -81,7 +84,7 @@ func (c *client) examine(ctx context.Context, r Result, firstPages bool) (_ Resu
 }
 
 const (
-	secrets   = "/api/v1/secrets"
+	secrets   = string(apiclient.Secrets)
 	readiness = "/readyz"
 )
 
@@ -93,7 +96,7 @@ func (c *client) listAll(ctx context.Context, firstPages bool) error {
 			Spec struct{ Group, Version string }
 		}
 	}
-	const builtIn = "/apis/apiregistration.k8s.io/v1/apiservices?labelSelector=kube-aggregator.kubernetes.io/automanaged=onstart"
+	builtIn := apiclient.APIServices.With("labelSelector=kube-aggregator.kubernetes.io/automanaged=onstart")
 	if err := c.get(ctx, builtIn, &services); err != nil {
 		return err
 	}
@@ -102,16 +105,11 @@ func (c *client) listAll(ctx context.Context, firstPages bool) error {
 		if s.Spec.Group == "" {
 			group = "/api/v1"
 		}
-		var found struct {
-			Resources []struct {
-				Name  string
-				Verbs []string
-			}
-		}
+		var found metav1.APIResourceList
 		if err := c.get(ctx, group, &found); err != nil && !errors.Is(err, errNotServed) { // the old cluster may have had more
 			return err
 		}
-		for _, r := range found.Resources {
+		for _, r := range found.APIResources {
 			if resource := group + "/" + r.Name; slices.Contains(r.Verbs, "watch") && resource != secrets { // the others are not stored
 				if _, err := c.list(ctx, resource, firstPages); err != nil {
 					return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -28,8 +29,8 @@ func kubeadmsProxy(ctx context.Context, l layout.Layout) (string, error) {
 		return "", pki.WithHint(err)
 	}
 	defer api.Close()
-	var settings struct{ Data map[string]string }
-	err = api.Do(ctx, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/kube-proxy", nil, &settings)
+	var settings corev1.ConfigMap
+	err = api.Get(ctx, apiclient.ConfigMaps.System(), "kube-proxy", &settings)
 	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return "", fmt.Errorf("read the ConfigMap kube-proxy: %w", err)
 	}

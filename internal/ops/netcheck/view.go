@@ -31,16 +31,14 @@ type server struct {
 	node    string
 }
 
-const system = "/api/v1/namespaces/kube-system/"
-
 // look asks the API. A kubelet may read Endpoints, but no EndpointSlices.
 func look(ctx context.Context, api *apiclient.Client, name string) (view, error) {
 	var node corev1.Node
-	if err := api.Do(ctx, http.MethodGet, "/api/v1/nodes/"+url.PathEscape(name), nil, &node); err != nil {
+	if err := api.Get(ctx, apiclient.Nodes, name, &node); err != nil {
 		return view{}, fmt.Errorf("get node %s: %w", name, err)
 	}
 	var pods corev1.PodList
-	if err := api.Do(ctx, http.MethodGet, system+"pods?fieldSelector="+url.QueryEscape("spec.nodeName="+name), nil, &pods); err != nil {
+	if err := api.Do(ctx, http.MethodGet, apiclient.Pods.System().With("fieldSelector="+url.QueryEscape("spec.nodeName="+name)), nil, &pods); err != nil {
 		return view{}, fmt.Errorf("list the pods of node %s: %w", name, err)
 	}
 	v := view{node: name, taint: repelling(node.Spec.Taints), unready: map[string]string{}}
@@ -52,7 +50,7 @@ func look(ctx context.Context, api *apiclient.Client, name string) (view, error)
 	var endpoints struct {
 		Subsets []struct{ Addresses, NotReadyAddresses []corev1.EndpointAddress }
 	}
-	err := api.Do(ctx, http.MethodGet, system+"endpoints/kube-dns", nil, &endpoints)
+	err := api.Get(ctx, apiclient.Endpoints.System(), "kube-dns", &endpoints)
 	if v.noService = apiclient.Is(err, http.StatusNotFound); err != nil && !v.noService {
 		return view{}, fmt.Errorf("get the endpoints of kube-dns: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -21,7 +22,7 @@ func (c *Collector) KubeNodes(ctx context.Context, r *status.Report) ([]status.K
 		return nil, err
 	}
 	defer client.Close()
-	rows, err := client.Table(ctx, "/api/v1/nodes")
+	rows, err := client.Table(ctx, apiclient.Nodes)
 	var nodes []status.KubeNode
 	for _, row := range rows {
 		cell := func(column string) string { return strings.TrimPrefix(row[column], "<none>") }

@@ -3,15 +3,16 @@ package plan
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	admissionv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -142,18 +143,9 @@ func deprecated(metrics io.Reader) ([]Deprecated, error) {
 }
 
 func nodes(ctx context.Context, c *apiclient.Client) ([]Node, error) {
-	type node struct {
-		Metadata struct{ Name string }
-		Status   struct {
-			NodeInfo struct{ KubeletVersion, ContainerRuntimeVersion string }
-		}
-	}
-	list, err := apiclient.List[node](ctx, c, "/api/v1/nodes", nil)
-	var found []Node
-	for _, n := range list {
-		found = append(found, Node{n.Metadata.Name, n.Status.NodeInfo.KubeletVersion, n.Status.NodeInfo.ContainerRuntimeVersion})
-	}
-	return found, err
+	return apiclient.Collect(ctx, c, apiclient.Nodes, nil, func(n corev1.Node) Node {
+		return Node{n.Name, n.Status.NodeInfo.KubeletVersion, n.Status.NodeInfo.ContainerRuntimeVersion}
+	})
 }
 
 // webhooks returns those that have to answer before certain objects can be written, but whose
@@ -161,60 +153,29 @@ func nodes(ctx context.Context, c *apiclient.Client) ([]Node, error) {
 func webhooks(ctx context.Context, c *apiclient.Client) ([]Webhook, error) {
 	var found []Webhook
 	ready := map[string]bool{} // by service
-	for _, kind := range []string{"validatingwebhookconfigurations", "mutatingwebhookconfigurations"} {
-		type configuration struct {
-			Metadata struct{ Name string }
-			Webhooks []struct {
-				Name          string
-				FailurePolicy string
-				ClientConfig  struct {
-					Service *struct{ Namespace, Name string }
-				}
-			}
-		}
-		all, err := apiclient.List[configuration](ctx, c, "/apis/admissionregistration.k8s.io/v1/"+kind, nil)
+	for _, r := range []apiclient.Resource{apiclient.ValidatingWebhooks, apiclient.MutatingWebhooks} {
+		all, err := apiclient.List[apiclient.WebhookConfiguration](ctx, c, r, nil)
 		if err != nil {
 			return nil, err
 		}
 		for _, item := range all {
 			for _, hook := range item.Webhooks {
 				service := hook.ClientConfig.Service
-				if hook.FailurePolicy != "Fail" || service == nil {
+				if hook.FailurePolicy == nil || *hook.FailurePolicy != admissionv1.Fail || service == nil {
 					continue
 				}
 				name := service.Namespace + "/" + service.Name
 				if _, known := ready[name]; !known {
 					var err error
-					if ready[name], err = hasEndpoints(ctx, c, service.Namespace, service.Name); err != nil {
+					if ready[name], err = c.ServiceReady(ctx, service.Namespace, service.Name); err != nil {
 						return nil, err
 					}
 				}
 				if !ready[name] {
-					found = append(found, Webhook{hook.Name, item.Metadata.Name, name})
+					found = append(found, Webhook{hook.Name, item.Name, name})
 				}
 			}
 		}
 	}
 	return found, nil
-}
-
-func hasEndpoints(ctx context.Context, c *apiclient.Client, namespace, service string) (bool, error) {
-	var list struct {
-		Items []struct {
-			Endpoints []struct{ Conditions struct{ Ready *bool } }
-		}
-	}
-	path := fmt.Sprintf("/apis/discovery.k8s.io/v1/namespaces/%s/endpointslices?labelSelector=%s",
-		url.PathEscape(namespace), url.QueryEscape("kubernetes.io/service-name="+service))
-	if err := c.Do(ctx, http.MethodGet, path, nil, &list); err != nil {
-		return false, err
-	}
-	for _, slice := range list.Items {
-		for _, e := range slice.Endpoints {
-			if e.Conditions.Ready == nil || *e.Conditions.Ready { // unknown counts as ready
-				return true, nil
-			}
-		}
-	}
-	return false, nil
 }

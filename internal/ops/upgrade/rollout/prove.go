@@ -7,36 +7,26 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-const (
-	writes = "/api/v1/namespaces/kube-system/configmaps"
-	pods   = "/api/v1/namespaces/kube-system/pods"
-	// podCheckEvery is the pause between two checks of a pod.
-	podCheckEvery = 200 * time.Millisecond
-)
+// podCheckEvery is the pause between two checks of a pod.
+const podCheckEvery = 200 * time.Millisecond
 
-type object struct {
-	APIVersion string            `json:"apiVersion"`
-	Kind       string            `json:"kind"`
-	Metadata   map[string]string `json:"metadata"`
-	Spec       any               `json:"spec,omitempty"`
-}
-
-func named(kind, master string) (object, string) {
-	name := "hactl-upgrade-" + master
-	return object{APIVersion: "v1", Kind: kind, Metadata: map[string]string{"name": name}}, "/" + name
-}
+// probeName names the objects that a master creates for a test.
+func probeName(master string) string { return "hactl-upgrade-" + master }
 
 // proveWrite returns an error unless c's API server accepts a write. If a policy or a quota denies it,
 // there is nothing to test; but a webhook that cannot be called may be the new version's fault.
 func proveWrite(ctx context.Context, c *apiclient.Client, master string) error {
-	o, path := named("ConfigMap", master)
-	err := create(ctx, c, writes, path, o)
+	configMaps, name := apiclient.ConfigMaps.System(), probeName(master)
+	err := create(ctx, c, configMaps, name, apiclient.Named(name))
 	if err == nil {
-		err = remove(ctx, c, writes+path)
+		err = c.ForceDelete(ctx, configMaps, name)
 	}
 	if obstacle := apiclient.ObstacleOf(err); err == nil || obstacle != nil && !obstacle.Broken {
 		return nil
@@ -45,19 +35,11 @@ func proveWrite(ctx context.Context, c *apiclient.Client, master string) error {
 }
 
 // create creates an object. It first deletes one that an interrupted run may have left.
-func create(ctx context.Context, c *apiclient.Client, where, path string, o object) error {
-	if err := remove(ctx, c, where+path); err != nil {
+func create(ctx context.Context, c *apiclient.Client, r apiclient.Resource, name string, o any) error {
+	if err := c.ForceDelete(ctx, r, name); err != nil {
 		return err
 	}
-	return c.Write(ctx, http.MethodPost, where, o, nil)
-}
-
-func remove(ctx context.Context, c *apiclient.Client, path string) error {
-	err := c.Write(ctx, http.MethodDelete, path+"?gracePeriodSeconds=0", nil, nil)
-	if apiclient.Is(err, http.StatusNotFound) {
-		return nil
-	}
-	return err
+	return c.Create(ctx, r, o, nil)
 }
 
 // proveScheduling returns an error unless the scheduler decides about a new pod. The pod never runs,
@@ -65,17 +47,17 @@ func remove(ctx context.Context, c *apiclient.Client, path string) error {
 // scheduler, there is nothing to test.
 func proveScheduling(ctx context.Context, c *apiclient.Client, master string) error {
 	var nodes struct{ Items []struct{} }
-	if err := c.Do(ctx, http.MethodGet, "/api/v1/nodes?limit=1", nil, &nodes); err != nil || len(nodes.Items) == 0 {
+	if err := c.Do(ctx, http.MethodGet, apiclient.Nodes.With("limit=1"), nil, &nodes); err != nil || len(nodes.Items) == 0 {
 		return err
 	}
-	o, path := named("Pod", master)
-	o.Spec = map[string]any{
-		"containers":                   []any{map[string]string{"name": "none", "image": "none.invalid/none", "imagePullPolicy": "Never"}},
-		"tolerations":                  []any{map[string]string{"operator": "Exists"}},
-		"automountServiceAccountToken": false,
-		"restartPolicy":                "Never",
-	}
-	if err := create(ctx, c, pods, path, o); apiclient.Is(err, http.StatusForbidden) || apiclient.ObstacleOf(err) != nil {
+	pods, name := apiclient.Pods.System(), probeName(master)
+	probe := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{
+		Containers:                   []corev1.Container{{Name: "none", Image: "none.invalid/none", ImagePullPolicy: corev1.PullNever}},
+		Tolerations:                  []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
+		AutomountServiceAccountToken: new(false),
+		RestartPolicy:                corev1.RestartPolicyNever,
+	}}
+	if err := create(ctx, c, pods, name, probe); apiclient.Is(err, http.StatusForbidden) || apiclient.ObstacleOf(err) != nil {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("create a pod: %w", err)
@@ -83,12 +65,12 @@ func proveScheduling(ctx context.Context, c *apiclient.Client, master string) er
 	defer func() {
 		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		_ = remove(after, c, pods+path) // if this fails, the next run does it
+		_ = c.ForceDelete(after, pods, name) // if this fails, the next run does it
 	}()
 	for {
-		var pod placement
-		err := c.Do(ctx, http.MethodGet, pods+path, nil, &pod)
-		if err == nil && pod.settled() {
+		var pod corev1.Pod
+		err := c.Get(ctx, pods, name, &pod)
+		if err == nil && settled(pod) {
 			return nil
 		}
 		if !sleep.For(ctx, podCheckEvery) {
@@ -100,18 +82,9 @@ func proveScheduling(ctx context.Context, c *apiclient.Client, master string) er
 	}
 }
 
-// placement contains the fields of a Pod that tell what the scheduler has done.
-type placement struct {
-	Spec struct {
-		NodeName, SchedulerName string
-		SchedulingGates         []struct{}
-	}
-	Status struct{ Conditions []struct{ Reason string } }
-}
-
 // settled reports whether the scheduler has found a node, or that none fits, or is not asked.
-func (p placement) settled() bool {
+func settled(p corev1.Pod) bool {
 	s := p.Spec
-	return s.NodeName != "" || len(s.SchedulingGates) > 0 || s.SchedulerName != "" && s.SchedulerName != "default-scheduler" ||
-		slices.Contains(p.Status.Conditions, struct{ Reason string }{"Unschedulable"})
+	return s.NodeName != "" || len(s.SchedulingGates) > 0 || s.SchedulerName != "" && s.SchedulerName != corev1.DefaultSchedulerName ||
+		slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Reason == corev1.PodReasonUnschedulable })
 }

@@ -86,7 +86,7 @@ func serve(t *testing.T, a *apiServer) *apiclient.Client {
 func TestProofByAWrite(t *testing.T) {
 	a := &apiServer{}
 	c := serve(t, a)
-	a.objects[writes+"/hactl-upgrade-m1"] = 0
+	a.objects["/api/v1/namespaces/kube-system/configmaps/hactl-upgrade-m1"] = 0
 	if err := proveWrite(t.Context(), c, "m1"); err != nil {
 		t.Fatal(err)
 	}

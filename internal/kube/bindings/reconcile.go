@@ -1,10 +1,10 @@
 package bindings
 
-import "slices"
+import (
+	"slices"
 
-// autoupdate is the annotation that tells Kubernetes, too, to leave its roles and bindings to the
-// administrator.
-const autoupdate = "rbac.authorization.kubernetes.io/autoupdate"
+	rbacv1 "k8s.io/api/rbac/v1"
+)
 
 // step is what has to be done with a binding.
 type step int
@@ -16,13 +16,13 @@ const (
 	replace             // it refers to another role, which cannot be changed in place
 )
 
-// mend decides what has to be done with the existing binding; nil: there is none. Additional
+// reconcile decides what has to be done with the existing binding; nil: there is none. Additional
 // subjects stay.
-func mend(have *binding, want binding) (step, []subject) {
+func reconcile(have *binding, want binding) (step, []rbacv1.Subject) {
 	switch {
 	case have == nil:
 		return create, want.Subjects
-	case have.Metadata.Annotations[autoupdate] == "false":
+	case have.Annotations[rbacv1.AutoUpdateAnnotationKey] == "false":
 		return keep, nil
 	}
 	subjects := slices.Clone(have.Subjects)
