@@ -8,9 +8,11 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -107,6 +109,8 @@ func (r *run) apply(ctx context.Context) (err error) {
 		}
 	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
+	} else if r.result.Health == status.Down {
+		r.result.see(r.leadName(), r.settle(ctx, r.world.Status))
 	}
 	return err
 }
@@ -181,6 +185,22 @@ func (r *run) status(ctx context.Context) (report *status.Report) {
 	return report
 }
 
+// A cluster must seem down for downAfter before apply says so. Until then, it is asked every askAgain.
+const downAfter, askAgain = time.Minute, 3 * time.Second
+
+// settle returns the report, or a later one if it says that the cluster is down: a master that is busy for
+// a moment looks the same.
+func (r *run) settle(ctx context.Context, report *status.Report) *status.Report {
+	if report == nil || report.Verdict != status.Down {
+		return report
+	}
+	r.lead().say("the cluster does not serve: asking again for up to %v", downAfter)
+	for end := time.Now().Add(downAfter); report.Verdict == status.Down && time.Now().Before(end) && sleep.For(ctx, askAgain); {
+		report = cmp.Or(r.status(ctx), report)
+	}
+	return report
+}
+
 func (r *run) change(ctx context.Context) error {
 	if err := r.ask(); err != nil {
 		return err
@@ -204,7 +224,7 @@ func (r *run) change(ctx context.Context) error {
 	r.tidy(ctx)
 	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers))                   // only now, when no setting names them
 	if r.result.see("", nil); r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
-		r.result.see(r.leadName(), r.status(ctx))
+		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
 	return errors.Join(failed...)
 }

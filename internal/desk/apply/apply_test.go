@@ -2,7 +2,9 @@ package apply
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // crowd is all machines. It counts the commands that run at once.
@@ -47,6 +50,51 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 			r.result.planned(&plan.Plan{Stages: []plan.Stage{stage}})
 			if err := r.runStage(t.Context(), stage); err != nil || all.most != want {
 				t.Errorf("together %v: %d at once, want %d: %v", together, all.most, want, err)
+			}
+		})
+	}
+}
+
+// verdicts is a master whose status says one after the other, and then repeats the last. An empty one is no answer.
+type verdicts struct {
+	next  []status.Verdict
+	asked int
+}
+
+func (v *verdicts) Run(_ context.Context, c remote.Command) (err error) {
+	if !slices.Contains(c.Args, "status") {
+		return nil
+	}
+	verdict := v.next[min(v.asked, len(v.next)-1)]
+	if v.asked++; verdict == "" {
+		return remote.ErrUnreachable
+	}
+	_, err = fmt.Fprintf(c.Stdout, `{"verdict": %q}`, verdict)
+	return err
+}
+
+func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
+	const all = 1 + int(downAfter/askAgain)
+	for name, c := range map[string]struct {
+		says  []status.Verdict
+		want  status.Verdict
+		asked int
+	}{
+		"degraded":          {[]status.Verdict{status.Degraded, status.Healthy}, status.Degraded, 1},
+		"busy for a moment": {[]status.Verdict{status.Down, "", status.Down, status.Healthy}, status.Healthy, 4},
+		"down":              {[]status.Verdict{status.Down}, status.Down, all},
+		"down, then lost":   {[]status.Verdict{status.Down, ""}, status.Down, all},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m1 := &verdicts{next: c.says}
+			cfg := Config{Wish: plan.Wish{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
+			r := &run{
+				Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish}, plan: &plan.Plan{},
+				board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
+			}
+			r.add(cfg.Cluster.Machines())
+			if err := r.change(t.Context()); err != nil || r.result.Health != c.want || m1.asked != c.asked {
+				t.Errorf("%s: %q after %d questions, %v; want %q after %d", name, r.result.Health, m1.asked, err, c.want, c.asked)
 			}
 		})
 	}
