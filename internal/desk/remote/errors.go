@@ -50,6 +50,8 @@ func (h *Host) explain(stderr string) error {
 		return refused("its host key, or a jump host's, is not known: ", "compare and accept the key: ")
 	case has(": Permission denied (") && (has("kex_exchange_identification") || has("closed by UNKNOWN")): // the machine was never reached
 		return refused("the jump host refuses: ", "ssh.user and ssh.key are not for the jump host: give it a User and an IdentityFile in ~/.ssh/config, or use ssh-add, until this works: ")
+	case has("open failed: administratively prohibited"):
+		return refused("the jump host does not forward connections to it: ", "allow that on the jump host (AllowTcpForwarding, DisableForwarding and PermitOpen in sshd_config; the key's options), until this works: ")
 	case slices.ContainsFunc([]string{"Permission denied", "authentication failures", "Bad configuration", "Bad owner or permissions"}, has):
 		return refused("", "correct ssh.user or ssh.key in cluster.yaml, or ~/.ssh/config, until this works: ")
 	}

@@ -46,7 +46,11 @@ func TestTheReasonForAFailedLoginIsKept(t *testing.T) {
 			"ssh", fails(strings.Repeat("é", 999), "REMOTE HOST IDENTIFICATION HAS CHANGED!", "Offending key in known_hosts:7", "Host key verification failed."),
 			ErrLogin, "known_hosts:7", "ssh-keygen -R m1",
 		},
-		"no way from the jump host": {"ssh", fails("channel 0: open failed: administratively prohibited", "Connection closed by UNKNOWN port 65535"), ErrUnreachable, "prohibited", "ssh m1"},
+		"a jump host that does not forward": {
+			"ssh", fails("channel 0: open failed: administratively prohibited: open failed", "stdio forwarding failed", "Connection closed by UNKNOWN port 65535"),
+			ErrLogin, "does not forward connections to it: channel 0: open failed: administratively prohibited", "AllowTcpForwarding",
+		},
+		"no way from the jump host": {"ssh", fails("channel 0: open failed: connect failed: No route to host", "Connection closed by UNKNOWN port 65535"), ErrUnreachable, "No route", "ssh m1"},
 		"another user":              {"ssh", `echo 'Log in as "ubuntu".'; exit 142`, ErrLogin, `exit code 142: Log in as "ubuntu".`, "ssh.user"},
 		"an expired password":       {"ssh", "echo Your password has expired. >&2; exit 1", ErrLogin, "has expired", "account"},
 		"requiretty":                {"sudo", "echo sudo: sorry, you must have a tty to run sudo >&2; exit 1", ErrLogin, "must have a tty", "!requiretty"},
