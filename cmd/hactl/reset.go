@@ -26,6 +26,6 @@ func resetCommand(e *env) *cli.Command {
 
 func runReset(c *cli.Context, e *env) error {
 	return runRetire(c, e, retire.Reset, refuseUnattended, func(*bootstrap.Result) string {
-		return "this machine is no longer a master; its configuration and token are kept in /etc/hactl"
+		return "this machine has no units, keys or state of hactl now; a configuration and a token in /etc/hactl are kept"
 	})
 }
