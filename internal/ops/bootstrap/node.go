@@ -51,7 +51,7 @@ func (r *run) prioritize(ctx context.Context) (err error) {
 	if !ok || r.cfg.Node == nil {
 		return nil
 	}
-	var p systemd.Priority
+	p := systemd.Priority{Heavy: !r.cluster.StaticPods()} // static pods are in kubepods.slice
 	if p.Memory, err = r.cfg.Node.Reserved(r.cluster); err != nil {
 		if r.repairs() {
 			return nil // Apply finds the same error
