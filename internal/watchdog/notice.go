@@ -43,6 +43,6 @@ func (w *Watchdog) watch(n *target, err error, now time.Time) {
 	defer w.mu.Unlock()
 	n.noticed = n.noticed.Observe(w.cfg.Policy, err)
 	a := w.decideNotice(n.notice, n.noticed)
-	n.lastErr = n.noticed.Detail
+	n.cause = n.noticed.Detail
 	w.announce(n, a, now)
 }

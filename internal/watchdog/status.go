@@ -100,7 +100,7 @@ func (w *Watchdog) announce(t *target, a Action, now time.Time) {
 	d := Decision{At: now, Unit: t.Unit, Action: a}
 	level := slog.LevelInfo
 	if a.Kind != None {
-		d.Error, level = t.lastErr, slog.LevelWarn
+		d.Error, level = t.cause, slog.LevelWarn
 	}
 	w.decisions = append(w.decisions, d)
 	if n := len(w.decisions); n > maxDecisions {
@@ -117,23 +117,23 @@ func (w *Watchdog) tell(d Decision) {
 	}
 }
 
-// setSick sets the sick dependencies after a round, and logs changes.
-func (w *Watchdog) setSick(sick map[string]string) {
+// setSick records the dependencies that a round has checked, and logs changes.
+func (w *Watchdog) setSick(checked map[string]string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for name, err := range sick {
-		if w.sick[name] == "" {
+	for name, err := range checked {
+		switch was := w.sick[name]; {
+		case err != "" && was == "":
 			w.log.Warn("dependency is sick", "dependency", name, "err", err)
 			w.changed.Notify()
-		}
-	}
-	for name := range w.sick {
-		if sick[name] == "" {
+		case err == "" && was != "":
 			w.log.Info("dependency is healthy again", "dependency", name)
 			w.changed.Notify()
 		}
+		if w.sick[name] = err; err == "" {
+			delete(w.sick, name)
+		}
 	}
-	w.sick = sick
 }
 
 // kept is the content of Config.StateFile.

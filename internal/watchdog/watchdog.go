@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -66,8 +67,8 @@ type Notice struct {
 // Config says what to watch, and how.
 type Config struct {
 	Targets []Target
-	// Dependencies are checked in every round in which something is wrong with a target, and
-	// otherwise every Policy.Sample.
+	// A dependency is checked in every round in which something is wrong with a target that needs
+	// it, and otherwise every Policy.Sample.
 	Dependencies map[string]health.Check
 	// Overload names the dependency that is sick while the machine is overloaded. It must excuse all
 	// targets. The rounds are then further apart, since their probes add load and prove nothing. Empty: none.
@@ -132,6 +133,7 @@ type target struct {
 	action    Action
 	since     time.Time // of action
 	lastErr   string    // of the last probe that failed
+	cause     string    // the error that explains the present action; empty: none
 	restarted time.Time // end of the last restart; earlier observations do not count
 	askAgain  time.Time // after a refused permit: do not ask again before this
 }
@@ -232,15 +234,12 @@ func (w *Watchdog) round(ctx context.Context, late bool) []*target {
 	}
 	noticed := make([]error, len(w.notices))
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		var err error
-		found.processes, err = w.processes(ctx)
-		found.blind = err != nil
-	})
-	asked := found.sampled || w.inDoubt()
-	if asked {
-		wg.Go(func() { found.sick = w.dependencies(ctx, timeout) })
+	wg.Go(func() { found.processes, found.blind = w.processes(ctx) })
+	first := w.needs(func(_ int, t *target) bool { return t.inDoubt() })
+	if found.sampled {
+		first = slices.Collect(maps.Keys(w.deps))
 	}
+	wg.Go(func() { found.sick = w.dependencies(ctx, first) })
 	for i, t := range w.targets {
 		wg.Go(func() {
 			began := time.Now()
@@ -256,15 +255,12 @@ func (w *Watchdog) round(ctx context.Context, late bool) []*target {
 		wg.Go(func() { noticed[i] = n.prober.probe(ctx, timeout, n.Probe) })
 	}
 	wg.Wait()
-	if !asked && w.trouble(found.processes, found.probes) {
-		asked, found.sick = true, w.dependencies(ctx, timeout)
-	}
+	more := slices.DeleteFunc(w.needs(found.trouble), func(name string) bool { return slices.Contains(first, name) })
+	maps.Copy(found.sick, w.dependencies(ctx, more))
 	if ctx.Err() != nil {
 		return nil // the checks may have failed because ctx ended
 	}
-	if asked {
-		w.setSick(found.sick)
-	}
+	w.setSick(found.sick)
 	w.endPauses(began)
 	if found.sampled {
 		w.sampled = began
@@ -274,7 +270,7 @@ func (w *Watchdog) round(ctx context.Context, late bool) []*target {
 	}
 	var restart []*target
 	for i, t := range w.targets {
-		if w.judge(t, began, w.observation(i, found)) {
+		if w.judge(t, began, w.observation(i, found), found.blind) {
 			restart = append(restart, t)
 		}
 	}
@@ -285,7 +281,7 @@ func (w *Watchdog) round(ctx context.Context, late bool) []*target {
 type findings struct {
 	late       bool // the round came much too late, because the watchdog itself was frozen
 	processes  map[string]Process
-	blind      bool // the supervisor did not answer
+	blind      error // why the supervisor did not answer
 	probes     []error
 	sick       map[string]string // see dependencies
 	sampled    bool              // the use of resources is measured in this round
@@ -296,7 +292,7 @@ type findings struct {
 func (w *Watchdog) observation(i int, found findings) Observation {
 	t, err := w.targets[i], found.probes[i]
 	p := found.processes[t.Unit]
-	o := Observation{At: time.Now(), Late: found.late, Blind: found.blind, Err: err, Off: p.Off, Again: p.Again}
+	o := Observation{At: time.Now(), Late: found.late, Blind: found.blind != nil, Err: err, Off: p.Off, Again: p.Again}
 	if working := (*Working)(nil); errors.As(err, &working) {
 		o.Work = working.At
 	}
@@ -321,42 +317,46 @@ func (w *Watchdog) observation(i int, found findings) Observation {
 	return o
 }
 
-// inDoubt reports whether something was wrong in the last round. Otherwise no unit needs an
-// excuse, and the checks of the dependencies would cost more than everything else.
-func (w *Watchdog) inDoubt() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.targets, func(t *target) bool {
-		return t.action.Reason != Healthy && t.action.Reason != NotRunning
-	})
-}
-
-// trouble reports whether a probe failed in this round, or a process has ended.
-func (w *Watchdog) trouble(procs map[string]Process, errs []error) bool {
+// needs returns the dependencies of the targets that may need an excuse. Checking the others, too, would cost
+// more than all the rest of a round. It calls suspect with the lock held.
+func (w *Watchdog) needs(suspect func(i int, t *target) bool) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, t := range w.targets {
-		if p := procs[t.Unit]; errs[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again {
-			return true
+		if suspect(i, t) {
+			names = slices.Concat(names, t.Needs, t.Fatal)
 		}
 	}
-	return false
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
-// dependencies returns the sick dependencies with their errors.
-func (w *Watchdog) dependencies(ctx context.Context, timeout time.Duration) map[string]string {
+// inDoubt reports whether something was wrong with the process in the last round.
+func (t *target) inDoubt() bool {
+	return !slices.Contains([]Reason{Healthy, NotRunning, Blind}, t.action.Reason)
+}
+
+// trouble reports whether the probe of t, the i-th target, has failed, or its process has ended. Without
+// the supervisor's answer, nothing counts.
+func (f findings) trouble(i int, t *target) bool {
+	p := f.processes[t.Unit]
+	return f.blind == nil && (f.probes[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again)
+}
+
+// dependencies checks the named ones, and returns the error of each; empty: it is healthy.
+func (w *Watchdog) dependencies(ctx context.Context, names []string) map[string]string {
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex // guards sick
 		sick = map[string]string{}
 	)
-	for name, p := range w.deps {
+	for _, name := range names {
 		wg.Go(func() {
-			err := p.probe(ctx, timeout, w.cfg.Dependencies[name])
+			err := w.deps[name].probe(ctx, w.cfg.Policy.Timeout, w.cfg.Dependencies[name])
 			w.metrics.dependency(name, err != nil)
-			if err != nil {
-				mu.Lock()
-				defer mu.Unlock()
+			mu.Lock()
+			defer mu.Unlock()
+			if sick[name] = ""; err != nil {
 				sick[name] = err.Error()
 			}
 		})
@@ -415,8 +415,8 @@ func (w *Watchdog) processes(ctx context.Context) (map[string]Process, error) {
 }
 
 // judge handles an observation of t, from the round that began at began. It reports whether t
-// must be restarted now.
-func (w *Watchdog) judge(t *target, began time.Time, o Observation) bool {
+// must be restarted now. blind is the supervisor's error.
+func (w *Watchdog) judge(t *target, began time.Time, o Observation, blind error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.busy == t.Unit || began.Before(t.restarted) {
@@ -430,6 +430,14 @@ func (w *Watchdog) judge(t *target, began time.Time, o Observation) bool {
 	}
 	t.history.Paused = w.pausedNow(t.Unit, o.At)
 	t.history = w.observe(t.history, w.cfg.Policy, t.Grace, o)
+	switch {
+	case blind != nil:
+		t.cause = blind.Error()
+	case o.Err != nil || t.history.Fails > 0:
+		t.cause = t.lastErr
+	default:
+		t.cause = ""
+	}
 	w.metrics.failures.WithLabelValues(t.Unit).Set(float64(max(t.history.Fails, t.history.Stops)))
 	a := w.decide(w.cfg.Policy, t.history, o.At)
 	switch {

@@ -153,7 +153,6 @@ func TestDependenciesAreAskedWhenTheyMatter(t *testing.T) {
 			return s.Units[0].Action
 		}
 		round("ok")
-		dog.setSick(nil)
 		asked.Store(0)
 		for range 8 {
 			round("ok")
@@ -163,6 +162,75 @@ func TestDependenciesAreAskedWhenTheyMatter(t *testing.T) {
 		}
 		if a := round("error"); a != (Action{Hold, Dependency, "etcd"}) || asked.Load() != 1 {
 			t.Errorf("at the first failure: %v, asked %d times", a, asked.Load())
+		}
+	})
+}
+
+// unreliable is a supervisor with two processes that does not always answer.
+type unreliable struct {
+	Supervisor
+	err error
+}
+
+func (u *unreliable) Processes(context.Context) (map[string]Process, error) {
+	return map[string]Process{"a": {PID: 1}, "b": {PID: 2}}, u.err
+}
+
+func TestOnlyTheDependenciesOfAUnitInTroubleAreAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, supervisor := &world{says: map[string]string{"a": "error", "b": "ok"}}, &unreliable{}
+		var asked atomic.Int32
+		dog, err := New(Config{
+			Supervisor: supervisor,
+			Targets:    []Target{{Unit: "a", Probe: w.check("a"), Needs: []string{"etcd"}}, {Unit: "b", Probe: w.check("b"), Needs: []string{"api"}}},
+			Dependencies: map[string]health.Check{
+				"etcd": func(context.Context) error { return errBad },
+				"api":  func(context.Context) error { asked.Add(1); return errBad },
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dog.stopped = func(int) Reason { return "" }
+		for _, supervisor.err = range []error{nil, nil, nil, errBad, errBad, nil} { // the first round asks all
+			dog.round(t.Context(), false)
+		}
+		if s, _ := dog.Status(); asked.Load() != 1 || len(s.Sick) != 2 {
+			t.Errorf("asked %d times for a healthy unit; sick: %v", asked.Load(), s.Sick)
+		}
+		w.says["b"] = "error"
+		dog.round(t.Context(), false)
+		if s, _ := dog.Status(); s.Units[1].Action != (Action{Hold, Dependency, "api"}) {
+			t.Errorf("at the first failure of a second unit: %v", s.Units[1].Action)
+		}
+	})
+}
+
+func TestADecisionNamesItsOwnCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, supervisor := &world{says: map[string]string{}}, &unreliable{}
+		var last Decision
+		dog, err := New(Config{
+			Supervisor: supervisor, Decided: func(d Decision) { last = d }, Policy: Policy{Sample: time.Second, LeakHold: 2 * time.Second},
+			Targets: []Target{{Unit: "a", Probe: w.check("a"), Limits: Limits{Goroutines: 1}, Goroutines: func(context.Context) (int, error) { return 2, nil }}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dog.stopped = func(int) Reason { return "" }
+		if err := dog.Pause("a", time.Hour, "ada"); err != nil {
+			t.Fatal(err)
+		}
+		for _, w.says["a"] = range []string{"error", "ok", "ok", "ok", "ok"} {
+			dog.round(t.Context(), false)
+			<-time.After(time.Second)
+		}
+		if last.Action != (Action{Hold, Paused, string(Leak)}) || last.Error != "" {
+			t.Errorf("a leak: %+v", last)
+		}
+		supervisor.err = errors.New("the bus is busy")
+		if dog.round(t.Context(), false); last.Action.Reason != Blind || last.Error != "the bus is busy" {
+			t.Errorf("a silent supervisor: %+v", last)
 		}
 	})
 }
