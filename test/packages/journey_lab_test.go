@@ -47,6 +47,7 @@ func TestJourney(t *testing.T) {
 			s.says("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
 		}},
 		{"a network policy", j.policy},
+		{"a policy for the API", j.policyForTheAPI},
 		{"a webhook", j.webhook},
 		{"kubectl top", j.top},
 		{"a master loses power", j.powerCut},
@@ -246,6 +247,7 @@ func (j *journey) powerCut(s site) {
 	s.ok(lost.PowerOff(s.t.Context()))
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
 	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
+	s.says(other.Name(), askAPI("w1"), apiAnswers)
 	s.deploy(other.Name(), "second")
 	s.answers(other.Name(), "second")
 	s.ok(lost.PowerOn(s.t.Context()))

@@ -50,6 +50,16 @@ spec:
   ingress: [{from: [{podSelector: {matchLabels: {on-node: m2}}}]}]
 `
 
+// egress lets the client on a node reach DNS, and what one more rule allows.
+const egress = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: egress-%[1]s}
+spec:
+  podSelector: {matchLabels: {on-node: %[1]s}}
+  policyTypes: [Egress]
+  egress: [{ports: [{port: 53, protocol: UDP}]}, %[2]s]
+`
+
 func apply(manifest string) string { return kubectl + "apply -f - <<'END'\n" + manifest + "END\n" }
 
 // fetch returns a command that asks a Service, by its name, from the client on a master. It prints
@@ -83,6 +93,35 @@ func (j *journey) policy(s site) {
 	}
 	s.must("m1", kubectl+"delete networkpolicy only-from-m2")
 	s.answers("m1", "first")
+}
+
+// askAPI returns a command that asks the kubernetes Service from the client on a node, long enough to try both
+// ports. It prints "timed out" if nothing answers.
+func askAPI(node string) string {
+	return fmt.Sprintf("%sexec client-%s -- sh -c 'timeout 5 wget -O- http://kubernetes.default:443; [ $? -le 1 ] || echo timed out'", kubectl, node)
+}
+
+// apiAnswers is what an API server tells the client, which has no TLS.
+const apiAnswers = "400 Bad Request"
+
+// A pod reaches the API if its policy allows port 6443 or 6444, and not otherwise. The worker's policy stays.
+func (j *journey) policyForTheAPI(s site) {
+	var masters []string
+	for _, h := range j.masters {
+		masters = append(masters, fmt.Sprintf("{ipBlock: {cidr: %s/32}}", h.Address()))
+	}
+	s.must("m1", apply(fmt.Sprintf(client, "w1", images.BusyboxName)))
+	for _, c := range []struct{ node, rule string }{
+		{"m2", "{ports: [{port: 6443}], to: [" + strings.Join(masters, ", ") + "]}"},
+		{"m2", "{ports: [{port: 6444}]}"},
+		{"w1", "{ports: [{port: 443}, {port: 6443}]}"},
+	} {
+		s.must("m1", apply(fmt.Sprintf(egress, c.node, "{ports: [{port: 443}]}")))
+		s.says("m1", askAPI(c.node), "timed out")
+		s.must("m1", apply(fmt.Sprintf(egress, c.node, c.rule)))
+		s.says("m1", askAPI(c.node), apiAnswers)
+	}
+	s.must("m1", kubectl+"delete networkpolicy egress-m2")
 }
 
 // Each API server asks the webhook, and follows its answer.

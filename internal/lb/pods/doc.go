@@ -11,6 +11,7 @@
 //
 //   - A network plugin sees what it sees without this package: the pod's address, an API server's address
 //     and port, and a packet that is forwarded.
+//   - If it drops that packet, it is shown port 6443 next, and then other servers (fallback.go).
 //   - Nothing listens on the node's addresses. Only the node itself and the pods' range are diverted.
 //   - nft flush ruleset leaves the rules alone, and the kernel removes them when the process ends. The
 //     service proxy then decides again.

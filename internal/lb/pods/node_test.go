@@ -246,7 +246,7 @@ func (n *node) suspend() {
 func (n *node) addresses(server string) {
 	n.Helper()
 	testwait.For(n, "a rule for "+server, waitLimit, func() error {
-		if rules := n.sh(n.self, "nft list table $IP hactl-pods 2>&1 || true"); !strings.Contains(rules, n.names.Replace("dnat to ["+server+"]:6444")) {
+		if rules := n.sh(n.self, "nft list chain $IP hactl-pods nat-output 2>&1 || true"); !strings.Contains(rules, n.names.Replace("dnat to ["+server+"]:6444")) {
 			return errors.New(rules)
 		}
 		return nil

@@ -113,14 +113,14 @@ func (d *diversion) follow(ctx context.Context, report func(slog.Level, string))
 		down := time.Since(answered) > patience
 		d.relay.bypass.Store(down)
 		usable := remoteServers(s.Backends, d.Service.Addr())
-		err := d.link.serve(usable, d.relay.serve)
+		err := d.link.serve(d.relay.standFor(usable), d.relay.serve)
 		if err == nil && (silent == nil || down) {
-			err = d.rules.point(choose(d.rules.target, usable))
+			err = d.rules.point(choose(d.rules.targets, usable))
 		}
 		switch {
 		case err != nil:
 			return err
-		case d.rules.target.IsValid():
+		case len(d.rules.targets) > 0:
 			report(slog.LevelInfo, "through the balancer")
 		case silent != nil:
 			report(slog.LevelWarn, "left to the service proxy: the balancer does not respond")
@@ -154,7 +154,7 @@ func (d *diversion) handOver() (err error) {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(meantime.point(d.rules.target), meantime.addTo(p), meantime.close(), p.addFD(kindNamespace, uintptr(d.link.inside)))
+	err = errors.Join(meantime.point(d.rules.targets), meantime.addTo(p), meantime.close(), p.addFD(kindNamespace, uintptr(d.link.inside)))
 	if err != nil {
 		return err
 	}
@@ -176,14 +176,13 @@ func remoteServers(backends []lb.BackendStatus, service netip.Addr) (servers []n
 	return servers
 }
 
-// choose returns the server to which connections are addressed; zero: the service proxy chooses. It is
-// a usable one, since a policy may only allow the Service's current endpoints.
-func choose(current netip.AddrPort, usable []netip.AddrPort) netip.AddrPort {
-	switch {
-	case slices.Contains(usable, current):
-		return current
-	case len(usable) > 0:
-		return usable[0]
+// choose returns the servers to which connections are addressed: the usable ones, since a policy may only allow
+// the Service's current endpoints. One that has just returned may not be an endpoint yet, so it comes last.
+func choose(current, usable []netip.AddrPort) (targets []netip.AddrPort) {
+	for _, at := range slices.Concat(current, usable) {
+		if slices.Contains(usable, at) && !slices.Contains(targets, at) {
+			targets = append(targets, at)
+		}
 	}
-	return netip.AddrPort{}
+	return targets
 }

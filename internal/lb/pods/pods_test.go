@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -55,9 +56,10 @@ func TestOnlyTheNodeAndItsPodsAreDiverted(t *testing.T) {
 // Calico applies a pod's egress policy in the hooks forward and input, kube-network-policies in postrouting.
 const policy = `nft -f - <<END
 table inet netpol {
-	set allowed { typeof $IP daddr; elements = { $M1, $M2 }; }
+	set allowed { typeof $IP daddr . tcp dport; elements = { %s }; }
+	set refused { typeof $IP daddr . tcp dport; flags dynamic; }
 	chain frompod { $IP saddr $POD meta l4proto tcp ct state new jump judge; }
-	chain judge { $IP daddr @allowed tcp dport 6444 accept; counter drop; }
+	chain judge { $IP daddr . tcp dport @allowed accept; add @refused { $IP daddr . tcp dport } counter drop; }
 %s
 }
 END`
@@ -87,7 +89,7 @@ func TestPoliciesSeeAnAPIServer(t *testing.T) {
 			for _, hook := range hooks {
 				chains += fmt.Sprintf("chain on-%[1]s { type filter hook %[1]s priority 95; jump frompod; }\n", hook)
 			}
-			n.sh(n.self, fmt.Sprintf(policy, chains))
+			n.sh(n.self, fmt.Sprintf(policy, "$M1 . 6444, $M2 . 6444", chains))
 			defer n.sh(n.self, "nft delete table inet netpol")
 			if denied() {
 				return false
@@ -106,6 +108,108 @@ func TestPoliciesSeeAnAPIServer(t *testing.T) {
 		if respected("postrouting") || respected("forward", "input") {
 			n.Error("the mutant is not caught")
 		}
+	})
+}
+
+// allow replaces the pod's policy, which is judged in a hook.
+func (n *node) allow(hook, destinations string) {
+	n.Helper()
+	n.sh(n.self, "nft 'add table inet netpol; delete table inet netpol'\n"+
+		fmt.Sprintf(policy, destinations, "chain on { type filter hook "+hook+" priority 95; jump frompod; }"))
+}
+
+// dropped returns how many packets the policy has dropped.
+func (n *node) dropped() (packets int) {
+	n.Helper()
+	_, counter, _ := strings.Cut(n.sh(n.self, "nft list chain inet netpol judge"), "counter packets")
+	_, err := fmt.Sscan(counter, &packets)
+	n.ok(err)
+	return packets
+}
+
+// reachesAtOnce is like reaches, and no packet may be dropped.
+func (n *node) reachesAtOnce(want string) *net.TCPConn {
+	n.Helper()
+	before := n.dropped()
+	c := n.reaches(n.pod, want)
+	if after := n.dropped(); after != before {
+		n.Fatalf("%d packets were dropped:\n%s", after-before, n.sh(n.self, "nft list ruleset"))
+	}
+	return c
+}
+
+func TestAPolicyMayNameEitherPort(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		n.allow("postrouting", "$M1 . 6444, $M2 . 6444")
+		n.sh(n.pod, "echo 40000 40000 >/proc/sys/net/ipv4/ip_local_port_range")
+		for range 3 { // a port that is used again is no repeated SYN
+			c := n.reachesAtOnce("balancer")
+			n.ok(errors.Join(c.SetLinger(0), c.Close())) // after the client's reset, the kernel tracks the next one anew
+		}
+		n.sh(n.pod, "echo 41000 60000 >/proc/sys/net/ipv4/ip_local_port_range")
+
+		n.allow("postrouting", "$M1 . 6443, $M2 . 6443")
+		var several sync.WaitGroup
+		for range 5 {
+			several.Go(func() {
+				if _, who, err := n.dial(n.Context(), n.pod); who != "balancer" {
+					n.Errorf("reached %q: %v", who, err)
+				}
+			})
+		}
+		several.Wait()
+		if got := n.dropped(); got < 1 || got > 5 {
+			n.Errorf("%d packets of five connections were dropped", got)
+		}
+		c := n.reachesAtOnce("balancer")
+		n.suspend()
+		n.start()
+		n.echoes(c)
+		n.reaches(n.pod, "balancer")
+
+		n.usable("$M2") // m1 is lost, and then the balancer
+		n.addresses("$M2")
+		n.reachesAtOnce("balancer")
+		n.ok(n.balancer.Close())
+		n.reachesAtOnce("m2")
+
+		n.allow("forward", "$M2 . 6444") // another pod gets the address
+		n.reaches(n.pod, "m2")
+		n.reachesAtOnce("m2")
+	})
+}
+
+// Calico's rule for a Service allows its endpoints, which another machine's balancer decides.
+func TestAPolicyMayLackTheFirstServer(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		n.allow("forward", "$M2 . 6444")
+		n.reaches(n.pod, "balancer")
+		n.reachesAtOnce("balancer")
+	})
+}
+
+func TestNoDestinationEscapesAPolicy(t *testing.T) {
+	onNodes(t, func(n *node) {
+		n.start()
+		n.allow("postrouting", "$M1 . 443, $M2 . 443, $OTHER . 6443, $OTHER . 6444")
+		ctx, cancel := context.WithCancel(n.Context())
+		defer cancel()
+		connected := make(chan error, 1)
+		go func() { _, err := n.connect(ctx, n.pod); connected <- err }()
+		testwait.For(n, "a verdict on both ports of both servers", waitLimit, func() error {
+			if refused := n.sh(n.self, "nft list set inet netpol refused"); len(connected) == 0 && strings.Count(refused, " . 644") < 4 {
+				return errors.New(refused)
+			}
+			return nil
+		})
+		cancel()
+		if err := <-connected; !errors.Is(err, context.Canceled) {
+			n.Fatalf("the connection ended with %v", err)
+		}
+		n.allow("postrouting", "$M1 . 6444, $M2 . 6444")
+		n.reaches(n.pod, "balancer")
 	})
 }
 

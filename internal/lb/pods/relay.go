@@ -33,6 +33,7 @@ type relay struct {
 	balancer netip.AddrPort
 	bypass   atomic.Bool // the balancer is down
 	open     atomic.Int32
+	servers  sync.Map // a server's own address, by that with the usual port; both as text
 
 	ctx, active   context.Context // at the end of ctx connections are reset; at that of active, suspended
 	cancel, pause context.CancelFunc
@@ -146,6 +147,15 @@ func (r *relay) serve(ln *net.TCPListener) {
 	})
 }
 
+// standFor returns the addresses at which pods may ask for the servers.
+func (r *relay) standFor(servers []netip.AddrPort) (all []netip.AddrPort) {
+	for _, at := range servers {
+		r.servers.Store(atUsualPort(at).String(), at.String())
+		all = append(all, at, atUsualPort(at))
+	}
+	return all
+}
+
 // dial connects to the balancer, or else to the API server that the client believes it has reached.
 func (r *relay) dial(addressed net.Addr, balanced bool) (net.Conn, error) {
 	d := net.Dialer{Timeout: 5 * time.Second}
@@ -154,7 +164,11 @@ func (r *relay) dial(addressed net.Addr, balanced bool) (net.Conn, error) {
 			return c, nil
 		}
 	}
-	return d.DialContext(r.ctx, "tcp", addressed.String())
+	server := addressed.String()
+	if own, ok := r.servers.Load(server); ok { // the usual port may belong to another program there
+		server = own.(string)
+	}
+	return d.DialContext(r.ctx, "tcp", server)
 }
 
 // pass copies in both directions; to is nil for a new client. A client sees the end that the server's side had: an

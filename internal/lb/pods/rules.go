@@ -32,16 +32,18 @@ const (
 // rules is the nftables table. Both hooks, prerouting for pods and output for the node, have two chains:
 //
 //	filter, priority -120:  [saddr PODS] daddr SERVICE tcp dport 443  set the mark
-//	nat, priority -110:     marked, daddr SERVICE tcp dport 443       dnat to TARGET
+//	nat, priority -110:     marked, daddr SERVICE tcp dport 443       dnat to a target
 //
-// Service proxies have the priority -100. Their choice counts while there is no target.
+// The node uses the first target, and pods the one that fallback finds. Service proxies have the priority
+// -100. Their choice counts while there is no target.
 type rules struct {
-	conn    *nftables.Conn
-	socket  *netlink.Conn // conn's
-	table   *nftables.Table
-	nat     []*nftables.Chain
-	service netip.AddrPort
-	target  netip.AddrPort // zero: none
+	conn             *nftables.Conn
+	socket           *netlink.Conn // conn's
+	table            *nftables.Table
+	podsNAT, nodeNAT *nftables.Chain
+	fallback         fallback
+	service          netip.AddrPort
+	targets          []netip.AddrPort
 }
 
 // newRules creates a table without a target. It has no effect after the time until; zero: no limit.
@@ -59,6 +61,9 @@ func newRules(table string, cfg Config, until time.Time) (*rules, error) {
 	if err := createOwned(r.socket, r.table); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
+	if r.fallback, err = newFallback(r.conn, r.table, service.Addr()); err != nil {
+		return nil, errors.Join(err, r.close())
+	}
 	chain := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
 		return r.conn.AddChain(&nftables.Chain{Table: r.table, Name: name, Type: kind, Hooknum: hook, Priority: &priority})
 	}
@@ -68,13 +73,12 @@ func newRules(table string, cfg Config, until time.Time) (*rules, error) {
 			r.add(pods, r.toService(), address(p, false), before(until), setMark())
 		}
 	}
+	r.add(pods, r.toService(), r.fallback.answered())
 	// Replies are marked for filters that check the reverse path, such as firewalld's.
 	r.add(pods, []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(name + "\x00"))}, setMark())
 	r.add(chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), before(until), setMark())
-	r.nat = []*nftables.Chain{
-		chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110),
-		chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
-	}
+	r.podsNAT = chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110)
+	r.nodeNAT = chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110)
 	if err := r.conn.Flush(); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
@@ -105,25 +109,23 @@ func createOwned(socket *netlink.Conn, t *nftables.Table) error {
 	return err
 }
 
-// point addresses new connections to target; zero: to none.
-func (r *rules) point(target netip.AddrPort) error {
-	if target == r.target {
+// point addresses new connections to the targets, if there are any.
+func (r *rules) point(targets []netip.AddrPort) error {
+	if slices.Equal(targets, r.targets) {
 		return nil
 	}
-	for _, c := range r.nat {
-		r.conn.FlushChain(c)
-		if target.IsValid() {
-			r.add(c, r.toService(), isMarked(), []expr.Any{
-				&expr.Immediate{Register: 1, Data: target.Addr().AsSlice()},
-				&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, target.Port())},
-				&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(r.table.Family), RegAddrMin: 1, RegProtoMin: 2},
-			})
+	r.conn.FlushChain(r.podsNAT)
+	r.conn.FlushChain(r.nodeNAT)
+	if len(targets) > 0 {
+		r.add(r.nodeNAT, r.toService(), isMarked(), dnat(targets[0]))
+		for _, rule := range r.fallback.rules(targets) {
+			r.add(r.podsNAT, r.toService(), isMarked(), rule)
 		}
 	}
 	if err := r.conn.Flush(); err != nil {
 		return fmt.Errorf("change the nftables table %s: %w", r.table.Name, err)
 	}
-	r.target = target
+	r.targets = targets
 	return nil
 }
 
@@ -156,17 +158,35 @@ func (r *rules) toService() []expr.Any {
 
 // address matches a packet whose source, or destination, is in p.
 func address(p netip.Prefix, destination bool) []expr.Any {
+	load := loadAddress(p.Addr(), destination)
+	return []expr.Any{
+		load,
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: load.Len, Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen()), Xor: make([]byte, load.Len)},
+		equals(p.Masked().Addr().AsSlice()),
+	}
+}
+
+// loadAddress loads the source, or destination, of a packet that has the family of like.
+func loadAddress(like netip.Addr, destination bool) *expr.Payload {
 	size, offset := uint32(4), uint32(12)
-	if p.Addr().Is6() {
+	if like.Is6() {
 		size, offset = 16, 8
 	}
 	if destination {
 		offset += size
 	}
+	return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size}
+}
+
+func dnat(to netip.AddrPort) []expr.Any {
+	family := uint32(unix.NFPROTO_IPV4)
+	if to.Addr().Is6() {
+		family = unix.NFPROTO_IPV6
+	}
 	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: size, Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen()), Xor: make([]byte, size)},
-		equals(p.Masked().Addr().AsSlice()),
+		&expr.Immediate{Register: 1, Data: to.Addr().AsSlice()},
+		&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, to.Port())},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: family, RegAddrMin: 1, RegProtoMin: 2},
 	}
 }
 
