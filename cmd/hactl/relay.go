@@ -170,12 +170,15 @@ func carryFiles(c *cli.Context, e *env, command string, job *relay.Job) (args []
 		name := "hactl-drill-" + path.Base(c.Args().First()) + time.Now().UTC().Format("-20060102T150405Z") + ".html"
 		job.Output = &relay.Output{Path: cmp.Or(c.String("report"), name), Perm: 0o644, Replace: true}
 		job.Args = append(job.Args, "--report="+job.Output.Name())
+		if !c.Bool("dry-run") {
+			err = drill.KeepUnlessReport(job.Output.Path, e.stderr)
+		}
 	case "maintenance check":
 		if len(args) == 0 && c.String("via") == "" {
 			return nil, exitcode.Errorf(exitcode.Usage, "want the name of one master or node").WithHint("hactl maintenance ls --all")
 		}
 	}
-	return args, nil
+	return args, err
 }
 
 // relayDashboard serves a master's dashboard here, and another's if that one is lost.

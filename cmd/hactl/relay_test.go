@@ -165,7 +165,8 @@ drill) echo page >"${3#*=}"; exit 1;; esac`)
 	d.want(0, "", "backup", "save", "app/saved")
 	d.want(exitcode.Refused, "", "backup", "save", "b.yaml")
 	d.want(1, "", "drill", "run", "random", "--report", "app/report")
-	for file, want := range map[string]string{"app/saved": "data\n", "app/report": "page\n", "b.yaml": object("b")} {
+	d.want(1, "", "drill", "run", "random", "--report", "app/a b.yaml")
+	for file, want := range map[string]string{"app/a b.yaml.before-hactl": object("a"), "app/saved": "data\n", "app/report": "page\n", "b.yaml": object("b")} {
 		if got, err := os.ReadFile(file); string(got) != want {
 			t.Errorf("%s has %q (%v), want %q", file, got, err, want)
 		}

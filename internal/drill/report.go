@@ -1,14 +1,17 @@
 package drill
 
 import (
+	"bytes"
 	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
 	"io"
+	"os"
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -133,6 +136,22 @@ func HTML(w io.Writer, reports ...*Report) error {
 		views[i] = r.view()
 	}
 	return reportTemplate.Execute(w, views)
+}
+
+// KeepUnlessReport keeps a copy of a file that a report is about to replace, unless that is a report, too.
+func KeepUnlessReport(file string, notes io.Writer) error {
+	if fi, err := os.Stat(file); err != nil || !fi.Mode().IsRegular() || fi.Size() == 0 {
+		return nil //nolint:nilerr // there is nothing to lose, and writing reports its own errors
+	}
+	old, err := os.ReadFile(file)
+	if head, _, _ := strings.Cut(reportPage, "{{"); err != nil || bytes.HasPrefix(old, []byte(head)) {
+		return err
+	}
+	kept, err := atomicfile.KeepIfOther(file, nil)
+	if err == nil {
+		fmt.Fprintf(notes, "%s is not a drill's report, so a copy is kept as %s\n", plain.Line(file), plain.Line(kept))
+	}
+	return err
 }
 
 // view is what the page shows of one drill.

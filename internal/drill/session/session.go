@@ -159,6 +159,9 @@ func (d session) writePage(all []*drill.Report, name string) error {
 	if file == "" {
 		file = fmt.Sprintf("hactl-drill-%s-%s.html", name, all[0].Harmed.UTC().Format("20060102T150405Z"))
 	}
+	if err := drill.KeepUnlessReport(file, d.Progress); err != nil {
+		return err
+	}
 	page, err := os.OpenFile(filepath.Clean(file), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
