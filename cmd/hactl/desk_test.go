@@ -32,10 +32,16 @@ func (d desk) become(name, cluster string) {
 
 func TestAContextActsOnlyOnItsCluster(t *testing.T) {
 	d := newDesk(t, `echo "$REMOTE_HOST" | tee -a "$DESK/ran"`)
+	d.write("shop.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
 	refused := func(words string) {
 		t.Helper()
 		d.write("ran", "")
-		for _, args := range [][]string{{"upgrade", "rollback", "--context", "prod"}, {"events", "--via", "m2"}, {"kubeconfig", "--context", "prod"}} {
+		for _, args := range [][]string{
+			{"upgrade", "rollback", "--context", "prod"}, {"events", "--via", "m2"}, {"kubeconfig", "--context", "prod"},
+			{"upgrade", "apply", "--yes"}, {"upgrade", "finalize", "--yes"}, {"backup", "save"}, {"backup", "prune", "--yes"},
+			{"addon", "apply", "shop", "shop.yaml", "--yes"}, {"addon", "enable", "dns", "--adopt"}, {"addon", "disable", "dns", "--yes"},
+			{"addon", "rm", "shop", "--yes"}, {"maintenance", "begin", "m3"}, {"drill", "run", "random", "--yes"},
+		} {
 			if _, err := d.run(t.Context(), "", args...); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), words) {
 				t.Errorf("%q: %v, want %q", args, err, words)
 			}

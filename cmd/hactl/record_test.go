@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -37,6 +38,28 @@ func TestEveryCommandIsClassified(t *testing.T) {
 	for _, name := range slices.Concat(changing, looking) {
 		if !slices.Contains(found, name) {
 			t.Errorf("there is no command %q", name)
+		}
+	}
+}
+
+func TestSafeguardsListsWhatDestroys(t *testing.T) {
+	harmless := []string{ // they only add, end or pause something, or make a dev cluster fail
+		"dev drill run", "dev kill", "dev pause", "dev resume", "dev start", "dev stop", "etcd member add", "etcd member promote",
+		"lb undrain", "maintenance end", "singleton resume", "token create", "upgrade pause", "watchdog pause", "watchdog resume",
+	}
+	page, err := os.ReadFile("../../docs/safeguards.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listed string
+	for line := range strings.Lines(string(page)) {
+		if cells := strings.Split(line, "|"); len(cells) > 1 {
+			listed += strings.ReplaceAll(cells[1], "`", " ")
+		}
+	}
+	for _, name := range changing {
+		if strings.Contains(listed, "hactl "+name+" ") == slices.Contains(harmless, name) {
+			t.Errorf("%q: harmless, or a row in docs/safeguards.md?", name)
 		}
 	}
 }
