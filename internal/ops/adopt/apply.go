@@ -37,6 +37,7 @@ func Apply(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
 			{Name: "backup", Do: s.backup},
 			{Name: "install", Do: s.install},
 			{Name: "bridge", Do: s.startBridge},
+			{Name: "nodes", Do: s.tryNodes},
 			{Name: "turn", Do: s.takeTurn},
 		}
 		turn := []steps.Step{
@@ -45,15 +46,18 @@ func Apply(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
 			{Name: "etcd", Do: s.takeEtcd},
 			{Name: "start", Do: s.start},
 		}
+		clients := steps.Step{Name: "clients", Do: s.awaitClients}
 		others := steps.Step{Name: "others", Do: s.awaitOthers}
 		switch {
 		case s.before == nil && exists(s.layout.Adopted()):
 			return nil, nil
 		case s.before == nil, s.before.Stage == untouched:
-			return append(append(prepare, turn...), others), nil
+			return append(append(prepare, turn...), clients, others), nil
 		case s.before.Stage == turning:
-			return append(turn, others), nil
-		case s.before.Stage == adopted, s.before.Stage == committed:
+			return append(turn, clients, others), nil
+		case s.before.Stage == adopted:
+			return []steps.Step{clients, others}, nil
+		case s.before.Stage == committed:
 			return []steps.Step{others}, nil
 		}
 		return nil, exitcode.Errorf(exitcode.Refused, "an undo was interrupted on this machine").WithHint("hactl adopt undo")
@@ -97,6 +101,7 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if err := errors.Join(s.use(b), b.capture(s.layout, f.Manifests)); err != nil {
 		return "", err
 	}
+	b.Clients = s.answering(ctx, clientAddresses(s.layout, s.cluster, f, localAddresses()))
 	if s.cfg.DryRun {
 		return "this is " + p.Master + ", which can be adopted", nil
 	}
@@ -316,7 +321,11 @@ func (s *session) awaitOthers(ctx context.Context) (string, error) {
 	if err := s.reach(ctx, adopted); err != nil {
 		return "", err
 	}
-	return "hactl runs all masters", s.leadPodsTo(ctx, s.cluster.APIServer.Port)
+	if err := s.leadPodsTo(ctx, s.cluster.APIServer.Port); err != nil {
+		return "", err
+	}
+	_, err := s.awaitClients(ctx) // until the last turn, a balancer in front could hide behind kubeadm's masters
+	return "hactl runs all masters", err
 }
 
 // bootstrap makes the units run as the installed configuration says.

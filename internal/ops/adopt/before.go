@@ -31,6 +31,9 @@ type before struct {
 	// Disk is the directory on etcd's disk that hactl makes for its state; empty: it needs none.
 	Disk string `json:"disk,omitempty"`
 
+	Clients    []string `json:"clients,omitempty"`    // each host:port at which the API answered here
+	NodesTried bool     `json:"nodesTried,omitempty"` // no node was found to be blocked from the new port
+
 	Elections plan.Elections       `json:"elections"` // they are in Config, too
 	Pods      map[string]staticPod `json:"pods"`      // by component
 	Files     map[string]file      `json:"files"`     // the manifests, keyFiles and other settings that existed, by path

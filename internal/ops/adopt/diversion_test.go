@@ -7,11 +7,12 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // kubeadms returns the session of the first of three masters, whose API server had these flags.
 func kubeadms(address string, flags ...string) *session {
-	s := &session{cluster: config.Default(), self: config.Master{Name: "m1", Address: address}}
+	s := &session{Runner: steps.NewRunner(nil, nil), cluster: config.Default(), self: config.Master{Name: "m1", Address: address}}
 	s.cluster.Masters = []config.Master{s.self, {Name: "m2", Address: "192.0.2.2"}, {Name: "m3", Address: "192.0.2.3"}}
 	argv := append([]string{plan.APIServer}, flags...)
 	s.cluster.FrontDoor.AllAddresses = plan.ListensEverywhere(argv)

@@ -6,11 +6,12 @@
 //	   └──────────Undo──────────┘
 //
 // Plan (survey.go, package plan) only reads. record.go says whose turn it is; before.go is what a master
-// needs for its way back.
+// needs for its way back. clients.go and nodes.go test the addresses that clients use.
 //
 // Guarantees:
 //
 //   - One master at a time is changed, and its member only stops while all others are healthy.
+//   - A master keeps its turn until the API answers at every address at which it did from there before.
 //   - A member's data is in one place at any time, and no etcd is started on a directory without it.
 //   - kubeadm's etcd only gets data of its own release back.
 //   - hactl's scheduler and controller manager take part in kubeadm's elections until Commit, which needs
@@ -18,5 +19,5 @@
 //   - Secrets are stored as kubeadm stores them until Commit.
 //   - Once any master has had its turn in Undo, none commits, and the other way round.
 //
-// It leaves kubelets, add-ons, HAProxy and keepalived alone.
+// It leaves kubelets, add-ons, HAProxy, keepalived and kube-vip alone.
 package adopt

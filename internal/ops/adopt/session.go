@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -261,8 +262,11 @@ func ready(ctx context.Context, l layout.Layout, address string) error {
 	if err != nil {
 		return err
 	}
-	// Every API server's certificate has this name; kubeadm's lack the loopback addresses.
-	api, err := apiclient.New(apiclient.Config{Server: "https://" + address, ServerName: "kubernetes", CA: k.CA, Cert: k.Cert, Key: k.Key})
+	name, _, _ := net.SplitHostPort(address)
+	if name == "localhost" || net.ParseIP(name) != nil {
+		name = "kubernetes" // every API server's certificate has this name; kubeadm's lack the loopback addresses
+	}
+	api, err := apiclient.New(apiclient.Config{Server: "https://" + address, ServerName: name, CA: k.CA, Cert: k.Cert, Key: k.Key})
 	if err != nil {
 		return err
 	}

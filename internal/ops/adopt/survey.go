@@ -202,6 +202,7 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 	}
 	_, etcd := manifestOf(f.Manifests, plan.Etcd)
 	placeData(&p, l, l.Under(etcd.Flag("data-dir")))
+	checkClients(ctx, l, &p)
 	self, _ := c.MasterByName(p.Master)
 	theirs := []int{c.FrontDoor.Port, config.EtcdClientPort, config.EtcdPeerPort, config.EtcdMetricsPort, config.ControllerManagerPort, config.SchedulerPort}
 	for _, port := range c.Ports(self) {

@@ -221,6 +221,10 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := s.leadPodsTo(ctx, s.cluster.FrontDoor.Port); err != nil { // before the bridge goes
 		return "", err
 	}
+	if api, err := kube.API(s.layout.Kubeconfig("admin")); err == nil {
+		_ = s.deleteProbes(ctx, api) // those of an apply that was killed; they have stopped, or soon will
+		api.Close()
+	}
 	names, err := s.cfg.Host.Rendered()
 	if err != nil {
 		return "", err

@@ -1,0 +1,64 @@
+//go:build faults && linux
+
+package adopt
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/ops/adopt/divert"
+)
+
+// An API server that listens on all addresses calls itself at ::1, or without that at 127.0.0.1. If those calls went
+// to the bridge, it would never become ready.
+func TestKubeadmsServerReachesItselfDuringAnUndo(t *testing.T) {
+	const inside = "HACTL_ADOPT_TEST_NETWORK"
+	if os.Getenv(inside) == "" {
+		for _, setUp := range []string{"true", "ip address delete ::1/128 dev lo"} {
+			cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-ec",
+				"ip link set lo up; ip address add 192.0.2.1/32 dev lo; "+setUp+`; exec "$@"`, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
+			cmd.Env = append(os.Environ(), inside+"=1")
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("%s: %v\n%s", setUp, err, out)
+			}
+		}
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	s := withKeys(t, kubeadms("192.0.2.1"))
+	var bridged atomic.Int32
+	serveAPI(t, s, ":6444", func(http.ResponseWriter, *http.Request) { bridged.Add(1) })
+	isBridged := func(address string) bool {
+		before := bridged.Load()
+		return ready(ctx, s.layout, address) == nil && bridged.Load() > before
+	}
+	diverted := s.diversions(localAddresses())
+	if err := divert.Set(diverted); err != nil {
+		t.Fatal(err)
+	}
+	addresses := []string{"192.0.2.1:6443", "127.0.0.1:6443"}
+	if slices.Contains(localAddresses(), loopback6) {
+		addresses = append(addresses, "[::1]:6443")
+	}
+	for _, address := range addresses {
+		if !isBridged(address) {
+			t.Errorf("nothing serves at %s before kubeadm's server listens", address)
+		}
+	}
+	serveAPI(t, s, ":6443", func(http.ResponseWriter, *http.Request) {})
+	if err := s.awaitKubeadmsServer(ctx, diverted); err != nil {
+		t.Fatal(err)
+	}
+	for i, address := range addresses {
+		if itself := i == len(addresses)-1; isBridged(address) == itself {
+			t.Errorf("%s is diverted: %t", address, itself)
+		}
+	}
+}

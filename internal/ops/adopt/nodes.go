@@ -1,0 +1,195 @@
+package adopt
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/images"
+)
+
+// The kubernetes Service may get the new port as early as the first turn. So each master first lets the nodes connect
+// to its bridge. hactl cannot run a program on them, but a kubelet makes a pod's probes from its node, to any host.
+// A pod has one pause container for the new port, and one for the old, which tells a firewall from a node that is slow
+// or has never reached this master.
+
+const (
+	probePods    = "/api/v1/namespaces/kube-system/pods"
+	probeLabel   = "hactl.dev/adopt-probe"
+	maxProbed    = 32 // nodes
+	probeEvery   = time.Second
+	probeLooks   = 60 // then the pods that have not reported are given up
+	blockedLooks = 20 // so often in a row, a node that is blocked reaches only the old port
+
+	newPort, oldPort = "new-port", "old-port" // the containers
+)
+
+// tryNodes refuses if a node reaches this master at the API server's old port, but not at its new one.
+func (s *session) tryNodes(ctx context.Context) (string, error) {
+	if s.before.NodesTried {
+		return "they were tried before", nil
+	}
+	api, err := kube.API(s.layout.Kubeconfig("admin"))
+	if err != nil {
+		return "", err
+	}
+	defer api.Close()
+	result, err := s.probeNodes(ctx, api)
+	if err != nil {
+		return "", err
+	}
+	s.before.NodesTried = true
+	return result, s.before.write(s.layout)
+}
+
+func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string, error) {
+	nodes, err := apiclient.List[corev1.Node](ctx, api, "/api/v1/nodes", url.Values{"labelSelector": {corev1.LabelOSStable + "=linux"}})
+	if err != nil {
+		return "", fmt.Errorf("list the nodes: %w", err)
+	}
+	if err := s.deleteProbes(ctx, api); err != nil { // those of a command that was killed
+		return "", err
+	}
+	defer func() { _ = s.deleteProbes(context.WithoutCancel(ctx), api) }() // otherwise they end at their deadline
+	address, probed := s.cluster.APIServerAddress(s.self), sample(nodes)
+	var unknown []string
+	waiting := map[string]int{} // how often each node has seemed blocked
+	for _, node := range probed {
+		if err := api.Do(ctx, http.MethodPost, probePods, s.probePod(node.Name, pauseImage(append([]corev1.Node{node}, nodes...))), nil); err != nil {
+			s.Say("no pod can be made on %s: %v", node.Name, err)
+			unknown = append(unknown, node.Name)
+			continue
+		}
+		waiting[node.Name] = 0
+	}
+	if err := s.watchProbes(ctx, api, waiting); err != nil {
+		return "", err
+	}
+	if unknown = slices.AppendSeq(unknown, maps.Keys(waiting)); len(unknown) > 0 {
+		slices.Sort(unknown)
+		return fmt.Sprintf("NOT known whether these reach %s, so look at their firewalls: %s", address, strings.Join(unknown, ", ")), nil
+	}
+	return fmt.Sprintf("%d of %d nodes were tried, and reach %s", len(probed), len(nodes), address), nil
+}
+
+// watchProbes deletes the nodes that reach the new port from waiting.
+func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waiting map[string]int) error {
+	for looks, suspects := 0, false; len(waiting) > 0 && (looks < probeLooks || suspects); looks++ {
+		if !sleep.For(ctx, probeEvery) {
+			return context.Cause(ctx)
+		}
+		pods, err := apiclient.List[corev1.Pod](ctx, api, probePods, s.probeSelector())
+		if err != nil {
+			s.SayWaiting("the pods that try the new port cannot be listed")
+			continue
+		}
+		var blocked []string
+		suspects = false
+		for _, pod := range pods {
+			node := pod.Spec.NodeName
+			fresh, old := containerOf(pod, newPort), containerOf(pod, oldPort)
+			switch seen, waits := waiting[node]; {
+			case !waits || pod.DeletionTimestamp != nil:
+			case fresh.Ready:
+				delete(waiting, node)
+			case !old.Ready || fresh.State.Running == nil:
+				waiting[node] = 0
+			case seen >= blockedLooks:
+				blocked = append(blocked, node)
+			default:
+				waiting[node], suspects = seen+1, true
+			}
+		}
+		if len(blocked) > 0 {
+			return exitcode.Errorf(exitcode.Refused, "these nodes reach %s, but not %s, where their pods would use the API: %s",
+				s.cluster.BalancerAddress(s.self), s.cluster.APIServerAddress(s.self), strings.Join(blocked, ", ")).
+				WithHint("open the masters' port %d to all nodes and pods, and run the same command again; or hactl adopt undo", s.cluster.APIServer.Port)
+		}
+	}
+	return nil
+}
+
+func containerOf(pod corev1.Pod, name string) corev1.ContainerStatus {
+	for _, c := range pod.Status.ContainerStatuses {
+		if c.Name == name {
+			return c
+		}
+	}
+	return corev1.ContainerStatus{}
+}
+
+// sample returns the ready nodes. Of too many it takes some at even distances, since the nodes of a pool have similar names.
+func sample(nodes []corev1.Node) (some []corev1.Node) {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n corev1.Node) bool {
+		return !slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+		})
+	})
+	count := min(len(nodes), maxProbed)
+	for i := range count {
+		some = append(some, nodes[i*len(nodes)/count])
+	}
+	return some
+}
+
+// pauseImage returns the first one that a node reports. Each only reports its largest images.
+func pauseImage(nodes []corev1.Node) string {
+	for _, node := range nodes {
+		for _, image := range node.Status.Images {
+			if at := slices.IndexFunc(image.Names, func(name string) bool { return strings.Contains(name, "/pause:") }); at >= 0 {
+				return image.Names[at]
+			}
+		}
+	}
+	return images.Pause
+}
+
+func (s *session) probePod(node, image string) corev1.Pod {
+	container := func(name string, port int) corev1.Container {
+		return corev1.Container{Name: name, Image: image, ImagePullPolicy: corev1.PullIfNotPresent, ReadinessProbe: &corev1.Probe{
+			ProbeHandler:  corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Host: s.self.Address, Port: intstr.FromInt(port)}},
+			PeriodSeconds: 1, TimeoutSeconds: 3,
+		}}
+	}
+	no, grace, deadline := false, int64(1), int64(600)
+	return corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.probeOwner()}},
+		Spec: corev1.PodSpec{
+			NodeName: node, HostNetwork: true, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
+			AutomountServiceAccountToken: &no, TerminationGracePeriodSeconds: &grace, ActiveDeadlineSeconds: &deadline,
+			Containers: []corev1.Container{container(newPort, s.cluster.APIServer.Port), container(oldPort, s.cluster.FrontDoor.Port)},
+		},
+	}
+}
+
+// probeOwner is this master's number, since its name may be too long for a label.
+func (s *session) probeOwner() string {
+	return strconv.Itoa(slices.IndexFunc(s.cluster.Masters, func(m config.Master) bool { return m.Name == s.self.Name }))
+}
+
+func (s *session) probeSelector() url.Values {
+	return url.Values{"labelSelector": {probeLabel + "=" + s.probeOwner()}}
+}
+
+// deleteProbes deletes this master's pods.
+func (s *session) deleteProbes(ctx context.Context, api *apiclient.Client) error {
+	if err := api.Do(ctx, http.MethodDelete, probePods+"?"+s.probeSelector().Encode(), nil, nil); err != nil {
+		return fmt.Errorf("delete the pods that try the new port: %w", err)
+	}
+	return nil
+}
