@@ -48,7 +48,7 @@ func commandGroups(e *env) []group {
 
 func newApp(e *env) *cli.App {
 	groups := commandGroups(e)
-	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e)}
+	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e), factsCommand(e)}
 	for _, g := range groups {
 		commands = append(commands, g.commands...)
 	}

@@ -197,7 +197,7 @@ func forWorker(c *config.Cluster, name string) *config.Cluster {
 	return part
 }
 
-// unresolved is the exit code of resolve in machine.sh if apt or dnf refuses.
+// unresolved is the exit code of resolve.sh if apt or dnf refuses.
 const unresolved = 4
 
 // resolve asks apt or dnf whether it could install the packages.

@@ -3,7 +3,7 @@
 //	lock the masters ─▶ survey all ─▶ plan.Make ─▶ upload, and check all ─▶ the stages ─▶ status
 //	     lock.go          survey.go                    prepare.go             tasks.go
 //
-// apply.go has that order, machine.go and machine.sh what runs on a machine, and inputs.go reads local files.
+// apply.go has that order, machine.go and scripts/ what runs on a machine, and inputs.go reads local files.
 // adopt.go has the tasks for a kubeadm cluster.
 //
 // Invariants:

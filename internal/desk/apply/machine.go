@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"embed"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
-// Paths on the machines, as in machine.sh.
+// Paths on the machines, as in the scripts.
 const (
 	scratch = "/run/hactl-apply/"
 	uploads = "/var/cache/hactl/uploads/"
@@ -37,19 +38,23 @@ type machine struct {
 
 func (m machine) say(format string, args ...any) { fmt.Fprintf(m.progress, format+"\n", args...) }
 
-// call runs a function of machine.sh. With an input, it finishes even if the connection ends.
+// call runs a script. With an input, it finishes even if the connection ends.
 func (m machine) call(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
 	var out bytes.Buffer
 	err := m.host.Run(ctx, remote.Command{Args: shell(args...), Stdin: stdin, Stdout: &out})
 	return out.Bytes(), err
 }
 
-// shell returns the command for a function of machine.sh. It has only that function, because sudo logs it.
+// scripts each define the shell function of their name.
+//
+//go:embed scripts/*.sh
+var scripts embed.FS
+
+// shell returns the command for the script args[0]. It has no others, because sudo logs it.
 func shell(args ...string) []string {
-	head, _, _ := strings.Cut(script, "\n\n")
-	_, body, _ := strings.Cut(script, "\n"+args[0]+"() {")
-	body, _, _ = strings.Cut(body, "\n\n")
-	return append([]string{"sh", "-c", head + "\n" + args[0] + "() {" + body + "\n\"$@\"", "sh"}, args...)
+	common, _ := scripts.ReadFile("scripts/common.sh")
+	script, _ := scripts.ReadFile("scripts/" + args[0] + ".sh") // TestEachScriptDefinesItsFunction has the names
+	return append([]string{"sh", "-c", string(common) + string(script) + `"$@"`, "sh"}, args...)
 }
 
 // hactl runs a command of hactl, shows its progress, and returns its output.

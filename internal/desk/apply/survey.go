@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	_ "embed"
 	"encoding/base64"
 	"encoding/json"
 	"path"
@@ -13,18 +12,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/facts"
 	"github.com/hactl/hactl/internal/ops/worker"
-	"github.com/hactl/hactl/internal/status"
 )
-
-// script has the shell functions that run on the machines, which may have no hactl yet.
-//
-//go:embed machine.sh
-var script string
 
 // survey asks a machine what it is, and changes nothing. copies has the checksum and the name of each of its
 // NamedFiles. They are not among the Facts, which are shown: a checksum lets one guess a password.
@@ -52,18 +43,25 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 	if said["end"] == "" {
 		return f, exitcode.Errorf(exitcode.Failed, "its description of itself is incomplete")
 	}
+	own, err := ownFacts(said)
+	if err != nil {
+		return f, err
+	}
 	has := func(key string) bool { return said[key] != "" }
 	f = plan.Facts{
 		BootID: said["boot"], Arch: plan.Arch(said["arch"]), Format: said["format"], Systemd: has("systemd"), Installed: map[string]string{},
-		Hactl: has("hactl"), Kubelet: has("kubelet"), OldKubelet: has("old-kubelet"), Running: has("running"), DropIns: has("drop-ins"),
-		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]), Kubeadm: said["kubeadm"], Adopting: has("adopting"),
+		Hactl: has("hactl"), Kubelet: has("kubelet"), OldKubelet: has("old-kubelet"),
+		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]), Kubeadm: said["kubeadm"],
+
+		Role: plan.Role(own.Role), Cluster: own.Cluster, Name: own.Name, Left: own.Left, Unfinished: own.Unfinished, Adopting: own.Adopting,
+		Running: own.Running, Current: own.Current, Config: own.ParseConfig(), DropIns: own.DropIns, Emulated: own.Emulated,
 	}
 	version := func(key string) string { return strings.TrimPrefix(said[key], "Kubernetes ") }
 	f.Kubelets = plan.Kubelets{Own: version("own-kubelet"), Downloaded: version("downloaded-kubelet"), Packaged: version("packaged-kubelet"), OldHactl: has("old-hactl")}
-	if words := strings.Fields(said["containerd"]); len(words) > 2 { // its name, its module, its version
+	if words := strings.Fields(said["containerd"]); len(words) > 2 && !own.OtherRuntime { // its name, its module, its version
 		f.Runtime = "containerd://" + words[2]
 	}
-	kibibytes, _ := strconv.ParseInt(said["free"], 10, 64) // unknown is full
+	kibibytes, _ := strconv.ParseInt(said["free"], 10, 64) // an unparsable value counts as no free space
 	f.Free = kibibytes << 10
 	for _, name := range []string{plan.Hactl, plan.Kube, plan.Node} {
 		if v := said["package-"+name]; v != "" {
@@ -73,60 +71,39 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 	if v := path.Base(said["kubernetes"]); config.Supported(v) {
 		f.Kubernetes = v
 	}
-	if text := decode(said["config"]); len(text) > 0 {
-		f.Config, _ = config.Parse("cluster.yaml", text) // one that cannot be read is replaced
-	}
-	return f, addRecords(&f, said)
+	return f, nil
 }
 
-// addRecords adds what hactl's commands have recorded on the machine.
-func addRecords(f *plan.Facts, said map[string]string) error {
-	var (
-		intent  etcddata.Intent
-		journal bootstrap.Record
-		node    worker.Record
-		kube    struct{ Emulation config.Emulation }
-	)
-	for name, record := range map[string]any{
-		layout.EtcdIntentName: &intent, layout.BootstrapJournalName: &journal, layout.WorkerJournalName: &node, layout.KubernetesName: &kube,
-	} {
-		if said[name] == "" {
-			continue
-		}
-		if err := json.Unmarshal(decode(said[name]), record); err != nil {
-			return exitcode.Errorf(exitcode.Refused, "%s is damaged: %w", path.Join(layout.Layout{}.State(), name), err).WithHint("hactl status there")
-		}
+// ownFacts returns what the machine's hactl has reported, or else what follows from the script's evidence.
+func ownFacts(said map[string]string) (f facts.Facts, err error) {
+	if said["facts"] == "" {
+		f = facts.Of(evidence(said))
+	} else if err := json.Unmarshal([]byte(said["facts"]), &f); err != nil {
+		return f, exitcode.Errorf(exitcode.Failed, "read what hactl facts says: %w", err)
 	}
-	if node.Socket != "" && !strings.Contains(node.Socket, "containerd") {
-		f.Runtime = ""
+	if f.Damaged != "" {
+		return f, exitcode.Errorf(exitcode.Refused, "%s", f.Damaged).WithHint("hactl status there")
 	}
-	f.Emulated = kube.Emulation.Version()
-	refusedLeave := journal.Command == bootstrap.CommandLeave && (journal.GivenUp != "" || journal.InterruptedAt() == bootstrap.StepCheck)
-	if journal.InterruptedAt() != "" && !refusedLeave {
-		f.Unfinished = journal.Command
-	}
-	current := f.Running && said["changed"] == "" && len(journal.Restart) == 0
-	switch {
-	case intent.Member != "":
-		f.Role, f.Cluster, f.Name, f.Left, f.Current = plan.Master, intent.Cluster, intent.Member, intent.State == etcddata.Removed, current
-	case journal.Spare != nil && f.Config != nil:
-		f.Role, f.Cluster, f.Name, f.Current = plan.Spare, f.Config.Name, journal.Master, current
-	case node.Node != "":
-		f.Role, f.Cluster, f.Name, f.Left = plan.Worker, node.Cluster, node.Node, node.Left
-		works := said["healthy"] != "" || onlySlow(decode(said["balancer-is-ready"]))
-		f.Current, f.Config = works && said["changed"] == "" && !node.Pending, nil
-	}
-	return nil
+	return f, nil
 }
 
-// onlySlow reports whether the only fault in the status of a worker, whose balancer has a ready API server, is
-// that this has not answered in time. Joining again would not help, and add to its load.
-func onlySlow(report []byte) bool {
+// evidence reads what survey.sh has found on a machine whose hactl is missing, or too old to report its facts.
+func evidence(said map[string]string) facts.Evidence {
+	has := func(key string) bool { return said[key] != "" }
+	e := facts.Evidence{
+		Records: map[string][]byte{}, Adopting: has("adopting"), Changed: has("changed"),
+		Config: decode(said["config"]), DropIns: has("drop-ins"), Running: has("running"), Healthy: has("healthy"),
+	}
+	for _, name := range facts.Records {
+		if has(name) {
+			e.Records[name] = decode(said[name])
+		}
+	}
 	var s worker.Status
-	if json.Unmarshal(report, &s) != nil || len(s.Reasons) != 1 {
-		return false
+	if json.Unmarshal(decode(said["balancer-is-ready"]), &s) == nil {
+		e.BalancerReady, e.Reasons = true, s.Reasons
 	}
-	return s.Reasons[0].Code == status.CodeFrontDoor && strings.Contains(s.Reasons[0].Text, context.DeadlineExceeded.Error())
+	return e
 }
 
 func decode(text string) []byte {
