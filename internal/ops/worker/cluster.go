@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -96,13 +98,13 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 		if err != nil {
 			return nil, nil, err
 		}
-		var m struct{ Data map[string]string }
+		var m corev1.ConfigMap
 		limit := tryFor
 		if i == len(c.servers)-1 {
 			limit = lastTryFor
 		}
 		short, cancel := context.WithTimeout(ctx, limit)
-		err = api.Do(short, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/"+joining.ConfigMap, nil, &m)
+		err = api.Get(short, apiclient.ConfigMaps.System(), joining.ConfigMap, &m)
 		cancel()
 		if err == nil {
 			return api, m.Data, nil
@@ -324,11 +326,11 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		if err := r.checkName(ctx, api); err != nil {
 			return "", err
 		}
-	} else if r.settings != nil && apiclient.Is(api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, nil), http.StatusNotFound) {
+	} else if r.settings != nil && apiclient.Is(api.Get(ctx, apiclient.Nodes, r.record.Node, nil), http.StatusNotFound) {
 		r.restart = true // a kubelet only registers its node when it starts
 	}
-	var m struct{ Data map[string]string }
-	if err := api.Do(ctx, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/"+joining.KubeletConfig, nil, &m); err != nil {
+	var m corev1.ConfigMap
+	if err := api.Get(ctx, apiclient.ConfigMaps.System(), joining.KubeletConfig, &m); err != nil {
 		return "", fmt.Errorf("read the kubelets' settings: %w", err)
 	}
 	r.base = []byte(m.Data[joining.KeyKubelet])
@@ -349,14 +351,14 @@ func sameCA(a, b []byte) bool {
 // checkName refuses a name that another node has.
 func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 	var n node
-	err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n)
+	err := api.Get(ctx, apiclient.Nodes, r.record.Node, &n)
 	if apiclient.Is(err, http.StatusNotFound) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("ask for node %s: %w", r.record.Node, err)
 	}
-	if _, master := n.Metadata.Labels[joining.ControlPlane]; master && r.record.Configured {
+	if _, master := n.Labels[joining.ControlPlane]; master && r.record.Configured {
 		return nil // it is this master's own, from a backup or from before a reset
 	}
 	if ready, _ := n.ready(); ready {

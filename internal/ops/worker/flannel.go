@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -15,7 +14,7 @@ import (
 func (n node) flannelIsStale(own []nodeip.Address) bool {
 	return slices.ContainsFunc([]string{"public-ip", "public-ipv6"}, func(name string) bool {
 		const prefix = "flannel.alpha.coreos.com/"
-		notes := n.Metadata.Annotations
+		notes := n.Annotations
 		chosen := notes[prefix+name+"-overwrite"] != "" || notes[prefix+"node-"+name] != "" // by the user, as behind NAT
 		return notes[prefix+name] != "" && !chosen && !has(own, notes[prefix+name])
 	})
@@ -52,7 +51,7 @@ func (r *run) restartStaleFlannel(ctx context.Context) error {
 		if p.DaemonSet() != "kube-system/flannel" {
 			continue
 		}
-		err := api.Write(ctx, http.MethodDelete, "/api/v1/namespaces/kube-system/pods/"+url.PathEscape(p.Metadata.Name), nil, nil)
+		err := api.Delete(ctx, apiclient.Pods.System(), p.Metadata.Name)
 		if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 			return err
 		}

@@ -20,9 +20,9 @@ func TestFlannelIsStale(t *testing.T) {
 		{map[string]string{"public-ip": "192.0.2.1", "public-ip-overwrite": "192.0.2.1"}, false},
 	} {
 		var n node
-		n.Metadata.Annotations = map[string]string{}
+		n.Annotations = map[string]string{}
 		for name, value := range c.notes {
-			n.Metadata.Annotations["flannel.alpha.coreos.com/"+name] = value
+			n.Annotations["flannel.alpha.coreos.com/"+name] = value
 		}
 		if got := n.flannelIsStale(own); got != c.stale {
 			t.Errorf("%v: %v", c.notes, got)

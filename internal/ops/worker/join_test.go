@@ -139,7 +139,7 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusUnauthorized)
 		return
 	}
-	name := strings.TrimPrefix(r.URL.Path, nodes)
+	name := strings.TrimPrefix(r.URL.Path, "/api/v1/nodes/")
 	n, there := w.nodes[name]
 	switch {
 	case strings.HasSuffix(r.URL.Path, "/configmaps/"+joining.ConfigMap):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -122,7 +121,7 @@ func (r *run) remove(ctx context.Context) (string, error) {
 	if err := r.checkOwnNode(ctx, api); err != nil {
 		return notDeleted(err)
 	}
-	path := nodes + url.PathEscape(r.record.Node)
+	path := apiclient.Nodes.Named(r.record.Node)
 	if r.record.Configured {
 		if err := api.Write(ctx, http.MethodDelete, path, nil, nil); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 			return notDeleted(err)

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -24,31 +24,14 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-const nodes = "/api/v1/nodes/"
-
-// node contains the fields of a Node that matter here.
-type node struct {
-	Metadata struct {
-		Name        string            `json:"name"`
-		Labels      map[string]string `json:"labels"`
-		Annotations map[string]string `json:"annotations"`
-	} `json:"metadata"`
-	Status struct {
-		Addresses  []struct{ Type, Address string } `json:"addresses"`
-		NodeInfo   struct{ MachineID string }       `json:"nodeInfo"`
-		Conditions []struct {
-			Type    string `json:"type"`
-			Status  string `json:"status"`
-			Message string `json:"message"`
-		} `json:"conditions"`
-	} `json:"status"`
-}
+// node is the Node of this machine's name.
+type node corev1.Node
 
 // ready reports whether the node is ready, and if not, why.
 func (n node) ready() (yes bool, why string) {
 	for _, c := range n.Status.Conditions {
-		if c.Type == "Ready" {
-			return c.Status == "True", c.Message
+		if c.Type == corev1.NodeReady {
+			return c.Status == corev1.ConditionTrue, c.Message
 		}
 	}
 	return false, "it has not reported its state yet"
@@ -77,7 +60,7 @@ func clientFile(l layout.Layout) string {
 
 // lookUp returns the Node of this machine's name, which is empty if there is none, and this machine's addresses.
 func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []nodeip.Address, err error) {
-	if err := api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
+	if err := api.Get(ctx, apiclient.Nodes, r.record.Node, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return n, nil, err
 	}
 	own, err = nodeip.Own()
@@ -103,7 +86,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 			}
 		}
 		var n node
-		err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(r.record.Node), nil, &n)
+		err = api.Get(ctx, apiclient.Nodes, r.record.Node, &n)
 		switch {
 		case apiclient.Is(err, http.StatusNotFound):
 			return r.kubeletWaits(ctx), nil
@@ -128,7 +111,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 			r.explainPods(ctx, api)
 			return waitsFor(why, r.settings), nil
 		}
-		if _, asks := n.Metadata.Labels[joining.NewLabel]; asks && r.named.Name != "" && r.cfg.master == nil {
+		if _, asks := n.Labels[joining.NewLabel]; asks && r.named.Name != "" && r.cfg.master == nil {
 			return "the masters have not given the node its labels yet", nil
 		}
 		return "", nil
@@ -188,18 +171,18 @@ func (r *run) kubeletWaits(ctx context.Context) string {
 // label adds new labels to a node that existed before. Kubelet only sets them on a new one.
 func (r *run) label(ctx context.Context, api *apiclient.Client, n node) error {
 	missing := object{}
-	if _, left := n.Metadata.Labels[joining.LeftLabel]; left {
+	if _, left := n.Labels[joining.LeftLabel]; left {
 		missing[joining.LeftLabel] = nil // it has left without being deleted, and must not be deleted later
 	}
 	for _, l := range r.record.Labels {
-		if key, value, _ := strings.Cut(l, "="); n.Metadata.Labels[key] != value {
+		if key, value, _ := strings.Cut(l, "="); n.Labels[key] != value {
 			missing[key] = value
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	return api.Write(ctx, http.MethodPatch, nodes+url.PathEscape(n.Metadata.Name), object{"metadata": object{"labels": missing}}, nil)
+	return api.Patch(ctx, apiclient.Nodes, n.Name, object{"metadata": object{"labels": missing}})
 }
 
 // servingWithin is how long the masters may take to approve a serving certificate.

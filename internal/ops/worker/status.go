@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -110,7 +109,7 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joini
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var n node
-	err = api.Do(ctx, http.MethodGet, nodes+url.PathEscape(s.Node), nil, &n)
+	err = api.Get(ctx, apiclient.Nodes, s.Node, &n)
 	switch ready, why := n.ready(); {
 	case apiclient.Is(err, http.StatusNotFound):
 		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "the cluster has no node of this name")
