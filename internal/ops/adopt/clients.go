@@ -60,7 +60,7 @@ func checkPolicies(ctx context.Context, api *apiclient.Client, p *plan.Plan) err
 	}
 	var others []plan.PluginPolicy
 	for _, resource := range pluginPolicies {
-		more, err := apiclient.List[plan.PluginPolicy](ctx, api, "/apis/"+resource, nil)
+		more, err := apiclient.List[plan.PluginPolicy](ctx, api, apiclient.Resource("/apis/"+resource), nil)
 		if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 			return fmt.Errorf("%s: %w", resource, err)
 		}
