@@ -52,7 +52,7 @@ func Ask(ctx context.Context, c *config.Cluster, master string) ([]Refusal, erro
 		return []Refusal{{kubeAPIServer, err.Error()}}, nil
 	}
 	questions, refusals := questionsOf(l, c, master)
-	if err := standIns(l, questions); err != nil { // only once, since they share some files
+	if err := writePlaceholders(l, questions); err != nil { // only once, since they share some files
 		return nil, err
 	}
 	answers := make([]string, len(questions))

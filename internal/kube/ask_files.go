@@ -17,9 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// standIns creates temporary certificates and keys for the questions, below the PKI directory.
+// writePlaceholders creates temporary certificates and keys for the questions, below the PKI directory.
 // They all use one key that nobody trusts.
-func standIns(l layout.Layout, questions []question) error {
+func writePlaceholders(l layout.Layout, questions []question) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func standIns(l layout.Layout, questions []question) error {
 		switch filepath.Ext(file) {
 		case ".crt":
 			template := &x509.Certificate{
-				SerialNumber: big.NewInt(int64(i) + 1), Subject: pkix.Name{CommonName: "stand-in"}, // no two may be equal
+				SerialNumber: big.NewInt(int64(i) + 1), Subject: pkix.Name{CommonName: "placeholder"}, // no two may be equal
 				NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 				IsCA: true, BasicConstraintsValid: true,
 			}

@@ -41,11 +41,11 @@ func withOwnFiles(l, machine layout.Layout, argv []string) []string {
 		if ours(cert) {
 			own, other, ending = key, cert, ".key"
 		}
-		standIn := value(other)
-		if here := machine.Under(strings.TrimPrefix(standIn, l.Root)); exists(here) {
+		placeholder := value(other)
+		if here := machine.Under(strings.TrimPrefix(placeholder, l.Root)); exists(here) {
 			set(other, here)
 		} else if exists(value(own)) {
-			set(own, strings.TrimSuffix(standIn, filepath.Ext(standIn))+ending)
+			set(own, strings.TrimSuffix(placeholder, filepath.Ext(placeholder))+ending)
 		}
 	}
 	return argv

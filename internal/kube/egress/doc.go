@@ -7,7 +7,7 @@
 //	                            Tunnel ──▶ addresses in the Service and pod ranges
 //
 // Every node offers a tunnel to every master. A master keeps a few, and tells the other nodes when to
-// ask again (roster.go). A dial tries them in quick succession, and the first to connect wins (race.go).
+// ask again (pool.go). A dial tries them in quick succession, and the first to connect wins (race.go).
 // While it has none, it uses those of the other masters (peers.go).
 //
 // Guarantees:

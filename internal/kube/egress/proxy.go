@@ -33,15 +33,15 @@ type ProxyConfig struct {
 
 // Proxy is the master's end: the API server's HTTP CONNECT proxy, and the listener for tunnels.
 type Proxy struct {
-	cfg     ProxyConfig
-	tls     *tls.Config
-	cas     func() []*x509.Certificate
-	metrics *metrics
-	lobby   lobby
+	cfg        ProxyConfig
+	tls        *tls.Config
+	cas        func() []*x509.Certificate
+	metrics    *metrics
+	handshakes handshakes
 
 	mu       sync.Mutex
-	roster   roster
-	seated   latest.Change // the roster has a new tunnel
+	pool     pool
+	added    latest.Change // the pool has a new tunnel
 	expected time.Time     // until when dials wait for one
 }
 
@@ -65,7 +65,7 @@ func (p *Proxy) files() pki.Files { return pki.Files{Cert: p.cfg.Cert, Key: p.cf
 func (p *Proxy) Tunnels() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.roster.seats)
+	return len(p.pool.slots)
 }
 
 // Run serves the API server's connections and the nodes' until ctx ends, and closes both listeners.

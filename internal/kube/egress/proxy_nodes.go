@@ -11,7 +11,7 @@ import (
 )
 
 func (p *Proxy) handshake(ctx context.Context, conn *tls.Conn) error {
-	defer p.lobby.enter(conn.NetConn())()
+	defer p.handshakes.enter(conn.NetConn())()
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.timing.dial)
 	defer cancel()
 	return conn.HandshakeContext(ctx)
@@ -34,15 +34,15 @@ func (p *Proxy) serveTLS(ctx context.Context, raw net.Conn) {
 	}
 }
 
-// serveNode keeps a node's tunnel in the roster while it lasts, or turns the node away.
+// serveNode keeps a node's tunnel in the pool while it lasts, or turns the node away.
 func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
-	s := &seat{node: node, local: hostOf(w.RemoteAddr()) == hostOf(w.LocalAddr()), link: newLink(w)}
+	s := &slot{node: node, local: hostOf(w.RemoteAddr()) == hostOf(w.LocalAddr()), link: newLink(w)}
 	if wait := p.admit(s); wait > 0 {
 		_ = writeVerdict(w, wait) // without it the node asks again sooner
 		return
 	}
 	defer p.metrics.closed.Inc()
-	defer p.unseat(s)
+	defer p.remove(s)
 	err := s.link.start(ctx, p.cfg.timing)
 	if err == nil {
 		p.cfg.Logger.Info("a tunnel is open", "node", node)
@@ -53,23 +53,23 @@ func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
 	}
 }
 
-func (p *Proxy) admit(s *seat) (wait time.Duration) {
+func (p *Proxy) admit(s *slot) (wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wait, gone := p.roster.admit(s, time.Now())
+	wait, gone := p.pool.admit(s, time.Now())
 	if gone != nil {
 		_ = gone.link.wire.Close()
 	}
 	if wait == 0 {
-		p.seated.Notify()
+		p.added.Notify()
 	}
 	return wait
 }
 
-func (p *Proxy) unseat(s *seat) {
+func (p *Proxy) remove(s *slot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.roster.remove(s)
+	p.pool.remove(s)
 	p.expected = time.Now().Add(p.cfg.timing.grace)
 }
 
@@ -78,10 +78,10 @@ var errNoTunnel = errors.New("no node has a tunnel to this master")
 
 // take returns the tunnel for an attempt. It only waits for one while nodes are expected back, so that
 // an optional webhook does not delay every request in a cluster without nodes.
-func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
+func (p *Proxy) take(ctx context.Context, tried map[*slot]int) (*slot, error) {
 	for {
 		p.mu.Lock()
-		s, seated, left := p.roster.pick(tried, time.Now()), p.seated.Next(), time.Until(p.expected)
+		s, added, left := p.pool.pick(tried, time.Now()), p.added.Next(), time.Until(p.expected)
 		if s != nil {
 			s.streams++
 		}
@@ -93,7 +93,7 @@ func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
 			return nil, errNoTunnel
 		}
 		select {
-		case <-seated:
+		case <-added:
 		case <-time.After(left):
 		case <-ctx.Done():
 			return nil, errNoTunnel
@@ -101,9 +101,9 @@ func (p *Proxy) take(ctx context.Context, tried map[*seat]int) (*seat, error) {
 	}
 }
 
-// open has the next node connect to target; the seat is nil if there is no node. A tunnel that turns
+// open has the next node connect to target; the slot is nil if there is no node. A tunnel that turns
 // out to be closed does not use up the attempt, or a dial could fail just before a replacement arrives.
-func (p *Proxy) open(ctx context.Context, tried map[*seat]int, target string) (*seat, io.ReadWriteCloser, error) {
+func (p *Proxy) open(ctx context.Context, tried map[*slot]int, target string) (*slot, io.ReadWriteCloser, error) {
 	for {
 		s, err := p.take(ctx, tried)
 		if err != nil {
@@ -117,7 +117,7 @@ func (p *Proxy) open(ctx context.Context, tried map[*seat]int, target string) (*
 		if err == nil || !s.link.closed() {
 			return s, conn, err
 		}
-		p.unseat(s)
+		p.remove(s)
 	}
 }
 
@@ -127,7 +127,7 @@ type way func(target string, prove proof) attempt
 
 // throughNodes is the way whose attempts each go through the next node.
 func (p *Proxy) throughNodes(target string, prove proof) attempt {
-	tried := map[*seat]int{}
+	tried := map[*slot]int{}
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
 		s, conn, err := p.open(ctx, tried, target)
 		if s == nil {
@@ -142,7 +142,7 @@ func (p *Proxy) throughNodes(target string, prove proof) attempt {
 			s.failed = time.Now()
 			return nil, fmt.Errorf("node %s: %w", s.node, err)
 		}
-		p.roster.won(s)
+		p.pool.won(s)
 		return conn, nil
 	}
 }

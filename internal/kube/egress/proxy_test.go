@@ -224,7 +224,7 @@ func TestARestartFailsNoCall(t *testing.T) {
 	// The client tries its old connection, then waits at the socket, and then for the node.
 	go func() { first <- call(client, service, 100) }()
 	m.mu.Lock()
-	_ = m.roster.seats[0].link.wire.Close() // instead of waiting for linger
+	_ = m.pool.slots[0].link.wire.Close() // instead of waiting for linger
 	m.mu.Unlock()
 	<-stopped
 	m.start(t, patient)
@@ -251,7 +251,7 @@ func TestNothingIsLeftOpen(t *testing.T) {
 	eventually(t, "streams", 0, func() int {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return m.roster.seats[0].streams
+		return m.pool.slots[0].streams
 	})
 	eventually(t, "the pod's connections", 0, func() int { return int(p.open.Load()) })
 }
@@ -278,7 +278,7 @@ func TestAStalledStreamHoldsUpNoOther(t *testing.T) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_ = m.roster.seats[0].link.wire.Close()
+	_ = m.pool.slots[0].link.wire.Close()
 }
 
 func TestANodeFollowsItsSettings(t *testing.T) {
@@ -306,7 +306,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 	eventually(t, "nodes turned away", 1, func() int {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return len(m.roster.waiting)
+		return len(m.pool.waiting)
 	})
 	for _, stop := range stops {
 		stop()

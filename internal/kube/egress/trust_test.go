@@ -97,12 +97,12 @@ func TestTunnelsFollowACARotation(t *testing.T) {
 func TestStrangersDoNotKeepNodesOut(t *testing.T) {
 	t.Parallel()
 	m := newMaster(t, newAuthority(t), patient)
-	ended := make(chan struct{}, 3*maxGuestsPerHost)
+	ended := make(chan struct{}, 3*maxHandshakesPerHost)
 	for range cap(ended) {
 		conn := must(net.Dial("tcp", m.address.String()))
 		context.AfterFunc(t.Context(), func() { _ = conn.Close() })
 		go func() { _, _ = conn.Read(make([]byte, 1)); ended <- struct{}{} }()
 	}
-	eventually(t, "silent connections closed", cap(ended)-maxGuestsPerHost, func() int { return len(ended) })
+	eventually(t, "silent connections closed", cap(ended)-maxHandshakesPerHost, func() int { return len(ended) })
 	m.join(t, "w1", blackHole)
 }

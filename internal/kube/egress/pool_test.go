@@ -15,41 +15,41 @@ import (
 
 var epoch = time.Unix(1e9, 0)
 
-func fullRoster() *roster {
-	var r roster
+func fullPool() *pool {
+	var r pool
 	for i := range maxTunnels {
-		r.admit(&seat{node: fmt.Sprint("w", i)}, epoch)
+		r.admit(&slot{node: fmt.Sprint("w", i)}, epoch)
 	}
 	return &r
 }
 
 func TestAdmission(t *testing.T) {
-	r := fullRoster()
-	admit := func(s *seat, wantGone string, turnedAway bool) {
+	r := fullPool()
+	admit := func(s *slot, wantGone string, turnedAway bool) {
 		t.Helper()
 		wait, gone := r.admit(s, epoch)
 		if gone == nil {
-			gone = &seat{}
+			gone = &slot{}
 		}
-		if wait > 0 != turnedAway || gone.node != wantGone || slices.Contains(r.seats, s) == turnedAway || slices.Contains(r.seats, gone) {
+		if wait > 0 != turnedAway || gone.node != wantGone || slices.Contains(r.slots, s) == turnedAway || slices.Contains(r.slots, gone) {
 			t.Errorf("%s waits %v and displaces %q", s.node, wait, gone.node)
 		}
 	}
-	admit(&seat{node: "new"}, "", true)
-	admit(&seat{node: "w0"}, "w0", false) // a node has one seat
-	r.seats[0].failed, r.seats[0].streams = epoch, 1
-	admit(&seat{node: "new"}, "", true)
-	r.seats[0].streams = 0
-	admit(&seat{node: "new"}, "w1", false)
-	admit(&seat{node: "m1", local: true}, "", false)
+	admit(&slot{node: "new"}, "", true)
+	admit(&slot{node: "w0"}, "w0", false) // a node has one tunnel
+	r.slots[0].failed, r.slots[0].streams = epoch, 1
+	admit(&slot{node: "new"}, "", true)
+	r.slots[0].streams = 0
+	admit(&slot{node: "new"}, "w1", false)
+	admit(&slot{node: "m1", local: true}, "", false)
 }
 
 func TestOrderOfAttempts(t *testing.T) {
-	w1, w2, w3, own := &seat{node: "w1"}, &seat{node: "w2"}, &seat{node: "w3"}, &seat{node: "m1", local: true}
-	r := roster{seats: []*seat{w1, w2, w3, own}}
+	w1, w2, w3, own := &slot{node: "w1"}, &slot{node: "w2"}, &slot{node: "w3"}, &slot{node: "m1", local: true}
+	r := pool{slots: []*slot{w1, w2, w3, own}}
 	want := func(now time.Time, order string) {
 		t.Helper()
-		got, tried := "", map[*seat]int{}
+		got, tried := "", map[*slot]int{}
 		for range 5 {
 			got += r.pick(tried, now).node + " "
 		}
@@ -66,15 +66,15 @@ func TestOrderOfAttempts(t *testing.T) {
 
 func TestManyNodesAskAtASteadyRate(t *testing.T) {
 	const nodes = 5000
-	r, due := fullRoster(), map[string]time.Time{}
+	r, due := fullPool(), map[string]time.Time{}
 	for i := range nodes { // all at once, as after a power cut
 		name := fmt.Sprint("n", i)
-		wait, _ := r.admit(&seat{node: name}, epoch)
+		wait, _ := r.admit(&slot{node: name}, epoch)
 		due[name] = epoch.Add(wait)
 	}
 	// A node that asks all the time does not delay the others.
 	for range 100 {
-		r.admit(&seat{node: "n0"}, epoch)
+		r.admit(&slot{node: "n0"}, epoch)
 	}
 	if len(r.waiting) != nodes {
 		t.Errorf("%d nodes are waiting", len(r.waiting))
@@ -84,7 +84,7 @@ func TestManyNodesAskAtASteadyRate(t *testing.T) {
 			t.Fatalf("n%d asks %v after its predecessor", i, gap)
 		}
 	}
-	if wait, _ := r.admit(&seat{node: "late"}, epoch.Add(2*maxWait)); wait != minWait || len(r.waiting) != 1 {
+	if wait, _ := r.admit(&slot{node: "late"}, epoch.Add(2*maxWait)); wait != minWait || len(r.waiting) != 1 {
 		t.Errorf("after all others have gone: wait %v, %d waiting", wait, len(r.waiting))
 	}
 }
