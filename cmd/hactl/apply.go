@@ -190,7 +190,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return args
 	}
 	cfg = apply.Config{
-		Wish: plan.Wish{
+		Desired: plan.Desired{
 			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
 			Adopt: adoptSteps[c.String("adopt")], KeepKubelets: c.Bool("keep-kubelets"),
 			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool { return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all") }),

@@ -22,9 +22,9 @@ import (
 
 // Config is what Run needs.
 type Config struct {
-	plan.Wish
+	plan.Desired
 	Host     func(config.Machine) Host
-	Identity []byte // the key of Wish.Backup
+	Identity []byte // the key of Desired.Backup
 	Files    NamedFiles
 	DryRun   bool
 	Parallel int    // how many machines are worked on together; 0: DefaultParallel
@@ -35,7 +35,7 @@ type Config struct {
 	Caution func(question string) (bool, error)
 	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
 	Kubeconfigs []string
-	// Forget makes one of Wish.Contexts accept other keys.
+	// Forget makes one of Desired.Contexts accept other keys.
 	Forget   func(context string)
 	Progress io.Writer
 	Verbose  bool // Progress gets every line of every machine, and no summary
@@ -56,7 +56,7 @@ type run struct {
 	Config
 	machines map[string]machine
 	copies   map[string][]string // what each machine has of the Files
-	world    plan.World
+	input    plan.Input
 	plan     *plan.Plan
 	board    *board
 	result   *Result
@@ -69,7 +69,7 @@ type run struct {
 func Run(ctx context.Context, cfg Config) (*Result, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
 	r := &run{
-		Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish, Machines: map[string]plan.Facts{}},
+		Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
 		copies: map[string][]string{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
 	return r.result, r.result.fail(r.apply(ctx))
@@ -91,16 +91,16 @@ func (r *run) apply(ctx context.Context) (err error) {
 	if err := r.look(ctx, listed); err != nil {
 		return err
 	}
-	if err := r.seekLife(ctx); err != nil {
+	if err := r.findRunningCluster(ctx); err != nil {
 		return err
 	}
-	if r.plan, err = plan.Make(r.world); err != nil {
+	if r.plan, err = plan.Make(r.input); err != nil {
 		return err
 	}
 	r.result.planned(r.plan)
 	r.showSettings()
 	r.board.show(r.plan, r.DryRun)
-	r.result.see(r.world.Lead(), r.world.Status)
+	r.result.see(r.input.Lead(), r.input.Status)
 	if r.DryRun {
 		defer r.board.live()()
 		err = r.prepare(ctx)
@@ -110,32 +110,32 @@ func (r *run) apply(ctx context.Context) (err error) {
 	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
 	} else if r.result.Health == status.Down {
-		r.result.see(r.leadName(), r.settle(ctx, r.world.Status))
+		r.result.see(r.leadName(), r.settle(ctx, r.input.Status))
 	}
 	return err
 }
 
-// look fills the World.
+// look fills the Input.
 func (r *run) look(ctx context.Context, listed []config.Machine) error {
 	if err := r.survey(ctx, listed); err != nil {
 		return err
 	}
 	if r.Prune { // at an address that the file has, there is another machine now
-		departed := slices.DeleteFunc(r.world.Departed(), func(old config.Machine) bool {
+		departed := slices.DeleteFunc(r.input.Departed(), func(old config.Machine) bool {
 			return slices.ContainsFunc(r.Cluster.Machines(), func(m config.Machine) bool { return m.Address == old.Address })
 		})
 		if err := r.survey(ctx, departed); err != nil {
 			return err
 		}
 	}
-	if r.world.Lead() == "" || r.Backup != nil {
+	if r.input.Lead() == "" || r.Backup != nil {
 		return nil
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { r.world.Status = r.status(ctx) })
+	wg.Go(func() { r.input.Status = r.status(ctx) })
 	var upgrades control.Report
 	if out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json"); json.Unmarshal(out, &upgrades) == nil { // etcd may be what is to be repaired
-		r.world.Upgrade, r.world.AwaitsFinalize = upgrades.Upgrade, upgrades.AwaitsFinalize
+		r.input.Upgrade, r.input.AwaitsFinalize = upgrades.Upgrade, upgrades.AwaitsFinalize
 	}
 	wg.Wait()
 	return context.Cause(ctx)
@@ -161,14 +161,14 @@ func (r *run) survey(ctx context.Context, machines []config.Machine) error {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		r.world.Machines[m.Name], r.copies[m.Name] = f, copies
+		r.input.Machines[m.Name], r.copies[m.Name] = f, copies
 		return fault(m.Name, err)
 	})
 }
 
 // leadName names the master that runs commands for the cluster.
 func (r *run) leadName() string {
-	if name := r.world.Lead(); name != "" {
+	if name := r.input.Lead(); name != "" {
 		return name
 	}
 	i := slices.IndexFunc(r.Cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(r.Without, m.Name) })

@@ -40,7 +40,7 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 	for together, want := range map[bool]int{false: 2, true: 3} {
 		synctest.Test(t, func(t *testing.T) {
 			all, stage := &crowd{}, plan.Stage{Together: together}
-			cfg := Config{Wish: plan.Wish{Cluster: &config.Cluster{}}, Parallel: 2, Host: func(config.Machine) Host { return all }}
+			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 2, Host: func(config.Machine) Host { return all }}
 			for _, name := range []string{"m1", "m2", "m3"} {
 				cfg.Cluster.Masters = append(cfg.Cluster.Masters, config.Master{Name: name})
 				stage.Tasks = append(stage.Tasks, plan.Task{Machine: name, Action: plan.Finalize})
@@ -87,9 +87,9 @@ func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m1 := &verdicts{next: c.says}
-			cfg := Config{Wish: plan.Wish{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
+			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
 			r := &run{
-				Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish}, plan: &plan.Plan{},
+				Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, plan: &plan.Plan{},
 				board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
 			}
 			r.add(cfg.Cluster.Machines())

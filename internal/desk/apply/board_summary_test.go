@@ -25,7 +25,7 @@ func (f talker) Run(_ context.Context, c remote.Command) error { return f(c.Stde
 func logOf(t *testing.T, verbose bool, command func(name string, stderr io.Writer) error, stages ...int) (text string) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		p, cfg := &plan.Plan{}, Config{Wish: plan.Wish{Cluster: &config.Cluster{}}, Parallel: 32}
+		p, cfg := &plan.Plan{}, Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 32}
 		cfg.Host = func(m config.Machine) Host { return talker(func(w io.Writer) error { return command(m.Name, w) }) }
 		for i, n := range stages {
 			p.Stages = append(p.Stages, plan.Stage{})

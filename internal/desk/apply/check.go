@@ -166,7 +166,7 @@ var later = []string{"Programs", "KubernetesVersion", "KubernetesFlags", "Kubele
 // preflight returns the findings of hactl preflight that count before the machine's tasks.
 func (r *run) preflight(ctx context.Context, in *inspection) ([]finding.Finding, error) {
 	ignore := []string{"Token"}
-	if u := r.world.Upgrade; u != nil && u.UnderWay() || in.does(plan.Install, plan.UpgradeHactl) { // in an upgrade, versions change meanwhile
+	if u := r.input.Upgrade; u != nil && u.UnderWay() || in.does(plan.Install, plan.UpgradeHactl) { // in an upgrade, versions change meanwhile
 		ignore = append(ignore, later...)
 	}
 	if in.does(plan.Restore) { // the backup has the files that the configuration names, and no node may hold up a restore

@@ -49,8 +49,8 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 	if err := os.WriteFile(file.Path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{Wish: plan.Wish{Cluster: c}, Parallel: 2, Host: func(m config.Machine) Host { return station{n, m.Name} }}
-	n.run = &run{Config: cfg, machines: map[string]machine{}, world: plan.World{Machines: map[string]plan.Facts{}}, board: newBoard(io.Discard, c, true), result: newResult(cfg)}
+	cfg := Config{Desired: plan.Desired{Cluster: c}, Parallel: 2, Host: func(m config.Machine) Host { return station{n, m.Name} }}
+	n.run = &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Machines: map[string]plan.Facts{}}, board: newBoard(io.Discard, c, true), result: newResult(cfg)}
 	n.add(c.Machines())
 	var tasks []plan.Task
 	for _, m := range c.Machines() {
@@ -60,7 +60,7 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 			tasks = append(tasks, plan.Task{Machine: m.Name, Action: plan.Reconfigure})
 		}
 		if !isNew(m.Name) {
-			n.world.Machines[m.Name] = plan.Facts{Role: role, Current: true}
+			n.input.Machines[m.Name] = plan.Facts{Role: role, Current: true}
 			continue
 		}
 		tasks = append(tasks, plan.Task{Machine: m.Name, Action: plan.Install, Packages: []plan.Package{{Name: plan.Hactl, File: file}}}, plan.Task{Machine: m.Name, Action: join})

@@ -58,7 +58,7 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 		m := machine{host: &c.diary, progress: io.Discard}
 		r := &run{machines: map[string]machine{"m1": m}}
 		r.Cluster, r.Flags.ReleaseURL = &config.Cluster{Masters: []config.Master{{Name: "m1"}}}, c.url
-		r.world.Wish = r.Wish
+		r.input.Desired = r.Desired
 		err := r.upgradeNode(t.Context(), m, plan.Task{
 			Machine: "w1", Action: plan.UpgradeNode, Kubelet: "v1.37.4", Download: true,
 			Packages: []plan.Package{{Name: plan.Hactl, File: plan.File{Path: "hactl.deb"}}, {Name: plan.Node, File: plan.File{Path: "node.deb"}}},

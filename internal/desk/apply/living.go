@@ -15,20 +15,20 @@ import (
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
-// seekLife looks for a running cluster before one is created or restored. It asks those who are meant to reach the
+// findRunningCluster looks for a running cluster before one is created or restored. It asks those who are meant to reach the
 // API, because a firewall keeps new machines away from the old ones.
-func (r *run) seekLife(ctx context.Context) error {
-	if r.Adopt != "" || r.Backup == nil && r.world.Lead() != "" {
+func (r *run) findRunningCluster(ctx context.Context) error {
+	if r.Adopt != "" || r.Backup == nil && r.input.Lead() != "" {
 		return nil
 	}
 	workers := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool {
-		return r.Backup == nil || r.world.Machines[m.Name].Role != plan.Worker
+		return r.Backup == nil || r.input.Machines[m.Name].Role != plan.Worker
 	})
 	var mu sync.Mutex
 	see := func(s plan.Sighting) {
 		mu.Lock()
 		defer mu.Unlock()
-		r.world.Sightings = append(r.world.Sightings, s)
+		r.input.Sightings = append(r.input.Sightings, s)
 	}
 	_ = each(r.Parallel, workers, func(m config.Machine) error {
 		if addresses, reaches := r.machines[m.Name].reachesAPI(ctx); reaches {
@@ -38,7 +38,7 @@ func (r *run) seekLife(ctx context.Context) error {
 	})
 	for i, path := range r.Kubeconfigs {
 		// Once the file's masters run, the control-plane endpoint may be theirs.
-		hosts, ca := kubeconfig.Living(ctx, path, r.world.Lead() == "")
+		hosts, ca := kubeconfig.Living(ctx, path, r.input.Lead() == "")
 		for _, host := range hosts {
 			see(plan.Sighting{Kubeconfig: path, Replaced: i == 0, CA: ca, Addresses: []string{host}})
 		}

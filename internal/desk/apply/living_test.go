@@ -61,7 +61,7 @@ func TestARestoreAsksTheWorkersWhetherTheClusterLives(t *testing.T) {
 		}
 		cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.1.11}], workers: [{name: w1, address: 10.0.0.21}]")
 		_, err := Run(t.Context(), Config{
-			Wish: plan.Wish{Cluster: cluster, Backup: &plan.Backup{Cluster: "prod", Masters: []string{"10.0.0.11"}}}, Host: host, Progress: io.Discard,
+			Desired: plan.Desired{Cluster: cluster, Backup: &plan.Backup{Cluster: "prod", Masters: []string{"10.0.0.11"}}}, Host: host, Progress: io.Discard,
 			Caution: func(string) (bool, error) { return false, nil },
 		})
 		want := map[bool]string{true: "w1: cluster prod is alive: this worker reaches it, through 10.0.0.11", false: "it was not confirmed"}
@@ -77,7 +77,7 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 		have []string
 		join remote.Command
 	)
-	cfg := Config{Wish: plan.Wish{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2, Host: func(m config.Machine) Host {
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2, Host: func(m config.Machine) Host {
 		return answers(func(c remote.Command) string {
 			mu.Lock()
 			defer mu.Unlock()
@@ -91,7 +91,7 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 	}}
 	both := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}]")
 	stage := plan.Stage{Share: []string{"m1"}, Tasks: []plan.Task{{Machine: "m2", Action: plan.JoinMaster, Config: both}}}
-	r := &run{Config: cfg, machines: map[string]machine{}, world: plan.World{Wish: cfg.Wish}, board: newBoard(io.Discard, both, true), result: newResult(cfg)}
+	r := &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, board: newBoard(io.Discard, both, true), result: newResult(cfg)}
 	r.add(both.Machines())
 	r.result.planned(&plan.Plan{Stages: []plan.Stage{stage}})
 	if err := r.runStage(t.Context(), stage); err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || join.Lease == 0 {
@@ -107,7 +107,7 @@ func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
 	cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]")
 	var forgotten []string
 	cfg := Config{
-		Wish: plan.Wish{Cluster: cluster}, Parallel: 1, Forget: func(name string) { forgotten = append(forgotten, name) },
+		Desired: plan.Desired{Cluster: cluster}, Parallel: 1, Forget: func(name string) { forgotten = append(forgotten, name) },
 		Host: func(config.Machine) Host { return unreachable{} },
 	}
 	p := &plan.Plan{Reassigned: []string{"shop"}}

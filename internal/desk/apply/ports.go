@@ -36,7 +36,7 @@ func (r *run) newPortTrial(all []*inspection) *portTrial {
 	}
 	var worker *inspection
 	for _, in := range all {
-		switch f := r.world.Machines[in.of.Name]; {
+		switch f := r.input.Machines[in.of.Name]; {
 		case in.of.Master:
 			p.hubs = append(p.hubs, in)
 		case r.Backup != nil:

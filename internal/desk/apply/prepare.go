@@ -64,7 +64,7 @@ func (r *run) inspections() (all []*inspection) {
 	for _, m := range r.Cluster.Machines() {
 		if r.plan.Skipped[m.Name] == "" {
 			in := &inspection{machine: r.machines[m.Name], of: m, tasks: tasks[m.Name]}
-			in.isNew = r.world.Machines[m.Name].Role == plan.None && in.does(plan.Bootstrap, plan.JoinMaster, plan.JoinWorker, plan.Restore)
+			in.isNew = r.input.Machines[m.Name].Role == plan.None && in.does(plan.Bootstrap, plan.JoinMaster, plan.JoinWorker, plan.Restore)
 			all = append(all, in)
 		}
 	}

@@ -47,7 +47,7 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 	case plan.UpgradeNode:
 		return r.upgradeNode(ctx, m, t)
 	case plan.Remove:
-		return r.remove(ctx, m, r.world.Machines[t.Machine])
+		return r.remove(ctx, m, r.input.Machines[t.Machine])
 	case plan.Forget:
 		return r.forget(ctx, t.Machine)
 	case plan.AdoptPlan:
@@ -116,7 +116,7 @@ func (r *run) upgradeFlags(ofHactl bool) []string {
 
 func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) error {
 	from := "/usr/libexec/hactl/kube"
-	if len(t.Packages) == 0 && r.world.Machines[t.Machine].Installed[plan.Kube] != t.Kubernetes {
+	if len(t.Packages) == 0 && r.input.Machines[t.Machine].Installed[plan.Kube] != t.Kubernetes {
 		dir, err := r.download(ctx, m, t.Kubernetes)
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ func (r *run) forget(ctx context.Context, name string) error {
 	if _, err := r.lead().call(ctx, nil, "forget_node", r.kubectl(), name); err != nil {
 		return err
 	}
-	if s := r.world.Status; s == nil || !slices.ContainsFunc(s.Etcd.Members, func(m status.Member) bool { return m.Name == name }) {
+	if s := r.input.Status; s == nil || !slices.ContainsFunc(s.Etcd.Members, func(m status.Member) bool { return m.Name == name }) {
 		return nil
 	}
 	return r.lead().do(ctx, "etcd", "member", "remove", "--yes", name)

@@ -25,7 +25,7 @@ func (r *run) admit(ctx context.Context, s plan.Stage) error {
 
 // newMasterToken returns the token with which masters meet.
 func (r *run) newMasterToken(ctx context.Context) ([]byte, error) {
-	if r.world.Lead() == "" {
+	if r.input.Lead() == "" {
 		return []byte(pki.NewToken(time.Now().Add(24*time.Hour)) + "\n"), nil
 	}
 	read := func() ([]byte, error) { return r.lead().output(ctx, "cat", r.Cluster.Token.File) }

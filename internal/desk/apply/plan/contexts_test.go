@@ -7,9 +7,9 @@ import (
 )
 
 func TestAContextDoesNotSilentlyMeanAnotherCluster(t *testing.T) {
-	anew := func(w *World) { elsewhere(w); w.Backup, w.Cluster.Workers = nil, nil }
-	rolledBack := func(w *World) { w.Backup = &Backup{Cluster: "prod", CA: w.Machines["m1"].CA} }
-	kubeadms := func(w *World) {
+	anew := func(w *Input) { elsewhere(w); w.Backup, w.Cluster.Workers = nil, nil }
+	rolledBack := func(w *Input) { w.Backup = &Backup{Cluster: "prod", CA: w.Machines["m1"].CA} }
+	kubeadms := func(w *Input) {
 		ca := w.Machines["w1"].CA
 		byKubeadm(AdoptApply)(w)
 		w.change(func(f *Facts) { f.CA = ca }, "m1", "m2", "m3")
@@ -17,17 +17,17 @@ func TestAContextDoesNotSilentlyMeanAnotherCluster(t *testing.T) {
 	const none, same, other = "no context", "the same keys", "other keys"
 	for _, c := range []struct {
 		name           string
-		situation      func(*World)
+		situation      func(*Input)
 		context        string
 		refusal, doubt string
 	}{
-		{"a change", func(*World) {}, same, "", ""},
-		{"a change", func(*World) {}, other, "m1: it has other keys than context shop", ""},
+		{"a change", func(*Input) {}, same, "", ""},
+		{"a change", func(*Input) {}, other, "m1: it has other keys than context shop", ""},
 		{"an adoption", kubeadms, same, "", ""},
 		{"an adoption", kubeadms, other, "m1: it has other keys than context shop", ""},
 		{"empty masters", anew, none, "", ""},
 		{"empty masters", anew, same, "", "the context will mean a new, empty one"},
-		{"all masters are replaced", func(w *World) { anew(w); w.Prune = true }, none, "", "--prune replaces nothing"},
+		{"all masters are replaced", func(w *Input) { anew(w); w.Prune = true }, none, "", "--prune replaces nothing"},
 		{"a restore", elsewhere, same, "", ""},
 		{"a restore", elsewhere, other, "", "the context will mean the restored cluster"},
 		{"a restore in place", rolledBack, other, "", "the context will mean the restored cluster"},

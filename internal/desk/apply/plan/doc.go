@@ -1,7 +1,7 @@
-// Package plan decides what hactl apply does. It is pure: Make turns a World, which is the file and what
+// Package plan decides what hactl apply does. It is pure: Make turns an Input, which is the file and what
 // the machines have said, into a Plan.
 //
-// world.go has the input, refuse.go and living.go the safety rules, plan.go the order of the stages, masters.go and
+// input.go has the input, refuse.go and living.go the safety rules, plan.go the order of the stages, masters.go and
 // workers.go their tasks, replace.go those that exchange masters, adopt.go those for a kubeadm cluster,
 // settings.go lists what changes, and catalog.go chooses packages.
 //

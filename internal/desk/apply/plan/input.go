@@ -6,9 +6,9 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// World is everything on which a plan depends.
-type World struct {
-	Wish
+// Input is everything on which a plan depends.
+type Input struct {
+	Desired
 	// Machines are those of the file and the Departed, by name.
 	Machines map[string]Facts
 	Status   *status.Report  // nil: there is no cluster, or it did not answer
@@ -19,8 +19,8 @@ type World struct {
 	Sightings []Sighting
 }
 
-// Wish is what the user has asked for.
-type Wish struct {
+// Desired is what the user has asked for.
+type Desired struct {
 	Cluster      *config.Cluster
 	NamesVersion bool // the file has kubernetes.version
 	Packages     Catalog
@@ -104,7 +104,7 @@ type Facts struct {
 func (f Facts) inControlPlane() bool { return (f.Role == Master || f.Role == Spare) && !f.Left }
 
 // Lead returns the master that is asked about the cluster, and runs commands for it; empty: there is none yet.
-func (w World) Lead() (name string) {
+func (w Input) Lead() (name string) {
 	best := 0
 	for _, m := range w.Cluster.Masters {
 		f, rank := w.Machines[m.Name], 1
@@ -122,7 +122,7 @@ func (w World) Lead() (name string) {
 }
 
 // Departed returns the machines that a master's cluster.yaml has, and the file does not.
-func (w World) Departed() (departed []config.Machine) {
+func (w Input) Departed() (departed []config.Machine) {
 	if w.Backup != nil {
 		return nil
 	}
@@ -146,13 +146,13 @@ func (w World) Departed() (departed []config.Machine) {
 	return departed
 }
 
-func (w World) hasQuorum() bool { return w.Status != nil && w.Status.Etcd.Quorum == status.Yes }
+func (w Input) hasQuorum() bool { return w.Status != nil && w.Status.Etcd.Quorum == status.Yes }
 
 // Reason marks the maintenance that apply has begun.
 const Reason = "hactl apply upgrades this node"
 
 // maintenance reports whether a machine is in apply's own maintenance, or in somebody else's.
-func (w World) maintenance(name string) (own, other bool) {
+func (w Input) maintenance(name string) (own, other bool) {
 	if w.Status != nil {
 		for _, m := range w.Status.Maintenance {
 			if m.Machine == name {

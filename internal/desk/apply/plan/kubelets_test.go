@@ -10,23 +10,23 @@ import (
 )
 
 // serve makes the masters run a version, and the file name it.
-func (w *World) serve(version string) {
+func (w *Input) serve(version string) {
 	w.Cluster.Kubernetes.Version = version
 	w.change(func(f *Facts) { f.Kubernetes, f.Config = version, w.Cluster }, "m1", "m2", "m3")
 }
 
 func TestKubeletsFollowTheMasters(t *testing.T) {
 	const download, restart = "download kubelet v1.36.4, ", "restart the kubelet"
-	type changes = []func(*World)
-	serve := func(version string) func(*World) { return func(w *World) { w.serve(version) } }
-	want := func(version string) func(*World) { return func(w *World) { w.Cluster.Kubernetes.Version = version } }
-	has := func(k Kubelets) func(*World) {
-		return func(w *World) { w.change(func(f *Facts) { f.Kubelets = k }, "w1") }
+	type changes = []func(*Input)
+	serve := func(version string) func(*Input) { return func(w *Input) { w.serve(version) } }
+	want := func(version string) func(*Input) { return func(w *Input) { w.Cluster.Kubernetes.Version = version } }
+	has := func(k Kubelets) func(*Input) {
+		return func(w *Input) { w.change(func(f *Facts) { f.Kubelets = k }, "w1") }
 	}
-	offer := func(name string) func(*World) { return func(w *World) { w.offer(name + "_amd64.deb") } }
+	offer := func(name string) func(*Input) { return func(w *Input) { w.offer(name + "_amd64.deb") } }
 	patched, downloaded := serve("v1.36.4"), has(Kubelets{Downloaded: "v1.36.4"})
-	empty, keep, finalize := func(w *World) { w.erase("w1") }, func(w *World) { w.KeepKubelets = true }, func(w *World) { w.Finalize = true }
-	drained := func(w *World) { w.Status.Maintenance = []status.Maintenance{{Machine: "w1", Reason: Reason}} }
+	empty, keep, finalize := func(w *Input) { w.erase("w1") }, func(w *Input) { w.KeepKubelets = true }, func(w *Input) { w.Finalize = true }
+	drained := func(w *Input) { w.Status.Maintenance = []status.Maintenance{{Machine: "w1", Reason: Reason}} }
 	for name, c := range map[string]struct {
 		changes        changes
 		about, kubelet string // of w1's first task
@@ -51,7 +51,7 @@ func TestKubeletsFollowTheMasters(t *testing.T) {
 		"a new worker":               {changes{patched, empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.36.4", "v1.36.4", false},
 		"a new one, of an older API": {changes{serve("v1.35.4"), empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.35.4", "v1.35.4", false},
 		"a new one, no downloads":    {changes{patched, empty, keep}, "install hactl v0.3.0, hactl-node v1.36.3", "", true},
-		"one that had left":          {changes{patched, func(w *World) { w.change(func(f *Facts) { f.Left = true }, "w1") }}, "download kubelet v1.36.4", "v1.36.4", false},
+		"one that had left":          {changes{patched, func(w *Input) { w.change(func(f *Facts) { f.Left = true }, "w1") }}, "download kubelet v1.36.4", "v1.36.4", false},
 	} {
 		w := running(t)
 		for _, change := range c.changes {
@@ -74,18 +74,18 @@ func TestKubeletsFollowTheMasters(t *testing.T) {
 func TestAReleaseThatARuntimeIsTooOldFor(t *testing.T) {
 	const refused, untested = "w1: Kubernetes v1.38.0 does not support its container runtime, containerd://1.7.24", "and not with v1.38"
 	for name, c := range map[string]struct {
-		change func(*World)
+		change func(*Input)
 		want   string // in the error, or else in the notes
 	}{
-		"before the masters go": {func(*World) {}, refused},
-		"or the kubelets":       {func(w *World) { w.serve("v1.38.0") }, refused},
-		"or it joins":           {func(w *World) { w.serve("v1.38.0"); w.erase("w1") }, refused},
-		"the user insists":      {func(w *World) { w.AnyRuntime = true }, untested},
-		"it already runs one": {func(w *World) {
+		"before the masters go": {func(*Input) {}, refused},
+		"or the kubelets":       {func(w *Input) { w.serve("v1.38.0") }, refused},
+		"or it joins":           {func(w *Input) { w.serve("v1.38.0"); w.erase("w1") }, refused},
+		"the user insists":      {func(w *Input) { w.AnyRuntime = true }, untested},
+		"it already runs one": {func(w *Input) {
 			w.serve("v1.38.1")
 			w.change(func(f *Facts) { f.Kubelets.Downloaded = "v1.38.0" }, "w1")
 		}, "[]"},
-		"a patch release before": {func(w *World) { w.Cluster.Kubernetes.Version = "v1.37.4" }, "[]"},
+		"a patch release before": {func(w *Input) { w.Cluster.Kubernetes.Version = "v1.37.4" }, "[]"},
 	} {
 		w := running(t)
 		w.serve("v1.37.3")

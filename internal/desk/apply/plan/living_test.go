@@ -8,32 +8,32 @@ import (
 )
 
 // elsewhere makes the file's masters empty machines at new addresses. The workers are still the old cluster's.
-func elsewhere(w *World) {
+func elsewhere(w *Input) {
 	w.Backup = &Backup{ID: "prod-1", Cluster: "prod", CA: w.Machines["w1"].CA, Masters: []string{"10.0.0.11", "10.0.0.12", "10.0.0.13"}}
 	w.Cluster.Masters, w.Status = numbered(1, 2, 3), nil
 	w.erase("m1", "m2", "m3")
 }
 
-func practising(w *World) { elsewhere(w); w.Cluster = w.Cluster.ForPractice() }
+func practising(w *Input) { elsewhere(w); w.Cluster = w.Cluster.ForPractice() }
 
 // Each case is refused. Its mutant overlooks the one fact that tells, and plans to go on.
 func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 	old := []string{"10.0.0.11"}
-	sees := func(s Sighting) func(*World) {
-		return func(w *World) {
+	sees := func(s Sighting) func(*Input) {
+		return func(w *Input) {
 			s.CA, s.Addresses = w.Machines["w1"].CA, old
 			w.Sightings = []Sighting{s}
 		}
 	}
-	allReplaced := func(w *World) { elsewhere(w); w.Backup, w.Cluster.Workers, w.Prune = nil, nil, true }
-	restoredElsewhere := func(w *World) {
+	allReplaced := func(w *Input) { elsewhere(w); w.Backup, w.Cluster.Workers, w.Prune = nil, nil, true }
+	restoredElsewhere := func(w *Input) {
 		masters := w.clone().Machines
 		elsewhere(w)
 		w.Machines = masters
 	}
-	productionsMaster := func(w *World) { w.Machines["m3"] = running(t).Machines["m3"] }
+	productionsMaster := func(w *Input) { w.Machines["m3"] = running(t).Machines["m3"] }
 	for name, c := range map[string]struct {
-		situation, fact func(*World)
+		situation, fact func(*Input)
 		want            string
 	}{
 		"a worker reaches it":                 {elsewhere, sees(Sighting{Worker: "w2"}), "w2: cluster prod is alive"},
@@ -43,10 +43,10 @@ func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 		"all masters are replaced":            {allReplaced, sees(Sighting{Kubeconfig: "k", Replaced: true}), "k reaches it"},
 		"the same with another kubeconfig":    {allReplaced, sees(Sighting{Kubeconfig: "k"}), "k reaches it"},
 		"a practice lists a real master":      {practising, productionsMaster, "m3: it is a master of the real cluster"},
-		"a practice has a real one's address": {practising, func(w *World) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address"},
-		"a practice leaves a real one out":    {practising, func(w *World) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without"},
+		"a practice has a real one's address": {practising, func(w *Input) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address"},
+		"a practice leaves a real one out":    {practising, func(w *Input) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without"},
 		"a copy gets the real file": {
-			func(*World) {}, func(w *World) { w.change(func(f *Facts) { f.Config = f.Config.ForPractice() }, "m1", "m2", "m3") }, "m1: it is a master of a practice copy",
+			func(*Input) {}, func(w *Input) { w.change(func(f *Facts) { f.Config = f.Config.ForPractice() }, "m1", "m2", "m3") }, "m1: it is a master of a practice copy",
 		},
 	} {
 		w := running(t)
@@ -64,18 +64,18 @@ func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 func TestWhatARestoreAsks(t *testing.T) {
 	const restore = "install m1 m2 m3; restore m1 m2 m3"
 	for name, c := range map[string]struct {
-		change            func(*World)
+		change            func(*Input)
 		want              string
 		question, caution bool
 	}{
-		"the same addresses": {change: func(w *World) { elsewhere(w); w.Cluster = parse(t) }, want: restore + "; join-worker w1 w2"},
+		"the same addresses": {change: func(w *Input) { elsewhere(w); w.Cluster = parse(t) }, want: restore + "; join-worker w1 w2"},
 		"other addresses":    {change: elsewhere, want: restore + "; join-worker w1 w2", caution: true},
 		"a practice":         {change: practising, want: restore},
-		"a namesake with other keys lives": {want: restore + "; join-worker w1 w2", caution: true, change: func(w *World) {
+		"a namesake with other keys lives": {want: restore + "; join-worker w1 w2", caution: true, change: func(w *Input) {
 			elsewhere(w)
 			w.Sightings = []Sighting{{Kubeconfig: "k", CA: newCA(t), Addresses: []string{"10.9.9.9"}}}
 		}},
-		"a living cluster is rolled back": {want: "restore m1 m2 m3; join-worker w1 w2", question: true, change: func(w *World) {
+		"a living cluster is rolled back": {want: "restore m1 m2 m3; join-worker w1 w2", question: true, change: func(w *Input) {
 			w.Backup = &Backup{Cluster: "prod", CA: w.Machines["w1"].CA}
 			w.Sightings = []Sighting{{Worker: "w1", Addresses: []string{"10.0.0.9", "10.0.0.12"}}, {Kubeconfig: "k", Replaced: true, Addresses: []string{"10.0.0.11"}}}
 		}},

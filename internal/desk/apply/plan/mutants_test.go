@@ -10,7 +10,7 @@ import (
 
 // harm carries out a plan in thought, in the world as it really is, and returns the first rule that it breaks.
 // The cluster is the one with m1's keys.
-func harm(w *World, p *Plan) string {
+func harm(w *Input, p *Plan) string {
 	m1 := w.Machines["m1"]
 	binaries, api := m1.Kubernetes, m1.Kubernetes
 	if m1.Emulated != "" {
@@ -59,27 +59,27 @@ func TestMutantsAreCaught(t *testing.T) {
 		tooNew   = "a kubelet is newer than the API"
 		beside   = "it goes on beside a master that is down"
 	)
-	on := func(do func(*Facts), names ...string) func(*World) { return func(w *World) { w.change(do, names...) } }
-	onMasters := func(do func(*Facts)) func(*World) { return on(do, "m1", "m2", "m3") }
-	newSetting := func(w *World) { w.Cluster.Etcd.Quota *= 2 }
+	on := func(do func(*Facts), names ...string) func(*Input) { return func(w *Input) { w.change(do, names...) } }
+	onMasters := func(do func(*Facts)) func(*Input) { return on(do, "m1", "m2", "m3") }
+	newSetting := func(w *Input) { w.Cluster.Etcd.Quota *= 2 }
 	otherCA := newCA(t)
-	otherKeys := func(name string) func(*World) { return on(func(f *Facts) { f.CA = otherCA }, name) }
-	sameKeys := func(w *World) { w.change(func(f *Facts) { f.CA = w.Machines["m1"].CA }, "m2", "w2") }
-	lessWorkers := func(w *World) { w.Cluster.Workers = w.Cluster.Workers[:1] }
-	prune := func(w *World) { w.Prune = true }
+	otherKeys := func(name string) func(*Input) { return on(func(f *Facts) { f.CA = otherCA }, name) }
+	sameKeys := func(w *Input) { w.change(func(f *Facts) { f.CA = w.Machines["m1"].CA }, "m2", "w2") }
+	lessWorkers := func(w *Input) { w.Cluster.Workers = w.Cluster.Workers[:1] }
+	prune := func(w *Input) { w.Prune = true }
 	m3Down := on(func(f *Facts) { *f = Facts{Down: true} }, "m3")
-	emulating := func(w *World) {
+	emulating := func(w *Input) {
 		w.wantNext()
 		onMasters(func(f *Facts) { f.Kubernetes, f.Emulated, f.Config = "v1.37.3", "v1.36.3", w.Cluster })(w)
 	}
-	patch := func(w *World) {
+	patch := func(w *Input) {
 		w.Cluster.Kubernetes.Version = "v1.36.4"
 		w.offer("hactl-kube_1.36.4_amd64.deb", "hactl-node_1.36.4_amd64.deb")
 	}
-	type changes = []func(*World)
+	type changes = []func(*Input)
 	for name, c := range map[string]struct {
 		truth changes
-		lie   func(*World)
+		lie   func(*Input)
 		want  string
 	}{
 		"the cluster's name does not matter": {
@@ -93,19 +93,19 @@ func TestMutantsAreCaught(t *testing.T) {
 		"kubeadm's masters are empty":  {changes{byKubeadm("")}, onMasters(func(f *Facts) { f.Kubeadm = "" }), "a master of kubeadm is changed"},
 		"an adoption needs no commit":  {changes{newSetting, adopting("")}, onMasters(func(f *Facts) { f.Adopting = false }), "a master of kubeadm is changed"},
 		"workers know no cluster": {
-			changes{func(w *World) { w.erase("m1", "m2", "m3") }}, func(w *World) { w.erase("w1", "w2") }, "a second cluster is created",
+			changes{func(w *Input) { w.erase("m1", "m2", "m3") }}, func(w *Input) { w.erase("w1", "w2") }, "a second cluster is created",
 		},
 		"a worker that the file lacks goes": {changes{lessWorkers}, prune, unasked},
-		"a master that the file lacks goes": {changes{func(w *World) { w.Cluster.Masters = w.Cluster.Masters[:2] }}, prune, unasked},
-		"there is no quorum to keep":        {changes{newSetting}, func(w *World) { w.Status.Etcd.Quorum = status.No }, together},
+		"a master that the file lacks goes": {changes{func(w *Input) { w.Cluster.Masters = w.Cluster.Masters[:2] }}, prune, unasked},
+		"there is no quorum to keep":        {changes{newSetting}, func(w *Input) { w.Status.Etcd.Quorum = status.No }, together},
 		"no master serves":                  {changes{newSetting}, onMasters(func(f *Facts) { f.Running = false }), together},
 		"the masters have the patch":        {changes{patch}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
-		"also without a package":            {changes{func(w *World) { w.Cluster.Kubernetes.Version = "v1.36.4" }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
-		"the masters have the release":      {changes{(*World).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
-		"the old format takes one step":     {changes{(*World).wantNext, func(w *World) { w.Cluster.APIVersion = config.V1Alpha1 }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
+		"also without a package":            {changes{func(w *Input) { w.Cluster.Kubernetes.Version = "v1.36.4" }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
+		"the masters have the release":      {changes{(*Input).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
+		"the old format takes one step":     {changes{(*Input).wantNext, func(w *Input) { w.Cluster.APIVersion = config.V1Alpha1 }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
 		"nothing is emulated":               {changes{emulating}, onMasters(func(f *Facts) { f.Emulated = "" }), tooNew},
-		"a master that is down is left out": {changes{newSetting, m3Down}, func(w *World) { w.Without = []string{"m3"} }, beside},
-		"a master that is down is new":      {changes{m3Down}, func(w *World) { w.erase("m3") }, beside},
+		"a master that is down is left out": {changes{newSetting, m3Down}, func(w *Input) { w.Without = []string{"m3"} }, beside},
+		"a master that is down is new":      {changes{m3Down}, func(w *Input) { w.erase("m3") }, beside},
 	} {
 		for _, mutated := range []bool{false, true} {
 			truth, told := running(t), running(t)

@@ -107,7 +107,7 @@ func (p *Plan) note(format string, args ...any) {
 
 // planner is a plan being made.
 type planner struct {
-	World
+	Input
 	*Plan
 	lead     string
 	machines []config.Machine // those of the file that take part
@@ -120,8 +120,8 @@ type planner struct {
 }
 
 // Make returns the plan, or an error that joins a *Fault for each reason why there is none.
-func Make(w World) (*Plan, error) {
-	p := &planner{World: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead(), joined: map[string]bool{}}
+func Make(w Input) (*Plan, error) {
+	p := &planner{Input: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead(), joined: map[string]bool{}}
 	p.chooseMachines()
 	p.chooseVersions()
 	if p.Adopt == "" {

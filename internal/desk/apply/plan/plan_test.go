@@ -39,8 +39,8 @@ func newCA(t *testing.T) []byte {
 }
 
 // running returns a cluster that is what its file says.
-func running(t *testing.T) *World {
-	w := &World{Wish: Wish{Cluster: parse(t), NamesVersion: true}, Machines: map[string]Facts{}, Status: &status.Report{Etcd: status.Etcd{Quorum: status.Yes}}}
+func running(t *testing.T) *Input {
+	w := &Input{Desired: Desired{Cluster: parse(t), NamesVersion: true}, Machines: map[string]Facts{}, Status: &status.Report{Etcd: status.Etcd{Quorum: status.Yes}}}
 	w.offer("hactl_0.3.0_amd64.deb", "hactl-kube_1.36.3_amd64.deb", "hactl-node_1.36.3_amd64.deb", "hactl-9.0.0-1.x86_64.rpm")
 	ca := newCA(t)
 	for _, m := range w.Cluster.Machines() {
@@ -60,20 +60,20 @@ func bare(name string) Facts {
 	return Facts{BootID: name, Arch: "amd64", Format: "deb", Systemd: true, Free: 1 << 30}
 }
 
-func (w *World) offer(names ...string) {
+func (w *Input) offer(names ...string) {
 	for _, name := range names {
 		p, _ := PackageOf(File{Path: name, Size: 1 << 20})
 		w.Packages = append(w.Packages, p)
 	}
 }
 
-func (w *World) erase(names ...string) {
+func (w *Input) erase(names ...string) {
 	for _, name := range names {
 		w.Machines[name] = bare(name)
 	}
 }
 
-func (w *World) change(do func(*Facts), names ...string) {
+func (w *Input) change(do func(*Facts), names ...string) {
 	for _, name := range names {
 		f := w.Machines[name]
 		do(&f)
@@ -81,14 +81,14 @@ func (w *World) change(do func(*Facts), names ...string) {
 	}
 }
 
-func (w *World) wantNext() {
+func (w *Input) wantNext() {
 	w.Cluster.Kubernetes.Version = "v1.37.3"
 	w.offer("hactl-kube_1.37.3_amd64.deb", "hactl-node_1.37.3_amd64.deb")
 }
 
 // byKubeadm makes the cluster one of kubeadm, and the wish a step of its adoption.
-func byKubeadm(step Action) func(*World) {
-	return func(w *World) {
+func byKubeadm(step Action) func(*Input) {
+	return func(w *Input) {
 		w.erase("m1", "m2", "m3", "w1", "w2")
 		w.change(func(f *Facts) { f.Kubeadm = "v1.36.3" }, "m1", "m2", "m3")
 		w.Adopt = step
@@ -96,8 +96,8 @@ func byKubeadm(step Action) func(*World) {
 }
 
 // adopting is byKubeadm for a cluster that can still go back.
-func adopting(step Action) func(*World) {
-	return func(w *World) {
+func adopting(step Action) func(*Input) {
+	return func(w *Input) {
 		w.change(func(f *Facts) { f.Adopting = true }, "m1", "m2", "m3")
 		w.Adopt = step
 	}
@@ -130,13 +130,13 @@ func outline(p *Plan) string {
 func TestPlans(t *testing.T) {
 	const inTurn = "reconfigure m1; reconfigure m2; reconfigure m3"
 	for name, c := range map[string]struct {
-		change func(*World)
+		change func(*Input)
 		want   string
 	}{
-		"unchanged":                        {func(*World) {}, ""},
-		"no version means the running one": {func(w *World) { w.wantNext(); w.NamesVersion = false }, ""},
+		"unchanged":                        {func(*Input) {}, ""},
+		"no version means the running one": {func(w *Input) { w.wantNext(); w.NamesVersion = false }, ""},
 		"bare machines": {
-			func(w *World) { w.erase("m1", "m2", "m3", "w1", "w2") },
+			func(w *Input) { w.erase("m1", "m2", "m3", "w1", "w2") },
 			"install m1 m2 m3 w1 w2; bootstrap m1 m2 m3; join-worker w1 w2",
 		},
 		"an adoption's plan":             {byKubeadm(AdoptPlan), "install m1; adopt-plan m1"},
@@ -144,35 +144,35 @@ func TestPlans(t *testing.T) {
 		"an undo":                        {adopting(AdoptUndo), "adopt-undo m1 m2 m3"},
 		"nothing to undo":                {byKubeadm(AdoptUndo), ""},
 		"a commit":                       {adopting(AdoptCommit), "adopt-commit m1 m2 m3"},
-		"nothing to commit":              {func(w *World) { w.Adopt = AdoptCommit }, ""},
-		"a setting":                      {func(w *World) { w.Cluster.Etcd.Quota *= 2 }, inTurn},
-		"a setting without a quorum":     {func(w *World) { w.Cluster.Etcd.Quota *= 2; w.Status.Etcd.Quorum = status.No }, "reconfigure m1 m2 m3"},
-		"an interrupted master":          {func(w *World) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
-		"the first master lost its disk": {func(w *World) { w.erase("m1") }, "install m1; join-master m1"},
-		"a worker is down":               {func(w *World) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
-		"a worker less":                  {func(w *World) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
-		"pruned":                         {func(w *World) { w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true }, "remove w2; " + inTurn},
-		"pruned, and the machine is another cluster's now": {func(w *World) {
+		"nothing to commit":              {func(w *Input) { w.Adopt = AdoptCommit }, ""},
+		"a setting":                      {func(w *Input) { w.Cluster.Etcd.Quota *= 2 }, inTurn},
+		"a setting without a quorum":     {func(w *Input) { w.Cluster.Etcd.Quota *= 2; w.Status.Etcd.Quorum = status.No }, "reconfigure m1 m2 m3"},
+		"an interrupted master":          {func(w *Input) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
+		"the first master lost its disk": {func(w *Input) { w.erase("m1") }, "install m1; join-master m1"},
+		"a worker is down":               {func(w *Input) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
+		"a worker less":                  {func(w *Input) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
+		"pruned":                         {func(w *Input) { w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true }, "remove w2; " + inTurn},
+		"pruned, and the machine is another cluster's now": {func(w *Input) {
 			w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
 			w.change(func(f *Facts) { f.CA = newCA(t) }, "w2")
 		}, "forget w2; " + inTurn},
-		"a new hactl":                {func(w *World) { w.offer("hactl_0.4.0~git1.gabc_amd64.deb") }, "upgrade-hactl m1; join-worker w1; join-worker w2"},
-		"an older hactl":             {func(w *World) { w.Packages = nil; w.offer("hactl_0.3.0~git1.gabc_amd64.deb") }, ""},
-		"kubelets wait for finalize": {(*World).wantNext, "upgrade-kubernetes m1; " + inTurn},
-		"also in the next run": {func(w *World) {
+		"a new hactl":                {func(w *Input) { w.offer("hactl_0.4.0~git1.gabc_amd64.deb") }, "upgrade-hactl m1; join-worker w1; join-worker w2"},
+		"an older hactl":             {func(w *Input) { w.Packages = nil; w.offer("hactl_0.3.0~git1.gabc_amd64.deb") }, ""},
+		"kubelets wait for finalize": {(*Input).wantNext, "upgrade-kubernetes m1; " + inTurn},
+		"also in the next run": {func(w *Input) {
 			w.wantNext()
 			w.change(func(f *Facts) { f.Kubernetes, f.Emulated, f.Config = "v1.37.3", "v1.36.3", w.Cluster }, "m1", "m2", "m3")
 		}, ""},
 		"finalized": {
-			func(w *World) { w.wantNext(); w.Finalize, w.Batch = true, 2 },
+			func(w *Input) { w.wantNext(); w.Finalize, w.Batch = true, 2 },
 			"upgrade-kubernetes m1; finalize m1; " + inTurn + "; upgrade-node w1 w2",
 		},
-		"a drained node comes first": {func(w *World) {
+		"a drained node comes first": {func(w *Input) {
 			w.change(func(f *Facts) { f.OldKubelet = true }, "w1")
 			w.Status.Maintenance = []status.Maintenance{{Machine: "w2", Reason: Reason}}
 		}, "upgrade-node w2; upgrade-node w1"},
 		"restore": {
-			func(w *World) {
+			func(w *Input) {
 				w.Backup = &Backup{Cluster: "prod", CA: w.Machines["w1"].CA}
 				w.erase("m1", "m2", "m3")
 			},
@@ -196,26 +196,26 @@ func TestPlans(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	on := func(name string, do func(*Facts)) func(*World) { return func(w *World) { w.change(do, name) } }
-	for want, falsify := range map[string]func(*World){
+	on := func(name string, do func(*Facts)) func(*Input) { return func(w *Input) { w.change(do, name) } }
+	for want, falsify := range map[string]func(*Input){
 		"w1: it is a worker of another cluster":         on("w1", func(f *Facts) { f.Cluster = "test" }),
 		"m1: it is a master of a kubeadm cluster":       byKubeadm(""),
 		"m1: its adoption is neither":                   adopting(""),
 		"m1: hactl has not taken it over":               byKubeadm(AdoptCommit),
-		"m3: kubeadm runs no API server":                func(w *World) { byKubeadm(AdoptApply)(w); w.erase("m3") },
+		"m3: kubeadm runs no API server":                func(w *Input) { byKubeadm(AdoptApply)(w); w.erase("m3") },
 		"m2: it has other keys than m1":                 on("m2", func(f *Facts) { f.CA = newCA(t) }),
 		"w2: it is the cluster's worker w9":             on("w2", func(f *Facts) { f.Name = "w9" }),
 		"m3: ssh leads to the same machine":             on("m3", func(f *Facts) { f.BootID = "m1" }),
 		"m3: this master does not answer":               on("m3", func(f *Facts) { *f = Facts{Down: true} }),
 		"m1: a restore was interrupted":                 on("m1", func(f *Facts) { f.Unfinished = "restore" }),
 		"w1: its disk has":                              on("w1", func(f *Facts) { *f = bare("w1"); f.Free = 0 }),
-		"none of the masters in the file":               func(w *World) { w.erase("m1", "m2", "m3") },
-		"m3: it is in the cluster, and not in the file": func(w *World) { w.Cluster.Masters[2].Name = "m4"; w.erase("m4") },
-		"the file names the older":                      func(w *World) { w.Cluster.Kubernetes.Version = "v1.35.4" },
-		"no quorum":                                     func(w *World) { w.erase("m2", "m3"); w.Status.Etcd.Quorum = status.No },
-		"does not report the cluster's status":          func(w *World) { w.Refresh, w.Status = true, nil },
-		"other keys than the backup":                    func(w *World) { w.Backup = &Backup{Cluster: "prod", CA: newCA(t)} },
-		"on their way to v1.36.9":                       func(w *World) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
+		"none of the masters in the file":               func(w *Input) { w.erase("m1", "m2", "m3") },
+		"m3: it is in the cluster, and not in the file": func(w *Input) { w.Cluster.Masters[2].Name = "m4"; w.erase("m4") },
+		"the file names the older":                      func(w *Input) { w.Cluster.Kubernetes.Version = "v1.35.4" },
+		"no quorum":                                     func(w *Input) { w.erase("m2", "m3"); w.Status.Etcd.Quorum = status.No },
+		"does not report the cluster's status":          func(w *Input) { w.Refresh, w.Status = true, nil },
+		"other keys than the backup":                    func(w *Input) { w.Backup = &Backup{Cluster: "prod", CA: newCA(t)} },
+		"on their way to v1.36.9":                       func(w *Input) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
 	} {
 		w := running(t)
 		falsify(w)

@@ -12,7 +12,7 @@ import (
 )
 
 // member returns the etcd member of a machine.
-func (w World) member(name string) (status.Member, bool) {
+func (w Input) member(name string) (status.Member, bool) {
 	if w.Status != nil {
 		for _, m := range w.Status.Etcd.Members {
 			if m.Name == name {
@@ -24,7 +24,7 @@ func (w World) member(name string) (status.Member, bool) {
 }
 
 // votes reports whether a machine is a healthy voter, which the cluster's tolerance depends on.
-func (w World) votes(name string) bool {
+func (w Input) votes(name string) bool {
 	m, _ := w.member(name)
 	return m.Reachable && m.Role != status.RoleLearner
 }

@@ -21,7 +21,7 @@ func numbered(numbers ...int) (masters []config.Master) {
 }
 
 // exchanging returns a healthy cluster with the masters before, and a file that has the masters after.
-func exchanging(t *testing.T, before, after []config.Master) *World {
+func exchanging(t *testing.T, before, after []config.Master) *Input {
 	w := running(t)
 	model := w.Machines["m1"]
 	model.Config.Masters = before
@@ -41,21 +41,21 @@ func exchanging(t *testing.T, before, after []config.Master) *World {
 	return w
 }
 
-func (w *World) setMember(m status.Member) {
+func (w *Input) setMember(m status.Member) {
 	w.dropMember(m.Name)
 	w.Status.Etcd.Members = append(w.Status.Etcd.Members, m)
 }
 
-func (w *World) dropMember(name string) {
+func (w *Input) dropMember(name string) {
 	w.Status.Etcd.Members = slices.DeleteFunc(w.Status.Etcd.Members, func(m status.Member) bool { return m.Name == name })
 }
 
-func (w *World) kill(name string) {
+func (w *Input) kill(name string) {
 	w.Machines[name] = Facts{Down: true}
 	w.setMember(status.Member{Name: name, Role: status.RoleVoter})
 }
 
-func (w *World) clone() *World {
+func (w *Input) clone() *Input {
 	c, report := *w, *w.Status
 	report.Etcd.Members = slices.Clone(report.Etcd.Members)
 	c.Machines, c.Status = maps.Clone(w.Machines), &report
@@ -63,7 +63,7 @@ func (w *World) clone() *World {
 }
 
 // tolerance is how many more masters may fail.
-func (w *World) tolerance() int {
+func (w *Input) tolerance() int {
 	voters, healthy := 0, 0
 	for _, m := range w.Status.Etcd.Members {
 		if m.Role != status.RoleLearner {
@@ -76,7 +76,7 @@ func (w *World) tolerance() int {
 }
 
 // mayJoin returns why hactl join would not make the machine what c says.
-func (w *World) mayJoin(name string, c *config.Cluster) string {
+func (w *Input) mayJoin(name string, c *config.Cluster) string {
 	if err := c.Validate(); err != nil {
 		return err.Error()
 	}
@@ -101,7 +101,7 @@ func (w *World) mayJoin(name string, c *config.Cluster) string {
 
 // carryOut changes w as the plan would, and calls pause wherever the command could be interrupted. It returns
 // the first rule that the plan breaks.
-func (w *World) carryOut(p *Plan, pause func()) string {
+func (w *Input) carryOut(p *Plan, pause func()) string {
 	warned := strings.Contains(p.Question, "may fail")
 	for _, s := range p.Stages {
 		for _, name := range s.Share {
@@ -189,7 +189,7 @@ func TestMastersAreReplacedOneByOne(t *testing.T) {
 
 // randomExchange returns a cluster of 1 to 7 masters, perhaps with spares and a dead master, and a file that keeps
 // at least one of the living.
-func randomExchange(t *testing.T, r *rand.Rand) *World {
+func randomExchange(t *testing.T, r *rand.Rand) *Input {
 	sizes := []int{1, 3, 3, 3, 5, 5, 7}
 	has, wants := sizes[r.IntN(len(sizes))], sizes[r.IntN(len(sizes))]
 	all := numbered(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15)
@@ -215,8 +215,8 @@ func randomExchange(t *testing.T, r *rand.Rand) *World {
 func TestNoPlanLowersTheTolerance(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		var check func(w *World, interruptions int)
-		check = func(w *World, interruptions int) {
+		var check func(w *Input, interruptions int)
+		check = func(w *Input, interruptions int) {
 			p, err := Make(*w)
 			if err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -225,7 +225,7 @@ func TestNoPlanLowersTheTolerance(t *testing.T) {
 			if strings.Contains(p.Question, "may fail") && seats >= counted && seats < config.MaxMasters {
 				t.Fatalf("seed %d: needlessly, %s: %s", seed, p.Question, outline(p))
 			}
-			var paused []*World
+			var paused []*Input
 			if harm := w.carryOut(p, func() { paused = append(paused, w.clone()) }); harm != "" {
 				t.Fatalf("seed %d, after %d interruptions: %s: %s", seed, interruptions, harm, outline(p))
 			}
@@ -244,7 +244,7 @@ func TestNoPlanLowersTheTolerance(t *testing.T) {
 
 func TestToleranceMutants(t *testing.T) {
 	const falls = "the tolerance falls"
-	halfJoined := func(w *World) {
+	halfJoined := func(w *Input) {
 		f := w.Machines["m3"]
 		f.BootID, f.Name, f.Unfinished = "m4", "m4", "bootstrap"
 		w.Machines["m4"] = f
@@ -252,15 +252,15 @@ func TestToleranceMutants(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		after      []config.Master
-		truth, lie func(*World)
+		truth, lie func(*Input)
 		edit       func(*Plan)
 		want       string
 	}{
-		"departed masters go first": {after: numbered(3, 4, 5), want: falls, lie: func(w *World) {
+		"departed masters go first": {after: numbered(3, 4, 5), want: falls, lie: func(w *Input) {
 			w.setMember(status.Member{Name: "m1"})
 			w.setMember(status.Member{Name: "m2"})
 		}},
-		"after an interruption, a learner counts as a voter": {after: numbered(2, 3, 4), truth: halfJoined, want: falls, lie: func(w *World) {
+		"after an interruption, a learner counts as a voter": {after: numbered(2, 3, 4), truth: halfJoined, want: falls, lie: func(w *Input) {
 			w.change(func(f *Facts) { f.Unfinished = "" }, "m4")
 			w.setMember(status.Member{Name: "m4", Role: status.RoleVoter, Reachable: true})
 		}},
@@ -295,11 +295,11 @@ func TestToleranceMutants(t *testing.T) {
 }
 
 func TestAMasterIsNotReplacedBlindly(t *testing.T) {
-	for want, falsify := range map[string]func(*World){
-		"m1: it cannot be removed from a cluster without a quorum": func(w *World) { w.Status.Etcd.Quorum = status.Unclear },
-		"m1: its etcd member runs, but ssh does not lead to it":    func(w *World) { w.Machines["m1"] = Facts{Down: true} },
-		"m2: it is empty, but the cluster's master of this name":   func(w *World) { w.erase("m2") },
-		"masters cannot join during an upgrade":                    (*World).wantNext,
+	for want, falsify := range map[string]func(*Input){
+		"m1: it cannot be removed from a cluster without a quorum": func(w *Input) { w.Status.Etcd.Quorum = status.Unclear },
+		"m1: its etcd member runs, but ssh does not lead to it":    func(w *Input) { w.Machines["m1"] = Facts{Down: true} },
+		"m2: it is empty, but the cluster's master of this name":   func(w *Input) { w.erase("m2") },
+		"masters cannot join during an upgrade":                    (*Input).wantNext,
 	} {
 		w := exchanging(t, numbered(1, 2, 3), numbered(2, 3, 4))
 		falsify(w)
