@@ -103,15 +103,14 @@ func addonArguments(c *cli.Context) error {
 }
 
 func addonLs(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err := errors.Join(err, addonArguments(c)); err != nil {
+	if err := addonArguments(c); err != nil {
 		return err
 	}
 	l, err := addon.List(c.Context, addon.Options{Layout: layoutOf(c), Name: c.Args().First()})
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return writeJSON(e.stdout, l)
 	case c.Args().Present():
 		return printAddon(e.stdout, l.Addons[0])
@@ -121,8 +120,7 @@ func addonLs(c *cli.Context, e *env) error {
 
 func addonAction(e *env, do func(context.Context, addon.Options) (*addon.Result, error)) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		asJSON, err := wantsJSON(c, "text")
-		if err := errors.Join(err, addonArguments(c)); err != nil {
+		if err := addonArguments(c); err != nil {
 			return err
 		}
 		r, err := do(c.Context, addon.Options{
@@ -136,7 +134,7 @@ func addonAction(e *env, do func(context.Context, addon.Options) (*addon.Result,
 		switch {
 		case r == nil:
 			return err
-		case asJSON:
+		case asJSON(c):
 			err = errors.Join(err, writeJSON(e.stdout, r))
 		case isDiff:
 			printAddonDiff(e.stdout, r)

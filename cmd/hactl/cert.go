@@ -23,6 +23,7 @@ func certCommand(e *env) *cli.Command {
 				Name:   "ls",
 				Usage:  "list the certificates and when they expire",
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("table")},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return certList(c, e) },
 			},
 			{
@@ -59,19 +60,12 @@ type certRow struct {
 }
 
 func certList(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	certs, err := cert.List(cert.Options{Layout: layoutOf(c), Progress: e.stderr})
 	if err != nil {
 		return err
 	}
 	now := time.Now()
-	if asJSON {
+	if asJSON(c) {
 		report := certReport{Certificates: []certRow{}}
 		for _, ct := range certs {
 			left := int64(0)

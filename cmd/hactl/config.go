@@ -22,12 +22,10 @@ func configCommand(e *env) *cli.Command {
 		Usage: "show and check the cluster's configuration",
 		Subcommands: []*cli.Command{
 			{
-				Name:  "print-defaults",
-				Usage: "print a commented file with every field and its default",
+				Name:   "print-defaults",
+				Usage:  "print a commented file with every field and its default",
+				Before: noArguments,
 				Action: func(c *cli.Context) error {
-					if err := noArguments(c); err != nil {
-						return err
-					}
 					_, err := e.stdout.Write(config.DefaultsYAML())
 					return err
 				},
@@ -54,16 +52,15 @@ func configCommand(e *env) *cli.Command {
 					"    kube-bench run --config /root/hactl-cis.yaml --config-dir CFG --benchmark cis-1.12 --targets master,etcd,controlplane\n" +
 					"CFG is the directory with kube-bench's own rules. docs/reference/cis.md lists the results by id.",
 				Flags:  []cli.Flag{rootFlag()},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return configCIS(c, e) },
 			},
 			{
-				Name:  "show",
-				Usage: "print the effective configuration: the file, its drop-ins and the defaults",
-				Flags: []cli.Flag{rootFlag()},
+				Name:   "show",
+				Usage:  "print the effective configuration: the file, its drop-ins and the defaults",
+				Flags:  []cli.Flag{rootFlag()},
+				Before: noArguments,
 				Action: func(c *cli.Context) error {
-					if err := noArguments(c); err != nil {
-						return err
-					}
 					cluster, err := config.Load(layoutOf(c))
 					if err != nil {
 						return err
@@ -82,9 +79,6 @@ func configCommand(e *env) *cli.Command {
 }
 
 func configCIS(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
 	l := layoutOf(c)
 	cluster, err := config.Load(l)
 	if err != nil {
@@ -108,10 +102,6 @@ func noArguments(c *cli.Context) error {
 }
 
 func configValidate(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
 	l, files := layoutOf(c), c.Args().Slice()
 	if c.IsSet("config") {
 		files = slices.Concat([]string{c.String("config")}, contexts.Context{File: c.String("config")}.DropIns(), files)
@@ -120,13 +110,13 @@ func configValidate(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		if err := writeJSON(e.stdout, v.Report()); err != nil {
 			return err
 		}
 	}
 	switch {
-	case len(v.Faults) > 0 && asJSON:
+	case len(v.Faults) > 0 && asJSON(c):
 		return exitcode.Errorf(exitcode.Usage, "%s is not valid", v.File)
 	case len(v.Faults) > 0:
 		lines := make([]string, len(v.Faults))
@@ -137,7 +127,7 @@ func configValidate(c *cli.Context, e *env) error {
 			WithHint("hactl config print-defaults shows every field")
 	}
 	warnOfFields(e, v.Warnings)
-	if !asJSON {
+	if !asJSON(c) {
 		fmt.Fprintf(e.stdout, "%s is valid: cluster %s, %s\n", v.File, v.Cluster.Name, mastersInWords(v.Cluster))
 	}
 	return nil

@@ -23,6 +23,7 @@ func contextCommand(e *env) *cli.Command {
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list the contexts", Flags: []cli.Flag{jsonFlag("table")},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return contextLs(c, e) },
 			},
 			{
@@ -104,15 +105,11 @@ func contextAdd(c *cli.Context, e *env) error {
 }
 
 func contextLs(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err = cmp.Or(err, noArguments(c)); err != nil {
-		return err
-	}
 	all, err := contexts.List(e.getenv)
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return writeJSON(e.stdout, map[string]any{"contexts": all})
 	case len(all) == 0:
 		fmt.Fprintln(e.stderr, "there is no context\ntry: hactl context add FILE, with a cluster's cluster.yaml")

@@ -36,10 +36,8 @@ func dashboardCommand(e *env) *cli.Command {
 			Name: "kubeconfig", EnvVars: []string{"HACTL_KUBECONFIG"}, TakesFile: true,
 			Usage: "`FILE` that `hactl kubeconfig --user dashboard` has made, for a machine that is not a master",
 		}},
+		Before: noArguments,
 		Action: func(c *cli.Context) error {
-			if err := noArguments(c); err != nil {
-				return err
-			}
 			if file := c.String("kubeconfig"); file != "" {
 				agents, err := dashboard.AgentsIn(file, access.DashboardUser)
 				if err != nil {

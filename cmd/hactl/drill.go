@@ -31,10 +31,8 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Usage: "list the failures that can be caused",
+				Before: noArguments,
 				Action: func(c *cli.Context) error {
-					if err := noArguments(c); err != nil {
-						return err
-					}
 					rows := plain.Rows{{"NAME", "WHAT HAPPENS"}}
 					for _, f := range append(drill.Faults(), drill.VIPFaults()...) {
 						rows.Add(f.Name, f.What)
@@ -64,6 +62,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 			{
 				Name: "report", Usage: "show the results of the last drills that were run from here",
 				Flags:  []cli.Flag{where, jsonFlag("table")},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return drillReport(c, e, open) },
 			},
 		},
@@ -71,10 +70,6 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 }
 
 func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	name, all := c.Args().First(), append(drill.Faults(), drill.VIPFaults()...)
 	at := slices.IndexFunc(all, func(f drill.Fault) bool { return f.Name == name })
 	if at < 0 && name != atRandom || c.NArg() != 1 {
@@ -117,7 +112,7 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 		run.Seed = uint64(rand.Uint32())
 	}
 	r, err := session.Run(c.Context, run)
-	return errors.Join(err, printDrills(e, run, r, asJSON))
+	return errors.Join(err, printDrills(e, run, r, asJSON(c)))
 }
 
 // statusHint is the command that shows the status of o's cluster.
@@ -183,13 +178,6 @@ func drillTime(c *cli.Context, random bool) (time.Duration, error) {
 }
 
 func drillReport(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	o, err := open(c)
 	if err != nil {
 		return err
@@ -198,7 +186,7 @@ func drillReport(c *cli.Context, e *env, open func(*cli.Context) (statusOptions,
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, all)
 	}
 	return drillTable(e, all)

@@ -50,10 +50,6 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 		if c.NArg() != args {
 			return exitcode.Errorf(exitcode.Usage, "got %d arguments, want %d", c.NArg(), args).WithHint("%s --help", c.Command.HelpName)
 		}
-		asJSON, err := wantsJSON(c, "table")
-		if err != nil {
-			return err
-		}
 		l := layoutOf(c)
 		cluster, err := config.Load(l)
 		if err != nil {
@@ -70,7 +66,7 @@ func etcdAction(e *env, args int, f func(context.Context, etcdTool) error) cli.A
 				Endpoints: cluster.EtcdClientURLs(), TLS: tlsConfig, StateDir: l.State(), Kubernetes: etcdconf.KubernetesKeysOf(cluster),
 				Waiting: func(why string) { fmt.Fprintln(e.stderr, "waiting for", plain.Text(why)) },
 			}),
-			env: e, cluster: cluster, layout: l, arg: c.Args().First(), json: asJSON, dryRun: c.Bool("dry-run"),
+			env: e, cluster: cluster, layout: l, arg: c.Args().First(), json: asJSON(c), dryRun: c.Bool("dry-run"),
 			confirm: confirmer(c, e, refuseUnattended),
 		})))
 	}

@@ -25,6 +25,7 @@ func etcdEnvCommand(e *env) *cli.Command {
 			"The certificate is hactl's own: it may do everything except write Kubernetes' keys. Only users who can read the\n" +
 			"master's keys can use it.",
 		Flags:  []cli.Flag{rootFlag(), jsonFlag("table")},
+		Before: noArguments,
 		Action: func(c *cli.Context) error { return etcdEnv(c, e) },
 	}
 }
@@ -39,13 +40,6 @@ type etcdEnvJSON struct {
 }
 
 func etcdEnv(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	l := layoutOf(c)
 	cluster, err := config.Load(l)
 	if err != nil {
@@ -62,7 +56,7 @@ func etcdEnv(c *cli.Context, e *env) error {
 	} else if err := f.Close(); err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		enc := json.NewEncoder(e.stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(v)

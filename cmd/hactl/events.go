@@ -55,10 +55,6 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, e
 	if c.Args().Present() {
 		return exitcode.Errorf(exitcode.Usage, "events takes no argument, got %q", c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	since, err := sinceOf(c.String("since"), time.Now())
 	if err != nil {
 		return err
@@ -79,9 +75,9 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, e
 		return exitcode.Errorf(exitcode.Unreachable, "no master's events can be read from here").WithHint("hactl status; systemctl status hactl-agent")
 	}
 	if c.Bool("follow") {
-		return g.Follow(c.Context, r, eventStream(e.stdout, asJSON), e.stderr)
+		return g.Follow(c.Context, r, eventStream(e.stdout, asJSON(c)), e.stderr)
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, r)
 	}
 	if unit := c.String("unit"); unit != "" && len(r.Events) == 0 {

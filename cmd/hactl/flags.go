@@ -39,22 +39,33 @@ func yesFlag() cli.Flag {
 // hasFlag reports whether c takes the flag with this name.
 func hasFlag(c *cli.Command, name string) bool { return flagOf(c.Flags, name) != nil }
 
-// jsonFlag is -o of commands that print either for people or as JSON.
-func jsonFlag(human string) cli.Flag {
-	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: human, EnvVars: []string{"HACTL_OUTPUT"}, Usage: human + " or json"}
+// jsonFlag is -o of commands that print either for people or as JSON. It refuses other values before the
+// command's action runs.
+func jsonFlag(human string) *cli.StringFlag {
+	f := jsonFlagWithoutEnv(human)
+	f.EnvVars = []string{"HACTL_OUTPUT"}
+	return f
 }
 
-// wantsJSON reads jsonFlag(human).
-func wantsJSON(c *cli.Context, human string) (bool, error) {
-	switch o := c.String("output"); o {
-	case human, "": // empty: the command has no such flag
-		return false, nil
-	case "json":
-		return true, nil
-	default:
-		return false, exitcode.Errorf(exitcode.Usage, "unknown output %q: want %s or json", o, human).WithHint("-o %s or -o json", human)
+func jsonFlagWithoutEnv(human string) *cli.StringFlag {
+	return &cli.StringFlag{
+		Name: "output", Aliases: []string{"o"}, Value: human, Usage: human + " or json",
+		Action: func(c *cli.Context, _ string) error { return checkOutput(c, human) },
 	}
 }
+
+func checkOutput(c *cli.Context, human string) error {
+	if o := c.String("output"); o != human && o != "json" && o != "" {
+		return exitcode.Errorf(exitcode.Usage, "unknown output %q: want %s or json", o, human).WithHint("-o %s or -o json", human)
+	}
+	return nil
+}
+
+// asJSON reads jsonFlag.
+func asJSON(c *cli.Context) bool { return c.String("output") == "json" }
+
+// wantsJSON checks and reads jsonFlag(human).
+func wantsJSON(c *cli.Context, human string) (bool, error) { return asJSON(c), checkOutput(c, human) }
 
 func writeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)

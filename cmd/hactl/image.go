@@ -69,15 +69,11 @@ func selectedImages(c *cli.Context, e *env, own []string) (*config.Cluster, []im
 }
 
 func imageLs(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
 	cluster, all, err := selectedImages(c, e, c.Args().Slice())
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return writeJSON(e.stdout, map[string]any{"images": all})
 	case c.Bool("mirrored") && cluster.Images.Mirror == "" && len(cluster.Images.Mirrors) == 0:
 		return exitcode.Errorf(exitcode.Usage, "the configuration names no mirror").WithHint("set images.mirror in cluster.yaml")

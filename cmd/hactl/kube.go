@@ -51,6 +51,7 @@ func kubeCommand(e *env) *cli.Command {
 				Description: "With -o json: {\"folders\": [{\"folder\", \"programs\": [{\"name\", \"version\", \"problem\"}], \"missing\": [NAME],\n" +
 					"\"usedBy\": [\"bootstrap\", \"dev\"]}]}.",
 				Flags:  []cli.Flag{jsonFlag("table"), rootFlag()},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return kubeLs(c, e) },
 			},
 		},
@@ -134,13 +135,6 @@ func kubeGetKubelet(c *cli.Context, e *env, store *binaries.Store) error {
 }
 
 func kubeLs(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	m, err := kubedir.Open(layoutOf(c), e.getenv)
 	if err != nil {
 		return err
@@ -153,7 +147,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, map[string]any{"folders": found})
 	}
 	var rows plain.Rows

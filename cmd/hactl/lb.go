@@ -91,13 +91,9 @@ func lbStatusCommand(e *env) *cli.Command {
 		Usage: "show the backends and their state",
 		Flags: []cli.Flag{
 			rootFlag(), adminFlag(),
-			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"},
+			jsonFlagWithoutEnv("table"),
 		},
 		Action: func(c *cli.Context) error {
-			asJSON, err := wantsJSON(c, "table")
-			if err != nil {
-				return err
-			}
 			client, err := lbClient(c)
 			if err != nil {
 				return err
@@ -106,7 +102,7 @@ func lbStatusCommand(e *env) *cli.Command {
 			if err != nil {
 				return lbFailed(c, err)
 			}
-			if asJSON {
+			if asJSON(c) {
 				enc := json.NewEncoder(e.stdout)
 				enc.SetIndent("", "  ")
 				err = enc.Encode(s)

@@ -79,10 +79,6 @@ func deleteUnmanagedFlag() cli.Flag {
 
 // runMaintenance runs begin, end or check. success returns what to say, as a format for the machine's name.
 func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance.Options) (*maintenance.Result, error), success func(*maintenance.Result) string) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
 	if optional := c.Command.Name == "check" && c.NArg() == 0; !optional && (c.NArg() != 1 || c.Args().First() == "") {
 		return exitcode.Errorf(exitcode.Usage, "want the name of one master or node").WithHint("hactl maintenance ls --all")
 	}
@@ -100,7 +96,7 @@ func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance
 		AwaitWorkloads: c.Bool("wait-for-workloads"),
 	})
 	switch {
-	case r != nil && asJSON:
+	case r != nil && asJSON(c):
 		return cmp.Or(err, writeJSON(e.stdout, r))
 	case err == nil && !r.DryRun:
 		fmt.Fprintf(e.stderr, success(r)+"\n", plain.Word(r.Machine))
@@ -109,15 +105,14 @@ func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance
 }
 
 func listMaintenance(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err = cmp.Or(err, noArguments(c), mastersOnly(layoutOf(c), "run it on a master")); err != nil {
+	if err := cmp.Or(noArguments(c), mastersOnly(layoutOf(c), "run it on a master")); err != nil {
 		return err
 	}
 	l, err := maintenance.List(c.Context, maintenance.Options{Layout: layoutOf(c)}, c.Bool("all"))
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return writeJSON(e.stdout, l)
 	case len(l.Machines) == 0:
 		fmt.Fprintln(e.stderr, "no machine is in maintenance")

@@ -25,6 +25,8 @@ func ignorePreflightFlag() cli.Flag {
 }
 
 func preflightCommand(e *env) *cli.Command {
+	output := jsonFlag("table")
+	output.Action = nil // --probe ignores it, whatever the environment says
 	return &cli.Command{
 		Name:  "preflight",
 		Usage: "check whether this machine can become a master, and say how to fix every problem",
@@ -52,23 +54,21 @@ func preflightCommand(e *env) *cli.Command {
 			ignorePreflightFlag(),
 			&cli.BoolFlag{Name: "firewall", EnvVars: []string{"HACTL_FIREWALL"}, Usage: "check nothing; print the rules that open a master's ports in firewalld, nftables and ufw"},
 			&cli.BoolFlag{Name: "probe", Hidden: true, Usage: "let hactl apply try ports from and to this machine"},
-			jsonFlag("table"),
+			output,
 		},
+		Before: noArguments,
 		Action: func(c *cli.Context) error { return runPreflight(c, e) },
 	}
 }
 
 func runPreflight(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
 	if c.Bool("probe") {
 		return probe.Serve(c.Context, struct {
 			io.ReadCloser
 			io.Writer
 		}{io.NopCloser(e.stdin), e.stdout})
 	}
-	asJSON, err := wantsJSON(c, "table")
+	err := checkOutput(c, "table")
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func runPreflight(c *cli.Context, e *env) error {
 	cfg := preflight.Config{Name: c.String("name"), Layout: layoutOf(c)}
 	cfg.Cluster, cfg.ClusterErr = loadCluster(c.String("config"), cfg.Layout)
 	if c.Bool("firewall") {
-		return printFirewall(e, cfg, asJSON)
+		return printFirewall(e, cfg, asJSON(c))
 	}
 	var report *preflight.Report
 	if c.Bool("worker") || c.String("config")+cfg.Name == "" && worker.IsOnlyWorker(cfg.Layout) {
@@ -99,7 +99,7 @@ func runPreflight(c *cli.Context, e *env) error {
 	if err := cmp.Or(c.Err(), err); err != nil {
 		return err // an interrupted check is not the machine's fault
 	}
-	if asJSON {
+	if asJSON(c) {
 		err = writeJSON(e.stdout, report)
 	} else {
 		err = report.Table(e.stdout)

@@ -37,10 +37,7 @@ func rebootCommand(e *env) *cli.Command {
 }
 
 func runReboot(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "text")
 	switch {
-	case err != nil:
-		return err
 	case c.Bool("all") == c.Args().Present():
 		return exitcode.Errorf(exitcode.Usage, "want either --all or the names of machines").WithHint("hactl reboot --all --dry-run")
 	case c.Int("batch") < 1:
@@ -66,7 +63,7 @@ func runReboot(c *cli.Context, e *env) error {
 		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 	})
 	switch err = adaptHint(deskHints(c, e), err); {
-	case r != nil && asJSON:
+	case r != nil && asJSON(c):
 		return cmp.Or(err, writeJSON(e.stdout, r))
 	case err == nil && !r.DryRun && !e.declined:
 		fmt.Fprintln(e.stderr, "every machine has had its turn, and is back in service")

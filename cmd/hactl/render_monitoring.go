@@ -23,14 +23,12 @@ func renderMonitoringCommand(e *env) *cli.Command {
 			rootFlag(),
 			&cli.StringFlag{Name: "dir", EnvVars: []string{"HACTL_DIR"}, TakesFile: true, Usage: "write the files, and a certificate, into `DIR`"},
 		},
+		Before: noArguments,
 		Action: func(c *cli.Context) error { return renderMonitoring(c, e) },
 	}
 }
 
 func renderMonitoring(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
 	l := layoutOf(c)
 	cluster, err := config.Load(l)
 	if err != nil {

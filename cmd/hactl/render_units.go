@@ -27,14 +27,12 @@ func renderUnitsCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "hactl", EnvVars: []string{"HACTL_PROGRAM"}, TakesFile: true, Usage: "the `FILE` of the hactl binary, with podmaster in the same directory; empty: this binary"},
 			&cli.IntFlag{Name: "systemd-version", EnvVars: []string{"HACTL_SYSTEMD_VERSION"}, Usage: "render for this `VERSION`; 0: the version that runs here, or else an old one"},
 		},
+		Before: noArguments,
 		Action: func(c *cli.Context) error { return renderUnits(c, e) },
 	}
 }
 
 func renderUnits(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
 	o := preview.UnitsOptions{
 		Layout: layoutOf(c), Name: c.String("name"), Worker: c.Bool("worker"), Listen: c.String("listen"),
 		Hactl: c.String("hactl"), SystemdVersion: c.Int("systemd-version"),

@@ -92,15 +92,12 @@ func runRotation(c *cli.Context, e *env, run func(context.Context, rotate.Option
 	} else if err := noArguments(c); err != nil {
 		return err
 	}
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
+	var err error
 	if o.Pause, err = givenPause(c); err != nil {
 		return err
 	}
 	report, err := run(c.Context, o)
-	if err != nil || !asJSON {
+	if err != nil || !asJSON(c) {
 		return err
 	}
 	return writeJSON(e.stdout, report)

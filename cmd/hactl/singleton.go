@@ -157,16 +157,12 @@ func again(c *cli.Context, words ...string) string {
 }
 
 func singletonLs(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	return withSingletons(c, e, func(a singleton.Admin) error {
 		infos, err := a.List(c.Context, c.Args().Slice(), c.Bool("stale"))
 		switch {
 		case err != nil && len(infos) == 0:
 			return err
-		case asJSON:
+		case asJSON(c):
 			return cmp.Or(writeJSON(e.stdout, map[string]any{"singletons": infos}), err)
 		}
 		return cmp.Or(singleton.Table(e.stdout, infos, time.Now()), err)
@@ -174,15 +170,11 @@ func singletonLs(c *cli.Context, e *env) error {
 }
 
 func singletonRm(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
 	return withSingleton(c, e, func(a singleton.Admin, name string) error {
 		switch removed, err := a.Remove(c.Context, name); {
 		case err != nil || !removed && !a.DryRun:
 			return err
-		case asJSON:
+		case asJSON(c):
 			return writeJSON(e.stdout, map[string]any{"name": name, "removed": removed})
 		case removed:
 			fmt.Fprintln(e.stdout, "removed", name)

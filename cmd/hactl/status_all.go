@@ -26,8 +26,7 @@ func fleetFlags() []cli.Flag {
 }
 
 func statusAll(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
+	if err := checkOutput(c, "table"); err != nil {
 		return err
 	}
 	for _, flag := range []string{"context", "via", "root", "watch", "front-door"} {
@@ -57,7 +56,7 @@ func statusAll(c *cli.Context, e *env) error {
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		err = writeJSON(e.stdout, map[string]any{"clusters": sums})
 	default:
 		err = printFleet(e, sums)

@@ -146,10 +146,6 @@ func tokenRevoke(c *cli.Context, e *env) error {
 }
 
 func tokenLs(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	o, err := tokenOptions(c, e)
 	if err != nil {
 		return err
@@ -158,7 +154,7 @@ func tokenLs(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, r)
 	}
 	return errors.Join(printToken(e.stdout, r.Tokens[0], time.Now()), printWorkerTokens(e.stdout, r.Workers, time.Now()))

@@ -63,6 +63,7 @@ func upgradeCommand(e *env) *cli.Command {
 				Usage:       "show how far the last upgrade has got, and what comes next",
 				Description: "Exit code 0: it is in progress or done, or there was none; 4: it has stopped.",
 				Flags:       []cli.Flag{jsonFlag("table"), rootFlag()},
+				Before:      noArguments,
 				Action:      func(c *cli.Context) error { return upgradeStatus(c, e) },
 			},
 			{
@@ -173,10 +174,6 @@ func upgradePlan(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	if o.Hactl && o.From != "" {
 		return exitcode.Errorf(exitcode.Usage, "one plan covers either hactl or Kubernetes").WithHint("hactl upgrade plan --hactl, then hactl upgrade plan --from DIR")
 	}
@@ -184,20 +181,16 @@ func upgradePlan(c *cli.Context, e *env) error {
 	if err != nil {
 		return etcdadmin.Explain(err)
 	}
-	if asJSON {
+	if asJSON(c) {
 		return cmp.Or(writeJSON(e.stdout, p), p.Err())
 	}
 	return cmp.Or(p.Table(e.stdout), p.Err())
 }
 
 func upgradeFinalize(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	return upgradeAction(e, refuseUnattended, func(ctx context.Context, o control.Options) error {
 		p, err := control.Finalize(ctx, o)
-		if p != nil && asJSON {
+		if p != nil && asJSON(c) {
 			return cmp.Or(writeJSON(e.stdout, p), err)
 		}
 		return err
@@ -205,15 +198,11 @@ func upgradeFinalize(c *cli.Context, e *env) error {
 }
 
 func upgradeStatus(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err = cmp.Or(err, noArguments(c)); err != nil {
-		return err
-	}
 	report, err := control.Status(c.Context, control.Options{Layout: layoutOf(c)})
 	switch {
 	case err != nil:
 		return etcdadmin.Explain(err)
-	case asJSON:
+	case asJSON(c):
 		err = writeJSON(e.stdout, report)
 	default:
 		err = report.Table(e.stdout)

@@ -15,19 +15,13 @@ func versionCommand(e *env) *cli.Command {
 		Description: "A binary that `go install` built from a tag does not know its commit. With -o json, prints all that is known\n" +
 			`as {"version", "commit", "modified", "go", "platform"}.`,
 		// Not from the environment: HACTL_OUTPUT is meant for tables, and scripts parse this line.
-		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "text or json"}},
+		Flags:  []cli.Flag{jsonFlagWithoutEnv("text")},
+		Before: noArguments,
 		Action: func(c *cli.Context) error {
-			if err := noArguments(c); err != nil {
-				return err
-			}
-			asJSON, err := wantsJSON(c, "text")
-			if err != nil {
-				return err
-			}
-			if asJSON {
+			if asJSON(c) {
 				return writeJSON(e.stdout, version.Build())
 			}
-			_, err = fmt.Fprintln(e.stdout, "hactl", version.String())
+			_, err := fmt.Fprintln(e.stdout, "hactl", version.String())
 			return err
 		},
 	}

@@ -66,10 +66,6 @@ func watchdogDo(c *cli.Context, e *env, what string, do func(context.Context, wa
 	if c.Args().Present() {
 		return exitcode.Errorf(exitcode.Usage, "%s takes no argument, got %q", c.Command.HelpName, c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	o := watchdogs.Options{Layout: layoutOf(c), All: c.Bool("all"), Unit: c.String("unit"), For: c.Duration("for"), By: by()}
 	if what != "" && c.Bool("dry-run") {
 		return dryWatchdog(e.stdout, what, o)
@@ -78,7 +74,7 @@ func watchdogDo(c *cli.Context, e *env, what string, do func(context.Context, wa
 	if r == nil {
 		return err
 	}
-	return cmp.Or(printWatchdogs(e.stdout, *r, asJSON, time.Now()), err)
+	return cmp.Or(printWatchdogs(e.stdout, *r, asJSON(c), time.Now()), err)
 }
 
 func dryWatchdog(w io.Writer, what string, o watchdogs.Options) error {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Host runs commands as root, like remote.Host.
@@ -41,7 +41,7 @@ type Options struct {
 	Timeout                time.Duration // for each of begin, the reboot, and end; 0: 10 minutes
 
 	DryRun   bool
-	Confirm  func(question string) (bool, error) // asked before the first change; nil: yes
+	Confirm  steps.Confirm // asked before the first change; nil: yes
 	Progress io.Writer
 }
 
@@ -113,8 +113,8 @@ func (r *run) all(ctx context.Context, machines []*machine, batches [][]*machine
 	if r.DryRun {
 		return len(order) > 0, nil
 	}
-	if r.Confirm != nil && len(order) > 0 {
-		if yes, err := r.Confirm(fmt.Sprintf("Reboot these machines of cluster %s?", r.Cluster.Name)); !yes {
+	if len(order) > 0 {
+		if yes, err := r.Confirm.Ask("Reboot these machines of cluster %s?", r.Cluster.Name); !yes {
 			return false, err
 		}
 	}
@@ -203,19 +203,17 @@ func (r *run) look(ctx context.Context, m *machine) error {
 func (r *run) await(ctx context.Context, m *machine, former string) error {
 	limited, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	last := errors.New("it does not respond")
-	for {
-		err := r.look(limited, m)
-		if err == nil && m.boot != former || errors.Is(err, errStranger) {
-			return err
-		}
-		if limited.Err() == nil {
-			last = cmp.Or(err, errors.New("it has the same boot ID as before"))
-		}
-		if !sleep.For(limited, pause) {
+	return steps.Wait{
+		Every: pause, Passing: func(err error) bool { return !errors.Is(err, errStranger) }, Unanswered: errors.New("it does not respond"),
+		Ended: func(_ context.Context, last error) error {
 			return cmp.Or[error](context.Cause(ctx), exitcode.Errorf(exitcode.TimedOut, "it has not come back within %v: %w", r.Timeout, last))
+		},
+	}.Until(limited, func(ctx context.Context) (string, error) {
+		if err := r.look(ctx, m); err != nil || m.boot != former {
+			return "", err
 		}
-	}
+		return "it has the same boot ID as before", nil
+	})
 }
 
 // forget removes the marks. One that stayed would make the next run skip its machine.

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/collect"
 )
@@ -38,8 +39,8 @@ type Options struct {
 
 	DryRun   bool
 	NoWait   bool
-	Timeout  time.Duration                       // for the review, and again for the wait
-	Confirm  func(question string) (bool, error) // called before a change that deletes something
+	Timeout  time.Duration // for the review, and again for the wait
+	Confirm  steps.Confirm // called before a change that deletes something
 	Progress io.Writer
 }
 

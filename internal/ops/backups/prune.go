@@ -9,12 +9,13 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // PruneOptions say how Prune asks.
 type PruneOptions struct {
 	DryRun  bool
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 }
 
 // Prune lists the backups that the configuration does not keep, asks, and removes them.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/revoke"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // RevokeOptions is what RevokeNode needs.
@@ -22,7 +22,7 @@ type RevokeOptions struct {
 	Node     string
 	Timeout  time.Duration // before the question, and again after it
 	DryRun   bool
-	Confirm  func(question string) (bool, error) // no: as DryRun
+	Confirm  steps.Confirm // no: as DryRun
 	Progress io.Writer
 }
 
@@ -41,9 +41,9 @@ func RevokeNode(ctx context.Context, o RevokeOptions) error {
 	if err != nil {
 		return err
 	}
-	client, err := kube.API(o.Layout.Kubeconfig("super-admin"))
+	client, err := connect.API(o.Layout)
 	if err != nil {
-		return pki.WithHint(err)
+		return err
 	}
 	defer client.Close()
 	if yes, err := o.propose(ctx, client); err != nil || !yes {

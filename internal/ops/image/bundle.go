@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // BundleOptions says what to pull, and where to write it.
@@ -32,7 +33,7 @@ type BundleOptions struct {
 	Arch   string        // amd64 or arm64
 	DryRun bool          // only look the images up
 	// Confirm is asked before an existing File is replaced.
-	Confirm  func(question string) (bool, error)
+	Confirm  steps.Confirm
 	Progress io.Writer
 }
 

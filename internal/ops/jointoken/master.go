@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 )
@@ -28,7 +29,7 @@ type Options struct {
 	Until    time.Time     // when a new token expires; zero: never
 	Timeout  time.Duration // for etcd and the API servers; it starts again after a question
 	DryRun   bool
-	Confirm  func(question string) (bool, error) // called before a token is invalidated
+	Confirm  steps.Confirm // called before a token is invalidated
 	Progress io.Writer
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 var errNoSingleton = errors.New("no singleton of this name")
@@ -21,7 +22,7 @@ type Admin struct {
 	Timeout time.Duration // for the result of an order
 	By      string        // who gives the orders
 	DryRun  bool
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 	// Command returns the `hactl singleton` command with these words for this etcd, for hints.
 	Command func(words ...string) string
 	// Out gets the result of an order, and Notes why there was nothing to do.

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -36,8 +37,8 @@ type Options struct {
 	Follow          time.Duration  // how long to show the progress; 0: to the end
 
 	DryRun   bool
-	By       string                              // the user, for the record
-	Confirm  func(question string) (bool, error) // called before an upgrade or a rollback begins
+	By       string        // the user, for the record
+	Confirm  steps.Confirm // called before an upgrade or a rollback begins
 	Progress io.Writer
 }
 
