@@ -294,8 +294,7 @@ func suggestDev(ctx context.Context, e *env, args []string, err error) error {
 	switch here := (layout.Layout{}); missing.Path {
 	case here.ConfigFile():
 	case filepath.Join(here.PKI(), pki.RecoveryKeyFile):
-		var coded *exitcode.Error
-		if errors.As(err, &coded) && coded.Hint != "" {
+		if coded, ok := errors.AsType[*exitcode.Error](err); ok && coded.Hint != "" {
 			hint = coded.Hint + "; "
 		}
 	default:

@@ -102,9 +102,5 @@ func etcdMaster(c *cli.Context) (*config.Cluster, etcdconf.Config, error) {
 }
 
 func etcdMasterNames(c *config.Cluster) string {
-	var names []string
-	for _, m := range c.Masters {
-		names = append(names, m.Name)
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(c.MasterNames(), ", ")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -121,10 +122,7 @@ func memberProblem(m etcdadmin.MemberStatus) string {
 }
 
 func etcdOrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
+	return cmp.Or(s, "-")
 }
 
 func etcdNumber(n uint64) string {

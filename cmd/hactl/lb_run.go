@@ -82,10 +82,7 @@ func lbOptions(c *cli.Context, log *slog.Logger) (o server.Options, err error) {
 		return o, exitcode.Errorf(exitcode.Usage, "%w", err)
 	}
 	if cfg.Check.Kind == lb.CheckHTTPS {
-		ca := c.String("ca-file")
-		if ca == "" {
-			ca = layoutOf(c).PKI() + "/ca.crt"
-		}
+		ca := cmp.Or(c.String("ca-file"), layoutOf(c).PKI()+"/ca.crt")
 		if cfg.Check.Roots, err = cfg.Check.Files.Roots(ca); err != nil {
 			return o, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--ca-file FILE, or --check tcp for backends that do not speak TLS")
 		}

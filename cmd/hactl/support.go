@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -51,10 +52,7 @@ func runSupport(c *cli.Context, e *env) error {
 		return err
 	}
 	dir := fmt.Sprintf("hactl-support-%s-%s", cluster.Name, time.Now().UTC().Format("20060102T150405Z"))
-	to := c.Args().First()
-	if to == "" {
-		to = dir + ".tar.gz"
-	}
+	to := cmp.Or(c.Args().First(), dir+".tar.gz")
 	files, missing, slow := observe.Cluster{Config: cluster, Layout: l}.Support(c.Context, patience, func(command string) []byte { return answerOf(c.Context, e, l, command) })
 	if err := c.Err(); err != nil {
 		return err

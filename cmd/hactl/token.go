@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,10 +169,7 @@ func printToken(out io.Writer, r jointoken.Info, now time.Time) error {
 	if r.Until != nil {
 		until, left = r.Until.Format(time.RFC3339), max(0, r.Until.Sub(now)).Round(time.Minute).String()
 	}
-	note := r.Problem
-	if note == "" {
-		note = "-"
-	}
+	note := cmp.Or(r.Problem, "-")
 	var rows plain.Rows
 	rows.Add("FILE", "TOKEN", "UNTIL", "LEFT", "STATUS", "NOTE")
 	rows.Add(r.File, print, until, left, r.Status, note)

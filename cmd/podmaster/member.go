@@ -89,7 +89,7 @@ func (m membership) await(ctx context.Context, e *env, limit time.Duration) erro
 	told, asked := false, time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for {
+	for range sleep.Rounds(ctx, awaitEvery) {
 		is, err := m.isMember(ctx)
 		switch {
 		case is || ctx.Err() != nil:
@@ -105,20 +105,15 @@ func (m membership) await(ctx context.Context, e *env, limit time.Duration) erro
 		case time.Since(asked) >= limit:
 			return fmt.Errorf("%w: %w", singleton.ErrUnreachable, err)
 		}
-		if !sleep.For(ctx, awaitEvery) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // pingWatchdog pings the supervisor's watchdog, which READY=1 has started. There is no work
 // that it would have to end, and etcd may take longer to answer than the watchdog waits.
 func pingWatchdog(ctx context.Context) {
-	for {
+	for range sleep.Rounds(ctx, awaitEvery) {
 		_, _ = daemon.SdNotify(false, "WATCHDOG=1")
-		if !sleep.For(ctx, awaitEvery) {
-			return
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -114,9 +115,7 @@ func (o *options) identity(c *cli.Context) error {
 	if c.IsSet("whoami") && o.whoami == "" {
 		return errors.New("--whoami: empty; leave it out for the host's name")
 	}
-	if o.whoami == "" {
-		o.whoami = host
-	}
+	o.whoami = cmp.Or(o.whoami, host)
 	if o.whoami == "" {
 		return fmt.Errorf("--whoami: required, since this host has no name: %w", hostErr)
 	}

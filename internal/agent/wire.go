@@ -181,15 +181,11 @@ func (s *shared) newMaintenance(admin *etcdadmin.Admin) *withdraw.Keeper {
 // newSafety returns what decides whether the cluster can do without a unit.
 func (s *shared) newSafety(maintenance *withdraw.Keeper) *restart.Probes {
 	c := s.Cluster
-	safety := &restart.Probes{
-		Maintenance: maintenance.Master, Endpoints: c.EtcdClientURLs(), Own: s.index, TLS: s.etcd.TLS, Quorum: s.etcd.Quorum,
+	return &restart.Probes{
+		Maintenance: maintenance.Master, Names: c.MasterNames(), Endpoints: c.EtcdClientURLs(), Own: s.index, TLS: s.etcd.TLS, Quorum: s.etcd.Quorum,
 		OtherAPIServer: func(ctx context.Context) error { return s.probes.Others(ctx, s.probes.Ready) },
 		Lone:           func() bool { return s.etcd.Present(len(c.Masters)) == 1 },
 	}
-	for _, m := range c.Masters {
-		safety.Names = append(safety.Names, m.Name)
-	}
-	return safety
 }
 
 func (s *shared) newPermits(safety *restart.Probes) *restart.Permits {

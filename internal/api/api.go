@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -110,9 +111,7 @@ func New(cfg Config) (*Server, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, err
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	met, err := newMetrics(cfg.Registerer)
 	if err != nil {
 		return nil, err

@@ -398,3 +398,9 @@ func TestSourceErrors(t *testing.T) {
 		t.Errorf("Node = %v", err)
 	}
 }
+
+// Generation returns the generation that the master's member is in.
+func (c *Client) Generation(ctx context.Context) (etcddata.ReportedGeneration, error) {
+	var t etcddata.ReportedGeneration
+	return t, c.get(ctx, PathGeneration, &t)
+}

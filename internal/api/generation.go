@@ -20,12 +20,6 @@ const PathGeneration = "/v1/generation"
 // it starts.
 const generationTimeout = time.Second
 
-// Generation returns the generation that the master's member is in.
-func (c *Client) Generation(ctx context.Context) (etcddata.ReportedGeneration, error) {
-	var t etcddata.ReportedGeneration
-	return t, c.get(ctx, PathGeneration, &t)
-}
-
 // Generations asks the agents of all masters except self at the same time, and returns the
 // answers that come in time. It uses the certificate for etcd clients in l: an etcd member may
 // read no other.
@@ -35,10 +29,7 @@ func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self s
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var all []etcddata.ReportedGeneration
-	for _, m := range c.Masters {
-		if m.Name == self {
-			continue
-		}
+	for _, m := range c.OtherMasters(self) {
 		wg.Go(func() {
 			var t etcddata.ReportedGeneration
 			if askAsMember(ctx, c, l, m, PathGeneration, &t) != nil {

@@ -56,10 +56,7 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	answers, asked := make(chan *etcddata.History, len(c.Masters)), 0
-	for _, m := range c.Masters {
-		if m.Name == self {
-			continue
-		}
+	for _, m := range c.OtherMasters(self) {
 		asked++
 		go func() {
 			h := &etcddata.History{Master: m.Name}

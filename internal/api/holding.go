@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"sync"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -26,4 +27,26 @@ func askMaster(ctx context.Context, c *config.Cluster, l layout.Layout, m config
 	}
 	defer client.Close()
 	return client.get(ctx, path, into)
+}
+
+// askAll requests a path from all masters' agents at the same time, and returns the answers by name.
+// It calls failed for each master that gives none.
+func askAll[T any](ctx context.Context, c *config.Cluster, l layout.Layout, path string, failed func(master string, err error)) map[string]T {
+	answers := map[string]T{}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for _, m := range c.Masters {
+		all.Go(func() {
+			var answer T
+			if err := askMaster(ctx, c, l, m, path, &answer); err != nil {
+				failed(m.Name, err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			answers[m.Name] = answer
+		})
+	}
+	all.Wait()
+	return answers
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
@@ -34,23 +33,9 @@ type Witnesses map[string]Missing
 func AskWitnesses(ctx context.Context, c *config.Cluster, l layout.Layout, log *slog.Logger) Witnesses {
 	ctx, cancel := context.WithTimeout(ctx, missingTimeout)
 	defer cancel()
-	w := Witnesses{}
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	for _, m := range c.Masters {
-		all.Go(func() {
-			var told Missing
-			if err := askMaster(ctx, c, l, m, PathMissing, &told); err != nil {
-				log.Debug("a master does not say which masters it misses", "master", m.Name, "err", err)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			w[m.Name] = told
-		})
-	}
-	all.Wait()
-	return w
+	return askAll[Missing](ctx, c, l, PathMissing, func(master string, err error) {
+		log.Debug("a master does not say which masters it misses", "master", master, "err", err)
+	})
 }
 
 // LostFor returns how long the master called name has been lost: the shortest time reported by

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
@@ -21,20 +20,5 @@ const trendsTimeout = 2 * time.Second
 func AskTrends(ctx context.Context, c *config.Cluster, l layout.Layout) map[string][]trend.Sample {
 	ctx, cancel := context.WithTimeout(ctx, trendsTimeout)
 	defer cancel()
-	told := map[string][]trend.Sample{}
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	for _, m := range c.Masters {
-		all.Go(func() {
-			var samples []trend.Sample
-			if askMaster(ctx, c, l, m, PathTrends, &samples) != nil {
-				return // the events already say that this master is unreachable
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			told[m.Name] = samples
-		})
-	}
-	all.Wait()
-	return told
+	return askAll[[]trend.Sample](ctx, c, l, PathTrends, func(string, error) {}) // the events already say who is unreachable
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/mounts"
 )
 
@@ -131,11 +132,7 @@ func (d *dir) recordDir() error {
 		return nil
 	}
 	dirs[d.path] = now
-	text, err := json.Marshal(dirs)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.MkdirWrite(d.memory, text, 0o600, 0o700); err != nil {
+	if err := jsonfile.Compact.MkdirWrite(d.memory, dirs); err != nil {
 		return fmt.Errorf("remember the backup directory: %w", err)
 	}
 	return nil

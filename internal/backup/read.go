@@ -63,8 +63,7 @@ func (r *Reader) open(identities []age.Identity) error {
 	}
 	plain, err := age.Decrypt(in, identities...)
 	if err != nil {
-		var other *age.NoIdentityMatchError
-		if errors.As(err, &other) {
+		if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 			return ErrKey
 		}
 		return err

@@ -2,14 +2,13 @@ package config
 
 import (
 	"cmp"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"golang.org/x/mod/semver"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -46,10 +45,7 @@ func KubernetesFile(l layout.Layout) string { return filepath.Join(l.State(), la
 
 // readMachine ignores a record that it cannot read: only root can, and bootstrap writes it again.
 func readMachine(l layout.Layout) (m onMachine) {
-	text, err := os.ReadFile(KubernetesFile(l))
-	if err != nil || json.Unmarshal(text, &m) != nil {
-		return onMachine{}
-	}
+	m, _ = jsonfile.Read[onMachine](KubernetesFile(l))
 	return m
 }
 
@@ -59,11 +55,7 @@ func changeMachine(l layout.Layout, change func(*onMachine)) error {
 	if change(&m); m == before {
 		return nil
 	}
-	text, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.MkdirWrite(KubernetesFile(l), append(text, '\n'), 0o600, 0o700)
+	return jsonfile.Line.MkdirWrite(KubernetesFile(l), m)
 }
 
 // RecordKubernetesVersion records the version that the master runs, for files that name none.

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -195,9 +196,7 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 	var wg sync.WaitGroup
 	for i, s := range streams {
 		s.TLS, s.Timeout, s.RetryAfter = c.TLS, patience, true
-		if s.Every == 0 {
-			s.Every = beat
-		}
+		s.Every = cmp.Or(s.Every, beat)
 		wg.Go(func() { results[i] = load.Run(ctx, s) })
 	}
 	wg.Go(func() { c.follow(ctx, "/configmaps", func(json.RawMessage) { news = append(news, time.Now()) }) })

@@ -1,12 +1,10 @@
 package drill
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
 // kept is how many results a ledger keeps: the latest ones.
@@ -20,22 +18,14 @@ func Keep(path string, r Report) error {
 	}
 	r.Events = nil
 	all = append(all, &r)
-	text, err := json.Marshal(all[max(0, len(all)-kept):])
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(path, text, 0o600)
+	return jsonfile.Compact.Write(path, all[max(0, len(all)-kept):])
 }
 
 // Kept returns the results in the ledger at path, the oldest first.
 func Kept(path string) ([]*Report, error) {
-	text, err := os.ReadFile(path)
+	all, err := jsonfile.Read[[]*Report](path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return []*Report{}, nil
-	}
-	var all []*Report
-	if err == nil {
-		err = json.Unmarshal(text, &all)
 	}
 	return all, err
 }

@@ -13,7 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
@@ -112,17 +113,10 @@ func (t *Target) Do(ctx context.Context, o Order) error {
 		return ErrBusy
 	}
 	o.Until = time.Now().Add(d).UTC()
-	text, err := json.Marshal(o)
-	if err != nil {
+	if err := jsonfile.Compact.Write(t.File, o); err != nil {
 		return err
 	}
-	if err := atomicfile.Write(t.File, text, 0o600); err != nil {
-		return err
-	}
-	select {
-	case t.ordered <- struct{}{}:
-	default:
-	}
+	latest.Wake(t.ordered)
 	if o.Unit == t.Own && o.Action != Drain || o.Action == CutPower {
 		t.tell(o, string(o.Action), nil) // afterwards it could not be recorded
 		time.AfterFunc(answered, func() {
@@ -132,7 +126,8 @@ func (t *Target) Do(ctx context.Context, o Order) error {
 		})
 		return nil
 	}
-	if err = t.Harm(ctx, o); err != nil {
+	err := t.Harm(ctx, o)
+	if err != nil {
 		err = errors.Join(err, t.heal(ctx, o))
 	}
 	t.tell(o, string(o.Action), err)

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
@@ -90,15 +91,8 @@ func (m *Member) checkOvertaken(ctx context.Context, clusterID uint64) error {
 // once: if all get their power back at the same time, the members of an old cluster may find
 // each other first.
 func (m *Member) guardGeneration(ctx context.Context, clusterID uint64, led func() bool) error {
-	ticker := time.NewTicker(askEvery)
-	defer ticker.Stop()
 	var since time.Time // since when it has had a leader
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range sleep.Ticks(ctx, askEvery) {
 		switch {
 		case !led():
 			since = time.Time{}
@@ -116,6 +110,7 @@ func (m *Member) guardGeneration(ctx context.Context, clusterID uint64, led func
 			return err
 		}
 	}
+	return nil
 }
 
 // settled is how long a member must have followed a leader before its writes count. Masters

@@ -161,8 +161,7 @@ func (m *Member) run(ctx context.Context, plan startPlan) error {
 // inUse adds the member's name to err and, if another process has the member's lock, how to
 // free it.
 func (m *Member) inUse(err error) error {
-	var coded *exitcode.Error
-	if errors.As(err, &coded) {
+	if _, ok := errors.AsType[*exitcode.Error](err); ok {
 		return err
 	}
 	err = fmt.Errorf("etcd member %s: %w", m.cfg.Name, err)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/latest"
 )
 
 // A change of the members that etcd refuses is in its log all the same, and is not checked again when
@@ -31,9 +33,6 @@ func (m *Member) forgetRefusedChange(started <-chan struct{}) bool {
 // such a peer, so the server writes the snapshot now, and starts again.
 func (m *Member) replayedAddition(id string, plan startPlan, started <-chan struct{}) {
 	if plan.restart && !slices.Contains(plan.known, id) && m.forgetRefusedChange(started) {
-		select {
-		case m.refusedLearner <- struct{}{}:
-		default:
-		}
+		latest.Wake(m.refusedLearner)
 	}
 }

@@ -76,14 +76,8 @@ func (s historyView) mayBeOutdated() bool {
 // guardHistory returns why a running member must stop, or nil when ctx ends. Others may have gone on
 // from older data while it had no leader.
 func (m *Member) guardHistory(ctx context.Context, led func() bool) error {
-	ticker := time.NewTicker(askEvery)
-	defer ticker.Stop()
-	for was := true; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	was := true
+	for range sleep.Ticks(ctx, askEvery) {
 		is := led()
 		if !is || !was {
 			s, _ := m.compareHistories(ctx, true)
@@ -93,6 +87,7 @@ func (m *Member) guardHistory(ctx context.Context, led func() bool) error {
 		}
 		was = is
 	}
+	return nil
 }
 
 // stayOut records why the member does not run, and returns the refusal.

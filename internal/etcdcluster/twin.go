@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -64,14 +65,7 @@ func (m *Member) checkForTwin(ctx context.Context, cluster, id uint64, at addres
 // whether the member has a leader, and the members' peer URLs according to its data. If it has
 // a leader, and its own address is the one that the cluster uses, it is the real member.
 func (m *Member) watchForTwin(ctx context.Context, cluster, id uint64, state func() (led bool, at addresses)) error {
-	ticker := time.NewTicker(askEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range sleep.Ticks(ctx, askEvery) {
 		led, at := state()
 		if led && slices.Contains(at.own, m.cfg.PeerURL) {
 			continue
@@ -80,6 +74,7 @@ func (m *Member) watchForTwin(ctx context.Context, cluster, id uint64, state fun
 			return err
 		}
 	}
+	return nil
 }
 
 // addressesOf returns the addresses in the server's list of members.

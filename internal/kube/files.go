@@ -2,6 +2,7 @@ package kube
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -206,9 +207,7 @@ func issuer(o config.OIDC) (jwt, error) {
 		j.Issuer.CertificateAuthority = string(ca)
 	}
 	j.ClaimMappings.Username = claim{Claim: o.UsernameClaim, Prefix: prefix(o.UsernamePrefix)}
-	if j.ClaimMappings.Username.Claim == "" {
-		j.ClaimMappings.Username.Claim = "sub"
-	}
+	j.ClaimMappings.Username.Claim = cmp.Or(j.ClaimMappings.Username.Claim, "sub")
 	if o.GroupsClaim != "" {
 		j.ClaimMappings.Groups = &claim{Claim: o.GroupsClaim, Prefix: prefix(o.GroupsPrefix)}
 	}

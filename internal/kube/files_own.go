@@ -3,12 +3,14 @@ package kube
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -47,9 +49,7 @@ func sameFile(value, path string) bool {
 	if !filepath.IsAbs(value) {
 		return false
 	}
-	a, errA := os.Stat(value)
-	b, errB := os.Stat(path)
-	return filepath.Clean(value) == path || errA == nil && errB == nil && os.SameFile(a, b)
+	return filepath.Clean(value) == path || ondisk.Same(value, path)
 }
 
 // written has the SHA-256 of what WriteFiles last wrote, by the file's name. That tells its files from
@@ -67,8 +67,7 @@ func readWritten(l layout.Layout) written {
 }
 
 func digest(data []byte) string {
-	sum := sha256.Sum256(data)
-	return hex.EncodeToString(sum[:])
+	return fmt.Sprintf("%x", sha256.Sum256(data))
 }
 
 // has reports whether the file at path is as hactl wrote it.
@@ -97,11 +96,7 @@ func (w written) write(l layout.Layout, path string, data []byte) (changed bool,
 		return changed, err
 	}
 	w[filepath.Base(path)] = digest(data)
-	text, err := json.Marshal(w)
-	if err != nil {
-		return changed, err
-	}
-	return changed, atomicfile.MkdirWrite(writtenFile(l), append(text, '\n'), 0o600, 0o700)
+	return changed, jsonfile.Line.MkdirWrite(writtenFile(l), w)
 }
 
 // OwnFiles returns the paths of WriteFiles, except those at which somebody else has written or

@@ -68,9 +68,7 @@ func (b Backend) normal() (Backend, error) {
 		return Backend{}, err
 	}
 	b.Address = addr
-	if b.Weight == 0 {
-		b.Weight = 1
-	}
+	b.Weight = cmp.Or(b.Weight, 1)
 	b.Name = cmp.Or(b.Name, b.Address)
 	switch {
 	case b.Weight < 1 || b.Weight > maxWeight:

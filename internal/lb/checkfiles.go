@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
 )
 
@@ -42,14 +43,9 @@ func (c *CheckFiles) Watch(ctx context.Context) {
 	if c == nil {
 		return
 	}
-	for {
+	for range beat.Rounds(ctx, tickEvery) {
 		for _, f := range c.files {
 			f.look()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-beat.After(tickEvery):
 		}
 	}
 }
@@ -134,7 +130,7 @@ type followed[T any] struct {
 // follow reads the files and adds them to c. It returns a function that returns their last good
 // value.
 func follow[T any](c *CheckFiles, files []string, every time.Duration, read func() (T, error)) (func() T, error) {
-	f := &followed[T]{log: c.log, files: files, every: every, read: read, stamp: stamps(files), looked: time.Now()}
+	f := &followed[T]{log: c.log, files: files, every: every, read: read, stamp: atomicfile.Stamp(files...), looked: time.Now()}
 	var err error
 	if f.value, err = read(); err != nil {
 		return nil, err
@@ -169,7 +165,7 @@ func (f *followed[T]) look() {
 	f.looked, f.looking = time.Now(), true
 	known, sound := f.stamp, f.err == nil
 	f.mu.Unlock()
-	stamp := stamps(f.files)
+	stamp := atomicfile.Stamp(f.files...)
 	same := sound && stamp == known
 	var value T
 	var err error

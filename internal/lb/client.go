@@ -121,8 +121,7 @@ func (c *Client) call(ctx context.Context, method, path string, into any) error 
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		var ue *url.Error
-		if errors.As(err, &ue) {
+		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err
 		}
 		return fmt.Errorf("balancer at %s: %w", c.path, err)

@@ -1,6 +1,7 @@
 package lb
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -106,25 +107,14 @@ type Config struct {
 }
 
 func (c Config) withDefaults() (Config, error) {
-	if c.Check.Kind == "" {
-		c.Check.Kind = CheckHTTPS
-	}
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.Check.Every, 500*time.Millisecond)
-	def(&c.Check.Timeout, time.Second)
-	def(&c.SlowStart, 10*time.Second)
-	def(&c.DrainTimeout, 10*time.Second)
-	def(&c.ResolveEvery, 30*time.Second)
-	if c.Check.Rise == 0 {
-		c.Check.Rise = 1
-	}
-	if c.Check.Fall == 0 {
-		c.Check.Fall = 2
-	}
+	c.Check.Kind = cmp.Or(c.Check.Kind, CheckHTTPS)
+	c.Check.Every = cmp.Or(c.Check.Every, 500*time.Millisecond)
+	c.Check.Timeout = cmp.Or(c.Check.Timeout, time.Second)
+	c.SlowStart = cmp.Or(c.SlowStart, 10*time.Second)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, 10*time.Second)
+	c.ResolveEvery = cmp.Or(c.ResolveEvery, 30*time.Second)
+	c.Check.Rise = cmp.Or(c.Check.Rise, 1)
+	c.Check.Fall = cmp.Or(c.Check.Fall, 2)
 	if c.Rebalance == 0 && c.Check.Kind == CheckHTTPS {
 		c.Rebalance = 0.01
 	}
@@ -133,18 +123,14 @@ func (c Config) withDefaults() (Config, error) {
 		// a watch. This is 75 s by default, so that loads are still even after two minutes.
 		c.Data.MoveAfter = min(time.Duration(0.75/c.Rebalance*float64(time.Second)), 75*time.Second)
 	}
-	if c.Logger == nil {
-		c.Logger = logging.Discard()
-	}
+	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	if c.Notify == nil {
 		c.Notify = func(string) {}
 	}
 	if c.Generation == nil {
 		c.Generation = func() (string, bool) { return "", false }
 	}
-	if c.Resolver == nil {
-		c.Resolver = net.DefaultResolver
-	}
+	c.Resolver = cmp.Or(c.Resolver, net.DefaultResolver)
 	if c.Name == "" {
 		c.Name, _ = os.Hostname()
 	}

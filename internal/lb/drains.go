@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // A backend that an operator has drained stays drained after a restart or an upgrade: the
@@ -155,9 +156,7 @@ func (b *Balancer) keep() {
 	case len(s.Drained) > 0:
 		err = saveList(b.cfg.StateFile, s)
 	default:
-		if err = os.Remove(b.cfg.StateFile); errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
+		err = ondisk.Remove(b.cfg.StateFile)
 	}
 	if err != nil {
 		b.log.Error("the list of backends and the drains cannot be kept on disk", "err", err)

@@ -1,13 +1,11 @@
 package lb
 
 import (
-	"encoding/json"
 	"maps"
-	"os"
 	"path/filepath"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -38,12 +36,11 @@ func (b *Balancer) generationPath() string {
 
 // recallGenerations reads what the last process knew. Without that, the probes decide.
 func (b *Balancer) recallGenerations() {
-	var saved savedGenerations
 	if b.cfg.StateFile == "" {
 		return
 	}
-	text, err := os.ReadFile(b.generationPath())
-	if err != nil || json.Unmarshal(text, &saved) != nil || saved.Source != b.cfg.SourceName {
+	saved, err := jsonfile.Read[savedGenerations](b.generationPath())
+	if err != nil || saved.Source != b.cfg.SourceName {
 		return
 	}
 	b.generations = generations{own: pool.Allegiance{Generation: saved.Generation, Chosen: true}, saved: saved}
@@ -80,11 +77,7 @@ func (b *Balancer) followGeneration() {
 	if !due || b.cfg.StateFile == "" {
 		return
 	}
-	text, err := json.Marshal(now)
-	if err == nil {
-		err = atomicfile.MkdirWrite(b.generationPath(), append(text, '\n'), 0o600, 0o700)
-	}
-	if err != nil {
+	if err := jsonfile.Line.MkdirWrite(b.generationPath(), now); err != nil {
 		b.log.Warn("the generation of the cluster is not saved for a restart", "err", err)
 	}
 }

@@ -9,14 +9,13 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
 const maxListBytes = 1 << 20
@@ -85,8 +84,8 @@ func File(path string) Source {
 	})
 }
 
-// Watched returns a source that calls load again only if force is set, or if the time, size or
-// inode has changed of one of the paths, or of a file in one that is a directory.
+// Watched returns a source that calls load again only if force is set, or if one of the paths has
+// changed, or a file in one that is a directory.
 func Watched(paths []string, load func() ([]Backend, error)) Source {
 	var (
 		mu   sync.Mutex
@@ -97,46 +96,13 @@ func Watched(paths []string, load func() ([]Backend, error)) Source {
 	return func(force bool) ([]Backend, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		now := stamps(paths)
+		now := atomicfile.Stamp(paths...)
 		if force || now != last {
 			list, err = load()
 			last = now
 		}
 		return list, err
 	}
-}
-
-func stamps(paths []string) string {
-	var b strings.Builder
-	for _, p := range paths {
-		fi, err := os.Stat(p)
-		if err != nil {
-			fmt.Fprintf(&b, "%v;", err)
-			continue
-		}
-		fmt.Fprintf(&b, "%d %d %d;", fi.ModTime().UnixNano(), fi.Size(), inode(fi))
-		if !fi.IsDir() {
-			continue
-		}
-		// Writing a file in place does not change its directory.
-		entries, err := os.ReadDir(p)
-		if err != nil {
-			fmt.Fprintf(&b, "%v;", err)
-		}
-		for _, e := range entries {
-			if !e.IsDir() {
-				b.WriteString(stamps([]string{filepath.Join(p, e.Name())}))
-			}
-		}
-	}
-	return b.String()
-}
-
-func inode(fi os.FileInfo) uint64 {
-	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
-		return st.Ino
-	}
-	return 0
 }
 
 // savedList is the content of Config.StateFile.
@@ -160,11 +126,7 @@ func saveList(path string, s savedList) error {
 		slices.Equal(old.Drained, s.Drained) && maps.EqualFunc(old.Addresses, s.Addresses, slices.Equal) {
 		return nil
 	}
-	data, err := json.MarshalIndent(s, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode the list of backends: %w", err)
-	}
-	return atomicfile.MkdirWrite(path, append(data, '\n'), 0o600, 0o700)
+	return jsonfile.Indented.MkdirWrite(path, s)
 }
 
 // loadList reads a file of saveList. It returns fs.ErrNotExist if there is none, or if its list

@@ -3,6 +3,7 @@ package lb
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -18,10 +19,7 @@ func newDesc(name, help string, labels ...string) desc {
 
 // register adds the balancer's metrics to r, which may be nil.
 func (b *Balancer) register(r prometheus.Registerer) error {
-	if r == nil {
-		return nil
-	}
-	return r.Register(collector{b})
+	return health.Register(r, collector{b})
 }
 
 // Describe sends nothing, because the set of metrics depends on the backends.
@@ -53,8 +51,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	emit(newDesc("replays_denied_total", "Replays that the budget did not allow."), counter, float64(s.Counts.ReplayDenied))
 	emit(newDesc("accept_paused_total", "Times that no descriptor was left."), counter, float64(s.Counts.AcceptPaused))
 	emit(newDesc("not_tls_total", "Connections passed on without replay, since they do not begin with a ClientHello."), counter, float64(s.Counts.NotTLS))
-	emit(newDesc("list_error", "1 while the newest list of backends is refused."), gauge, truth(s.ListErr != ""))
-	emit(newDesc("check_files_error", "1 while a file of the checks (CA, certificate, key, token) has turned bad."), gauge, truth(s.FilesErr != ""))
+	emit(newDesc("list_error", "1 while the newest list of backends is refused."), gauge, health.Bool(s.ListErr != ""))
+	emit(newDesc("check_files_error", "1 while a file of the checks (CA, certificate, key, token) has turned bad."), gauge, health.Bool(s.FilesErr != ""))
 	c.backends(s.Backends, emit)
 }
 
@@ -71,11 +69,11 @@ func (collector) backends(list []BackendStatus, emit func(desc, prometheus.Value
 	took := newDesc("backend_probe_seconds", "Duration of the last probe.", "backend", "address")
 	for _, m := range list {
 		for st := pool.Starting; st <= pool.Ejected; st++ {
-			emit(state, gauge, truth(st == m.State), m.Name, m.Address, st.String())
+			emit(state, gauge, health.Bool(st == m.State), m.Name, m.Address, st.String())
 		}
-		emit(usable, gauge, truth(m.Usable), m.Name, m.Address)
-		emit(drained, gauge, truth(m.Drained), m.Name, m.Address)
-		emit(distrusted, gauge, truth(m.Distrusted), m.Name, m.Address)
+		emit(usable, gauge, health.Bool(m.Usable), m.Name, m.Address)
+		emit(drained, gauge, health.Bool(m.Drained), m.Name, m.Address)
+		emit(distrusted, gauge, health.Bool(m.Distrusted), m.Name, m.Address)
 		emit(conns, gauge, float64(m.Connections), m.Name, m.Address)
 		emit(total, counter, float64(m.Total), m.Name, m.Address)
 		emit(bytes, counter, float64(m.BytesUp), m.Name, m.Address, "up")
@@ -84,11 +82,4 @@ func (collector) backends(list []BackendStatus, emit func(desc, prometheus.Value
 		emit(failed, counter, float64(m.Replayed), m.Name, m.Address, "silent")
 		emit(took, gauge, m.Probe.TookMS/1000, m.Name, m.Address)
 	}
-}
-
-func truth(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }

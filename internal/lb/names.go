@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/latest"
 )
 
 const (
@@ -249,10 +251,7 @@ func (b *Balancer) doubtNames(now time.Time) {
 
 // wakeResolver makes the resolver check again which names are due.
 func (b *Balancer) wakeResolver() {
-	select {
-	case b.lookUp <- struct{}{}:
-	default:
-	}
+	latest.Wake(b.lookUp)
 }
 
 // forgetNames drops the host names that are no longer in list. Their addresses would be out of

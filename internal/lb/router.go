@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 )
 
@@ -33,9 +34,6 @@ func (r *router) Trouble(t *dataplane.Target, kind dataplane.Trouble) {
 		m.prober.Kick()
 	}
 	if broken, silent := t.Streak(); max(broken, silent) >= distrustStreak {
-		select {
-		case r.troubled <- struct{}{}:
-		default:
-		}
+		latest.Wake(r.troubled)
 	}
 }

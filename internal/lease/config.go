@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,30 +87,14 @@ type Config struct {
 
 // withDefaults sets the fields that are zero.
 func (c Config) withDefaults() Config {
-	if c.TTL == 0 {
-		c.TTL = DefaultTTL
-	}
-	if c.RenewEvery == 0 {
-		c.RenewEvery = c.TTL * 2 / 15
-	}
-	if c.StopTime == 0 {
-		c.StopTime = min(DefaultStopTime, c.TTL/6)
-	}
-	if c.MaxSkew == 0 {
-		c.MaxSkew = DefaultMaxSkew
-	}
-	if c.CallTimeout == 0 {
-		c.CallTimeout = c.TTL - c.StopTime
-	}
-	if c.YieldFor == 0 {
-		c.YieldFor = c.TTL
-	}
-	if c.Clock == nil {
-		c.Clock = Boottime{}
-	}
-	if c.Logger == nil {
-		c.Logger = logging.Discard()
-	}
+	c.TTL = cmp.Or(c.TTL, DefaultTTL)
+	c.RenewEvery = cmp.Or(c.RenewEvery, c.TTL*2/15)
+	c.StopTime = cmp.Or(c.StopTime, min(DefaultStopTime, c.TTL/6))
+	c.MaxSkew = cmp.Or(c.MaxSkew, DefaultMaxSkew)
+	c.CallTimeout = cmp.Or(c.CallTimeout, c.TTL-c.StopTime)
+	c.YieldFor = cmp.Or(c.YieldFor, c.TTL)
+	c.Clock = cmp.Or[Clock](c.Clock, Boottime{})
+	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	return c
 }
 

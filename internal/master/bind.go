@@ -2,9 +2,9 @@ package master
 
 import (
 	"context"
-	"os"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/bindings"
@@ -45,8 +45,7 @@ func recordBound(l layout.Layout) error {
 // Bound reports whether this master has seen that RBAC gives rights to certificates outside
 // system:masters.
 func (h *Host) Bound() bool {
-	_, err := os.Stat(h.layout.BoundFile())
-	return err == nil && h.RBAC()
+	return ondisk.Exists(h.layout.BoundFile()) && h.RBAC()
 }
 
 // RBAC reports whether the API servers authorize by RBAC.

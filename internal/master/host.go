@@ -213,10 +213,8 @@ func (h *Host) healthURL(s config.Singleton) string {
 // etcdServers lists all members, starting with the master's own.
 func (h *Host) etcdServers() []string {
 	urls := []string{h.self.EtcdClientURL()}
-	for _, m := range h.config.Masters {
-		if m.Name != h.self.Name {
-			urls = append(urls, m.EtcdClientURL())
-		}
+	for _, m := range h.config.OtherMasters(h.self.Name) {
+		urls = append(urls, m.EtcdClientURL())
 	}
 	return urls
 }

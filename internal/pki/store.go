@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -62,9 +63,7 @@ func New(cfg Config) (*Store, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	if cfg.RenewBefore == 0 {
-		cfg.RenewBefore = DefaultRenewBefore
-	}
+	cfg.RenewBefore = cmp.Or(cfg.RenewBefore, DefaultRenewBefore)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -201,4 +202,9 @@ func (r *reloader[T]) stamps() ([]stamp, error) {
 
 func sameStamp(a, b stamp) bool {
 	return a.mtime.Equal(b.mtime) && a.size == b.size && os.SameFile(a.info, b.info)
+}
+
+// FilesIn returns the certificate NAME.crt in dir, its key, and the CA beside them.
+func FilesIn(dir, name string) Files {
+	return Files{Cert: filepath.Join(dir, name+".crt"), Key: filepath.Join(dir, name+".key"), CA: filepath.Join(dir, "ca.crt")}
 }

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -107,10 +108,7 @@ func (s *Store) EnsureKubeconfigs(directory, server string) ([]Change, error) {
 }
 
 func (s *Store) clusterName() string {
-	if s.cluster == "" {
-		return "kubernetes"
-	}
-	return s.cluster
+	return cmp.Or(s.cluster, "kubernetes")
 }
 
 // naming returns k with references to the files of u's certificate instead of their content.

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -114,7 +115,7 @@ func addonRows(b *strings.Builder, r *Report) {
 	}
 	rows := [][]string{{"ADD-ON", "STATE", "READY", "MESSAGE"}}
 	for _, a := range r.Addons {
-		rows = append(rows, []string{a.Name, a.Words(), fmt.Sprintf("%d/%d", a.Ready, a.Objects), orElse(a.Message, "-")})
+		rows = append(rows, []string{a.Name, a.Words(), fmt.Sprintf("%d/%d", a.Ready, a.Objects), cmp.Or(a.Message, "-")})
 	}
 	b.WriteByte('\n')
 	columns(b, rows)

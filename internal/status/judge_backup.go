@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -43,13 +44,13 @@ func (j *judge) backupTroubles(b *Backups) {
 	j.backupsFailing(b)
 	for _, master := range slices.Sorted(maps.Keys(b.Uncopied)) {
 		if f := b.Uncopied[master]; f != nil {
-			j.add(Warning, CodeBackupFailing, "backup/"+master, orElse(f.Hint, j.hint.hactl(master, "backup copy")),
+			j.add(Warning, CodeBackupFailing, "backup/"+master, cmp.Or(f.Hint, j.hint.hactl(master, "backup copy")),
 				"%s could not copy the newest backups for %s: %s", master, age(j.r.Time.Sub(f.Since)), f.Error)
 		}
 	}
 	if r := b.TestRestore; r != nil && r.Error != "" {
-		j.add(Warning, CodeBackupBroken, "backup", orElse(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
-			"%s failed its test restore %s ago: %s", orElse(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
+		j.add(Warning, CodeBackupBroken, "backup", cmp.Or(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
+			"%s failed its test restore %s ago: %s", cmp.Or(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
 	}
 }
 
@@ -58,7 +59,7 @@ func (j *judge) backupsFailing(b *Backups) {
 	fail := func(code, object, what string, f *BackupFailure) {
 		if f != nil {
 			told = true
-			j.add(Warning, code, object, orElse(f.Hint, j.hint.anywhere("backup save")), "%s for %s: %s", what, age(j.r.Time.Sub(f.Since)), f.Error)
+			j.add(Warning, code, object, cmp.Or(f.Hint, j.hint.anywhere("backup save")), "%s for %s: %s", what, age(j.r.Time.Sub(f.Since)), f.Error)
 		}
 	}
 	fail(CodeBackupFailing, "backup", "no backup could be made", b.Failed)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -312,8 +313,5 @@ func leaderOf(e *Etcd) *Member {
 }
 
 func memberName(m *Member) string {
-	if m.Name == "" {
-		return m.ID
-	}
-	return m.Name
+	return cmp.Or(m.Name, m.ID)
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -84,7 +85,7 @@ func inactive(p *Process) string {
 	case p.Active == "failed":
 		return "has failed"
 	default:
-		return "is " + orElse(p.Active, "in an unknown state")
+		return "is " + cmp.Or(p.Active, "in an unknown state")
 	}
 }
 

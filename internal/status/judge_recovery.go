@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -31,9 +32,7 @@ func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 			silent = append(silent, m.Name)
 		case o == nil || o.Data == DataWhole:
 			there++
-			if on == "" {
-				on = m.Name
-			}
+			on = cmp.Or(on, m.Name)
 			if o != nil && !o.AloneSince.IsZero() {
 				alone = max(alone, j.r.Time.Sub(o.AloneSince))
 			}
@@ -58,7 +57,7 @@ func (j *judge) anew(m *Master) bool {
 	case o.Rejoins != "":
 		j.add(LevelDegraded, CodeEtcdMemberAnew, m.Name, "", "the agent of %s is replacing its etcd member: %s", m.Name, o.Rejoins)
 	case o.Overtaken != "":
-		j.add(LevelDegraded, CodeEtcdMemberOvertaken, m.Name, j.hint.overtaken(m.Name, orElse(o.Next, "hactl restore, with the same backup")),
+		j.add(LevelDegraded, CodeEtcdMemberOvertaken, m.Name, j.hint.overtaken(m.Name, cmp.Or(o.Next, "hactl restore, with the same backup")),
 			"the etcd member of %s needs operator action: %s", m.Name, o.Overtaken)
 	default:
 		return false

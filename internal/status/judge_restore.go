@@ -1,6 +1,9 @@
 package status
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Restore is a restore, or the undoing of one, that has not finished on a master.
 type Restore struct {
@@ -37,7 +40,7 @@ func (j *judge) restores() {
 				undo = j.hint.on(m.Name, "hactl reset --force")
 			}
 			j.add(level, CodeRestoreUnfinished, m.Name, "unless it still runs, to continue: "+again+"; to undo it: "+undo,
-				"the restore of %s began on %s at %s, and has not finished", orElse(m.Restore.Backup, "a backup"), m.Name, m.Restore.Began.UTC().Format(time.RFC3339))
+				"the restore of %s began on %s at %s, and has not finished", cmp.Or(m.Restore.Backup, "a backup"), m.Name, m.Restore.Began.UTC().Format(time.RFC3339))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -10,14 +11,14 @@ func (j *judge) apiServers() {
 	if j.noAPIServer() {
 		var whys []string
 		for _, a := range j.r.APIServers {
-			whys = append(whys, a.Master+": "+orElse(a.Why, "not ready"))
+			whys = append(whys, a.Master+": "+cmp.Or(a.Why, "not ready"))
 		}
 		hint := j.hint.anyProcess("kube-apiserver")
 		if j.r.Etcd.Quorum == No {
 			hint = "" // they wait for etcd, whose reason has the right hint
 		}
 		j.add(LevelDown, CodeAPIServerNone, "apiserver", hint,
-			"no API server is ready: %s", orElse(strings.Join(whys, "; "), "there is none"))
+			"no API server is ready: %s", cmp.Or(strings.Join(whys, "; "), "there is none"))
 		return
 	}
 	for _, a := range j.r.APIServers {
@@ -62,7 +63,7 @@ func (j *judge) frontDoor() {
 	}
 	var whys []string
 	for _, b := range j.r.Balancers {
-		whys = append(whys, b.Name+": "+orElse(b.Why, "not serving"))
+		whys = append(whys, b.Name+": "+cmp.Or(b.Why, "not serving"))
 	}
 	hint := j.hint.anyProcess("hactl-lb")
 	if j.noAPIServer() {
@@ -76,7 +77,7 @@ func (j *judge) frontDoor() {
 		return
 	}
 	j.add(LevelDown, CodeFrontDoor, "front door", hint,
-		"no balancer serves: %s", orElse(strings.Join(whys, "; "), "there is none"))
+		"no balancer serves: %s", cmp.Or(strings.Join(whys, "; "), "there is none"))
 }
 
 func (j *judge) oneReady() bool {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -83,7 +84,7 @@ func table(b *strings.Builder, r *Report) {
 }
 
 func headline(b *strings.Builder, r *Report) {
-	fmt.Fprintf(b, "%s is %s", orElse(plain.Text(r.Cluster), "cluster"), r.Verdict)
+	fmt.Fprintf(b, "%s is %s", cmp.Or(plain.Text(r.Cluster), "cluster"), r.Verdict)
 	if r.Verdict != Healthy && len(r.Reasons) > 0 {
 		fmt.Fprintf(b, ": %s", plain.Text(inOneSentence(Causes(r.Reasons)[0])))
 	}
@@ -172,7 +173,7 @@ func singletonRows(b *strings.Builder, r *Report) {
 		if s.Paused {
 			holder += " (paused)"
 		}
-		waiting := orElse(strings.Join(s.Waiting, ","), "nobody")
+		waiting := cmp.Or(strings.Join(s.Waiting, ","), "nobody")
 		if s.Waiting == nil {
 			waiting = "unknown"
 		}

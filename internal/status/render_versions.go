@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,5 +43,5 @@ func (v versions) String() string {
 			list[i] = fmt.Sprintf("%s (%s)", version, strings.Join(v[version], ", "))
 		}
 	}
-	return orElse(strings.Join(list, ", "), "unknown")
+	return cmp.Or(strings.Join(list, ", "), "unknown")
 }

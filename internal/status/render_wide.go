@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -42,7 +43,7 @@ func spareRows(b *strings.Builder, r *Report) {
 		if s.Lost != "" {
 			lost = age(s.LostFor.Duration())
 		}
-		rows = append(rows, []string{m.Name, ready, orElse(s.Lost, "-"), lost, orElse(orElse(s.Why, s.Against), "-")})
+		rows = append(rows, []string{m.Name, ready, cmp.Or(s.Lost, "-"), lost, cmp.Or(s.Why, s.Against, "-")})
 	}
 	if len(rows) > 1 {
 		b.WriteByte('\n')
@@ -56,7 +57,7 @@ func backupRows(b *strings.Builder, r *Report) {
 	}
 	rows := [][]string{{"BACKUPS", "NEWEST", "SIZE", "BY", "ERROR"}}
 	for _, p := range r.Backups.Destinations {
-		row := []string{p.URL, since(r.Time, p.Made), sizeOf(p.Size), orElse(p.Master, "-"), ""}
+		row := []string{p.URL, since(r.Time, p.Made), sizeOf(p.Size), cmp.Or(p.Master, "-"), ""}
 		if p.Failed != nil {
 			row[4] = p.Failed.Error
 		}
@@ -88,10 +89,10 @@ func memberRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"ETCD MEMBER", "ID", "ROLE", "TERM", "INDEX", "APPLIED", "DB", "IN USE", "VERSION", "ALARMS", "LATENCY", "ERROR"}}
 	for i := range r.Etcd.Members {
 		m := &r.Etcd.Members[i]
-		row := []string{memberName(m), orElse(m.ID, "-"), orElse(m.Role, "unknown")}
+		row := []string{memberName(m), cmp.Or(m.ID, "-"), cmp.Or(m.Role, "unknown")}
 		if m.Reachable {
 			row = append(row, fmt.Sprint(m.Term), fmt.Sprint(m.Index), fmt.Sprint(m.Applied), sizeOf(m.DBSize), sizeOf(m.DBInUse),
-				orElse(m.Version, "-"), orElse(strings.Join(m.Alarms, ","), "-"), latency(m.Latency))
+				cmp.Or(m.Version, "-"), cmp.Or(strings.Join(m.Alarms, ","), "-"), latency(m.Latency))
 		} else {
 			row = append(row, "-", "-", "-", "-", "-", "-", "-", "-")
 		}
@@ -121,7 +122,7 @@ func backendRows(b *strings.Builder, r *Report) {
 			if i > 0 {
 				row = []string{"", "", "", "", ""}
 			}
-			rows = append(rows, append(row, orElse(k.Name, k.Address), k.State, fmt.Sprint(k.Connections), orElse(k.Why, x.Why)))
+			rows = append(rows, append(row, cmp.Or(k.Name, k.Address), k.State, fmt.Sprint(k.Connections), cmp.Or(k.Why, x.Why)))
 		}
 	}
 	columns(b, rows)
@@ -136,7 +137,7 @@ func processRows(b *strings.Builder, r *Report) {
 			if p.MainPID > 0 {
 				pid = fmt.Sprint(p.MainPID)
 			}
-			rows = append(rows, []string{m.Name, p.Name, p.Active, pid, since(r.Time, p.Since), fmt.Sprint(p.Restarts), orElse(p.LastExit, "-"), p.Status})
+			rows = append(rows, []string{m.Name, p.Name, p.Active, pid, since(r.Time, p.Since), fmt.Sprint(p.Restarts), cmp.Or(p.LastExit, "-"), p.Status})
 		}
 		if m.ProcessesFrom == "" {
 			rows = append(rows, []string{m.Name, "unknown", "-", "-", "-", "-", "-", ""})
@@ -154,7 +155,7 @@ func certificateRows(b *strings.Builder, r *Report) {
 			if c.Error == "" {
 				expires, left = c.NotAfter.UTC().Format(time.DateOnly), fmt.Sprintf("%dd", c.DaysLeft)
 			}
-			rows = append(rows, []string{m.Name, c.File, orElse(c.Subject, "-"), expires, left, c.Error})
+			rows = append(rows, []string{m.Name, c.File, cmp.Or(c.Subject, "-"), expires, left, c.Error})
 		}
 		if len(m.Certificates) == 0 {
 			rows = append(rows, []string{m.Name, "unknown", "-", "-", "-", ""})
@@ -179,7 +180,7 @@ func watchdogRows(b *strings.Builder, r *Report) {
 			if t.Held {
 				held = "yes"
 			}
-			rows = append(rows, []string{m.Name, t.Name, state, held, orElse(t.Reason, "-")})
+			rows = append(rows, []string{m.Name, t.Name, state, held, cmp.Or(t.Reason, "-")})
 		}
 	}
 	if len(rows) > 1 {
@@ -201,13 +202,13 @@ func agentRows(b *strings.Builder, r *Report) {
 		for _, p := range m.Peers {
 			sees = append(sees, p.Name+" "+p.State)
 		}
-		rows = append(rows, []string{m.Name, orElse(m.Agent.Version, "-"), latency(m.Agent.Latency),
-			fmt.Sprintf("%+v", m.Agent.Skew.Duration().Round(time.Millisecond)), orElse(strings.Join(sees, ", "), "-"), ""})
+		rows = append(rows, []string{m.Name, cmp.Or(m.Agent.Version, "-"), latency(m.Agent.Latency),
+			fmt.Sprintf("%+v", m.Agent.Skew.Duration().Round(time.Millisecond)), cmp.Or(strings.Join(sees, ", "), "-"), ""})
 	}
 	columns(b, rows)
 }
 
-func word(a Answer) string { return orElse(string(a), string(Unclear)) }
+func word(a Answer) string { return cmp.Or(string(a), string(Unclear)) }
 
 func latency(s Seconds) string {
 	if s <= 0 {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -225,5 +226,5 @@ func holdsWord(r *Report, master string) string {
 			held = append(held, s.Name)
 		}
 	}
-	return orElse(strings.Join(held, ","), "-")
+	return cmp.Or(strings.Join(held, ","), "-")
 }

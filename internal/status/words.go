@@ -217,13 +217,6 @@ func because(why string) string {
 	return " (" + why + ")"
 }
 
-func orElse(s, other string) string {
-	if s == "" {
-		return other
-	}
-	return s
-}
-
 // age formats a duration in one unit: 45s, 12m, 3h, 9d.
 func age(d time.Duration) string {
 	switch {

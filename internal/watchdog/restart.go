@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// restartTimeout is how long a restart may take.
+const restartTimeout = 2 * time.Minute
+
 // askPause is how long to wait after a refused permit before asking again. Meanwhile other
 // units may be restarted.
 const askPause = 2 * time.Second
@@ -33,7 +36,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 	w.mu.Unlock()
 	w.keep()
 
-	ctx, cancel := context.WithTimeout(ctx, w.cfg.RestartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 	defer cancel()
 	err = w.cfg.Supervisor.Restart(ctx, t.Unit, !gentle)
 	if release != nil {

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
 // Decision is an action that differs from the last one, or the result of a restart.
@@ -164,11 +164,7 @@ func (w *Watchdog) save() error {
 		}
 	}
 	w.mu.Unlock()
-	b, err := json.Marshal(k)
-	if err == nil {
-		err = atomicfile.MkdirWrite(w.cfg.StateFile, b, 0o600, 0o700)
-	}
-	if err != nil {
+	if err := jsonfile.Compact.MkdirWrite(w.cfg.StateFile, k); err != nil {
 		return fmt.Errorf("save the watchdog's state: %w", err)
 	}
 	return nil

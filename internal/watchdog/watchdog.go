@@ -81,8 +81,6 @@ type Config struct {
 	// Decided is called with each decision, and with the result of each restart, while the
 	// watchdog's lock is held. It must return immediately. It may be nil.
 	Decided func(Decision)
-	// RestartTimeout is how long a restart may take; default 2m.
-	RestartTimeout time.Duration
 	// StateFile keeps the pauses and the times of restarts, so that they survive a restart of
 	// the watchdog. Empty: they do not.
 	StateFile  string
@@ -141,12 +139,7 @@ type target struct {
 // New returns all errors in cfg at once. It starts nothing.
 func New(cfg Config) (*Watchdog, error) {
 	cfg.Policy = cfg.Policy.withDefaults()
-	if cfg.RestartTimeout <= 0 {
-		cfg.RestartTimeout = 2 * time.Minute
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	errs := []error{cfg.Policy.validate()}
 	if cfg.Supervisor == nil {
 		errs = append(errs, errors.New("watchdog: no supervisor given"))

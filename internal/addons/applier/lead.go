@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -97,10 +98,7 @@ func (a *Applier) Lead(ctx context.Context, l Lease) error {
 				if err := a.keep(own, l, addon); err != nil {
 					end(err)
 				}
-				select {
-				case ended <- struct{}{}:
-				default:
-				}
+				latest.Wake(ended)
 			})
 		}
 		select {

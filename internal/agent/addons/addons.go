@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/settings"
 	"github.com/hactl/hactl/internal/base/etcdrecord"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lease"
@@ -120,12 +121,7 @@ func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(conte
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	signal := func() {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	}
+	signal := func() { latest.Wake(changed) }
 	watching.Go(func() { etcdrecord.Notify(ctx, p.Settings.Client, prefix, signal) })
 	var retry <-chan time.Time
 	for said := ""; ; {

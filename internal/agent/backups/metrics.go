@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/health"
 )
 
 // register registers the metrics that docs/reference/metrics.md lists.
@@ -33,10 +34,7 @@ func (b *Scheduler) register() {
 		return count(s.Destinations, func(p ledger.Destination) bool { return p.Unpruned != nil })
 	})
 	gauge("hactl_backup_rehearsal_failing", "1 when the test restore of the newest backup failed.", func(s ledger.State) float64 {
-		if s.TestRestore != nil && s.TestRestore.Error != "" {
-			return 1
-		}
-		return 0
+		return health.Bool(s.TestRestore != nil && s.TestRestore.Error != "")
 	})
 }
 

@@ -74,10 +74,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	r := &ledger.TestRestore{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
 	if err != nil {
 		r.Error = err.Error()
-		var coded *exitcode.Error
-		if errors.As(err, &coded) {
-			r.Hint = coded.Hint
-		}
+		r.Hint = exitcode.HintOf(err)
 	}
 	b.recordResult("rehearse", began, err)
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)

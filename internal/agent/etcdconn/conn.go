@@ -17,7 +17,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/etcdclient"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -44,12 +43,7 @@ type Conn struct {
 
 // Dial prepares the connections without waiting for them. own is this master's index in cluster.Masters.
 func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
-	dir := filepath.Join(l.PKI(), "etcd")
-	tlsConfig, err := pki.ClientTLS(pki.Files{
-		Cert: filepath.Join(dir, "healthcheck-client.crt"),
-		Key:  filepath.Join(dir, "healthcheck-client.key"),
-		CA:   filepath.Join(dir, "ca.crt"),
-	})
+	tlsConfig, err := pki.ClientTLS(pki.FilesIn(filepath.Join(l.PKI(), "etcd"), "healthcheck-client"))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +101,7 @@ const votersEvery = 2 * time.Second
 // configuration vote: this one may be alone, before the others have joined or after a recovery.
 func (c *Conn) FollowVoters(ctx context.Context) error {
 	var last *clientv3.MemberListResponse
-	for {
+	for range beat.Rounds(ctx, votersEvery) {
 		asked, cancel := context.WithTimeout(ctx, votersEvery)
 		list, err := c.Own().MemberList(asked, clientv3.WithSerializable())
 		cancel()
@@ -119,10 +113,8 @@ func (c *Conn) FollowVoters(ctx context.Context) error {
 		case last != nil: // a learner may have become a voter since
 			c.use(last.Members, last.Header.GetMemberId())
 		}
-		if !sleep.For(ctx, beat.Pause(votersEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // use records who votes. own is the ID of this master's member.

@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
@@ -53,10 +55,7 @@ func NewCertificates(host *master.Host, record func(event.Event), log *slog.Logg
 	registry.MustRegister(c.issued, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "hactl_certificates_failing", Help: "1 while certificates that are due cannot be issued.",
 	}, func() float64 {
-		if c.Check(context.Background()) != nil {
-			return 1
-		}
-		return 0
+		return health.Bool(c.Check(context.Background()) != nil)
 	}))
 	return c
 }
@@ -86,16 +85,10 @@ func (c *Certificates) issueWith(issue func() ([]pki.Change, error)) {
 
 // Run checks until ctx ends.
 func (c *Certificates) Run(ctx context.Context) error {
-	tick := time.NewTicker(c.every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			c.Ensure()
-		}
+	for range sleep.Ticks(ctx, c.every) {
+		c.Ensure()
 	}
+	return nil
 }
 
 // Check returns an error while certificates that are due cannot be issued.

@@ -11,7 +11,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -100,9 +100,5 @@ func (s *Shipper) load() map[string]string {
 }
 
 func (s *Shipper) save(at map[string]string) error {
-	text, err := json.Marshal(at)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(s.Positions, text, 0o600)
+	return jsonfile.Compact.Write(s.Positions, at)
 }

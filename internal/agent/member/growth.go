@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
@@ -69,10 +69,8 @@ func (k *Upkeep) recordSize(ctx context.Context, v upkeep.View, now time.Time) {
 	}
 	if len(g.samples) == 0 || now.Sub(g.samples[len(g.samples)-1].Time).Abs() >= sampleEvery {
 		g.samples = upkeep.AddSample(g.samples, upkeep.Sample{Time: now.Round(0).UTC(), InUse: self.DBInUse, Largest: g.largest()})
-		if data, err := json.Marshal(g.samples); err == nil {
-			if err := atomicfile.Write(k.GrowthFile, data, 0o600); err != nil {
-				k.Logger.Debug("the size of etcd's database could not be recorded", "err", err)
-			}
+		if err := jsonfile.Compact.Write(k.GrowthFile, g.samples); err != nil {
+			k.Logger.Debug("the size of etcd's database could not be recorded", "err", err)
 		}
 	}
 	o, _ := upkeep.Forecast(g.samples, self.DBQuota)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -45,7 +44,7 @@ type Learners struct {
 // Run checks until ctx ends.
 func (l *Learners) Run(ctx context.Context) error {
 	last := ""
-	for {
+	for range beat.Rounds(ctx, learnersEvery) {
 		err := l.check(ctx)
 		if text := fmt.Sprint(err); err != nil && text != last && ctx.Err() == nil {
 			l.Logger.Warn("cannot promote or remove an etcd learner", "err", err)
@@ -53,10 +52,8 @@ func (l *Learners) Run(ctx context.Context) error {
 		} else if err == nil {
 			last = ""
 		}
-		if !sleep.For(ctx, beat.Pause(learnersEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // check does one step for a learner, if there is one and this master's member leads.
@@ -76,8 +73,7 @@ func (l *Learners) check(ctx context.Context) error {
 		return nil
 	}
 	_, err = l.Admin.Do(ctx, s)
-	var refused *etcdadmin.RefusedError
-	if errors.As(err, &refused) || errors.Is(err, context.DeadlineExceeded) {
+	if _, ok := errors.AsType[*etcdadmin.RefusedError](err); ok || errors.Is(err, context.DeadlineExceeded) {
 		return nil // the next check will see what has changed
 	}
 	return err

@@ -42,17 +42,15 @@ func (p *PacketLoss) Lossy() bool { return p.lossy.Load() }
 // Run watches until ctx ends.
 func (p *PacketLoss) Run(ctx context.Context) error {
 	var known time.Time
-	for {
+	for range sleep.Rounds(ctx, lossEvery) {
 		s, err := p.Balancer(ctx, known)
 		p.lossy.Store(err == nil && s.LosesPackets())
 		if known = s.Changed; p.Lossy() {
 			known = time.Time{} // the member may become the leader without any news
 			p.check(ctx, time.Now())
 		}
-		if !sleep.For(ctx, lossEvery) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // check hands over if that is due and the others can take over.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -63,16 +62,14 @@ type Rejoiner struct {
 
 // Run checks until ctx ends.
 func (r *Rejoiner) Run(ctx context.Context) error {
-	for {
+	for range beat.Rounds(ctx, rejoinEvery) {
 		err := r.check(ctx)
 		if text := fmt.Sprint(err); err != nil && text != r.lastError && ctx.Err() == nil {
 			r.Logger.Warn("the etcd member cannot rejoin yet", "err", err)
 			r.lastError = text
 		}
-		if !sleep.For(ctx, beat.Pause(rejoinEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 func (r *Rejoiner) check(ctx context.Context) error {

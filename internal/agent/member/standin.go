@@ -39,9 +39,7 @@ func (s *StandIn) Run(ctx context.Context) error {
 func (s *StandIn) newServer() (*standin.StandIn, error) {
 	c, l := s.Cluster, s.Layout
 	authority := filepath.Join(l.PKI(), "etcd", "ca.crt")
-	server, err := pki.ServerTLS(pki.Files{
-		Cert: filepath.Join(l.PKI(), "etcd", "server.crt"), Key: filepath.Join(l.PKI(), "etcd", "server.key"), CA: authority,
-	})
+	server, err := pki.ServerTLS(pki.FilesIn(filepath.Join(l.PKI(), "etcd"), "server"))
 	if err != nil {
 		return nil, err
 	}
@@ -52,10 +50,8 @@ func (s *StandIn) newServer() (*standin.StandIn, error) {
 		CA:   authority,
 	}
 	var others []string
-	for _, m := range c.Masters {
-		if m.Name != s.Self.Name {
-			others = append(others, strings.TrimPrefix(m.EtcdClientURL(), "https://"))
-		}
+	for _, m := range c.OtherMasters(s.Self.Name) {
+		others = append(others, strings.TrimPrefix(m.EtcdClientURL(), "https://"))
 	}
 	return standin.New(standin.Config{
 		Address: c.EtcdLocalAddress(s.Self),

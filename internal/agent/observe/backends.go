@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/beat"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/status/event"
@@ -32,7 +31,7 @@ func (b *Backends) Run(ctx context.Context) error {
 	before, _ := event.Read(b.EventsFile, event.Query{}) // without them, none is known to be ejected
 	ejected, first := stillEjected(before), true
 	var changed time.Time
-	for {
+	for range beat.Rounds(ctx, backendsEvery) {
 		if s, err := b.Balancer.StatusAfter(ctx, changed); err == nil {
 			changed = s.Changed
 			var events []event.Event
@@ -42,10 +41,8 @@ func (b *Backends) Run(ctx context.Context) error {
 				b.Record(e)
 			}
 		}
-		if !sleep.For(ctx, beat.Pause(backendsEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // stillEjected returns the backends whose last event says that they are ejected.

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-const sourceSupervisor = "supervisor"
+const sourceSupervisor, unknownReason = "supervisor", "not known why"
 
 // Units records when a process has ended and when its unit is active again, both of which
 // are the supervisor's doing. It asks a supervisor that sends signals after each of them, and any
@@ -135,7 +136,7 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 		}
 		if before.MainPID != 0 && before.MainPID != s.MainPID {
 			events = append(events, event.Event{
-				Source: sourceSupervisor, Unit: s.Name, Action: "ended", Reason: orUnknown(s.LastExit), Detail: "pid " + strconv.Itoa(before.MainPID),
+				Source: sourceSupervisor, Unit: s.Name, Action: "ended", Reason: cmp.Or(s.LastExit, unknownReason), Detail: "pid " + strconv.Itoa(before.MainPID),
 			})
 		}
 		active := s.Active == units.Active
@@ -151,7 +152,7 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 		case duty != "":
 			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: duty, Reason: "elected", Detail: which, Result: "ok"})
 		case had != "" && before.MainPID == s.MainPID:
-			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: "yields", Reason: orUnknown(s.Status), Detail: old})
+			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: "yields", Reason: cmp.Or(s.Status, unknownReason), Detail: old})
 		}
 	}
 	return now, events
@@ -168,11 +169,4 @@ func dutyOf(s units.State) (duty, which string) {
 		return "holds", parts[1]
 	}
 	return "", ""
-}
-
-func orUnknown(s string) string {
-	if s == "" {
-		return "not known why"
-	}
-	return s
 }

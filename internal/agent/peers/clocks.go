@@ -44,10 +44,7 @@ func (c *Clocks) Run(ctx context.Context) error {
 	}()
 	for {
 		var wg sync.WaitGroup
-		for _, m := range c.Cluster.Masters {
-			if m.Name == c.Self.Name {
-				continue
-			}
+		for _, m := range c.Cluster.OtherMasters(c.Self.Name) {
 			client, err := others[m.Name], error(nil)
 			if client == nil {
 				if client, err = api.ClientOf(c.Layout, c.Cluster, m); err != nil {

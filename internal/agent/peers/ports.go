@@ -69,17 +69,13 @@ func (p *Ports) Run(ctx context.Context) error {
 // portsOfOthers returns the ports through which masters reach each other. Gossip checks its own.
 func (p *Ports) portsOfOthers() []port {
 	c, l := p.Cluster, p.Layout
-	etcd := filepath.Join(l.PKI(), "etcd")
-	member, err := pki.ClientTLS(pki.Files{Cert: filepath.Join(etcd, "peer.crt"), Key: filepath.Join(etcd, "peer.key"), CA: filepath.Join(etcd, "ca.crt")})
+	member, err := pki.ClientTLS(pki.FilesIn(filepath.Join(l.PKI(), "etcd"), "peer"))
 	if err != nil {
 		p.Logger.Debug("cannot check the ports of the other masters", "err", err)
 		return nil
 	}
 	var all []port
-	for _, m := range c.Masters {
-		if m.Name == p.Self.Name {
-			continue
-		}
+	for _, m := range c.OtherMasters(p.Self.Name) {
 		agent, err := api.ClientTLS(l, m.Name)
 		if err != nil {
 			p.Logger.Debug("cannot check the port of an agent", "master", m.Name, "err", err)

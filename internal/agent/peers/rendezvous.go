@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -103,10 +104,7 @@ func (m *Rendezvous) receive(o token.Order) {
 	if !same {
 		m.Logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
 	}
-	select {
-	case m.news <- struct{}{}:
-	default:
-	}
+	latest.Wake(m.news)
 }
 
 // logWatchErrors returns a function that logs errors of the watch, once for each change.

@@ -88,10 +88,7 @@ func (p *Probes) Others(ctx context.Context, check func(context.Context, config.
 		good bool
 		errs []error
 	)
-	for _, m := range p.cluster.Masters {
-		if m.Name == p.self.Name {
-			continue
-		}
+	for _, m := range p.cluster.OtherMasters(p.self.Name) {
 		wg.Go(func() {
 			err := check(ctx, m)
 			mu.Lock()

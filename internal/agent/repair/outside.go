@@ -3,11 +3,8 @@ package repair
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -158,8 +156,7 @@ func (o *Outsider) startStopped(ctx context.Context, known collect.Outside) bool
 			return false
 		}
 	}
-	err := os.Remove(collect.OutsideFile(o.Layout))
-	return err == nil || errors.Is(err, fs.ErrNotExist)
+	return ondisk.Remove(collect.OutsideFile(o.Layout)) == nil
 }
 
 func (o *Outsider) do(ctx context.Context, what, unit, why string, f func(context.Context, string) error) bool {

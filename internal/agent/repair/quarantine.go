@@ -15,10 +15,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/majority"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
@@ -110,12 +109,10 @@ func (q *Quarantine) Run(ctx context.Context) error {
 	if b, err := os.ReadFile(q.File); err == nil {
 		_ = json.Unmarshal(b, &q.state) // treat a damaged file as empty
 	}
-	for {
+	for range beat.Rounds(ctx, markEvery) {
 		q.step(ctx, time.Now())
-		if !sleep.For(ctx, beat.Pause(markEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 func (q *Quarantine) step(ctx context.Context, now time.Time) {
@@ -384,10 +381,7 @@ func (q *Quarantine) record(on, off string, is bool, reason string, err error) {
 // save writes the file. Most callers continue if that fails: at worst, the next agent does not
 // start a unit or undrain a backend.
 func (q *Quarantine) save() error {
-	b, err := json.Marshal(q.state)
-	if err == nil {
-		err = atomicfile.MkdirWrite(q.File, b, 0o600, 0o700)
-	}
+	err := jsonfile.Compact.MkdirWrite(q.File, q.state)
 	if err != nil {
 		q.Record(event.Event{Source: sourceWatchdog, Unit: "host", Action: "save the quarantine's state", Result: err.Error()})
 	}

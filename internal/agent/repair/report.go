@@ -1,6 +1,8 @@
 package repair
 
 import (
+	"cmp"
+
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/watchdog"
@@ -59,9 +61,7 @@ func decided(d watchdog.Decision) event.Event {
 	e := event.Event{
 		Time: d.At, Source: sourceWatchdog, Unit: d.Unit, Action: string(d.Action.Kind), Reason: string(d.Action.Reason), Detail: d.Action.Detail,
 	}
-	if e.Unit == "" {
-		e.Unit = "*"
-	}
+	e.Unit = cmp.Or(e.Unit, "*")
 	switch {
 	case d.Done:
 		e.Took, e.Result = d.Took.Seconds(), "ok"

@@ -39,10 +39,7 @@ func (d *Dashboard) Page() (*dashboard.Dashboard, error) {
 	if err != nil {
 		return nil, err
 	}
-	var names []string
-	for _, m := range c.Masters {
-		names = append(names, m.Name)
-	}
+	names := c.MasterNames()
 	events := event.Gatherer{Since: time.Now().Add(-dashboard.Memory), Ask: func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
 		ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 		defer cancel()

@@ -3,6 +3,7 @@ package report
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/vip/link"
 )
@@ -14,10 +15,8 @@ func RegisterVIP(reg prometheus.Registerer, f config.FrontDoor, self config.Mast
 		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "hactl_vip_present", Help: "1 while this master has the virtual IP.", ConstLabels: prometheus.Labels{"address": p.Address.String()},
 		}, func() float64 {
-			if l, err := p.Find(); err == nil && l.Has {
-				return 1
-			}
-			return 0
+			l, err := p.Find()
+			return health.Bool(err == nil && l.Has)
 		}))
 	}
 }

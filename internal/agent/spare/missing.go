@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -57,7 +58,7 @@ type Missing struct {
 func NewMissing(cfg MissingConfig) *Missing {
 	m := &Missing{
 		cfg: cfg, gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, isOn: isOn,
-		others: slices.DeleteFunc(slices.Clone(cfg.Cluster.Masters), func(o config.Master) bool { return o.Name == cfg.Self.Name }),
+		others: cfg.Cluster.OtherMasters(cfg.Self.Name),
 		follow: func(ctx context.Context) bool { return etcdconn.HasLeader(ctx, cfg.Etcd.Own()) },
 		gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "hactl_master_missing_seconds", Help: "How long another master has been unreachable.",
@@ -84,16 +85,10 @@ func isOn(ctx context.Context, at string) bool {
 
 // Run checks until ctx ends.
 func (m *Missing) Run(ctx context.Context) error {
-	tick := time.NewTicker(missingEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-tick.C:
-			m.check(ctx, now)
-		}
+	for now := range sleep.Ticks(ctx, missingEvery) {
+		m.check(ctx, now)
 	}
+	return nil
 }
 
 // check counts the time since the last check.

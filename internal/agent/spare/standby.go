@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
@@ -81,10 +82,7 @@ func (s *Standby) Report() *status.Spare {
 func (s *Standby) Register(r prometheus.Registerer) {
 	gauge := func(name, help string, is func(*status.Spare) bool) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
-			if is(s.Report()) {
-				return 1
-			}
-			return 0
+			return health.Bool(is(s.Report()))
 		}))
 	}
 	gauge("hactl_spare_ready", "1 when this spare could replace a lost master.", func(s *status.Spare) bool { return s.Why == "" })
@@ -113,15 +111,13 @@ func replacing(l layout.Layout) string {
 
 // Run checks until ctx ends. It returns supervise.ErrExit once this machine is a member.
 func (s *Standby) Run(ctx context.Context) error {
-	for {
+	for range sleep.Rounds(ctx, standbyEvery) {
 		if s.check(ctx) {
 			s.Logger.Info("this machine is a member of the cluster now: restarting the agent as a master's")
 			return supervise.ErrExit
 		}
-		if !sleep.For(ctx, standbyEvery) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // check does what is due, and reports whether this machine is a member now.
@@ -179,10 +175,8 @@ func (s *Standby) view(ctx context.Context) (vacancy, error) {
 	if time.Now().Before(s.pausedUntil) {
 		v.unfit = "the last attempt failed: " + s.why
 	}
-	for _, m := range s.Cluster.Masters {
-		if m.Name != s.Self.Name {
-			v.masters = append(v.masters, m.Name)
-		}
+	for _, m := range s.Cluster.OtherMasters(s.Self.Name) {
+		v.masters = append(v.masters, m.Name)
 	}
 	ms, err := s.Members(ctx)
 	if err != nil {

@@ -155,8 +155,7 @@ func (v vacancy) quorum(lost string) string {
 }
 
 func reason(err error) string {
-	var refused *etcdadmin.RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok {
 		return refused.Why
 	}
 	return err.Error()

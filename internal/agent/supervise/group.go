@@ -108,9 +108,7 @@ func (g *Group) keep(ctx context.Context, p Part) error {
 		if ctx.Err() != nil || errors.Is(err, ErrDone) || errors.Is(err, ErrExit) {
 			return err
 		}
-		if err == nil {
-			err = errReturned
-		}
+		err = cmp.Or(err, errReturned)
 		if p.Essential {
 			log.Error("an essential part has failed", "part", p.Name, "err", err) // with the stack of a panic
 			return err

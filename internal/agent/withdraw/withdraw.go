@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restart"
@@ -68,18 +69,15 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer k.jobs.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for {
+	for range beat.Rounds(ctx, every) {
 		k.step(ctx, time.Now())
-		if !sleep.For(ctx, beat.Pause(every)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 func (k *Keeper) step(ctx context.Context, now time.Time) {
 	if k.roster.Load() == nil {
-		_, err := os.Stat(k.Marker)
-		k.owed = err == nil
+		k.owed = ondisk.Exists(k.Marker)
 	}
 	own := k.own(ctx, now)
 	if k.roster.Load() == nil { // whether it is in maintenance is unknown

@@ -50,10 +50,7 @@ func (r *EventReader) Next(ctx context.Context) (EventReport, error) {
 	if locals == nil {
 		locals = collect.Locals(cluster, l)
 	}
-	var names []string
-	for _, m := range cluster.Masters {
-		names = append(names, m.Name)
-	}
+	names := cluster.MasterNames()
 	r.gatherer.Ask = func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
 		m, _ := cluster.MasterByName(name)
 		events, err := askEvents(ctx, l, cluster, m, q)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -97,9 +98,5 @@ func Settle(l layout.Layout, current string) error {
 }
 
 func (c Change) write(l layout.Layout) error {
-	text, err := json.MarshalIndent(c, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.MkdirWrite(changeFile(l), append(text, '\n'), 0o600, 0o700)
+	return jsonfile.Indented.MkdirWrite(changeFile(l), c)
 }

@@ -300,8 +300,7 @@ func (j *Job) SaveFile(ctx context.Context, path string) (backup.Manifest, error
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".tmp-*") // 0600
 	if err != nil {
-		var cause *fs.PathError
-		if errors.As(err, &cause) {
+		if cause, ok := errors.AsType[*fs.PathError](err); ok {
 			err = cause.Err // omit the temporary name from the message
 		}
 		return backup.Manifest{}, exitcode.Errorf(exitcode.Failed, "save a backup in %s: %w", dir, err).WithHint("check that the directory exists and is writable: ls -ld %s", dir)

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
@@ -64,10 +65,7 @@ type progressReader struct {
 }
 
 func (m *progressReader) ReadAt(p []byte, at int64) (int, error) {
-	select {
-	case m.progress <- struct{}{}:
-	default:
-	}
+	latest.Wake(m.progress)
 	return m.ReaderAt.ReadAt(p, at)
 }
 
@@ -138,10 +136,7 @@ func (j *Job) record(ctx context.Context, began time.Time, r Result, err error) 
 
 func failure(err error, at time.Time) *ledger.Failure {
 	f := &ledger.Failure{Since: at, Error: err.Error()}
-	var coded *exitcode.Error
-	if errors.As(err, &coded) {
-		f.Hint = coded.Hint
-	}
+	f.Hint = exitcode.HintOf(err)
 	return f
 }
 

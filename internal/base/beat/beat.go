@@ -5,8 +5,11 @@
 package beat
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // phase is where this process's beat lies on the clock.
@@ -21,6 +24,14 @@ func Pause(period time.Duration) time.Duration {
 
 // After is time.After(Pause(period)).
 func After(period time.Duration) <-chan time.Time { return time.After(Pause(period)) }
+
+// Rounds is like sleep.Rounds, with the pauses of Pause.
+func Rounds(ctx context.Context, period time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		for yield() && sleep.For(ctx, Pause(period)) {
+		}
+	}
+}
 
 // pause aims at the multiple of period that is nearest to now + period.
 func pause(now, period time.Duration) time.Duration {

@@ -68,6 +68,14 @@ func Of(err error) int {
 	}
 }
 
+// HintOf returns the hint of the first *Error in err's chain, or "".
+func HintOf(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Hint
+	}
+	return ""
+}
+
 // atLineStart finds lines after the first that are not indented yet.
 var atLineStart = regexp.MustCompile(`\n([^ \n]|$)`)
 
@@ -82,8 +90,7 @@ func Print(w io.Writer, prog string, err error) {
 	if msg != "" {
 		fmt.Fprintf(w, "%s: %s\n", prog, atLineStart.ReplaceAllString(msg, "\n  $1"))
 	}
-	var e *Error
-	if errors.As(err, &e) && e.Hint != "" {
-		fmt.Fprintf(w, "try: %s\n", strings.ReplaceAll(e.Hint, "\n", " "))
+	if hint := HintOf(err); hint != "" {
+		fmt.Fprintf(w, "try: %s\n", strings.ReplaceAll(hint, "\n", " "))
 	}
 }

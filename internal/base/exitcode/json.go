@@ -31,8 +31,7 @@ func (e *Error) WithReason(r Reason) *Error {
 
 // ReasonOf returns the reason of the first *Error in err's chain, or "".
 func ReasonOf(err error) Reason {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Reason
 	}
 	return ""
@@ -55,10 +54,7 @@ func PrintJSON(w io.Writer, err error) {
 	}
 	var r report
 	r.Error.Code, r.Error.Message = Of(err), strings.TrimSpace(err.Error())
-	var e *Error
-	if errors.As(err, &e) {
-		r.Error.Reason, r.Error.Hint = e.Reason, e.Hint
-	}
+	r.Error.Reason, r.Error.Hint = ReasonOf(err), HintOf(err)
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	_ = enc.Encode(r) // there is nowhere else to report it

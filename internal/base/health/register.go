@@ -18,3 +18,11 @@ func Register(reg prometheus.Registerer, metrics ...prometheus.Collector) error 
 	}
 	return errors.Join(errs...)
 }
+
+// Bool is the value of a gauge that says yes or no.
+func Bool(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}

@@ -59,3 +59,12 @@ func (c *Change) Notify() {
 		c.next = nil
 	}
 }
+
+// Wake tells the goroutine that receives from c that something has changed. It does not wait: c has
+// room for one element, which stands for all changes until it is received.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 var (
@@ -38,10 +40,7 @@ func Remove(path string) error {
 	if err := Check(path); err != nil {
 		return err
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ondisk.Remove(path)
 }
 
 // RemoveUnused removes a stream socket unless a process listens on it. It is not an error if there

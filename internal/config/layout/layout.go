@@ -3,6 +3,7 @@
 package layout
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 )
@@ -14,10 +15,7 @@ type Layout struct {
 }
 
 func (l Layout) path(elem ...string) string {
-	root := l.Root
-	if root == "" {
-		root = "/"
-	}
+	root := cmp.Or(l.Root, "/")
 	return filepath.Join(append([]string{root}, elem...)...)
 }
 

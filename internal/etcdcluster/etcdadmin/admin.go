@@ -1,6 +1,7 @@
 package etcdadmin
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,9 +63,7 @@ type Admin struct{ cfg Config }
 
 // New returns an Admin. It does not connect yet.
 func New(cfg Config) *Admin {
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	cfg.Endpoints = slices.Clone(cfg.Endpoints)
 	return &Admin{cfg: cfg}
 }
@@ -176,8 +175,7 @@ func taken(ms []MemberStatus, s Step) (MemberStatus, bool) {
 
 // worthWaiting reports whether err may disappear by itself.
 func worthWaiting(err error, s Step, settle time.Time) bool {
-	var refused *RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return s.Kind == Promote && (strings.Contains(refused.Why, "still fetching") || strings.Contains(refused.Why, "does not respond"))
 	}
 	switch {

@@ -31,10 +31,7 @@ type Step struct {
 }
 
 func (s Step) String() string {
-	who := s.Peer.Name
-	if who == "" {
-		who = s.Peer.URL
-	}
+	who := cmp.Or(s.Peer.Name, s.Peer.URL)
 	if s.ID != "" {
 		who += " (" + s.ID + ")"
 	}
@@ -185,10 +182,7 @@ func guardAdd(ns []node, same int, refused func(string, string, ...any) error) e
 		return refused(repairFirst(ns[i].peer.Name), "the data of %s is damaged; a new member might copy it", ns[i].peer.Name)
 	}
 	if i := slices.IndexFunc(ns, func(n node) bool { return n.learner }); i >= 0 {
-		who := ns[i].peer.Name
-		if who == "" {
-			who = ns[i].id
-		}
+		who := cmp.Or(ns[i].peer.Name, ns[i].id)
 		return refused("hactl etcd member promote "+who+", or remove "+who, "%s is still a learner, and only one can be at a time", who)
 	}
 	return nil

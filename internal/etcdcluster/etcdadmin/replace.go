@@ -1,6 +1,7 @@
 package etcdadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -160,9 +161,7 @@ func joinIntent(ms []MemberStatus, cfg etcdconf.Config) (etcddata.Intent, error)
 		if m.IDText == "" || m.Unlisted {
 			continue
 		}
-		if in.ClusterID == "" {
-			in.ClusterID = m.ClusterID
-		}
+		in.ClusterID = cmp.Or(in.ClusterID, m.ClusterID)
 		p := etcddata.Peer{Name: nameOf(m), URL: wire.FirstURL(m.PeerURLs)}
 		if p.URL == cfg.PeerURL {
 			p.Name, in.MemberID = cfg.Name, m.IDText

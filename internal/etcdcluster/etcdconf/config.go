@@ -1,11 +1,13 @@
 package etcdconf
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -153,24 +156,15 @@ func Peers(c *config.Cluster) []etcddata.Peer {
 
 // WithDefaults returns c with the defaults in place of zero values.
 func (c Config) WithDefaults() Config {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.Heartbeat, DefaultHeartbeat)
-	def(&c.Election, DefaultElection)
-	def(&c.CloseTimeout, DefaultCloseTimeout)
-	def(&c.MoveTimeout, DefaultMoveTimeout)
-	if c.Quota == 0 {
-		c.Quota = DefaultQuota
-	}
+	c.Heartbeat = cmp.Or(c.Heartbeat, DefaultHeartbeat)
+	c.Election = cmp.Or(c.Election, DefaultElection)
+	c.CloseTimeout = cmp.Or(c.CloseTimeout, DefaultCloseTimeout)
+	c.MoveTimeout = cmp.Or(c.MoveTimeout, DefaultMoveTimeout)
+	c.Quota = cmp.Or(c.Quota, DefaultQuota)
 	if c.Notify == nil {
 		c.Notify = func(string) {}
 	}
-	if c.Logger == nil {
-		c.Logger = logging.Discard()
-	}
+	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	return c
 }
 
@@ -233,16 +227,8 @@ func (f TLSFiles) Info() transport.TLSInfo {
 // OwnAddress reports whether host is an address of this machine. Behind address translation it
 // is not.
 func OwnAddress(host string) bool {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok && n.IP.Equal(net.ParseIP(host)) {
-			return true
-		}
-	}
-	return false
+	a, err := netip.ParseAddr(host)
+	return err == nil && localnet.Has(a)
 }
 
 // MaxRequestBytes is the size of the largest request: 1.5 MiB, etcd's default and what Kubernetes expects.

@@ -1,7 +1,6 @@
 package etcddata
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
@@ -13,7 +12,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -102,19 +101,11 @@ func RecordReturn(stateDir, dataDir string, now time.Time) error {
 	} else {
 		all = append(all, absence{last, now})
 	}
-	text, err := json.Marshal(all[max(0, len(all)-maxAbsences):])
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, layout.EtcdAbsencesName), append(text, '\n'), 0o600)
+	return jsonfile.Line.Write(filepath.Join(stateDir, layout.EtcdAbsencesName), all[max(0, len(all)-maxAbsences):])
 }
 
 // readAbsences returns nil if the file cannot be read. The member then keeps its data.
 func readAbsences(stateDir string) []absence {
-	var all []absence
-	text, err := os.ReadFile(filepath.Join(stateDir, layout.EtcdAbsencesName))
-	if err != nil || json.Unmarshal(text, &all) != nil {
-		return nil
-	}
+	all, _ := jsonfile.Read[[]absence](filepath.Join(stateDir, layout.EtcdAbsencesName))
 	return all
 }

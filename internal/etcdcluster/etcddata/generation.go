@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -195,11 +195,7 @@ func (g Generation) Announce(stateDir string) error {
 func (g Generation) Save(stateDir string) error { return g.write(stateDir, generationFile) }
 
 func (g Generation) write(stateDir, file string) error {
-	text, err := json.MarshalIndent(g, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, file), append(text, '\n'), 0o600)
+	return jsonfile.Indented.Write(filepath.Join(stateDir, file), g)
 }
 
 // DatabaseRecord returns the record of g for the database, written at revision. Each generation but

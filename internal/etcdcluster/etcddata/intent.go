@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
@@ -143,11 +143,7 @@ func parseIntent(text []byte) (Intent, error) {
 
 // Write replaces the intent in stateDir, without the checks of WriteIntent.
 func (in Intent) Write(stateDir string) error {
-	text, err := json.MarshalIndent(in, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, layout.EtcdIntentName), append(text, '\n'), 0o600)
+	return jsonfile.Indented.Write(filepath.Join(stateDir, layout.EtcdIntentName), in)
 }
 
 func (in Intent) same(other Intent) bool {

@@ -2,12 +2,11 @@ package etcddata
 
 import (
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -24,11 +23,7 @@ func Differs(stateDir string) bool {
 }
 
 func writeJSON(stateDir, file string, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, file), append(text, '\n'), 0o600)
+	return jsonfile.Line.Write(filepath.Join(stateDir, file), v)
 }
 
 // readJSON returns false if there is no such file, or it is damaged.
@@ -61,20 +56,12 @@ func (n note) write(stateDir, file string) error {
 		return err
 	}
 	n.MemberID = in.MemberID
-	text, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(stateDir, file), append(text, '\n'), 0o600)
+	return writeJSON(stateDir, file, n)
 }
 
 // readNote returns an empty note if there is none, or it cannot be read.
 func readNote(stateDir, file string) note {
-	var n note
-	text, err := os.ReadFile(filepath.Join(stateDir, file))
-	if err != nil || json.Unmarshal(text, &n) != nil {
-		return note{}
-	}
+	n, _ := jsonfile.Read[note](filepath.Join(stateDir, file))
 	return n
 }
 
@@ -89,10 +76,7 @@ func (n note) whyIfCurrent(stateDir string) string {
 
 // RemoveNote removes a note file, if it exists.
 func RemoveNote(stateDir, file string) error {
-	if err := os.Remove(filepath.Join(stateDir, file)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ondisk.Remove(filepath.Join(stateDir, file))
 }
 
 // Fault returns what was wrong with the data of this machine's member at its last start, or "".

@@ -36,7 +36,6 @@ func AddSample(samples []Sample, s Sample) []Sample {
 // Outlook is a forecast of the database's growth.
 type Outlook struct {
 	FullIn time.Duration // time until only a larger quota helps
-	PerDay int64         // bytes
 	Over   time.Duration // for how long this growth has been observed
 	// Most is the kind of objects that has grown most, by MostBy bytes; empty: unknown.
 	Most   string
@@ -106,7 +105,6 @@ func outlook(samples []Sample, quota int64) (o Outlook, level int64, ok bool) {
 	left := max(0, quota/100*Full-last.InUse)
 	o = Outlook{
 		Over:   over,
-		PerDay: int64(float64(grown) / took.Hours() * 24),
 		FullIn: time.Duration(float64(left) / float64(grown) * float64(took)),
 	}
 	for kind, n := range last.Largest {

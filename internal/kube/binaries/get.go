@@ -73,9 +73,7 @@ func (o *Order) Check() error {
 	if o.Version != "" && !wholeVersion.MatchString(o.Version) {
 		return exitcode.Errorf(exitcode.Usage, "version %q: want a full version, such as v1.36.3", strings.TrimPrefix(o.Version, "v"))
 	}
-	if o.From == "" {
-		o.From = officialRelease
-	}
+	o.From = cmp.Or(o.From, officialRelease)
 	if o.Remote() {
 		if !secure(o.From) {
 			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(o.From)).

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/mod/semver"
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // Packaged is where the package hactl-kube installs its binaries.
@@ -33,8 +34,7 @@ func (b Bin) Source(ctx context.Context, version string) string {
 	if b.Member && now != "" && semver.Compare(now, version) > 0 {
 		return b.Dir
 	}
-	_, err := os.Stat(filepath.Join(b.Dir, apiServer.Name))
-	has := err == nil
+	has := ondisk.Exists(filepath.Join(b.Dir, apiServer.Name))
 	if has {
 		if now, err := apiServer.version(ctx, filepath.Join(b.Dir, apiServer.Name)); err != nil || now == version {
 			return b.Dir
@@ -77,7 +77,7 @@ func (b Bin) Pin(ctx context.Context) (pinned []string, err error) {
 	if len(loose) == 0 {
 		return nil, nil
 	}
-	if sameFile(b.Dir, b.Packaged) {
+	if ondisk.Same(b.Dir, b.Packaged) {
 		return nil, fmt.Errorf("%s belongs to the package hactl-kube: %w", b.Dir, ErrNotOurs)
 	}
 	if err := unix.Access(b.Dir, unix.W_OK); err != nil {
@@ -108,13 +108,13 @@ func (b Bin) Pin(ctx context.Context) (pinned []string, err error) {
 func keepCopy(ctx context.Context, dir, version string, p Program) error {
 	kept := Kept(dir, version)
 	from, tmp, to := filepath.Join(dir, p.Name), filepath.Join(kept, ".pin-"+p.Name), filepath.Join(kept, p.Name)
-	if sameFile(from, to) {
+	if ondisk.Same(from, to) {
 		return nil
 	}
 	if err := os.MkdirAll(kept, 0o755); err != nil {
 		return err
 	}
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(tmp); err != nil {
 		return err
 	}
 	defer os.Remove(tmp)
@@ -137,12 +137,6 @@ func pinnedTo(dir, name string) string {
 		return version
 	}
 	return ""
-}
-
-func sameFile(a, b string) bool {
-	fa, errA := os.Stat(a)
-	fb, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(fa, fb)
 }
 
 // inheritLabel gives a binary the SELinux label of the one that it replaces. With the default label

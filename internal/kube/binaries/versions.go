@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // A directory of binaries can store complete sets of them by version, and link to one of them:
@@ -56,7 +56,7 @@ func Use(dir, version string, names ...string) error {
 		}
 		inheritLabel(link, filepath.Join(dir, to))
 		tmp := filepath.Join(dir, ".link-"+name)
-		if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ondisk.Remove(tmp); err != nil {
 			return fmt.Errorf("use %s %s: %w", name, version, err)
 		}
 		if err := os.Symlink(to, tmp); err != nil {

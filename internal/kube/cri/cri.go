@@ -39,8 +39,6 @@ type Runtime struct {
 	Name         string // containerd, cri-o, …
 	Version      string
 	CgroupDriver string // Systemd or Cgroupfs; empty: unknown
-	// NoNetwork says why pods get no network; empty: they do.
-	NoNetwork string
 }
 
 // SystemdSetting returns the line in the runtime's configuration that selects the driver Systemd.
@@ -92,11 +90,6 @@ func Ask(ctx context.Context, socket string) (Runtime, error) {
 		s, err := c.Status(ctx, &runtime.StatusRequest{Verbose: true})
 		if err != nil {
 			return err
-		}
-		for _, condition := range s.GetStatus().GetConditions() {
-			if condition.GetType() == runtime.NetworkReady && !condition.GetStatus() {
-				r.NoNetwork = strings.TrimSpace(condition.GetReason() + ": " + condition.GetMessage())
-			}
 		}
 		config, err := c.RuntimeConfig(ctx, &runtime.RuntimeConfigRequest{})
 		switch {

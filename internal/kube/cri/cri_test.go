@@ -86,7 +86,7 @@ func TestAsk(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			socket := serve(t, c.server)
 			got, err := Ask(t.Context(), socket)
-			want := Runtime{Socket: socket, Name: "containerd", Version: "1.6.20", CgroupDriver: c.driver, NoNetwork: "NetworkPluginNotReady: cni plugin not initialized"}
+			want := Runtime{Socket: socket, Name: "containerd", Version: "1.6.20", CgroupDriver: c.driver}
 			if err != nil || got != want {
 				t.Errorf("%+v, %v, want %+v", got, err, want)
 			}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // forward connects a master's stream to its target.
@@ -78,12 +79,9 @@ func silent(info *linux.TCPInfo) bool {
 }
 
 func tcpInfo(conn *net.TCPConn) (info *linux.TCPInfo, err error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	if closed := raw.Control(func(fd uintptr) { info, err = linux.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, linux.TCP_INFO) }); closed != nil {
-		return nil, closed
-	}
+	err = localnet.Control(conn, func(fd int) (err error) {
+		info, err = linux.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, linux.TCP_INFO)
+		return err
+	})
 	return info, err
 }

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -125,7 +126,7 @@ func (k kind) place(dir string, text []byte) error {
 		return err
 	}
 	link := filepath.Join(dir, k.name+ours+"link")
-	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(link); err != nil {
 		return err
 	}
 	if err := os.Symlink(file, link); err != nil {

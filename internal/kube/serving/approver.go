@@ -25,6 +25,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -269,12 +270,8 @@ func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, e
 	if f.Own, err = credentials(a.cfg.Kubelet); err != nil {
 		return f, err
 	}
-	addresses, err := net.InterfaceAddrs()
-	for _, one := range addresses {
-		if p, err := netip.ParsePrefix(one.String()); err == nil {
-			f.Addresses = append(f.Addresses, p.Addr().Unmap())
-		}
-	}
+	addresses, err := localnet.Addresses()
+	f.Addresses = append(f.Addresses, addresses...)
 	return f, err
 }
 

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -104,30 +105,15 @@ type Config struct {
 }
 
 func (c Config) withDefaults() (Config, error) {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.HelloTimeout, 5*time.Second)
-	def(&c.ReplayAfter, 300*time.Millisecond)
-	def(&c.AnswerTimeout, 10*time.Second)
-	def(&c.DeadAfter, 5*time.Second)
-	if c.ReplayBudget == 0 {
-		c.ReplayBudget = 0.2
-	}
-	if c.Loops == 0 {
-		c.Loops = min(runtime.GOMAXPROCS(0), maxLoops)
-	}
-	if c.ReservedFDs == 0 {
-		c.ReservedFDs = 256
-	}
-	if c.MaxPipes == 0 {
-		c.MaxPipes = 128
-	}
-	if c.HelloMemory == 0 {
-		c.HelloMemory = 16 << 20
-	}
+	c.HelloTimeout = cmp.Or(c.HelloTimeout, 5*time.Second)
+	c.ReplayAfter = cmp.Or(c.ReplayAfter, 300*time.Millisecond)
+	c.AnswerTimeout = cmp.Or(c.AnswerTimeout, 10*time.Second)
+	c.DeadAfter = cmp.Or(c.DeadAfter, 5*time.Second)
+	c.ReplayBudget = cmp.Or(c.ReplayBudget, 0.2)
+	c.Loops = cmp.Or(c.Loops, min(runtime.GOMAXPROCS(0), maxLoops))
+	c.ReservedFDs = cmp.Or(c.ReservedFDs, 256)
+	c.MaxPipes = cmp.Or(c.MaxPipes, 128)
+	c.HelloMemory = cmp.Or(c.HelloMemory, 16<<20)
 	if c.MaxConns == 0 {
 		n, err := fdConns(c.ReservedFDs + 2*c.MaxPipes)
 		if err != nil {
@@ -135,9 +121,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 		c.MaxConns = n
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, c.validate()
 }
 

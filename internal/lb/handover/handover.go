@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // The environment variables for a successor.
@@ -115,7 +117,7 @@ func Program() (string, error) {
 		path = found
 	}
 	path, err := filepath.Abs(path)
-	if err == nil && sameFile(path, "/proc/self/exe") {
+	if err == nil && ondisk.Same(path, "/proc/self/exe") {
 		return path, nil
 	}
 	self, err := os.Executable()
@@ -123,12 +125,6 @@ func Program() (string, error) {
 		return "", fmt.Errorf("find this binary: %w", err)
 	}
 	return strings.TrimSuffix(self, " (deleted)"), nil
-}
-
-func sameFile(a, b string) bool {
-	fa, err1 := os.Stat(a)
-	fb, err2 := os.Stat(b)
-	return err1 == nil && err2 == nil && os.SameFile(fa, fb)
 }
 
 // CheckProgram returns an error if the program at path cannot be executed.

@@ -2,12 +2,13 @@ package listen
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // Addresses are those to which listening sockets are bound.
@@ -60,16 +61,5 @@ func isLocal(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
 	}
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, i := range addrs {
-		if n, ok := i.(*net.IPNet); ok {
-			if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap() == a {
-				return true
-			}
-		}
-	}
-	return false
+	return localnet.Has(a)
 }

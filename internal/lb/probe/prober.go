@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
 
@@ -91,15 +93,9 @@ type Prober struct {
 
 // New returns a prober. It starts nothing.
 func New(cfg Config) *Prober {
-	if cfg.Every == 0 {
-		cfg.Every = 500 * time.Millisecond
-	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = time.Second
-	}
-	if cfg.FreshEvery == 0 {
-		cfg.FreshEvery = 60
-	}
+	cfg.Every = cmp.Or(cfg.Every, 500*time.Millisecond)
+	cfg.Timeout = cmp.Or(cfg.Timeout, time.Second)
+	cfg.FreshEvery = cmp.Or(cfg.FreshEvery, 60)
 	if cfg.Since.IsZero() {
 		cfg.Since = time.Now()
 	}
@@ -110,10 +106,7 @@ func New(cfg Config) *Prober {
 
 // Kick causes a probe at once, over a new connection. It never blocks.
 func (p *Prober) Kick() {
-	select {
-	case p.kick <- struct{}{}:
-	default:
-	}
+	latest.Wake(p.kick)
 }
 
 // Nudge is Kick for a sign that overload would explain, and does nothing if another one came shortly before.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
@@ -41,10 +42,7 @@ func NewSampler(cfg HTTPSConfig, report func(Result)) *Sampler {
 // Start begins a series of requests, or begins to count anew. It never blocks.
 func (s *Sampler) Start() {
 	s.left.Store(samples)
-	select {
-	case s.started <- struct{}{}:
-	default:
-	}
+	latest.Wake(s.started)
 }
 
 // Run makes the requests until ctx ends.

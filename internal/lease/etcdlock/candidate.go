@@ -175,14 +175,7 @@ func (p *Presence) grant(ctx context.Context) error {
 // Run keeps the entry alive until ctx ends, and writes it again when it was lost or has
 // changed. It returns a *NameTakenError if another process has taken the name.
 func (p *Presence) Run(ctx context.Context) error {
-	tick := time.NewTicker(presenceTTL / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range sleep.Ticks(ctx, presenceTTL/3) {
 		call, cancel := context.WithTimeout(ctx, presenceTTL/3)
 		err := p.refresh(call)
 		cancel()
@@ -194,6 +187,7 @@ func (p *Presence) Run(ctx context.Context) error {
 			p.l.c.log.Debug("the candidate's entry could not be refreshed", "unit", p.l.name, "err", err)
 		}
 	}
+	return nil
 }
 
 func (p *Presence) refresh(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package etcdlock
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -65,9 +66,7 @@ func Dial(cfg Config) (*Client, error) {
 	if c.hedge <= 0 {
 		c.hedge = DefaultHedgeAfter
 	}
-	if c.log == nil {
-		c.log = logging.Discard()
-	}
+	c.log = cmp.Or(c.log, logging.Discard())
 	var errs []error
 	for _, raw := range cfg.Endpoints {
 		ep, err := dialEndpoint(raw, cfg.TLS, cfg.Pin)
@@ -150,10 +149,7 @@ func parseEndpoint(raw string, haveTLS bool) (hostport string, secure bool, err 
 	case u.Scheme == "http" && haveTLS:
 		return "", false, errors.New("http together with certificates: they would not be used; write https")
 	}
-	port := u.Port()
-	if port == "" {
-		port = "2379"
-	}
+	port := cmp.Or(u.Port(), "2379")
 	return net.JoinHostPort(u.Hostname(), port), u.Scheme == "https", nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // Members returns the peer URLs of etcd's members by their IDs in hex, as etcd writes them. The
@@ -35,11 +37,8 @@ func IsLocal(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
 	}
-	own, err := net.InterfaceAddrs()
-	return err != nil || slices.ContainsFunc(own, func(o net.Addr) bool { // if unknown, assume that it is local
-		p, err := netip.ParsePrefix(o.String())
-		return err == nil && p.Addr().Unmap() == a.Unmap()
-	})
+	own, err := localnet.Addresses()
+	return err != nil || slices.Contains(own, a.Unmap()) // if unknown, assume that it is local
 }
 
 // Elsewhere returns the first of a member's peer addresses that accepts a connection, or "" if one

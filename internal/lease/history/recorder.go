@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -34,12 +35,8 @@ type Recorder struct {
 
 // New returns a Recorder. It starts nothing.
 func New(cfg Config) *Recorder {
-	if cfg.Clock == nil {
-		cfg.Clock = lease.Boottime{}
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Clock = cmp.Or[lease.Clock](cfg.Clock, lease.Boottime{})
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	return &Recorder{cfg: cfg, run: rand.Text()}
 }
 

@@ -1,6 +1,9 @@
 package singleton
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // budget counts failures within a sliding window. The zero value allows none.
 type budget struct {
@@ -11,13 +14,7 @@ type budget struct {
 
 // spend counts a failure and reports whether there are now more than the limit.
 func (b *budget) spend(now time.Duration) bool {
-	kept := b.at[:0]
-	for _, t := range b.at {
-		if now-t < b.window {
-			kept = append(kept, t)
-		}
-	}
-	b.at = append(kept, now)
+	b.at = append(slices.DeleteFunc(b.at, func(t time.Duration) bool { return now-t >= b.window }), now)
 	return len(b.at) > b.limit
 }
 

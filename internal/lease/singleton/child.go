@@ -1,6 +1,7 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,7 +33,6 @@ const (
 type ChildConfig struct {
 	Command []string // program and arguments
 	Env     []string // KEY=value added to podmaster's own environment
-	Dir     string
 	Stdin   *os.File // nil: /dev/null; stdout and stderr are those of podmaster
 
 	Key, Holder string // for the command's environment
@@ -100,32 +100,18 @@ func NewChild(cfg ChildConfig) (*Child, error) {
 	if len(cfg.Command) == 0 || cfg.Command[0] == "" {
 		return nil, errors.New("no command")
 	}
-	if cfg.Dir == "" || strings.HasPrefix(cfg.Command[0], "/") {
-		if _, err := exec.LookPath(cfg.Command[0]); err != nil {
-			return nil, fmt.Errorf("command: %w", err)
-		}
+	if _, err := exec.LookPath(cfg.Command[0]); err != nil {
+		return nil, fmt.Errorf("command: %w", err)
 	}
-	if cfg.StopGrace == 0 {
-		cfg.StopGrace = DefaultStopGrace
-	}
-	if cfg.StopTime == 0 {
-		cfg.StopTime = lease.DefaultStopTime
-	}
-	if cfg.CrashBudget == 0 {
-		cfg.CrashBudget = DefaultCrashBudget
-	}
-	if cfg.CrashWindow == 0 {
-		cfg.CrashWindow = DefaultCrashWindow
-	}
+	cfg.StopGrace = cmp.Or(cfg.StopGrace, DefaultStopGrace)
+	cfg.StopTime = cmp.Or(cfg.StopTime, lease.DefaultStopTime)
+	cfg.CrashBudget = cmp.Or(cfg.CrashBudget, DefaultCrashBudget)
+	cfg.CrashWindow = cmp.Or(cfg.CrashWindow, DefaultCrashWindow)
 	if cfg.Supervisor == nil {
 		cfg.Supervisor = defaultSupervisor()
 	}
-	if cfg.Clock == nil {
-		cfg.Clock = lease.Boottime{}
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Clock = cmp.Or[lease.Clock](cfg.Clock, lease.Boottime{})
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	return &Child{cfg: cfg}, nil
 }
 
@@ -272,7 +258,7 @@ func (c *Child) command() supervisedCommand {
 	env = append(env, c.cfg.Env...)
 	env = append(env, "PODMASTER_KEY="+c.cfg.Key, "PODMASTER_HOLDER="+c.cfg.Holder)
 	return supervisedCommand{
-		Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Dir: c.cfg.Dir, Foreground: foreground(c.cfg.Stdin),
+		Path: c.cfg.Command[0], Args: c.cfg.Command[1:], Env: env, Foreground: foreground(c.cfg.Stdin),
 		Slack: c.margin() - c.cfg.StopTime/16, Suspend: c.cfg.Suspend,
 	}
 }
@@ -294,14 +280,12 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick
 		}
 	}
 	_ = g.send(supervisorOrder{Stop: true})
-	timer := time.NewTimer(grace)
-	defer timer.Stop()
 	select {
 	case r, ok := <-g.ended:
 		end, err := c.ended(g, r, ok)
 		end.why = why
 		return end, err
-	case <-timer.C:
+	case <-time.After(grace):
 	case <-lost:
 	}
 	end := ending{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed"}

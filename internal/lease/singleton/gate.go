@@ -2,6 +2,7 @@ package singleton
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
@@ -63,9 +65,7 @@ func NewGate(listen, target string, margin time.Duration, log *slog.Logger) (*Ga
 	if err != nil {
 		return nil, fmt.Errorf("gate: %w", err)
 	}
-	if log == nil {
-		log = logging.Discard()
-	}
+	log = cmp.Or(log, logging.Discard())
 	g := &Gate{target: target, margin: margin, self: []string{"/proc/self/exe", GateArg}, ln: ln.(*net.TCPListener), log: log, stop: func() {}}
 	g.exchange(g.refuse)
 	return g, nil
@@ -236,19 +236,12 @@ func (g *Gate) start(orders *os.File) (*process.Process, error) {
 // do: process.Start would set its file to blocking mode, which all descriptors of a socket
 // share, and so the listener itself.
 func (g *Gate) dup() (*os.File, error) {
-	raw, err := g.ln.SyscallConn()
-	if err != nil {
+	var fd int
+	if err := localnet.Control(g.ln, func(from int) (err error) {
+		fd, err = unix.FcntlInt(uintptr(from), unix.F_DUPFD_CLOEXEC, 0)
+		return err
+	}); err != nil {
 		return nil, err
-	}
-	var (
-		fd     int
-		failed error
-	)
-	if err := raw.Control(func(p uintptr) { fd, failed = unix.FcntlInt(p, unix.F_DUPFD_CLOEXEC, 0) }); err != nil {
-		return nil, err
-	}
-	if failed != nil {
-		return nil, failed
 	}
 	return os.NewFile(uintptr(fd), "listener"), nil
 }

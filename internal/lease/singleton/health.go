@@ -1,8 +1,8 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -63,10 +63,10 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 	if err != nil {
 		return nil, err
 	}
-	setDefault(&cfg.Every, DefaultHealthEvery)
-	setDefault(&cfg.Timeout, DefaultHealthTimeout)
-	setDefault(&cfg.Grace, DefaultHealthGrace)
-	setDefault(&cfg.Fails, DefaultHealthFails)
+	cfg.Every = cmp.Or(cfg.Every, DefaultHealthEvery)
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultHealthTimeout)
+	cfg.Grace = cmp.Or(cfg.Grace, DefaultHealthGrace)
+	cfg.Fails = cmp.Or(cfg.Fails, DefaultHealthFails)
 	if cfg.Every < 0 || cfg.Timeout < 0 || cfg.Fails < 0 || cfg.Grace < 0 {
 		return nil, errors.New("health: negative times or counts")
 	}
@@ -80,22 +80,6 @@ func (h *Health) with(change func(*HealthConfig)) *Health {
 	other := *h
 	change(&other.cfg)
 	return &other
-}
-
-// newPool returns nil if pem contains no certificate.
-func newPool(pem []byte) *x509.CertPool {
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil
-	}
-	return pool
-}
-
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }
 
 // Probe sends one request. It fails if there is no answer within the timeout.
@@ -173,10 +157,7 @@ func (h *Health) Stopped(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	port := u.Port()
-	if port == "" {
-		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
-	}
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	dialer := net.Dialer{Timeout: h.cfg.Timeout}
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), port))
 	switch {

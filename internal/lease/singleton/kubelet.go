@@ -1,8 +1,10 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -63,8 +65,8 @@ func NewKubelet(cfg KubeletConfig) (*Kubelet, error) {
 			return &pair, err
 		}
 	}
-	setDefault(&cfg.Timeout, time.Second)
-	setDefault(&cfg.Settle, 3500*time.Millisecond)
+	cfg.Timeout = cmp.Or(cfg.Timeout, time.Second)
+	cfg.Settle = cmp.Or(cfg.Settle, 3500*time.Millisecond)
 	k := &Kubelet{cfg: cfg, client: &http.Client{Timeout: cfg.Timeout, Transport: &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true, Proxy: nil}}}
 	k.name, k.namespace, err = podIn(cfg.Manifest)
 	return k, err
@@ -89,10 +91,7 @@ func podIn(file string) (name, namespace string, err error) {
 	if pod.Kind != "Pod" || pod.Metadata.Name == "" {
 		return "", "", fmt.Errorf("manifest %s: no Pod with a name, which kubelet could be asked about", file)
 	}
-	if pod.Metadata.Namespace == "" {
-		pod.Metadata.Namespace = "default"
-	}
-	return pod.Metadata.Name, pod.Metadata.Namespace, nil
+	return pod.Metadata.Name, cmp.Or(pod.Metadata.Namespace, "default"), nil
 }
 
 // Stopped returns nil once kubelet has removed the pod and runs none of its containers. It
@@ -239,8 +238,7 @@ func clientTLS(u *url.URL, what, caFile string, insecure bool) (*tls.Config, err
 	if err != nil {
 		return nil, fmt.Errorf("%s CA: %w", what, err)
 	}
-	cfg.RootCAs = newPool(pem)
-	if cfg.RootCAs == nil {
+	if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("%s CA: %s: no certificate in it", what, caFile)
 	}
 	return cfg, nil

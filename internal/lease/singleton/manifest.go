@@ -2,6 +2,7 @@ package singleton
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
@@ -81,9 +83,9 @@ func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 	if err := writable(filepath.Dir(dst)); err != nil {
 		return nil, fmt.Errorf("manifest: destination: %w", err)
 	}
-	setDefault(&cfg.Every, DefaultManifestEvery)
-	setDefault(&cfg.StopGrace, 40*time.Second)
-	setDefault(&cfg.StopTime, lease.DefaultStopTime)
+	cfg.Every = cmp.Or(cfg.Every, DefaultManifestEvery)
+	cfg.StopGrace = cmp.Or(cfg.StopGrace, 40*time.Second)
+	cfg.StopTime = cmp.Or(cfg.StopTime, lease.DefaultStopTime)
 	if cfg.Supervisor == nil {
 		cfg.Supervisor = defaultSupervisor()
 	}
@@ -94,9 +96,7 @@ func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 		}
 		cfg.UnitSupervisor = []string{self, UnitSupervisorArg}
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	cfg.Source, cfg.Dest = src, dst
 	if dir := filepath.Dir(dst); !volatile(dir) {
 		cfg.Logger.Warn("a power cut leaves the manifest, and kubelet starts its pod at the next boot before podmaster can take it away",
@@ -252,8 +252,7 @@ func (m *Manifest) install(until time.Duration) error {
 
 // remove removes the file and waits until the pod has stopped.
 func (m *Manifest) remove(ctx context.Context) error {
-	err := os.Remove(m.cfg.Dest)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(m.cfg.Dest); err != nil {
 		return fmt.Errorf("%w: remove manifest: %w", lease.ErrUnconfirmed, err)
 	}
 	if err := atomicfile.SyncDir(filepath.Dir(m.cfg.Dest)); err != nil {

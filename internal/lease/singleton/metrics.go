@@ -3,6 +3,7 @@ package singleton
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/lease"
 )
 
@@ -30,16 +31,10 @@ func NewMetrics(reg prometheus.Registerer, e *lease.Elector) *Metrics {
 	if reg == nil {
 		return m
 	}
-	is := func(b bool) float64 {
-		if b {
-			return 1
-		}
-		return 0
-	}
 	reg.MustRegister(m.starts, m.ends, m.unhealthy,
-		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return is(s.Role == lease.Holding || s.Role == lease.Stopping) }),
+		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return health.Bool(s.Role == lease.Holding || s.Role == lease.Stopping) }),
 		gauge("token", "Fencing token of the own lease; 0 without one.", func(s lease.Status) float64 { return float64(s.Token) }),
-		gauge("store_up", "1 when the store's last answer was a good one.", func(s lease.Status) float64 { return is(s.Loops > 0 && s.Err == nil) }),
+		gauge("store_up", "1 when the store's last answer was a good one.", func(s lease.Status) float64 { return health.Bool(s.Loops > 0 && s.Err == nil) }),
 		gauge("renewal_seconds", "How long the last answered renewal took.", func(s lease.Status) float64 { return s.Took.Seconds() }),
 		gauge("renewed_age_seconds", "Since the last answered renewal was sent; 0 when not holding.", func(s lease.Status) float64 {
 			if s.Role != lease.Holding && s.Role != lease.Stopping {

@@ -1,6 +1,7 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -137,10 +138,7 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 		n.pinged = 0 // the next ping has the lease's deadline again
 		out = append(out, fmt.Sprintf("WATCHDOG_USEC=%d", n.Watchdog.Microseconds()), "WATCHDOG=1")
 	case holding:
-		margin := n.Margin
-		if margin == 0 {
-			margin = cfg.StopTime * 3 / 5
-		}
+		margin := cmp.Or(n.Margin, cfg.StopTime*3/5)
 		left := s.Until - margin - now
 		if s.Renewed > n.pinged && left > 0 {
 			n.pinged = s.Renewed

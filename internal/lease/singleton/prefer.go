@@ -70,7 +70,7 @@ func (r *Runtime) followList(ctx context.Context, presence *etcdlock.Presence) {
 	p := preference{
 		key: r.cfg.Lock.Name(), me: r.cfg.Candidate.Name, priority: r.cfg.Candidate.Priority, after: r.cfg.PreferAfter,
 	}
-	for {
+	for range sleep.Rounds(ctx, preferEvery) {
 		call, cancel := context.WithTimeout(ctx, preferEvery)
 		infos, err := r.cfg.Spread.list(call, true)
 		if err == nil {
@@ -84,8 +84,5 @@ func (r *Runtime) followList(ctx context.Context, presence *etcdlock.Presence) {
 			}
 		}
 		cancel()
-		if !sleep.For(ctx, preferEvery) {
-			return
-		}
 	}
 }

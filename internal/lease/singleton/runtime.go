@@ -1,11 +1,13 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -72,12 +74,8 @@ func New(cfg Config) (*Runtime, error) {
 	if cfg.Spread == nil {
 		cfg.Spread = NewSpread(cfg.Client, cfg.Lock, cfg.Candidate.Name)
 	}
-	if cfg.StartTimeout == 0 {
-		cfg.StartTimeout = 10 * time.Second
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.StartTimeout = cmp.Or(cfg.StartTimeout, 10*time.Second)
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	return &Runtime{cfg: cfg}, nil
 }
 
@@ -183,22 +181,17 @@ func (r *Runtime) check(ctx context.Context) error {
 // runCompanions runs the parts that run beside the elector, until ctx ends. None of them may end a
 // lease.
 func (r *Runtime) runCompanions(ctx context.Context, presence *etcdlock.Presence) {
-	parts := []func(){func() {
+	var parts sync.WaitGroup
+	parts.Go(func() {
 		if err := presence.Run(ctx); err != nil {
 			r.cfg.Logger.Error("this candidate is no longer listed", "err", err)
 		}
-	}}
-	parts = append(parts, func() { r.followList(ctx, presence) })
+	})
+	parts.Go(func() { r.followList(ctx, presence) })
 	if r.cfg.Notifier != nil {
-		parts = append(parts, func() { r.cfg.Notifier.Run(ctx) })
+		parts.Go(func() { r.cfg.Notifier.Run(ctx) })
 	}
-	done := make(chan struct{})
-	for _, part := range parts {
-		go func() { part(); done <- struct{}{} }()
-	}
-	for range parts {
-		<-done
-	}
+	parts.Wait()
 }
 
 func (r *Runtime) lead(ctx context.Context, term *lease.Term) error {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/lease"
 )
 
@@ -71,8 +71,8 @@ func (s *Strain) ended(killed bool) {
 }
 
 func (s *Strain) save() {
-	if text, err := json.Marshal(s.state); err == nil && s.file != "" {
-		_ = atomicfile.Write(s.file, text, 0o600) // without it, only this podmaster remembers
+	if s.file != "" {
+		_ = jsonfile.Compact.Write(s.file, s.state) // without it, only this podmaster remembers
 	}
 }
 

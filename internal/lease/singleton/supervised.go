@@ -254,12 +254,10 @@ func (g *supervised) kill() error {
 // takes too long.
 func (g *supervised) finish(patience time.Duration) error {
 	g.close()
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
 	select {
 	case <-g.gone:
 		return nil
-	case <-timer.C:
+	case <-time.After(patience):
 		return g.kill()
 	}
 }

@@ -19,7 +19,6 @@ type supervisedCommand struct {
 	Path string   `json:"path"`
 	Args []string `json:"args"`
 	Env  []string `json:"env"`
-	Dir  string   `json:"dir,omitempty"`
 	// Foreground makes the command's process group the foreground of the terminal at stdin.
 	Foreground bool `json:"foreground,omitempty"`
 	// Slack is how long after the deadline the kernel kills the supervisor, and with it the command,
@@ -69,7 +68,7 @@ func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*ru
 		return nil, errors.New("the lease had ended before the command could start")
 	}
 	p, err := process.Start(process.Config{
-		Path: c.Path, Args: c.Args, Env: c.Env, Dir: c.Dir,
+		Path: c.Path, Args: c.Args, Env: c.Env,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: extra, Foreground: c.Foreground,
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/units/process"
 )
 
@@ -25,23 +26,11 @@ func foreground(tty *os.File) bool {
 }
 
 func terminalGroup(tty *os.File) (group int, err error) {
-	err = control(tty, func(fd int) (err error) {
+	err = localnet.Control(tty, func(fd int) (err error) {
 		group, err = unix.IoctlGetInt(fd, unix.TIOCGPGRP)
 		return err
 	})
 	return group, err
-}
-
-func control(f *os.File, call func(fd int) error) error {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var inner error
-	if err := raw.Control(func(fd uintptr) { inner = call(int(fd)) }); err != nil {
-		return err
-	}
-	return inner
 }
 
 // takeTerminal puts our process group in the terminal's foreground again. The kernel stops a
@@ -54,7 +43,7 @@ func takeTerminal(tty *os.File) error {
 	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &block, &old); err != nil {
 		return fmt.Errorf("terminal: %w", err)
 	}
-	err := control(tty, func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, syscall.Getpgrp()) })
+	err := localnet.Control(tty, func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, syscall.Getpgrp()) })
 	if err != nil {
 		err = fmt.Errorf("terminal: %w", err)
 	}

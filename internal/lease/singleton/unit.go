@@ -1,6 +1,7 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -58,10 +59,10 @@ type Unit struct {
 // NewUnit returns an error if the unit does not exist or cannot be bound to ours. It changes
 // nothing.
 func NewUnit(ctx context.Context, cfg UnitConfig) (*Unit, error) {
-	setDefault(&cfg.StopGrace, DefaultStopGrace)
-	setDefault(&cfg.StopTime, lease.DefaultStopTime)
-	setDefault(&cfg.CrashBudget, DefaultCrashBudget)
-	setDefault(&cfg.CrashWindow, DefaultCrashWindow)
+	cfg.StopGrace = cmp.Or(cfg.StopGrace, DefaultStopGrace)
+	cfg.StopTime = cmp.Or(cfg.StopTime, lease.DefaultStopTime)
+	cfg.CrashBudget = cmp.Or(cfg.CrashBudget, DefaultCrashBudget)
+	cfg.CrashWindow = cmp.Or(cfg.CrashWindow, DefaultCrashWindow)
 	if cfg.Supervisor == nil {
 		self, err := systemd.Executable()
 		if err != nil {
@@ -69,12 +70,8 @@ func NewUnit(ctx context.Context, cfg UnitConfig) (*Unit, error) {
 		}
 		cfg.Supervisor = []string{self, UnitSupervisorArg}
 	}
-	if cfg.Clock == nil {
-		cfg.Clock = lease.Boottime{}
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Clock = cmp.Or[lease.Clock](cfg.Clock, lease.Boottime{})
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	bound, err := systemd.NewBound(ctx, systemd.BindConfig{Unit: cfg.Unit, StopTimeout: cfg.StopGrace, Logger: cfg.Logger})
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -54,15 +55,9 @@ type Seed struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.RejoinEvery == 0 {
-		c.RejoinEvery = DefaultRejoinEvery
-	}
-	if c.LeaveTimeout == 0 {
-		c.LeaveTimeout = 2 * time.Second
-	}
-	if c.Logger == nil {
-		c.Logger = logging.Discard()
-	}
+	c.RejoinEvery = cmp.Or(c.RejoinEvery, DefaultRejoinEvery)
+	c.LeaveTimeout = cmp.Or(c.LeaveTimeout, 2*time.Second)
+	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	return c
 }
 

@@ -81,10 +81,7 @@ func (n *Node) SetMeta(m Meta) error {
 	}
 	n.mu.Unlock()
 	if !same {
-		select {
-		case n.newMeta <- struct{}{}:
-		default:
-		}
+		latest.Wake(n.newMeta)
 	}
 	return nil
 }

@@ -84,8 +84,7 @@ func (s Secrets) Fingerprint() string {
 
 // HashConfig is the value of Card.Config for a configuration as config.Marshal writes it.
 func HashConfig(canonical []byte) string {
-	sum := sha256.Sum256(canonical)
-	return hex.EncodeToString(sum[:])
+	return fmt.Sprintf("%x", sha256.Sum256(canonical))
 }
 
 // Key derives Config.Key from the cluster's token. It returns pki.ErrToken for an invalid one.
@@ -129,12 +128,7 @@ func (c Card) check() error {
 }
 
 func printable(s string) bool {
-	for _, r := range s {
-		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar })
 }
 
 // same reports whether two cards are equal except for their times.

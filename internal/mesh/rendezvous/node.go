@@ -158,10 +158,7 @@ func (n *Node) join() (*memberlist.Memberlist, error) {
 
 // Refresh sends this machine's changed card to everybody.
 func (n *Node) Refresh() {
-	select {
-	case n.sendCard <- struct{}{}:
-	default:
-	}
+	latest.Wake(n.sendCard)
 }
 
 // sendCards sends our card to everybody when it has changed or a node has joined.

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -41,9 +42,7 @@ type Client struct {
 // Open returns a Client, which the caller closes. It does not wait for etcd.
 func Open(cfg Config) (c *Client, err error) {
 	l := cfg.Layout
-	if cfg.Progress == nil {
-		cfg.Progress = io.Discard
-	}
+	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
 	if cfg.Master == "" {
 		if cfg.Master, err = os.Hostname(); err != nil {
 			return nil, err

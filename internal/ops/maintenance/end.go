@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -107,9 +108,7 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 			if err != nil {
 				return "", err
 			}
-			if first == "" {
-				first = beat
-			}
+			first = cmp.Or(first, beat)
 			if beat == first && beat != "" {
 				return "the kubelet of " + s.Machine + " has yet to renew its lease", nil
 			}

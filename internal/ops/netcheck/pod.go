@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 const (
@@ -50,7 +50,7 @@ func startPod(dir, image string) (*staticPod, error) {
 
 // remove makes the kubelet stop the pod, and delete its mirror in the API.
 func (p *staticPod) remove() error {
-	if err := os.Remove(p.file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(p.file); err != nil {
 		return fmt.Errorf("remove the test pod: %w", err)
 	}
 	return nil

@@ -3,7 +3,6 @@ package preflight
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
@@ -29,10 +29,6 @@ type Config struct {
 	Layout     layout.Layout // where the master's files are or will be
 	Hactl      string        // the binary's path; default: the running one
 	Podmaster  string        // the binary's path; default: podmaster next to Hactl
-	// Peers are the other machines at the rendezvous, without this one, and Machine is this
-	// machine's id there. Without them, names and clocks are not compared.
-	Peers   []Peer
-	Machine string
 	// Restoring says that the machine will start from a backup, whatever version it runs now.
 	Restoring bool
 }
@@ -44,8 +40,8 @@ const gatherTimeout = 10 * time.Second
 func Gather(ctx context.Context, cfg Config) Facts {
 	f := Facts{
 		Cluster: cfg.Cluster, ConfigErr: cfg.ClusterErr, Wanted: cfg.Name,
-		Peers: cfg.Peers, Machine: cfg.Machine, Restoring: cfg.Restoring,
-		UID: os.Geteuid(), Release: version.String(), CPUs: cpus(),
+		Restoring: cfg.Restoring,
+		UID:       os.Geteuid(), Release: version.String(), CPUs: cpus(),
 	}
 	if f.Cluster == nil && f.ConfigErr == nil {
 		f.ConfigErr = fmt.Errorf("there is no configuration")
@@ -112,17 +108,8 @@ func Gather(ctx context.Context, cfg Config) Facts {
 // addresses returns the addresses of this machine's interfaces. It is empty if they cannot be
 // listed, which the check of the address then reports.
 func addresses() []netip.Addr {
-	list, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil
-	}
-	var out []netip.Addr
-	for _, a := range list {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			out = append(out, p.Addr())
-		}
-	}
-	return out
+	all, _ := localnet.Addresses()
+	return all
 }
 
 // cpus returns the number of CPUs that this process may use, not the number that Go was

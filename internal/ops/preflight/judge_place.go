@@ -357,9 +357,5 @@ func newerMinor(a, b string) bool {
 
 // hintOf returns the hint of an error.
 func hintOf(err error, otherwise string) string {
-	var e *exitcode.Error
-	if errors.As(err, &e) && e.Hint != "" {
-		return e.Hint
-	}
-	return otherwise
+	return cmp.Or(exitcode.HintOf(err), otherwise)
 }

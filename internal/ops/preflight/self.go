@@ -3,6 +3,7 @@ package preflight
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/config"
@@ -47,15 +48,8 @@ func isLocal(address string, addresses []netip.Addr) bool {
 	if err != nil {
 		return false
 	}
-	if a.Unmap().IsLoopback() {
-		return true
-	}
-	for _, have := range addresses {
-		if have.Unmap().WithZone("") == a.Unmap().WithZone("") {
-			return true
-		}
-	}
-	return false
+	a = a.Unmap().WithZone("")
+	return a.IsLoopback() || slices.ContainsFunc(addresses, func(have netip.Addr) bool { return have.Unmap().WithZone("") == a })
 }
 
 // carrierNAT is the range of RFC 6598, which some clouds use like a private one.

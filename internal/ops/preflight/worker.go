@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 )
@@ -70,8 +71,7 @@ func FindKubelet() string {
 func MissingPlugins(l layout.Layout) []string {
 	return slices.DeleteFunc([]string{"bridge", "host-local", "loopback", "portmap"}, func(name string) bool {
 		return slices.ContainsFunc([]string{layout.CNIPlugins, layout.PackagedCNIPlugins}, func(dir string) bool {
-			_, err := os.Stat(filepath.Join(l.Under(dir), name))
-			return err == nil
+			return ondisk.Exists(filepath.Join(l.Under(dir), name))
 		})
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
 // aloneBudget counts restarts of this master while etcd was unreachable, in a file that survives
@@ -91,9 +91,5 @@ func (b *aloneBudget) save() error {
 	if b.file == "" {
 		return nil
 	}
-	data, err := json.Marshal(b.times)
-	if err != nil {
-		return err
-	}
-	return atomicfile.MkdirWrite(b.file, data, 0o600, 0o700)
+	return jsonfile.Compact.MkdirWrite(b.file, b.times)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Prevents: all masters restart a full etcd simultaneously for a larger quota (TestAwaitWithoutSpace).
@@ -55,15 +57,8 @@ func newRoleLock(ctx context.Context, client *clientv3.Client) (*roleLock, error
 	renewing, stop := context.WithCancel(context.Background())
 	r.stop = stop
 	r.done.Go(func() {
-		tick := time.NewTicker(roleRenewal)
-		defer tick.Stop()
-		for {
-			select {
-			case now := <-tick.C:
-				_ = r.renew(renewing, now) // the next one may succeed
-			case <-renewing.Done():
-				return
-			}
+		for now := range sleep.Ticks(renewing, roleRenewal) {
+			_ = r.renew(renewing, now) // the next one may succeed
 		}
 	})
 	return r, nil

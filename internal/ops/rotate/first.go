@@ -1,6 +1,7 @@
 package rotate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,9 +20,7 @@ const firstKeySeconds = 10
 // at the same time: one does the work, and the others continue it if that one fails.
 func FirstKey(ctx context.Context, o Options, waiting func(why string)) error {
 	o.committed, o.Confirm = true, func(string) (bool, error) { return true, nil }
-	if o.Progress == nil {
-		o.Progress = io.Discard
-	}
+	o.Progress = cmp.Or(o.Progress, io.Discard)
 	r, err := open(o, master.EncryptionRotation)
 	if err != nil {
 		return err

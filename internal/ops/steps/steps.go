@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -56,9 +57,7 @@ type Runner struct {
 // NewRunner returns a Runner that prints to progress. It calls hook once a step's state is in the
 // journal; tests interrupt commands there. Both may be nil.
 func NewRunner(progress io.Writer, hook func(step, state string)) *Runner {
-	if progress == nil {
-		progress = io.Discard
-	}
+	progress = cmp.Or(progress, io.Discard)
 	if hook == nil {
 		hook = func(string, string) {}
 	}

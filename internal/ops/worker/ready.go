@@ -2,9 +2,7 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -98,7 +97,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 			return "", err
 		}
 		// The token is no longer needed.
-		if err := os.Remove(l.Kubeconfig("bootstrap-kubelet")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ondisk.Remove(l.Kubeconfig("bootstrap-kubelet")); err != nil {
 			return "", err
 		}
 		if !labelled {

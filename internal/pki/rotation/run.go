@@ -1,6 +1,7 @@
 package rotation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,9 +39,7 @@ func (p *PostponedError) Error() string { return p.Why }
 // Run completes an interrupted rotation, or begins one. It reports errors, and tries again until
 // ctx ends. It returns ErrTakenOver, wrapped, if another command now continues the rotation.
 func (r Rotation) Run(ctx context.Context) error {
-	if r.retryEvery == 0 {
-		r.retryEvery = time.Second
-	}
+	r.retryEvery = cmp.Or(r.retryEvery, time.Second)
 	o, revision, err := r.open(ctx)
 	renewed := false
 	for err == nil {

@@ -26,7 +26,7 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 	var wg sync.WaitGroup
 	var newest ledger.State
 	last := int64(-1)
-	for _, url := range endpoints(c.cfg.Cluster) {
+	for _, url := range c.cfg.Cluster.EtcdClientURLs() {
 		wg.Go(func() {
 			client, err := etcdclient.New(etcdclient.Config{
 				Endpoints: []string{url}, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},

@@ -63,8 +63,6 @@ type Config struct {
 	EtcdTLS *tls.Config
 	// Etcd replaces the questions to etcd in tests.
 	Etcd func(ctx context.Context) (status.Etcd, []status.Singleton)
-	// Backups replaces the questions to etcd about backups in tests.
-	Backups func(ctx context.Context) *status.Backups
 }
 
 // Collector makes reports. Create it with New.
@@ -100,9 +98,6 @@ func (c Collector) now() *Collector {
 	if c.cfg.Etcd == nil {
 		c.cfg.Etcd = c.etcd
 	}
-	if c.cfg.Backups == nil {
-		c.cfg.Backups = c.backups
-	}
 	return &c
 }
 
@@ -124,7 +119,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 
 	var wg sync.WaitGroup
 	wg.Go(func() { r.Etcd, r.Singletons = c.cfg.Etcd(ctx) })
-	wg.Go(func() { r.Backups = c.cfg.Backups(ctx) })
+	wg.Go(func() { r.Backups = c.backups(ctx) })
 	wg.Go(func() { r.Addons = c.addons(ctx) })
 	wg.Go(func() { r.Maintenance = c.maintenance(ctx) })
 	if c.cfg.FrontDoor != "" {
@@ -189,19 +184,5 @@ func (c *Collector) etcdTLS() (*tls.Config, error) {
 	if c.cfg.EtcdTLS != nil {
 		return c.cfg.EtcdTLS, nil
 	}
-	dir := filepath.Join(c.cfg.Layout.PKI(), "etcd")
-	return pki.ClientTLS(pki.Files{
-		Cert: filepath.Join(dir, "healthcheck-client.crt"),
-		Key:  filepath.Join(dir, "healthcheck-client.key"),
-		CA:   filepath.Join(dir, "ca.crt"),
-	})
-}
-
-// endpoints returns the etcd members' client addresses.
-func endpoints(c *config.Cluster) []string {
-	urls := make([]string, len(c.Masters))
-	for i, m := range c.Masters {
-		urls[i] = m.EtcdClientURL()
-	}
-	return urls
+	return pki.ClientTLS(pki.FilesIn(filepath.Join(c.cfg.Layout.PKI(), "etcd"), "healthcheck-client"))
 }

@@ -27,7 +27,7 @@ func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) 
 	if err != nil {
 		return unasked(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")
 	}
-	urls := endpoints(c.cfg.Cluster)
+	urls := c.cfg.Cluster.EtcdClientURLs()
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: urls, TLS: conf})
 	if err != nil {
 		return unasked(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")

@@ -1,11 +1,13 @@
 package event
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/logging"
 )
 
@@ -28,9 +30,7 @@ type Recorder struct {
 
 // NewRecorder returns a Recorder for the master, which writes to the file at path while Run runs.
 func NewRecorder(path, master string, log *slog.Logger) *Recorder {
-	if log == nil {
-		log = logging.Discard()
-	}
+	log = cmp.Or(log, logging.Discard())
 	return &Recorder{path: path, master: master, log: log, wake: make(chan struct{}, 1)}
 }
 
@@ -55,10 +55,7 @@ func (r *Recorder) Record(e Event) {
 		return
 	}
 	r.queue = append(r.queue, e)
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	latest.Wake(r.wake)
 }
 
 // Run writes events until ctx ends, then the remaining ones, and returns nil. Events that cannot

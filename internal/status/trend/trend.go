@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
 // Every is the time between two samples.
@@ -84,11 +84,7 @@ func highest(a, b Sample) Sample {
 
 // Write replaces the samples in the file at path.
 func Write(path string, samples []Sample) error {
-	data, err := json.Marshal(samples)
-	if err != nil {
-		return fmt.Errorf("trend: %w", err)
-	}
-	return atomicfile.Write(path, data, 0o600)
+	return jsonfile.Compact.Write(path, samples)
 }
 
 // Read returns the samples in the file at path. If the file does not exist, there are none.

@@ -1,6 +1,7 @@
 package child
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,8 +21,9 @@ const (
 	DefaultStartTimeout = 90 * time.Second // systemd's DefaultTimeoutStartSec
 	DefaultStopTimeout  = 90 * time.Second // systemd's DefaultTimeoutStopSec
 	DefaultMaxLog       = 64 << 20
-	defaultStable       = 10 * time.Second
-	killGrace           = 10 * time.Second // for the kernel to end a killed process
+	// stableAfter is how long a process must have run until the pauses before restarts begin anew.
+	stableAfter = 10 * time.Second
+	killGrace   = 10 * time.Second // for the kernel to end a killed process
 )
 
 // maxSocketPath is the maximum length of a Unix socket's path.
@@ -43,9 +45,6 @@ type Config struct {
 	// Restart determines the pauses before restarts. By default they start at 100ms and double up
 	// to 5s.
 	Restart backoff.Backoff
-	// Stable is how long a process must have run until the pauses start from the beginning again.
-	// The default is 10s.
-	Stable time.Duration
 }
 
 var unitName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.@-]*$`)
@@ -69,9 +68,6 @@ func (c *Config) validate() error {
 	}
 	if c.Restart.Max <= 0 {
 		c.Restart.Max = 5 * time.Second
-	}
-	if c.Stable <= 0 {
-		c.Stable = defaultStable
 	}
 	c.Units = slices.Clone(c.Units)
 	return errors.Join(append(errs, validateUnits(c.Units))...)
@@ -111,9 +107,9 @@ func validateUnits(all []units.Unit) error {
 				fault(*u, "%s: %v is negative", what, *d)
 			}
 		}
-		setDefault(&u.AfterTimeout, DefaultAfterTimeout)
-		setDefault(&u.StartTimeout, DefaultStartTimeout)
-		setDefault(&u.StopTimeout, DefaultStopTimeout)
+		u.AfterTimeout = cmp.Or(u.AfterTimeout, DefaultAfterTimeout)
+		u.StartTimeout = cmp.Or(u.StartTimeout, DefaultStartTimeout)
+		u.StopTimeout = cmp.Or(u.StopTimeout, DefaultStopTimeout)
 	}
 	for _, u := range all {
 		for _, a := range u.After {
@@ -126,12 +122,6 @@ func validateUnits(all []units.Unit) error {
 		errs = append(errs, fmt.Errorf("after: each waits for the next: %s", strings.Join(cycle, " → ")))
 	}
 	return errors.Join(errs...)
-}
-
-func setDefault(d *time.Duration, v time.Duration) {
-	if *d == 0 {
-		*d = v
-	}
 }
 
 // findCycle returns the names along a cycle of After fields, with the first one repeated at the

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -51,11 +52,7 @@ var codes = []struct {
 const maxBody = 1 << 20
 
 func listenControl(ctx context.Context, path string) (net.Listener, error) {
-	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var err error
-		cerr := c.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), 0o600) }) // the mode that bind gives the file
-		return errors.Join(cerr, err)
-	}}
+	lc := net.ListenConfig{Control: localnet.BeforeBind(func(fd int) error { return unix.Fchmod(fd, 0o600) })} // the mode that bind gives the file
 	ln, err := lc.Listen(ctx, "unix", path)
 	if err != nil {
 		return nil, fmt.Errorf("listen for commands: %w", err)

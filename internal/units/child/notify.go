@@ -9,12 +9,12 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // message contains what a process sent with sd_notify(3). Fields that hactl does not use are left
@@ -68,14 +68,10 @@ func micros(s string) time.Duration {
 // listenNotify opens the datagram socket at path, for this user only. The kernel adds the
 // sender's credentials to each message.
 func listenNotify(ctx context.Context, path string) (*net.UnixConn, error) {
-	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var err error
-		cerr := c.Control(func(fd uintptr) {
-			err = errors.Join(unix.Fchmod(int(fd), 0o600), // the mode that bind gives the file
-				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, linux.SO_PASSCRED, 1))
-		})
-		return errors.Join(cerr, err)
-	}}
+	lc := net.ListenConfig{Control: localnet.BeforeBind(func(fd int) error {
+		return errors.Join(unix.Fchmod(fd, 0o600), // the mode that bind gives the file
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, linux.SO_PASSCRED, 1))
+	})}
 	conn, err := lc.ListenPacket(ctx, "unixgram", path)
 	if err != nil {
 		return nil, fmt.Errorf("listen for notifications: %w", err)

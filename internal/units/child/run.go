@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
 )
@@ -43,10 +44,7 @@ func (r *run) hear(m message) {
 		r.period = m.watchdog
 	}
 	r.trigger = r.trigger || m.trigger
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	latest.Wake(r.wake)
 }
 
 // due returns the next time at which the supervisor must act if the process sends nothing, and
@@ -199,13 +197,11 @@ func (u *unit) stop(l *life, r *run) (reason string) {
 		_ = r.proc.SignalGroup(syscall.SIGTERM)
 		_ = r.proc.SignalGroup(syscall.SIGCONT) // because a stopped process could not exit
 	}
-	timer := time.NewTimer(r.spec.StopTimeout)
-	defer timer.Stop()
 	select {
 	case <-r.proc.Done():
 		return ""
 	case <-l.force:
-	case <-timer.C:
+	case <-time.After(r.spec.StopTimeout):
 		reason = "stop timeout"
 		u.log.Error("unit is killed", "err", reason)
 	}
@@ -220,12 +216,10 @@ func (u *unit) kill(r *run) {
 	if err := r.proc.SignalTree(syscall.SIGKILL); err != nil {
 		u.log.Error("kill", "err", err)
 	}
-	timer := time.NewTimer(killGrace)
-	defer timer.Stop()
 	select {
 	case <-r.proc.Done():
 		return
-	case <-timer.C:
+	case <-time.After(killGrace):
 	}
 	u.log.Error("unit does not end", "pid", r.proc.PID(), "err", ErrUnkillable)
 	u.set(func(s *units.State) {

@@ -1,6 +1,7 @@
 package child
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,9 +41,7 @@ func New(cfg Config) (*Supervisor, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	s := &Supervisor{cfg: cfg, log: cfg.Logger, quit: make(chan struct{}), stopped: make(chan struct{})}
 	s.quitNow = sync.OnceFunc(func() { close(s.quit) })
 	for _, spec := range cfg.Units {

@@ -1,6 +1,7 @@
 package child
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,6 @@ type unit struct {
 	env     []string // in addition to the unit's own
 	maxLog  int64
 	restart backoff.Backoff
-	stable  time.Duration
 	peer    func(name string) *unit // the other units, for After
 
 	op chan struct{} // a lock, held while it contains a token, for changes of life
@@ -51,7 +51,6 @@ func newUnit(spec units.Unit, cfg Config, peer func(string) *unit) *unit {
 		log:     cfg.Logger.With("unit", spec.Name),
 		maxLog:  cfg.MaxLog,
 		restart: cfg.Restart,
-		stable:  cfg.Stable,
 		env:     []string{"NOTIFY_SOCKET=" + cfg.NotifySocket},
 		peer:    peer,
 		op:      make(chan struct{}, 1),
@@ -220,7 +219,7 @@ func (u *unit) live(l *life) {
 		if l.ctx.Err() != nil {
 			break
 		}
-		if time.Since(began) >= u.stable {
+		if time.Since(began) >= stableAfter {
 			pauses.Reset()
 		}
 		pause := pauses.Next()
@@ -304,10 +303,7 @@ func (u *unit) hear(pid int, m message) bool {
 
 // environ returns the complete environment of the unit's processes.
 func environ(spec units.Unit, own []string, getenv func(string) string) []string {
-	path := getenv("PATH")
-	if path == "" {
-		path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	}
+	path := cmp.Or(getenv("PATH"), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 	env := append([]string{"PATH=" + path}, spec.Env...)
 	if spec.Notify || spec.WatchdogSec > 0 {
 		env = append(env, own...)

@@ -36,11 +36,8 @@ type Config struct {
 	// DeathSignal is sent to the process if the caller dies for any reason. Default SIGKILL;
 	// negative: none.
 	DeathSignal syscall.Signal
-	// Session makes the process the leader of a session without a terminal. Otherwise it leads
-	// a process group in the caller's session.
-	Session bool
-	// Foreground puts the new group in the foreground of the terminal at Stdin. It cannot be
-	// combined with Session.
+	// Foreground puts the new group in the foreground of the terminal at Stdin. Otherwise the
+	// process leads a group in the background.
 	Foreground bool
 	// TimerSlack is how late timers of the process and its descendants may fire. 0: like those
 	// of the caller.
@@ -122,7 +119,7 @@ func procAttr(cfg Config) (attr *os.ProcAttr, cleanup func(), err error) {
 			}
 		}
 	}
-	sys := &syscall.SysProcAttr{Setsid: cfg.Session, Setpgid: !cfg.Session && !cfg.Foreground}
+	sys := &syscall.SysProcAttr{Setpgid: !cfg.Foreground}
 	linux.SetDeathSignal(sys, syscall.SIGKILL)
 	if cfg.DeathSignal > 0 {
 		linux.SetDeathSignal(sys, cfg.DeathSignal)
@@ -130,9 +127,9 @@ func procAttr(cfg Config) (attr *os.ProcAttr, cleanup func(), err error) {
 		linux.SetDeathSignal(sys, 0)
 	}
 	if cfg.Foreground {
-		if cfg.Session || cfg.Stdin == nil {
+		if cfg.Stdin == nil {
 			cleanup()
-			return nil, nil, errors.New("foreground needs a terminal as stdin and the caller's session")
+			return nil, nil, errors.New("foreground needs a terminal as stdin ")
 		}
 		sys.Foreground, sys.Ctty = true, int(cfg.Stdin.Fd())
 	}
@@ -194,9 +191,6 @@ func (p *Process) Done() <-chan struct{} { return p.done }
 type Exit struct {
 	Code   int            // exit status; -1 if a signal ended it
 	Signal syscall.Signal // the signal that ended it; 0: none
-	User   time.Duration  // CPU time in user mode
-	System time.Duration  // CPU time in the kernel
-	MaxRSS int64          // greatest resident memory, bytes
 }
 
 // OK reports whether the process ended with status 0.
@@ -234,12 +228,9 @@ func (p *Process) Exit() Exit {
 	if p.err != nil || p.state == nil {
 		return Exit{Code: -1}
 	}
-	e := Exit{Code: p.state.ExitCode(), User: p.state.UserTime(), System: p.state.SystemTime()}
+	e := Exit{Code: p.state.ExitCode()}
 	if ws, ok := p.state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		e.Signal = ws.Signal()
-	}
-	if ru, ok := p.state.SysUsage().(*syscall.Rusage); ok {
-		e.MaxRSS = ru.Maxrss * 1024
 	}
 	return e
 }

@@ -85,12 +85,10 @@ func (p *Process) Kill() error {
 func (p *Process) Stop(ctx context.Context, grace time.Duration) Exit {
 	_ = p.SignalGroup(unix.SIGTERM)
 	_ = p.SignalGroup(unix.SIGCONT)
-	timer := time.NewTimer(grace)
-	defer timer.Stop()
 	select {
 	case <-p.done:
 		return p.Exit()
-	case <-timer.C:
+	case <-time.After(grace):
 	case <-ctx.Done():
 	}
 	_ = p.Kill()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -144,13 +145,7 @@ func hasMark(pid int, mark string) bool {
 	if err != nil {
 		return false
 	}
-	want := []byte(MarkEnv + "=" + mark)
-	for kv := range bytes.SplitSeq(env, []byte{0}) {
-		if bytes.Equal(kv, want) {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(strings.Split(string(env), "\x00"), MarkEnv+"="+mark)
 }
 
 // signal sends sig to the process that s describes, or to none if that has ended.

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // The stand-in's side of the protocol with Enter. An entry sends its ticket and command. The answer is
@@ -43,7 +44,7 @@ func (e entry) asksFor(ticket string, command []string) bool {
 
 func openDoor(dir string, env []string, notify func(string)) (*door, error) {
 	path, notifyPath := filepath.Join(dir, entrySocket), filepath.Join(dir, notifySocket)
-	if err := errors.Join(remove(path), remove(notifyPath)); err != nil {
+	if err := errors.Join(ondisk.Remove(path), ondisk.Remove(notifyPath)); err != nil {
 		return nil, err
 	}
 	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: path})

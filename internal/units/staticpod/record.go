@@ -3,12 +3,12 @@ package staticpod
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 
 	"github.com/hactl/hactl/internal/base/flock"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -17,7 +17,7 @@ import (
 // newRecord returns an empty, locked record.
 func newRecord(dir string) (*os.File, error) {
 	path := filepath.Join(dir, recordFile)
-	if err := remove(path); err != nil {
+	if err := ondisk.Remove(path); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -50,15 +50,8 @@ func Sweep(l layout.Layout, names ...string) error {
 	var errs []error
 	for _, name := range names {
 		if _, wanted := Process(l, name); !wanted {
-			errs = append(errs, remove(manifestFile(l, name)))
+			errs = append(errs, ondisk.Remove(manifestFile(l, name)))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func remove(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -163,7 +164,7 @@ func (s *standIn) stop() error {
 			s.log.Warn("the program had not started", "err", err)
 		}
 	}
-	return errors.Join(remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
+	return errors.Join(ondisk.Remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
 }
 
 func (s *standIn) notify(state string) {

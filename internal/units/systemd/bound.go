@@ -1,10 +1,10 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -16,7 +16,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -41,7 +41,6 @@ type Bound struct {
 	own     string // the unit of this process; empty: none
 	timeout time.Duration
 	target  Target
-	log     *slog.Logger
 }
 
 // Target is what End needs to know about a unit. It can be passed to another process.
@@ -64,13 +63,8 @@ var ErrEnabled = errors.New("is enabled, so every boot would start it without th
 
 // NewBound checks that the unit exists and can be bound. It changes nothing; Bind does.
 func NewBound(ctx context.Context, cfg BindConfig) (*Bound, error) {
-	if cfg.StopTimeout == 0 {
-		cfg.StopTimeout = 10 * time.Second
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
-	b := &Bound{name: strings.TrimSuffix(cfg.Unit, ".service"), timeout: cfg.StopTimeout, log: cfg.Logger}
+	cfg.StopTimeout = cmp.Or(cfg.StopTimeout, 10*time.Second)
+	b := &Bound{name: strings.TrimSuffix(cfg.Unit, ".service"), timeout: cfg.StopTimeout}
 	if !unitName.MatchString(b.name) || slices.Contains([]string{".socket", ".timer", ".target", ".mount", ".scope", ".slice", ".path"}, filepath.Ext(b.name)) {
 		return nil, fmt.Errorf("unit %q: want NAME.service", cfg.Unit)
 	}
@@ -283,7 +277,7 @@ func boundState(unit string, props map[string]any) BoundState {
 
 // Forbid removes the permit, so that nobody can start the unit any more.
 func (t Target) Forbid() error {
-	if err := os.Remove(t.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(t.File); err != nil {
 		return fmt.Errorf("forbid %s: %w", t.Unit, err)
 	}
 	return nil

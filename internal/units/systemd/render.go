@@ -2,6 +2,7 @@ package systemd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -66,10 +67,7 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	r.resources(box)
 	r.confine(u, box, opt)
 	r.section("Install")
-	target := opt.Target
-	if target == "" {
-		target = "multi-user.target"
-	}
+	target := cmp.Or(opt.Target, "multi-user.target")
 	r.words("WantedBy", false, target)
 	if opt.Fingerprint != "" {
 		r.section("X-Hactl")

@@ -1,19 +1,18 @@
 package systemd
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/units"
 )
 
 // SELinux reports whether the kernel has loaded an SELinux policy. A permissive one counts,
 // because it can become enforcing while the units stay as they are. root is empty, except in tests.
 func SELinux(root string) bool {
-	_, err := os.Stat(filepath.Join(root, "/sys/fs/selinux/enforce"))
-	return err == nil
+	return ondisk.Exists(filepath.Join(root, "/sys/fs/selinux/enforce"))
 }
 
 // privateSocket is where systemd obeys root without D-Bus.

@@ -10,6 +10,9 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // Helper is a program that runs beside this process in a separate unit, so that it survives if
@@ -20,7 +23,6 @@ type Helper struct {
 	Exec   []string
 	Stdin  *os.File // nil: /dev/null
 	Stdout *os.File
-	Stderr *os.File // nil: the journal
 
 	Before []string      // a command that must succeed before Exec runs; nil: none
 	After  []string      // a command that systemd runs at the end in any case, also when Exec was killed or Before failed
@@ -54,7 +56,7 @@ func (m *Manager) StartHelper(ctx context.Context, h Helper) error {
 	if h.AtMost > 0 {
 		props = append(props, dbus.Property{Name: "RuntimeMaxUSec", Value: godbus.MakeVariant(uint64(h.AtMost.Microseconds()))})
 	}
-	for name, f := range map[string]*os.File{"StandardInput": h.Stdin, "StandardOutput": h.Stdout, "StandardError": h.Stderr} {
+	for name, f := range map[string]*os.File{"StandardInput": h.Stdin, "StandardOutput": h.Stdout} {
 		if f != nil {
 			// A copy, because Fd would make the file blocking for its other users in this process.
 			fd, err := dup(f)
@@ -84,18 +86,10 @@ func (m *Manager) StartHelper(ctx context.Context, h Helper) error {
 }
 
 func dup(f *os.File) (fd int, err error) {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	if cerr := raw.Control(func(from uintptr) {
-		r, _, errno := syscall.Syscall(syscall.SYS_FCNTL, from, syscall.F_DUPFD_CLOEXEC, 3)
-		if fd = int(r); errno != 0 {
-			err = errno
-		}
-	}); cerr != nil {
-		return 0, cerr
-	}
+	err = localnet.Control(f, func(from int) (err error) {
+		fd, err = unix.FcntlInt(uintptr(from), unix.F_DUPFD_CLOEXEC, 3)
+		return err
+	})
 	return fd, err
 }
 

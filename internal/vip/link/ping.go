@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // msgConfirm is Linux's MSG_CONFIRM. It tells the kernel that the neighbour has answered, which the kernel
@@ -37,10 +37,7 @@ func (l Link) Pinger(ctx context.Context) (*Pinger, error) {
 	} else {
 		p.to, p.request, p.reply, network = &unix.SockaddrInet6{Addr: l.Address.As16()}, []byte{128, 0, 0, 0, 0, 1, 0, 0}, 129, "ip6:58"
 	}
-	here := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) (err error) {
-		failed := raw.Control(func(fd uintptr) { err = linux.BindToDevice(int(fd), l.Name) })
-		return errors.Join(failed, err)
-	}}
+	here := net.ListenConfig{Control: localnet.BeforeBind(func(fd int) error { return linux.BindToDevice(fd, l.Name) })}
 	conn, err := here.ListenPacket(ctx, network, "")
 	if err != nil {
 		return nil, fmt.Errorf("open a raw socket on %s: %w", l.Name, err)

@@ -3,6 +3,7 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -35,9 +36,7 @@ type Task struct {
 
 // Start begins a task.
 func (p Printer) Start() *Task {
-	if p.W == nil {
-		p.W = io.Discard
-	}
+	p.W = cmp.Or(p.W, io.Discard)
 	if p.Every <= 0 {
 		p.Every = 15 * time.Second
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
@@ -137,10 +138,7 @@ func (s *service) watch(network string, findHeader bpf.Instruction) error {
 	s.keep(conn, func() error {
 		n, _, err := conn.ReadFrom(packet)
 		if n > udpHeader {
-			select {
-			case s.arrival(string(packet[udpHeader:n])) <- struct{}{}:
-			default:
-			}
+			latest.Wake(s.arrival(string(packet[udpHeader:n])))
 		}
 		return err
 	})

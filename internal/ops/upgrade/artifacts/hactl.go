@@ -19,6 +19,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/version"
 )
 
@@ -180,7 +181,7 @@ func (s HactlStore) Use(version, in string) error {
 		if have, err := sumOf(to); err == nil && have == sums[binary] {
 			continue
 		}
-		if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := ondisk.Remove(tmp); err != nil {
 			return err
 		}
 		if err := copyFile(filepath.Join(s.Path(version), binary), tmp); err != nil {

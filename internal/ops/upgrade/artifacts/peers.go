@@ -19,10 +19,8 @@ type Peers map[string]func(ctx context.Context, path string) (io.ReadCloser, err
 // PeersOf returns all masters except self.
 func PeersOf(l layout.Layout, cluster *config.Cluster, self string) Peers {
 	peers := Peers{}
-	for _, m := range cluster.Masters {
-		if m.Name != self {
-			peers[m.Name] = api.Opener(l, cluster, m)
-		}
+	for _, m := range cluster.OtherMasters(self) {
+		peers[m.Name] = api.Opener(l, cluster, m)
 	}
 	return peers
 }

@@ -224,10 +224,7 @@ func judgeWebhooks(f *Facts, v *verdict) {
 func judgeCluster(f *Facts, v *verdict) {
 	for _, r := range f.Report.Reasons {
 		if r.Blocks() {
-			fix := r.Hint
-			if fix == "" {
-				fix = "hactl status"
-			}
+			fix := cmp.Or(r.Hint, "hactl status")
 			v.Add(Error, fix, "%s: %s", r.Object, r.Text)
 		}
 	}

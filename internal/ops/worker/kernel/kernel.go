@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -158,7 +159,7 @@ func loadBridge(ctx context.Context, l layout.Layout) error {
 // loaded, since others may use it.
 func Undo(l layout.Layout, before Before) error {
 	for _, path := range []string{sysctlFile, modulesFile} {
-		if err := os.Remove(l.Under(path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ondisk.Remove(l.Under(path)); err != nil {
 			return err
 		}
 	}
