@@ -60,7 +60,7 @@ func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.La
 		},
 		Balancer: balancer{lb.NewClient(l.LBAdminSocket()), c.VirtualAddresses()},
 		Hooks:    vip.Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, Owed: l.VIPTokenFile()},
-		Report:   notifier(), Logger: log,
+		Report:   notifier(sdNotify), Logger: log,
 	})
 	if err != nil {
 		return err
@@ -68,15 +68,26 @@ func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.La
 	return keeper.Run(ctx)
 }
 
-// notifier tells the supervisor the state when it changes, and at least once a second.
-func notifier() func(string) {
+// notifier tells the supervisor the state when it changes, and otherwise only that the process is alive, about
+// once a second. systemd announces each READY=1 on the bus, whereupon the agent reads the whole unit again.
+func notifier(send func(string) error) func(string) {
 	last, at := "", time.Time{}
 	return func(state string) {
-		if state != last || time.Since(at) > time.Second {
-			last, at = state, time.Now()
-			_, _ = sd.SdNotify(false, "READY=1\nWATCHDOG=1\nSTATUS="+strings.ReplaceAll(state, "\n", "; "))
+		switch {
+		case state != last:
+			if at = time.Now(); send("READY=1\nWATCHDOG=1\nSTATUS="+strings.ReplaceAll(state, "\n", "; ")) == nil {
+				last = state
+			}
+		case time.Since(at) > time.Second:
+			at = time.Now()
+			_ = send("WATCHDOG=1") // the next one follows soon
 		}
 	}
+}
+
+func sdNotify(message string) error {
+	_, err := sd.SdNotify(false, message)
+	return err
 }
 
 // balancer is the master's own, through its admin socket.

@@ -2,8 +2,12 @@ package daemon
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hactl/hactl/internal/lb"
 )
@@ -31,4 +35,24 @@ func TestServes(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}
+}
+
+func TestAnUnchangedStateIsNotSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent []string
+		report := notifier(func(message string) error {
+			if sent = append(sent, message); len(sent) == 1 {
+				return io.ErrShortWrite
+			}
+			return nil
+		})
+		for _, state := range []string{"stands by", "stands by", "stands by", "stands by", "holding"} {
+			report(state)
+			<-time.After(600 * time.Millisecond)
+		}
+		const full = "READY=1\nWATCHDOG=1\nSTATUS="
+		if want := []string{full + "stands by", full + "stands by", "WATCHDOG=1", full + "holding"}; !slices.Equal(sent, want) {
+			t.Errorf("sent %q, want %q", sent, want)
+		}
+	})
 }
