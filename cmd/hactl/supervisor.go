@@ -5,6 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
@@ -68,7 +69,7 @@ func localManager(l layout.Layout, cluster *config.Cluster) (closingManager, err
 }
 
 func systemdManager(l layout.Layout, cluster *config.Cluster, log *slog.Logger) (closingManager, error) {
-	m, err := systemd.New(systemd.Config{Units: master.UnitNames(cluster), Logger: log})
+	m, err := systemd.New(systemd.Config{Units: master.UnitNames(cluster), Others: repair.NodeUnits(), Logger: log})
 	return staticpod.Host{Manager: m, Layout: l}, err
 }
 

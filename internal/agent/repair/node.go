@@ -25,6 +25,9 @@ const (
 	nodeGrace = time.Minute
 )
 
+// NodeUnits returns the two units. The watchdog asks for their states in each round.
+func NodeUnits() []string { return []string{runtimeUnit, kubeletUnit} }
+
 // stater is a units.Manager that knows other units than its own.
 type stater interface {
 	State(ctx context.Context, unit string) (units.State, error)
@@ -55,7 +58,7 @@ func (s *supervisor) nodeStates(ctx context.Context) (states []units.State, err 
 	if s.node == nil {
 		return nil, nil
 	}
-	for _, unit := range []string{runtimeUnit, kubeletUnit} {
+	for _, unit := range NodeUnits() {
 		switch st, err := s.node.State(ctx, unit); {
 		case err == nil:
 			states = append(states, st)
@@ -68,7 +71,7 @@ func (s *supervisor) nodeStates(ctx context.Context) (states []units.State, err 
 
 // restartRuntime kills containerd alone. Its unit also has the shims, whose end would be that of all containers.
 func (s *supervisor) restartRuntime(ctx context.Context) error {
-	st, err := s.node.State(ctx, runtimeUnit)
+	st, err := s.node.State(ctx, runtimeUnit+".service") // under this name, never from memory
 	if err != nil {
 		return err
 	}

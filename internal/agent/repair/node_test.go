@@ -19,7 +19,7 @@ type runtimeOnly struct {
 }
 
 func (r *runtimeOnly) State(_ context.Context, unit string) (units.State, error) {
-	if unit != runtimeUnit {
+	if strings.TrimSuffix(unit, ".service") != runtimeUnit {
 		return units.State{}, units.ErrNoUnit
 	}
 	return units.State{Name: unit, MainPID: r.pid, Active: units.Active}, nil

@@ -90,7 +90,7 @@ func (b *Bound) Watch(ctx context.Context, changed chan<- struct{}) error {
 // follow records changes until the connection or ctx ends.
 func (m *Manager) follow(ctx context.Context) error {
 	paths := make(map[godbus.ObjectPath]string, len(m.units))
-	for _, u := range m.units {
+	for _, u := range slices.Concat(m.units, m.others) {
 		paths[godbus.ObjectPath(unitPath+dbus.PathBusEscape(FileName(u)))] = u
 	}
 	conn, signals, err := subscribe(ctx, slices.Collect(maps.Keys(paths)),

@@ -201,10 +201,17 @@ func (m *Manager) Reload(ctx context.Context, unit string) error {
 
 // State returns the state of a unit, or ErrNoUnit if it is not installed, or masked.
 func (m *Manager) State(ctx context.Context, name string) (units.State, error) {
+	if slices.Contains(m.others, name) {
+		return m.current(ctx, name, installedState)
+	}
 	conn, err := m.bus(ctx)
 	if err != nil {
 		return units.State{}, err
 	}
+	return installedState(ctx, conn, name)
+}
+
+func installedState(ctx context.Context, conn *dbus.Conn, name string) (units.State, error) {
 	props, err := conn.GetAllPropertiesContext(ctx, FileName(name))
 	if err != nil {
 		return units.State{}, fmt.Errorf("ask for %s: %w", name, err)

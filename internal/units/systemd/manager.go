@@ -23,6 +23,7 @@ var ErrNoSystemd = errors.New("systemd does not respond")
 // Config describes which units a Manager controls.
 type Config struct {
 	Units  []string     // names without ".service", in the order of Units' answer
+	Others []string     // further units that are often asked for with State, which then also answers from memory
 	Logger *slog.Logger // nil: nothing is logged
 }
 
@@ -37,8 +38,8 @@ type Config struct {
 // next start. State.LastExit survives the next start only while Run follows the signals, because
 // systemd itself forgets it.
 type Manager struct {
-	units []string
-	log   *slog.Logger
+	units, others []string
+	log           *slog.Logger
 
 	mu      sync.Mutex
 	conn    *dbus.Conn
@@ -52,7 +53,7 @@ func New(cfg Config) (*Manager, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = logging.Discard()
 	}
-	m := &Manager{units: cfg.Units, log: cfg.Logger, last: map[string]string{}}
+	m := &Manager{units: cfg.Units, others: cfg.Others, log: cfg.Logger, last: map[string]string{}}
 	for _, u := range cfg.Units {
 		if !unitName.MatchString(u) {
 			return nil, fmt.Errorf("unit %q: not a unit's name", u)
@@ -127,27 +128,49 @@ func connect(ctx context.Context, dial func(context.Context) (*dbus.Conn, error)
 func (m *Manager) Units(ctx context.Context) ([]units.State, error) {
 	states := make([]units.State, 0, len(m.units))
 	for _, u := range m.units {
-		m.mu.Lock()
-		s, seen, ok := m.known.recall(u, time.Now())
-		m.mu.Unlock()
-		if ok {
-			states = append(states, s)
-			continue
-		}
-		conn, err := m.bus(ctx)
-		if err != nil {
-			return nil, err
-		}
-		s, err = m.state(ctx, conn, u)
+		s, err := m.current(ctx, u, m.state)
 		if err != nil && !errors.Is(err, units.ErrNoUnit) {
 			return nil, err
 		}
-		m.mu.Lock()
-		m.known.keep(s, seen, time.Now())
-		m.mu.Unlock()
 		states = append(states, s)
 	}
 	return states, nil
+}
+
+// current returns the state of a unit whose signals Run follows: from memory, or else from ask.
+func (m *Manager) current(ctx context.Context, unit string, ask func(context.Context, *dbus.Conn, string) (units.State, error)) (units.State, error) {
+	m.mu.Lock()
+	s, seen, known := m.known.recall(unit, time.Now())
+	unconfirmed := m.known.unconfirmed(unit, time.Now())
+	m.mu.Unlock()
+	if known && !unconfirmed {
+		return s, nil
+	}
+	conn, err := m.bus(ctx)
+	if err != nil {
+		return units.State{}, err
+	}
+	if known && m.confirm(ctx, conn, unit) {
+		return s, nil
+	}
+	if s, err = ask(ctx, conn, unit); err == nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.known.keep(s, seen, time.Now())
+	}
+	return s, err
+}
+
+// confirm reports whether systemd names the main process that is remembered.
+func (m *Manager) confirm(ctx context.Context, conn *dbus.Conn, unit string) bool {
+	p, err := conn.GetServicePropertyContext(ctx, FileName(unit), "MainPID")
+	if err != nil {
+		return false
+	}
+	pid, _ := p.Value.Value().(uint32)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.known.confirm(unit, int(pid), time.Now())
 }
 
 // state asks for one unit. With ErrNoUnit, the returned state is inactive.

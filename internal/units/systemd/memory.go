@@ -6,11 +6,15 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// memoryAge limits how long a remembered state is used without a signal. If the message bus
-// fails, signals are lost, and that may be noticed late.
-const memoryAge = 10 * time.Second
+// If the message bus fails, signals are lost, and that may be noticed late. So a remembered main process
+// is compared with systemd's after confirmAge, and the whole state is read again after memoryAge. That takes
+// hundreds of properties, and costs systemd, the bus and this process milliseconds each.
+const (
+	confirmAge = 10 * time.Second
+	memoryAge  = 2 * time.Minute
+)
 
-// memory remembers the state of active units with the help of systemd's signals. systemd may
+// memory remembers the state of running units with the help of systemd's signals. systemd may
 // unload other units, and then sends no signals for them. The zero value remembers nothing.
 type memory struct {
 	following bool // signals are received
@@ -20,8 +24,8 @@ type memory struct {
 }
 
 type remembered struct {
-	state units.State
-	at    time.Time
+	state         units.State
+	at, confirmed time.Time
 }
 
 // recall returns the remembered state of unit. If there is none, pass seen to keep.
@@ -33,12 +37,29 @@ func (m *memory) recall(unit string, now time.Time) (s units.State, seen int, ok
 	return r.state, m.epoch + m.seen[unit], true
 }
 
+// unconfirmed reports whether the main process of a remembered unit should be compared with systemd's.
+func (m *memory) unconfirmed(unit string, now time.Time) bool {
+	return now.Sub(m.units[unit].confirmed) > confirmAge
+}
+
+// confirm reports whether pid is the remembered main process of an active unit. If not, it forgets the unit.
+func (m *memory) confirm(unit string, pid int, now time.Time) bool {
+	r, ok := m.units[unit]
+	if !ok || r.state.MainPID != pid || r.state.Active != units.Active {
+		delete(m.units, unit)
+		return false
+	}
+	r.confirmed = now
+	m.units[unit] = r
+	return true
+}
+
 // keep remembers s, unless the unit has changed since recall returned seen.
 func (m *memory) keep(s units.State, seen int, now time.Time) {
-	if !m.following || s.Active != units.Active || m.epoch+m.seen[s.Name] != seen {
-		return
+	running := s.Active == units.Active || s.Active == units.Activating && s.MainPID != 0
+	if m.following && running && m.epoch+m.seen[s.Name] == seen {
+		m.units[s.Name] = remembered{s, now, now}
 	}
-	m.units[s.Name] = remembered{s, now}
 }
 
 // forget drops the state of a changed unit.

@@ -32,6 +32,23 @@ func TestMemory(t *testing.T) {
 	if recalls(now.Add(memoryAge + 1)) {
 		t.Error("it believes a state for ever")
 	}
+	later := now.Add(confirmAge + 1)
+	if m.unconfirmed("u", now) || !m.unconfirmed("u", later) {
+		t.Error("the main process is not compared when that is due")
+	}
+	if !m.confirm("u", 7, later) || m.unconfirmed("u", later) || recalls(now.Add(memoryAge+1)) {
+		t.Error("the same main process must confirm the state, but not for ever")
+	}
+	if m.confirm("u", 8, later) || recalls(later) || m.confirm("u", 7, later) {
+		t.Error("it remembers a main process that was replaced without a signal")
+	}
+	if keep(units.State{Name: "u", Active: units.Activating, MainPID: 7}); !recalls(now) {
+		t.Error("it does not remember a unit that is starting")
+	}
+	if m.confirm("u", 7, later) {
+		t.Error("the main process does not show whether a start has ended")
+	}
+	keep(up)
 	if m.forget("u"); recalls(now) {
 		t.Error("it remembers a unit that changed")
 	}
@@ -72,5 +89,18 @@ func TestReloadForgetsAll(t *testing.T) {
 	case <-changed:
 	default:
 		t.Error("nobody is told")
+	}
+}
+
+func TestOtherUnitsAreRememberedToo(t *testing.T) {
+	m, err := New(Config{Others: []string{"kubelet"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.following(true)
+	_, seen, _ := m.known.recall("kubelet", time.Now())
+	m.known.keep(units.State{Name: "kubelet", Active: units.Active, MainPID: 7}, seen, time.Now())
+	if s, err := m.State(t.Context(), "kubelet"); err != nil || s.MainPID != 7 {
+		t.Errorf("%+v, %v", s, err)
 	}
 }
