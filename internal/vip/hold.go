@@ -16,7 +16,7 @@ const (
 	holdFor = 1500 * time.Millisecond
 	// abandonMost is how much longer they stay, so that the balancer can reset their connections.
 	abandonMost = 200 * time.Millisecond
-	// putEvery is how often their lifetime is renewed. The shortest lifetime is a second.
+	// putEvery is the shortest pause between two renewals of their lifetime. The shortest lifetime is a second.
 	putEvery = 400 * time.Millisecond
 	// The pause between two runs of the hook take doubles from the first to the last. They never end, because
 	// another master's hook may reach the cloud at any time: a master that has crashed releases when it is back.
@@ -41,6 +41,10 @@ var (
 func (p pace) remaining(s lease.Status, now time.Duration) time.Duration {
 	return s.Renewed + p.holdFor - now
 }
+
+// putPause returns when to renew a lifetime of left. The only master's is long, and each renewal wakes every
+// process that follows the machine's addresses.
+func putPause(left time.Duration) time.Duration { return max(putEvery, left/4) }
 
 // hold has the addresses for one lease.
 func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
@@ -148,7 +152,7 @@ func (k *Keeper) keep(ctx context.Context) error {
 		s, renewed := k.elector.Status()
 		left, wait := k.remaining(s, lease.Boottime{}.Now()), putEvery
 		if left > 0 {
-			renewed, wait = nil, min(wait, left)
+			renewed, wait = nil, left
 		} else if all[0].there {
 			k.abandon(ctx)
 		}
@@ -204,7 +208,7 @@ func (k *Keeper) place(p link.Place, at *placement, left time.Duration) (time.Du
 			}
 			return 0, err
 		}
-		at.put = now.Add(putEvery)
+		at.put = now.Add(putPause(left))
 	}
 	if !now.Before(at.announce) {
 		if err := k.announce(l, at.announced); err != nil {

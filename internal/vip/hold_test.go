@@ -56,3 +56,11 @@ func TestTheOnlyMasterIsPatient(t *testing.T) {
 		t.Error("a master that joins may see no renewal")
 	}
 }
+
+func TestALifetimeIsRenewedInTime(t *testing.T) {
+	for left := time.Millisecond; left <= lonePace.holdFor; left += time.Millisecond {
+		if pause := putPause(left); 2*pause > link.Lifetime(left) || left <= usualPace.holdFor && pause != putEvery {
+			t.Fatalf("a lifetime of %v is renewed after %v", left, pause)
+		}
+	}
+}

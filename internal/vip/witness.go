@@ -79,8 +79,8 @@ func (k *Keeper) witness(ctx context.Context) {
 	// second of its first announcement.
 	wait := link.Pause
 	for ok := true; ok; ok = sleep.For(ctx, pingEvery) {
-		if k.othersLease().Token == 0 || !sleep.For(ctx, wait) {
-			continue
+		if k.awaitOthersLease(ctx); !sleep.For(ctx, wait) {
+			return
 		}
 		h, wait = hearing{rest: h.rest}, 0
 		if err := k.listen(ctx, &h); err != nil {
@@ -131,6 +131,17 @@ func claimed(l link.Link) (bool, error) {
 	defer func() { go n.Close() }() // closing a packet socket takes tens of milliseconds
 	owner, err := n.Ask(pingEvery)
 	return owner != nil, err
+}
+
+// awaitOthersLease returns when another master has the lease, or ctx has ended.
+func (k *Keeper) awaitOthersLease(ctx context.Context) {
+	for _, changed := k.elector.Status(); k.othersLease().Token == 0; _, changed = k.elector.Status() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // othersLease returns the record of the lease that this master waits for. Its token is 0 if there is none.
