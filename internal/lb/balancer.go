@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/listen"
 	"github.com/hactl/hactl/internal/lb/pool"
@@ -26,6 +27,7 @@ type Balancer struct {
 	pool    *pool.Pool[*dataplane.Target]
 	own     listen.Addresses
 	started time.Time
+	version string // finding it parses the list of all modules
 
 	mu       sync.Mutex
 	members  map[string]*member // by member.key
@@ -74,7 +76,7 @@ func New(cfg Config) (*Balancer, error) {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
 	b := &Balancer{
-		cfg: cfg, log: cfg.Logger, started: time.Now(),
+		cfg: cfg, log: cfg.Logger, started: time.Now(), version: version.String(),
 		pool:    pool.New[*dataplane.Target](cfg.Algorithm),
 		members: map[string]*member{}, drains: map[string]bool{}, names: map[string]*name{},
 		reload: make(chan struct{}, 1), lookUp: make(chan struct{}, 1), troubled: make(chan struct{}, 1), allProbed: make(chan struct{}),

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
 )
@@ -113,7 +112,7 @@ type Probe struct {
 // Status returns the current status.
 func (b *Balancer) Status() Status {
 	s := Status{
-		Name: b.cfg.Name, Version: version.String(), PID: os.Getpid(), Started: b.started,
+		Name: b.cfg.Name, Version: b.version, PID: os.Getpid(), Started: b.started,
 		Listen: b.own.Strings(), Ready: true, Check: string(b.cfg.Check.Kind), ListFrom: "source",
 		Counts: b.engine.Stats(), MaxConns: b.engine.MaxConns(), Moved: b.moved.Load(), Stopping: b.stopping.Load(),
 	}

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -68,6 +69,8 @@ type CacheCheck struct {
 	Logger  *slog.Logger
 
 	cache atomic.Pointer[status.Cache]
+	api   *apiclient.Client // kept between the checks, since a handshake costs more than all the rest; nil: none
+	stamp string            // of the kubeconfig from which api was made
 }
 
 // Report returns what the API server served at the last check; nil: unknown.
@@ -78,11 +81,13 @@ func (c *CacheCheck) Run(ctx context.Context) error {
 	if args := c.Cluster.APIServer.ExtraArgs; args["etcd-servers"] != "" || strings.Contains(args["etcd-servers-overrides"], "leases") {
 		return supervise.ErrDone // its revisions are those of another etcd
 	}
+	defer c.disconnect()
 	var judge cacheJudge
 	return supervise.Every(ctx, cacheEvery, func(ctx context.Context) error {
 		cached, stored, err := c.revisions(ctx)
 		if err != nil {
 			judge = cacheJudge{}
+			c.disconnect()
 			c.cache.Store(nil)
 			return err
 		}
@@ -99,21 +104,15 @@ func (c *CacheCheck) Run(ctx context.Context) error {
 func (c *CacheCheck) revisions(ctx context.Context) (cached, stored int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cacheEvery/2)
 	defer cancel()
-	k, err := pki.ReadKubeconfig(c.Layout.Kubeconfig("super-admin"))
-	if err != nil {
+	if err := c.connect(); err != nil {
 		return 0, 0, err
 	}
-	api, err := apiclient.New(apiclient.Config{Server: "https://" + c.Cluster.APIServerAddress(c.Self), CA: k.CA, Cert: k.Cert, Key: k.Key})
-	if err != nil {
-		return 0, 0, err
-	}
-	defer api.Close()
 	var list struct {
 		Metadata struct {
 			ResourceVersion string `json:"resourceVersion"`
 		} `json:"metadata"`
 	}
-	if err := api.Do(ctx, http.MethodGet, cachePath, nil, &list); err != nil {
+	if err := c.api.Do(ctx, http.MethodGet, cachePath, nil, &list); err != nil {
 		return 0, 0, err
 	}
 	cached, unreadable := strconv.ParseInt(list.Metadata.ResourceVersion, 10, 64)
@@ -122,4 +121,28 @@ func (c *CacheCheck) revisions(ctx context.Context) (cached, stored int64, err e
 		return 0, 0, err
 	}
 	return cached, resp.Header.GetRevision(), nil
+}
+
+// connect makes a client, unless there is one with the present credentials.
+func (c *CacheCheck) connect() error {
+	file := c.Layout.Kubeconfig("super-admin")
+	stamp := atomicfile.Stamp(file)
+	if c.api != nil && stamp == c.stamp {
+		return nil
+	}
+	c.disconnect()
+	k, err := pki.ReadKubeconfig(file)
+	if err != nil {
+		return err
+	}
+	c.stamp = stamp
+	c.api, err = apiclient.New(apiclient.Config{Server: "https://" + c.Cluster.APIServerAddress(c.Self), CA: k.CA, Cert: k.Cert, Key: k.Key})
+	return err
+}
+
+func (c *CacheCheck) disconnect() {
+	if c.api != nil {
+		c.api.Close()
+		c.api = nil
+	}
 }

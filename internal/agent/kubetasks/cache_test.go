@@ -1,8 +1,16 @@
 package kubetasks
 
 import (
+	"crypto/x509"
+	"encoding/pem"
+	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 func TestACacheIsComparedWithEtcd(t *testing.T) {
@@ -22,6 +30,34 @@ func TestACacheIsComparedWithEtcd(t *testing.T) {
 		}
 		if (why != "") != tt.stale || ahead != tt.ahead {
 			t.Errorf("%s: %q, ahead %v", name, why, ahead)
+		}
+	}
+}
+
+func TestTheCacheCheckKeepsItsClientUntilTheCredentialsChange(t *testing.T) {
+	server := httptest.NewTLSServer(nil) // for its certificate
+	defer server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	k := pki.Kubeconfig{Server: server.URL, CA: cert, Cert: cert, Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})}
+	k.Cluster, k.User = "prod", "admin"
+	c := &CacheCheck{Cluster: &config.Cluster{}, Self: config.Master{Address: "127.0.0.1"}, Layout: layout.Layout{Root: t.TempDir()}}
+	for i, renewed := range []bool{true, false, true, false} {
+		if renewed {
+			text, err := k.Marshal()
+			if err == nil {
+				err = atomicfile.MkdirWrite(c.Layout.Kubeconfig("super-admin"), text, 0o600, 0o700)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		before := c.api
+		if err := c.connect(); err != nil || (c.api != before) != renewed {
+			t.Errorf("check %d: a new client: %v, want %v; %v", i, c.api != before, renewed, err)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package etcddata
 
 import (
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/mesh/clusterid"
 	proc "github.com/hactl/hactl/internal/units/process"
 )
 
@@ -30,12 +29,4 @@ func NoteExchange(stateDir string, otherHistory bool) error {
 		return err
 	}
 	return writeJSON(stateDir, exchangeFile, Exchange{now, otherHistory})
-}
-
-// Pin returns what keeps a client in the cluster of the machine with this state directory.
-func Pin(stateDir string) clusterid.Pin {
-	return clusterid.Pin{ID: func() string {
-		in, _ := ReadIntent(stateDir) // a spare has none
-		return in.ClusterID
-	}}
 }
