@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -173,6 +174,9 @@ func (s *session) install(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := bootstrap.Install(ctx, s.inner()); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(s.layout.EtcdData(), 0o700); err != nil { // the balancer starts first, and its sandbox only hides what exists
 		return "", err
 	}
 	return "hactl's files and units are installed", checkElections(s.layout, s.cluster)

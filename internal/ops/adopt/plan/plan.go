@@ -121,6 +121,9 @@ func Make(f Facts) Plan {
 	default:
 		p.Differs("hactl adopt commit encrypts the Secrets in etcd.")
 	}
+	if c.Kubernetes.Minor() < 35 {
+		p.Differs("Before you upgrade a kubelet to 1.35, remove --pod-infra-container-image from its /var/lib/kubelet/kubeadm-flags.env, as kubeadm upgrade would.")
+	}
 	p.Differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")
 	p.Differs("kubeadm reset on a master would delete the keys that hactl uses there.")
 	if len(masters) == 1 {

@@ -206,7 +206,7 @@ func TestWhatIsKept(t *testing.T) {
 					c.Image = c.Image[:strings.LastIndex(c.Image, ":")] + ":v1.33.5"
 				}
 			}
-		}, want: []string{"Secrets stay unencrypted"}},
+		}, want: []string{"Secrets stay unencrypted", "remove --pod-infra-container-image"}},
 		{name: "one master", change: func(f *Facts) { f.Mirrors, f.Members = f.Mirrors[:4], f.Members[:1] }, want: []string{"the API is down"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
