@@ -19,6 +19,9 @@ import (
 // tools are the packages that this package itself uses. As one list, they are unpacked once.
 func tools() []string { return []string{"busybox-static", "docker-registry", "iptables", "nftables"} }
 
+// Loader is the dynamic loader, which conda-forge's Go programs need although they use no library.
+func Loader() Debian { return Debian{Packages: tools(), Files: []string{"/lib*/ld-linux*"}} }
+
 func (l layer) addBusybox(ctx context.Context) error {
 	tree, err := hosts.Unpacked(ctx, tools())
 	if err != nil {

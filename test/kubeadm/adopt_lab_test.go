@@ -159,7 +159,7 @@ func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 	}
 	t.Cleanup(func() {
 		if o.Detach && t.Failed() {
-			t.Logf("the lab stays: go run ./test/hosts/cmd/lab exec --lab %[1]s m1 -- sh; then lab down --lab %[1]s, and remove %s", c.Name(), dir)
+			t.Logf("the lab stays: go run ./test/hosts/cmd/lab --lab %s exec m1 -- sh; end it with down, and remove %s", c.Name(), dir)
 			return
 		}
 		must(t, errors.Join(c.Down(context.WithoutCancel(ctx)), os.RemoveAll(dir)))

@@ -33,7 +33,7 @@ const (
 type Options struct {
 	Release Release
 	// Complete adds kubeadm's kube-proxy and CoreDNS, a network among the nodes' pods, node names with dots,
-	// a proxy in kubeadm's environment, and a disk for etcd. They do not outlast a host's reboot.
+	// a proxy in kubeadm's environment, and a disk for etcd. A host's reboot ends its pods' routes.
 	Complete bool
 	// Detach keeps the lab until Down is called.
 	Detach bool
@@ -106,7 +106,7 @@ func Equip(ctx context.Context, dir string, o Options, cfg *hosts.Config) (versi
 	if out, err = exec.CommandContext(ctx, kubeadm, "config", "images", "list", "--kubernetes-version", version).Output(); err != nil {
 		return "", err
 	}
-	cfg.Routed, cfg.Packages, cfg.Volumes = true, append(cfg.Packages, "curl", "haproxy", "keepalived"), append(cfg.Volumes, disk)
+	cfg.Routed, cfg.Packages, cfg.Volumes = true, append(cfg.Packages, "curl", "haproxy", "keepalived", "nftables"), append(cfg.Volumes, disk)
 	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: kubeadm, Target: "/usr/bin/kubeadm"}, hosts.Bind{Source: dir, Target: archives})
 	node.EquipWith(cfg, kubelet)
 	return version, o.writeImages(ctx, dir, strings.Fields(string(out)))
@@ -123,7 +123,8 @@ func (o Options) writeImages(ctx context.Context, dir string, names []string) er
 		}
 		switch upstream, err := images.Upstream(name); {
 		case err != nil:
-			files["control-plane.tar"] = append(files["control-plane.tar"], images.Image{Name: name, Programs: map[string]images.Source{"/usr/local/bin/" + program: source}})
+			image := images.Image{Name: name, Programs: map[string]images.Source{"/usr/local/bin/" + program: source}, Debian: images.Loader()}
+			files["control-plane.tar"] = append(files["control-plane.tar"], image)
 		case program == "pause" || o.Complete:
 			image := upstream[0]
 			if program == "kube-proxy" {
@@ -211,7 +212,8 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 	if c.Complete {
 		script = "rm " + cniFile + "; hostname " + c.NodeName(h.Name()) + "\n" + script
 	}
-	machine := fmt.Sprintf("nodeRegistration: {imagePullPolicy: Never, kubeletExtraArgs: [{name: node-ip, value: %s}]}\n", h.Address())
+	machine := fmt.Sprintf("nodeRegistration: {imagePullPolicy: Never, kubeletExtraArgs: [{name: node-ip, value: %s}, {name: hostname-override, value: %s}]}\n",
+		h.Address(), c.NodeName(h.Name()))
 	join := fmt.Sprintf(joinConfig, Endpoint, token) + machine
 	at := slices.Index(c.Masters, h.Name())
 	if at < 0 {
@@ -222,7 +224,7 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 		if at == 2 {
 			script += "mkdir -m 700 " + disk + "/etcd; ln -s " + disk + "/etcd /var/lib/etcd\n"
 		} else {
-			script += "mkdir /var/lib/etcd; mount --bind " + disk + " /var/lib/etcd\n"
+			script += "mkdir /var/lib/etcd; echo " + disk + " /var/lib/etcd none bind >>/etc/fstab; mount /var/lib/etcd\n"
 		}
 	}
 	haproxy := haproxyConfig
@@ -262,6 +264,7 @@ oomScoreAdj: 0
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
+featureGates: {KubeletCrashLoopBackOffMax: true} # for the lab's settings; before 1.35 it is off
 `
 
 const joinConfig = `apiVersion: kubeadm.k8s.io/v1beta4

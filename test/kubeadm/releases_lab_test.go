@@ -18,13 +18,26 @@ func TestReleases(t *testing.T) {
 	for _, release := range Releases() {
 		t.Run(release.Name, func(t *testing.T) {
 			s := begin(t, Options{Release: release, Complete: true}, []string{"m1", "m2", "m3"})
-			adopted := func(t *testing.T) { s.adopted(t); s.onDisk(t, "hactl/etcd"); s.proxied(t) }
+			serves := func(t *testing.T) { s.everyAddressServes(t); s.localhostStayed(t) }
+			adopted := func(t *testing.T) { s.adopted(t); s.onDisk(t, "hactl/etcd"); s.hidden(t); s.proxied(t); serves(t) }
 			s.tell(t, []part{
-				{"plan", func(t *testing.T) { s.startVisitor(t); s.plan(t) }},
+				{"plan", func(t *testing.T) { s.startVisitor(t); s.watchLocalhost(t); s.plan(t) }},
+				{"obstacles", s.obstacles},
 				{"apply", func(t *testing.T) { s.adopt(t, "apply", "install:done", "etcd:done"); adopted(t) }},
-				{"undo", func(t *testing.T) { s.adopt(t, "undo", "etcd:done"); s.returned(t); s.onDisk(t, "etcd") }},
+				{"undo", func(t *testing.T) { s.adopt(t, "undo", "etcd:done"); s.returned(t); s.onDisk(t, "etcd"); serves(t) }},
 				{"apply again", func(t *testing.T) { s.adopt(t, "apply"); adopted(t) }},
-				{"commit", func(t *testing.T) { s.adopt(t, "commit"); s.isCommitted(t); s.onDisk(t, "hactl/etcd") }},
+				{"commit", func(t *testing.T) { s.adopt(t, "commit"); s.isCommitted(t); s.onDisk(t, "hactl/etcd"); serves(t) }},
+			})
+			if t.Failed() {
+				return
+			}
+			t.Run("a power cut", func(t *testing.T) {
+				s.powerCuts.Store(true)
+				must(t, s.reboot(t, s.Host(2)))
+				s.healthy(t)
+				s.onDisk(t, "hactl/etcd")
+				s.hidden(t)
+				s.everyAddressServes(t)
 			})
 		})
 	}
@@ -35,6 +48,16 @@ func (s *story) onDisk(t *testing.T, dir string) {
 	t.Helper()
 	for _, m := range s.Masters {
 		s.sh(t, m, fmt.Sprintf(`set -x; test "$(find %s -name wal)" -ef /var/lib/%s/member/wal; test -d %[1]s/lost+found`, disk, dir))
+	}
+}
+
+// hidden expects that the units which face the network cannot see etcd's data where the link leads.
+func (s *story) hidden(t *testing.T) {
+	t.Helper()
+	for _, m := range s.Masters {
+		s.sh(t, m, `set -x; for unit in hactl-lb kube-apiserver; do
+	root=/proc/$(systemctl show -P MainPID $unit)/root; test -d $root/etc; test ! -e $root$(realpath /var/lib/hactl/etcd/member)
+done`)
 	}
 }
 
