@@ -2,8 +2,7 @@
 // answer, paged lists and watches.
 //
 // It uses client-go's REST client and pager, but not the typed clientset. Callers name a Resource, and
-// use the types of k8s.io/api. Of a list that grows with the cluster they keep only what they need: with
-// Collect, or by decoding into a struct with few fields.
+// use the types of k8s.io/api. Lists that grow with the cluster are decoded into structs with few fields.
 //
 // No request is repeated, rate-limited, redirected or sent through a proxy: callers have their own
 // loops, and some of them measure what fails.

@@ -33,7 +33,7 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 		var err error
 		if version == "" {
 			var all []json.RawMessage
-			if all, version, err = list(ctx, c, path, nil, whole[json.RawMessage]); err == nil {
+			if all, version, err = list[json.RawMessage](ctx, c, path, nil); err == nil {
 				listed(version, all)
 			}
 		}

@@ -17,25 +17,19 @@ import (
 // node with GPU labels has 42 KB.
 const pageSize = 100
 
-// List returns all objects of r that match the query, whatever their number and size.
+// List returns all objects of r that match the query, whatever their number and size. For nodes, pods and
+// whatever else grows with the cluster, T should have only the fields that are needed.
 func List[T any](ctx context.Context, c *Client, r Resource, query url.Values) ([]T, error) {
-	return Collect(ctx, c, r, query, whole[T])
-}
-
-func whole[T any](object T) T { return object }
-
-// Collect is List for large objects. It decodes one at a time, and only holds what keep returns.
-func Collect[T, Kept any](ctx context.Context, c *Client, r Resource, query url.Values, keep func(T) Kept) ([]Kept, error) {
-	all, _, err := list(ctx, c, string(r), query, keep)
+	all, _, err := list[T](ctx, c, string(r), query)
 	if Is(err, http.StatusGone) { // etcd was compacted between two pages
-		all, _, err = list(ctx, c, string(r), query, keep)
+		all, _, err = list[T](ctx, c, string(r), query)
 	}
 	return all, err
 }
 
 // list also returns the resource version of the list.
-func list[T, Kept any](ctx context.Context, c *Client, path string, query url.Values, keep func(T) Kept) ([]Kept, string, error) {
-	var all []Kept
+func list[T any](ctx context.Context, c *Client, path string, query url.Values) ([]T, string, error) {
+	var all []T
 	var version string
 	pages := pager.ListPager{PageSize: pageSize, PageFn: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		q := url.Values{"limit": {strconv.FormatInt(o.Limit, 10)}}
@@ -54,7 +48,7 @@ func list[T, Kept any](ctx context.Context, c *Client, path string, query url.Va
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
 		var item T
 		err := json.Unmarshal(o.(*runtime.Unknown).Raw, &item)
-		all = append(all, keep(item))
+		all = append(all, item)
 		return err
 	})
 	if err != nil {

@@ -7,26 +7,32 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// kubelet is a node's name, and where its kubelet listens.
-type kubelet struct{ node, address string }
+// node contains the fields of a Node that matter here.
+type node struct {
+	Metadata struct{ Name string }
+	Status   struct {
+		Addresses       []struct{ Type, Address string }
+		DaemonEndpoints struct{ KubeletEndpoint struct{ Port int } }
+	}
+}
 
-func kubeletOf(n corev1.Node) kubelet {
-	for _, kind := range []corev1.NodeAddressType{corev1.NodeInternalIP, corev1.NodeExternalIP, corev1.NodeHostName} { // in the order of the API servers
+func (n node) address() string {
+	for _, kind := range []string{"InternalIP", "ExternalIP", "Hostname"} { // in the order of the API servers
 		for _, a := range n.Status.Addresses {
 			if a.Type == kind {
-				return kubelet{n.Name, net.JoinHostPort(a.Address, fmt.Sprint(n.Status.DaemonEndpoints.KubeletEndpoint.Port))}
+				return net.JoinHostPort(a.Address, strconv.Itoa(n.Status.DaemonEndpoints.KubeletEndpoint.Port))
 			}
 		}
 	}
-	return kubelet{node: n.Name}
+	return ""
 }
 
 // atOnce is how many kubelets are asked at the same time.
@@ -34,7 +40,7 @@ const atOnce = 100
 
 // Behind lists the nodes whose kubelet does not use a certificate signed by ca, with the reason.
 func Behind(ctx context.Context, api *apiclient.Client, ca *x509.Certificate) ([]string, error) {
-	all, err := apiclient.Collect(ctx, api, apiclient.Nodes, nil, kubeletOf)
+	all, err := apiclient.List[node](ctx, api, apiclient.Nodes, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +49,7 @@ func Behind(ctx context.Context, api *apiclient.Client, ca *x509.Certificate) ([
 	g.SetLimit(atOnce)
 	for i, n := range all {
 		g.Go(func() error {
-			why[i] = shows(ctx, n.address, ca)
+			why[i] = shows(ctx, n.address(), ca)
 			return nil
 		})
 	}
@@ -51,7 +57,7 @@ func Behind(ctx context.Context, api *apiclient.Client, ca *x509.Certificate) ([
 	var behind []string
 	for i, n := range all {
 		if why[i] != nil {
-			behind = append(behind, fmt.Sprintf("%s (%v)", n.node, why[i]))
+			behind = append(behind, fmt.Sprintf("%s (%v)", n.Metadata.Name, why[i]))
 		}
 	}
 	return behind, nil

@@ -21,7 +21,6 @@ import (
 	"path/filepath"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/backoff"
@@ -240,9 +239,12 @@ func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
 	if f.AllServices, err = apiclient.List[Service](ctx, api, apiclient.Services, nil); err != nil {
 		return f, fmt.Errorf("list the services: %w", err)
 	}
-	name := func(n corev1.Namespace) string { return n.Name }
-	if f.Namespaces, err = apiclient.Collect(ctx, api, apiclient.Namespaces, nil, name); err != nil {
+	namespaces, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, apiclient.Namespaces, nil)
+	if err != nil {
 		return f, fmt.Errorf("list the namespaces: %w", err)
+	}
+	for _, n := range namespaces {
+		f.Namespaces = append(f.Namespaces, n.Metadata.Name)
 	}
 	return f, nil
 }
