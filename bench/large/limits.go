@@ -26,7 +26,7 @@ var limits = []limit{
 	{"a member's hash", 2 * time.Minute, defrag, "internal/etcdcluster/internal/tally/tally.go", "HashTimeout"},
 	{"watchdog: a member starts", 10 * time.Minute, defrag, "internal/agent/repair/targets.go", "etcdGrace"},
 	{"watchdog: an API server fills its caches", 20 * time.Minute, allPowerCut, "internal/watchdog/policy.go", "p.Work"},
-	{"drill: the cluster recovers", 3 * time.Minute, apiStart, "internal/drill/session/run.go", "wellWithin"},
+	{"drill: the cluster recovers", 3 * time.Minute, apiStart, "internal/drill/session/run.go", "recoveryTimeout"},
 	{"upgrade: one part of a master", 5 * time.Minute, masterUpgrade, "internal/ops/upgrade/rollout/runner.go", "changeTimeout"},
 	{"upgrade: the previous master recovers", 2 * time.Minute, apiStart, "internal/ops/upgrade/rollout/run.go", "healthyWithin"},
 	{"rotation: one restart", 5 * time.Minute, masterUpgrade, "internal/agent/keys/restart.go", "restartTime"},

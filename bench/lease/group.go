@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/history"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/history/linear"
 )
 
 // The contestants.
@@ -52,7 +53,7 @@ type group struct {
 	log   string             // of work, for all candidates together
 	args  []string           // additional arguments for podmaster
 	cand  []*process.Process // by host
-	tails []*history.Tail    // podmaster's calls to the lock
+	tails []*linear.Tail     // podmaster's calls to the lock
 }
 
 // newGroup starts a group, beginning with the candidate on host first.
@@ -70,7 +71,7 @@ func (g *group) begin(ctx context.Context, first int) error {
 	g.log, g.tails = filepath.Join(g.s.dir, g.key), nil
 	size := len(g.cand)
 	for i := range size {
-		g.tails = append(g.tails, &history.Tail{Name: g.history(i)})
+		g.tails = append(g.tails, &linear.Tail{Name: g.history(i)})
 	}
 	for i := range size {
 		if err := g.start((first + i) % size); err != nil {

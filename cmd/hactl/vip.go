@@ -5,7 +5,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/vip/daemon"
+	"github.com/hactl/hactl/internal/vip"
 )
 
 func vipCommand(e *env) *cli.Command {
@@ -36,5 +36,5 @@ func runVIP(c *cli.Context, e *env) error {
 	case cluster.FrontDoor.VIP == "":
 		return exitcode.Errorf(exitcode.Usage, "the configuration has no frontDoor.vip").WithHint("hactl bootstrap adds and removes this unit")
 	}
-	return daemon.Run(c.Context, cluster, self, layoutOf(c), log.With("master", self.Name))
+	return vip.RunUnit(c.Context, cluster, self, layoutOf(c), log.With("master", self.Name))
 }

@@ -20,7 +20,7 @@ func hiddenMain(args []string) (err error, done bool) {
 		return standby.Main(args[2:], os.NewFile(singleton.BeginFD, "begin")), true
 	}
 	if len(args) > 2 && args[1] == staticpod.RunArg {
-		return standIn(args), true
+		return wrapper(args), true
 	}
 	if len(args) > 2 && args[1] == staticpod.EnterArg {
 		return staticpod.Enter(args[2:]), true

@@ -17,8 +17,8 @@ import (
 	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
-// standIn is the main function of a static pod's stand-in, which hactl's units run.
-func standIn(args []string) error {
+// wrapper is the main function of a static pod's wrapper, which hactl's units run.
+func wrapper(args []string) error {
 	pod, err := staticpod.Parse(args)
 	if err != nil {
 		return usage("%w", err)
@@ -37,7 +37,7 @@ func standIn(args []string) error {
 	return staticpod.Run(ctx, cfg)
 }
 
-// podWork is a command that is a stand-in. One that was killed leaves its manifest, which starts nothing,
+// podWork is a command that is a wrapper. One that was killed leaves its manifest, which starts nothing,
 // but would show a pod on a master without the lease.
 type podWork struct {
 	*singleton.Child
@@ -53,13 +53,13 @@ func (w podWork) Clean(context.Context) error {
 	return nil
 }
 
-// podPatience is how long a master keeps a lease without a program. The crash budget would never end that: a
-// stand-in only fails after its probe's grace. It is more than a kubelet needs after a boot or a crash.
-const podPatience = 25 * time.Second
+// podStartTimeout is how long a master keeps a lease without a program. The crash budget would never end that: a
+// wrapper only fails after its probe's grace. It is more than a kubelet needs after a boot or a crash.
+const podStartTimeout = 25 * time.Second
 
 // Lead implements singleton.Work.
 func (w podWork) Lead(ctx context.Context, term *lease.Term) error {
-	attendant := staticpod.Attendant{Pod: w.pod, Lost: term.Lost(), Patience: podPatience}
+	attendant := staticpod.Attendant{Pod: w.pod, Lost: term.Lost(), StartTimeout: podStartTimeout}
 	err := attendant.Run(ctx, func(ctx context.Context) error { return w.Child.Lead(ctx, term) })
 	_ = w.Clean(ctx)
 	if errors.Is(err, staticpod.ErrNotStarted) {

@@ -13,7 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
-	"github.com/hactl/hactl/internal/agent/lifecycle"
 	"github.com/hactl/hactl/internal/agent/member"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
@@ -124,6 +123,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	return a.group.Run(ctx, append(a.list(),
 		supervise.Part{Name: "metrics", Run: func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }, Essential: true},
 		supervise.Part{Name: "api", Run: server.Run, Essential: true},
-		supervise.Part{Name: "notify", Run: lifecycle.Notifier{Notify: a.Notify, Every: a.WatchdogEvery, Alive: a.watchdog.Alive}.Run},
+		supervise.Part{Name: "notify", Run: notifier{Notify: a.Notify, Every: a.WatchdogEvery, Alive: a.watchdog.Alive}.Run},
 	)...)
 }

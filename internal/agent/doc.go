@@ -1,4 +1,5 @@
-// Package agent is the daemon of each master. This package only creates its parts and connects them.
+// Package agent is the daemon of each master. This package creates its parts and connects them;
+// only the two that concern the agent's own process are here (notify.go, configwatch.go).
 // Each part declares its inputs as fields: what all may use (shared.go), and what it takes from
 // other parts (wire.go). parts.go lists those that run. They are grouped by subject:
 //
@@ -14,7 +15,6 @@
 //	peers       gossip, clocks, ports, the rendezvous for new machines
 //	observe     events and trends
 //	report      what the API shows: status, dashboard, metrics
-//	lifecycle   the agent's own process
 //
 // They share etcdconn (connections to etcd), probe (health checks), command (runs hactl) and supervise.
 //

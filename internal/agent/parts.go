@@ -5,7 +5,6 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/endpoints"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
-	"github.com/hactl/hactl/internal/agent/lifecycle"
 	"github.com/hactl/hactl/internal/agent/member"
 	"github.com/hactl/hactl/internal/agent/observe"
 	"github.com/hactl/hactl/internal/agent/peers"
@@ -33,7 +32,7 @@ func (a *Agent) list() []supervise.Part {
 	all = append(all, supervise.Part{Name: "gossip", Run: a.gossip.Run, Essential: true})
 	add("rendezvous", a.rendezvous.Run)
 	add("backups", a.backups.Run)
-	add("watch-configuration", (&lifecycle.ConfigWatch{Cluster: c, Self: a.self, Layout: l, Manager: a.Manager, Logger: log}).Run)
+	add("watch-configuration", (&configWatch{Cluster: c, Self: a.self, Layout: l, Manager: a.Manager, Logger: log}).Run)
 	all = append(all, a.rotations.Parts()...)
 	add("watch-upgrade", a.upgrade.Changes.Run)
 	add("start-upgrade", a.upgrade.Run)

@@ -26,9 +26,9 @@ import (
 const (
 	beat    = 100 * time.Millisecond // from one request of a client to the next
 	podBeat = 500 * time.Millisecond
-	// patience is how long a client waits for an answer; kubectl waits forever.
-	patience = 30 * time.Second
-	settle   = 30 * time.Second // for the namespace to accept pods
+	// clientTimeout is how long a client waits for an answer; kubectl waits forever.
+	clientTimeout = 30 * time.Second
+	settle        = 30 * time.Second // for the namespace to accept pods
 )
 
 // Clients use a cluster like ordinary clients do, in a namespace of their own.
@@ -167,7 +167,7 @@ func (c *Clients) Judge(ctx context.Context) Writes {
 
 // End deletes the namespace, even if ctx has ended.
 func (c *Clients) End(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), clientTimeout)
 	defer cancel()
 	defer c.api.Close()
 	if c.past != nil {
@@ -195,7 +195,7 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 	var news, placed []time.Time
 	var wg sync.WaitGroup
 	for i, s := range streams {
-		s.TLS, s.Timeout, s.RetryAfter = c.TLS, patience, true
+		s.TLS, s.Timeout, s.RetryAfter = c.TLS, clientTimeout, true
 		s.Every = cmp.Or(s.Every, beat)
 		wg.Go(func() { results[i] = load.Run(ctx, s) })
 	}

@@ -76,7 +76,7 @@ func target(file string, u *recorded) *Target {
 }
 
 func TestHarmIsHealed(t *testing.T) {
-	for o, want := range map[Order]string{
+	for o, want := range map[Request]string{
 		{Action: Kill, Unit: "a", Seconds: 9}:        "killed a",
 		{Action: Freeze, Unit: "a", Seconds: 9}:      "stopped (signal) a, continued a",
 		{Action: Stop, Unit: "a", Seconds: 9}:        "stop a, start a",
@@ -117,7 +117,7 @@ func (p podmaster) Units(context.Context) ([]units.State, error) {
 func TestOnlyTheProgramIsKilled(t *testing.T) {
 	faults := Faults()
 	i := slices.IndexFunc(faults, func(f Fault) bool { return f.Name == "kill-program" })
-	order := faults[i].Orders(healthy(), "m2")["m2"]
+	order := faults[i].Requests(healthy(), "m2")["m2"]
 	if order.Action == Kill {
 		t.Error("an older agent would kill podmaster, too")
 	}
@@ -148,7 +148,7 @@ func TestOnlyTheProgramIsKilled(t *testing.T) {
 	}
 	u := &recorded{}
 	for _, unit := range []string{"podmaster@x", "podmaster@y"} {
-		if err := (Host{Units: podmaster{u, 0}}).Harm(t.Context(), Order{Action: KillProgram, Unit: unit}); !errors.Is(err, units.ErrNotRunning) || u.told() != "" {
+		if err := (Host{Units: podmaster{u, 0}}).Harm(t.Context(), Request{Action: KillProgram, Unit: unit}); !errors.Is(err, units.ErrNotRunning) || u.told() != "" {
 			t.Errorf("%s without a program: %v, and did %s", unit, err, u.told())
 		}
 	}
@@ -169,7 +169,7 @@ func TestOnlyPodmasterIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = syscall.Kill(child, syscall.SIGKILL) }()
-	if err := (Host{Units: podmaster{&recorded{}, parent.Process.Pid}}).Harm(t.Context(), Order{Action: KillPodmaster, Unit: "podmaster@x"}); err != nil {
+	if err := (Host{Units: podmaster{&recorded{}, parent.Process.Pid}}).Harm(t.Context(), Request{Action: KillPodmaster, Unit: "podmaster@x"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := parent.Wait(); err == nil || syscall.Kill(child, 0) != nil {
@@ -182,7 +182,7 @@ func TestHarmIsHealedWhenItsTimeIsOver(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "drill.json")
 	u := &recorded{}
 	synctest.Test(t, func(t *testing.T) {
-		if err := target(file, u).Do(t.Context(), Order{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
+		if err := target(file, u).Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -223,7 +223,7 @@ func TestARepairThatFails(t *testing.T) {
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
 		var told []string
 		x.Record = func(e event.Event) { told = append(told, e.Action+" "+e.Result) }
-		if err := x.Do(t.Context(), Order{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
+		if err := x.Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
 			t.Fatal(err)
 		}
 		u.fail = fail
@@ -241,7 +241,7 @@ func TestARepairThatFails(t *testing.T) {
 }
 
 func TestOrdersThatAreRefused(t *testing.T) {
-	for what, o := range map[string]Order{
+	for what, o := range map[string]Request{
 		"no time": {Action: Kill, Unit: "a"}, "too long": {Action: Kill, Unit: "a", Seconds: 1e9}, "no action": {Action: "burn", Unit: "a", Seconds: 1},
 	} {
 		u := &recorded{}

@@ -179,17 +179,17 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 	return can, nil
 }
 
-// Orders returns the orders that cause f, by the master whose agent gets each one.
-func (f Fault) Orders(r *status.Report, on string) map[string]Order {
+// Requests returns the requests that cause f, by the master whose agent gets each one.
+func (f Fault) Requests(r *status.Report, on string) map[string]Request {
 	switch {
 	case f.ofSingleton():
-		return map[string]Order{on: {Drill: f.Name, Action: Action(f.Name), Unit: f.part.unit}}
+		return map[string]Request{on: {Drill: f.Name, Action: Action(f.Name), Unit: f.part.unit}}
 	case f.Action != Drain:
-		return map[string]Order{on: {Drill: f.Name, Action: f.Action, Unit: f.part.unit}}
+		return map[string]Request{on: {Drill: f.Name, Action: f.Action, Unit: f.part.unit}}
 	}
-	orders := map[string]Order{}
+	orders := map[string]Request{}
 	for _, m := range serving(r) {
-		orders[m] = Order{Drill: f.Name, Action: Drain, Unit: on}
+		orders[m] = Request{Drill: f.Name, Action: Drain, Unit: on}
 	}
 	return orders
 }

@@ -160,7 +160,7 @@ type view struct {
 	Longest       Seen
 	Strips        []strip
 	Harm, Healing float64
-	Events        []told
+	Events        []timedEvent
 }
 
 func (r *Report) view() view {
@@ -180,13 +180,13 @@ func (r *Report) view() view {
 		v.Strips = append(v.Strips, strip{c, served(c.Good, 3*c.every, place)})
 	}
 	for _, e := range r.Events {
-		v.Events = append(v.Events, told{e, fmt.Sprintf("%.2f s", e.Time.Sub(r.Harmed).Seconds())})
+		v.Events = append(v.Events, timedEvent{e, fmt.Sprintf("%.2f s", e.Time.Sub(r.Harmed).Seconds())})
 	}
 	return v
 }
 
-// told is an event with its time since the failure.
-type told struct {
+// timedEvent is an event with its time since the failure.
+type timedEvent struct {
 	event.Event
 	After string
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 )
 
-// Path is where an agent accepts an Order (POST), and ends its failure (DELETE).
+// Path is where an agent accepts a Request (POST), and ends its failure (DELETE).
 const Path = "/v1/drill"
 
 // unitStops is how long a unit may take to stop, or to start.
@@ -56,8 +56,8 @@ const (
 	CutPower    Action = "cut-power"
 )
 
-// Order tells a master's agent to cause a failure, and to end it automatically after a time.
-type Order struct {
+// Request tells a master's agent to cause a failure, and to end it automatically after a time.
+type Request struct {
 	Drill   string  `json:"drill"` // its name, for the events
 	Action  Action  `json:"action"`
 	Unit    string  `json:"unit"`       // for Drain the backend's name, "host" for a machine
@@ -70,7 +70,7 @@ type Order struct {
 
 // Host is the master of a Target.
 type Host struct {
-	File  string // stores the order until the failure has ended
+	File  string // stores the request until the failure has ended
 	Units units.Manager
 	// Balancer is the one of this master.
 	Balancer interface {
@@ -82,7 +82,7 @@ type Host struct {
 		Harm(ctx context.Context, a Action, atMost time.Duration) error
 		Heal(ctx context.Context, a Action) error
 	}
-	Own    string // the unit that runs the Target; it only fails after the order has been answered
+	Own    string // the unit that runs the Target; it only fails after the request has been answered
 	Record func(event.Event)
 	Logger *slog.Logger
 }
@@ -99,7 +99,7 @@ type Target struct {
 func NewTarget(h Host) *Target { return &Target{Host: h, ordered: make(chan struct{}, 1)} }
 
 // Do causes a failure. It returns ErrBusy if there already is one.
-func (t *Target) Do(ctx context.Context, o Order) error {
+func (t *Target) Do(ctx context.Context, o Request) error {
 	d := time.Duration(o.Seconds * float64(time.Second))
 	if d <= 0 || d > longest {
 		return fmt.Errorf("a drill can last up to %v, not %v", longest, d)
@@ -134,11 +134,11 @@ func (t *Target) Do(ctx context.Context, o Order) error {
 	return err
 }
 
-// answered is how long the answer to an order, and its event, take to leave this process.
+// answered is how long the answer to a request, and its event, take to leave this process.
 const answered = 200 * time.Millisecond
 
-// Harm causes the failure of an order.
-func (h Host) Harm(ctx context.Context, o Order) error {
+// Harm causes the failure of a request.
+func (h Host) Harm(ctx context.Context, o Request) error {
 	switch o.Action {
 	case Kill:
 		return h.Units.Signal(ctx, o.Unit, syscall.SIGKILL)
@@ -193,8 +193,8 @@ func (h Host) signalFrom(ctx context.Context, unit string, send func(pid int, si
 	return err
 }
 
-// Heal ends the failure of an order, even if Harm was only partly successful.
-func (h Host) Heal(ctx context.Context, o Order) error {
+// Heal ends the failure of a request, even if Harm was only partly successful.
+func (h Host) Heal(ctx context.Context, o Request) error {
 	switch o.Action {
 	case Freeze, FreezeProgram, FreezePodmaster:
 		return unlessGone(h.Units.Signal(ctx, o.Unit, syscall.SIGCONT))
@@ -240,7 +240,7 @@ func (t *Target) Heal(ctx context.Context) error {
 	return err
 }
 
-func (t *Target) heal(ctx context.Context, o Order) error {
+func (t *Target) heal(ctx context.Context, o Request) error {
 	if err := t.Host.Heal(ctx, o); err != nil {
 		return err
 	}
@@ -266,32 +266,32 @@ func (t *Target) Run(ctx context.Context) error {
 			return nil
 		case <-t.ordered:
 		case <-due:
-			_ = t.Heal(ctx) // it has said why, and the order stays for the next round
+			_ = t.Heal(ctx) // it has said why, and the request stays for the next round
 		}
 	}
 }
 
-// read returns the order whose failure has not ended; nil: there is none.
-func (t *Target) read() (*Order, error) {
+// read returns the request whose failure has not ended; nil: there is none.
+func (t *Target) read() (*Request, error) {
 	text, err := os.ReadFile(t.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var o Order
+	var o Request
 	if err == nil {
 		err = json.Unmarshal(text, &o)
 	}
 	return &o, err
 }
 
-// The words in a drill's events. The action of the first one is that of the order.
+// The words in a drill's events. The action of the first one is that of the request.
 const (
 	eventSource = "drill"
 	healAction  = "heal"
 	resultOK    = "ok"
 )
 
-func (t *Target) tell(o Order, action string, err error) {
+func (t *Target) tell(o Request, action string, err error) {
 	e := event.Event{Source: eventSource, Unit: o.Unit, Action: action, Reason: o.Drill, Detail: o.Reason, By: o.By, Result: resultOK}
 	if err != nil {
 		e.Result = err.Error()
@@ -304,7 +304,7 @@ func (t *Target) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), unitStops)
 	defer cancel()
 	err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(unitStops))
-	var o Order
+	var o Request
 	switch {
 	case err != nil:
 	case r.Method == http.MethodDelete:

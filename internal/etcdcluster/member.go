@@ -28,9 +28,9 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
-// patienceStep is the extra time for which the supervisor is asked while a member starts, again
+// startExtension is the extra time for which the supervisor is asked while a member starts, again
 // and again. A member without a quorum is not unhealthy, and a restart would not help it.
-const patienceStep = 30 * time.Second
+const startExtension = 30 * time.Second
 
 // Member is an etcd member that is embedded in this process. etcd exits the process if its disk
 // fails, so nothing else should run in it.
@@ -208,7 +208,7 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 		}
 		done <- result{e, err}
 	}()
-	ticker := time.NewTicker(patienceStep / 3)
+	ticker := time.NewTicker(startExtension / 3)
 	defer ticker.Stop()
 	var giveUp <-chan time.Time
 	stop := ctx.Done()
@@ -289,7 +289,7 @@ func (m *Member) record(e *embed.Etcd, plan startPlan) error {
 // ends, or the member must not continue.
 func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error {
 	began := time.Now()
-	ticker := time.NewTicker(patienceStep / 3)
+	ticker := time.NewTicker(startExtension / 3)
 	defer ticker.Stop()
 	m.askForTime()
 	quorum := e.Server.ReadyNotify()
@@ -373,7 +373,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 
 // askForTime asks the supervisor for more time, because the member is still starting.
 func (m *Member) askForTime() {
-	m.cfg.Notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", patienceStep.Microseconds()))
+	m.cfg.Notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
 	m.status("waiting for a quorum")
 }
 

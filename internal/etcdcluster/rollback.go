@@ -91,7 +91,7 @@ func (m *Member) guardHistory(ctx context.Context, led func() bool) error {
 }
 
 // stayOut records why the member does not run, and returns the refusal.
-func (m *Member) stayOut(c course, why string) error {
+func (m *Member) stayOut(c historyAction, why string) error {
 	if c == outdated {
 		return errors.Join(refuse(ErrOutdated, "%s: %s", m.cfg.Name, why).
 			WithHint("its agent rebuilds it, and keeps the old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name),

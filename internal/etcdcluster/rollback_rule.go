@@ -13,14 +13,14 @@ import (
 // an older image has. If such members are a majority, they elect one of themselves, and go on
 // without writes that clients were told about.
 
-// course is what a member does about the others' histories.
-type course int
+// historyAction is what a member does about the others' histories.
+type historyAction int
 
 const (
-	goOn     course = iota
-	holdBack        // for now: it must not vote
-	outdated        // it has forgotten entries, and cannot catch up as the member that it is
-	diverged        // it has acknowledged writes that others have replaced with their own
+	goOn     historyAction = iota
+	holdBack               // for now: it must not vote
+	outdated               // it has forgotten entries, and cannot catch up as the member that it is
+	diverged               // it has acknowledged writes that others have replaced with their own
 )
 
 // peerHistory is another master's History, compared with this member's.
@@ -42,7 +42,7 @@ type historyView struct {
 }
 
 // decide returns the member's course, and why.
-func (s historyView) decide() (course, string) {
+func (s historyView) decide() (historyAction, string) {
 	quorum := majority.Of(len(s.voters))
 	conflicting := s.which(func(p peerHistory) bool { return p.conflicts })
 	led := s.which(func(p peerHistory) bool { return p.Led })

@@ -29,7 +29,7 @@ var courses = map[string]struct {
 	voters string // it is a, at index 10
 	forgot bool
 	peers  []peerHistory
-	want   course
+	want   historyAction
 }{
 	"nobody answers":                     {"abc", false, nil, goOn},
 	"it was only off":                    {"abc", false, []peerHistory{logAt("b", 20, "runs"), logAt("c", 20, "runs")}, goOn},
@@ -90,7 +90,7 @@ func TestADivergedMemberNeedsProofToReturn(t *testing.T) {
 	for name, tt := range map[string]struct {
 		voters string
 		peers  []peerHistory
-		want   course
+		want   historyAction
 	}{
 		"nobody answers":             {"abc", nil, diverged},
 		"their logs have moved on":   {"abc", []peerHistory{logAt("b", 900, "led"), logAt("c", 900, "led")}, diverged},

@@ -142,7 +142,7 @@ func (b *Balancer) adminHandler() http.Handler {
 				reply(w, nil, fmt.Errorf(`after: want the time in "changed" of an earlier status: %w`, err))
 				return
 			}
-			b.awaitNews(r.Context(), known)
+			b.awaitChange(r.Context(), known)
 		}
 		reply(w, b.Status(), nil)
 	})

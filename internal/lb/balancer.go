@@ -40,7 +40,7 @@ type Balancer struct {
 	names    map[string]*name // by host name
 	returned time.Time        // when a backend last returned; rebalancing follows
 	patient  time.Time        // until then no backend is judged early; see hang.go
-	strain   pool.Strain      // see overload.go
+	strain   pool.Overload    // see overload.go
 	hurried  time.Time        // when lost packets last began to start the samplers; see network.go
 	called   time.Time        // when it last made a distress call
 	serving  bool             // at least one backend is usable
@@ -51,8 +51,8 @@ type Balancer struct {
 
 	home atomic.Pointer[dataplane.Target] // the backend called Config.Name, while it is usable; see vacate.go
 
-	standings map[string]standing // by member.key; guarded by mu; see news.go
-	changed   latest.Value[time.Time]
+	backendStates map[string]backendState // by member.key; guarded by mu; see longpoll.go
+	changed       latest.Value[time.Time]
 
 	probers    errgroup.Group
 	runProbers context.Context // set by Run; nil before
@@ -141,7 +141,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 	}
 	b.log.Info("load balancer serves", "listen", b.own.String())
 	g.Go(func() error {
-		b.announce(ctx, life, min(b.cfg.Check.Timeout, announceMost))
+		b.announce(ctx, life, min(b.cfg.Check.Timeout, maxReadyDelay))
 		select {
 		case <-ctx.Done():
 			b.finish(life)
@@ -154,9 +154,9 @@ func (b *Balancer) Run(ctx context.Context) error {
 	return errors.Join(err, b.probers.Wait())
 }
 
-// announceMost limits how long READY=1 waits for probes, because a predecessor and the service
+// maxReadyDelay limits how long READY=1 waits for probes, because a predecessor and the service
 // manager wait for it.
-const announceMost = 10 * time.Second
+const maxReadyDelay = 10 * time.Second
 
 // announce notifies READY=1 once it is known which backends are ready, so that nobody who
 // waited for a restart finds a balancer without any. It does so after most at the latest, but

@@ -494,7 +494,7 @@ func TestReadyIsToldAfterTheFirstProbes(t *testing.T) {
 	s[1].kill()           // a refused connection is an answer, too
 	s[2].hung.Store(true) // silent for now
 	check := quick(ca)
-	check.Timeout = 2 * announceMost
+	check.Timeout = 2 * maxReadyDelay
 	check.Every = check.Timeout / 20
 	var told told
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Check: check, Notify: told.notify})

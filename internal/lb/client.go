@@ -41,9 +41,9 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 }
 
 // StatusAfter is like Status, but waits until Status.Changed differs from known, at most for
-// newsPatience. The balancer of an older release does not wait.
+// longPollTimeout. The balancer of an older release does not wait.
 func (c *Client) StatusAfter(ctx context.Context, known time.Time) (s Status, err error) {
-	patient := Client{path: c.path, http: &http.Client{Timeout: c.http.Timeout + newsPatience, Transport: c.http.Transport}}
+	patient := Client{path: c.path, http: &http.Client{Timeout: c.http.Timeout + longPollTimeout, Transport: c.http.Transport}}
 	err = patient.call(ctx, http.MethodGet, "/v1/status?after="+url.QueryEscape(known.Format(time.RFC3339Nano)), &s)
 	return s, err
 }

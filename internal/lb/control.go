@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	tickEvery       = time.Second
-	quietBeforeMove = time.Second     // a connection is closed only after this much silence
-	rebalanceFor    = 5 * time.Minute // how long connections are rebalanced after a backend has returned
-	mostOwed        = 5 * time.Second // at most this many seconds' share of connections is closed at once
+	tickEvery           = time.Second
+	quietBeforeMove     = time.Second     // a connection is closed only after this much silence
+	rebalanceFor        = 5 * time.Minute // how long connections are rebalanced after a backend has returned
+	maxRebalanceBacklog = 5 * time.Second // at most this many seconds' share of connections is closed at once
 
-	// rebalanceAgain is short, because clients that were started together also send their requests
+	// rebalanceRetry is short, because clients that were started together also send their requests
 	// together: a tick each second might always meet all of them at the wrong moment.
-	rebalanceAgain = 300 * time.Millisecond
+	rebalanceRetry = 300 * time.Millisecond
 )
 
 // control is the control loop. It reacts to changes of the source, failed connections, Reload
@@ -52,7 +52,7 @@ func (b *Balancer) control(ctx context.Context) error {
 			owed = b.rebalance(now, owed)
 		}
 		if again = nil; owed > 0 {
-			again = time.After(rebalanceAgain)
+			again = time.After(rebalanceRetry)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func (b *Balancer) refresh(now time.Time) {
 	b.tellServing(now)
 	b.cutHanging(now)
 	b.doubtNames(now)
-	b.noteNews(now)
+	b.noteChanges(now)
 }
 
 // tellServing logs when the last usable backend is lost, and when there is one again.
@@ -223,7 +223,7 @@ func (b *Balancer) review(now time.Time) {
 		if !m.fails(now, b.mayBeQuiet(now)) || !m.usable(now) {
 			continue
 		}
-		m.distrust = min(max(2*m.distrust, distrustFirst), distrustMost)
+		m.distrust = min(max(2*m.distrust, minDistrust), maxDistrust)
 		m.distrustedAt, m.distrustedUntil = now, now.Add(m.distrust)
 		b.log.Warn("backend fails connections although its probes succeed", "backend", m.backend.Name, "for", m.distrust)
 	}
@@ -240,7 +240,7 @@ func (b *Balancer) age(now time.Time) {
 			m.distrustedAt = time.Time{}
 			b.log.Info("backend is trusted again", "backend", m.backend.Name)
 		}
-		if broken, silent := m.target.Streak(); broken+silent == 0 && now.Sub(m.distrustedUntil) > distrustMost {
+		if broken, silent := m.target.Streak(); broken+silent == 0 && now.Sub(m.distrustedUntil) > maxDistrust {
 			m.distrust = 0
 		}
 		if m.removed.IsZero() {
@@ -280,7 +280,7 @@ func (b *Balancer) rebalance(now time.Time, since time.Duration) (owed time.Dura
 	if b.cfg.Algorithm == pool.LocalFirst {
 		loads = pool.PreferLocal(loads)
 	}
-	since = min(since, mostOwed)
+	since = min(since, maxRebalanceBacklog)
 	due, ended := 0, 0
 	for i, n := range pool.Surplus(loads, b.cfg.Rebalance*since.Seconds()) {
 		if n > 0 {

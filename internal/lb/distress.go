@@ -21,18 +21,18 @@ const (
 	distressGreeting = "GET /hactl/distress HTTP/1.0\r\n\r\n"
 	distressCall     = "cut off\n"
 
-	// distressLasts is how long a call counts. After that, /readyz says the same.
-	distressLasts = 3 * time.Second
+	// distressTTL is how long a call counts. After that, /readyz says the same.
+	distressTTL = 3 * time.Second
 
-	followAgain    = 2 * time.Second
-	followStranger = 5 * time.Minute // after any other answer, which has cost the API server a line in its log
+	followRetry            = 2 * time.Second
+	followRetryUnsupported = 5 * time.Minute // after any other answer, which has cost the API server a line in its log
 )
 
 // callIfCutOff is called when a backend has been silent for that long. If this is a master that reaches
 // no other one, it tells the balancers that follow it. The caller holds mu.
 func (b *Balancer) callIfCutOff(silent time.Duration, now time.Time) {
 	// TCP has repeated the probe by then.
-	if !b.cfg.Master || silent < b.cfg.Check.Timeout*2/5 || now.Sub(b.called) < 2*distressLasts {
+	if !b.cfg.Master || silent < b.cfg.Check.Timeout*2/5 || now.Sub(b.called) < 2*distressTTL {
 		return
 	}
 	news := false // one of the others has answered since the last call
@@ -60,13 +60,13 @@ func (b *Balancer) hearDistress(ctx context.Context, m *member, address string) 
 	}
 	door := netip.AddrPortFrom(at.Addr(), uint16(b.cfg.MastersPort)).String()
 	for {
-		pause := followAgain
+		pause := followRetry
 		switch awaitCall(ctx, door) {
 		case distressCall:
 			b.heardDistress(m)
 		case "":
 		default:
-			pause = followStranger
+			pause = followRetryUnsupported
 		}
 		if !sleep.For(ctx, beat.Pause(pause)) {
 			return
@@ -76,7 +76,7 @@ func (b *Balancer) hearDistress(ctx context.Context, m *member, address string) 
 
 // awaitCall greets the balancer at address, and returns the beginning of what it says; empty: nothing.
 func awaitCall(ctx context.Context, address string) string {
-	d := net.Dialer{Timeout: followAgain, KeepAlive: 5 * time.Second} // finds a master that has rebooted
+	d := net.Dialer{Timeout: followRetry, KeepAlive: 5 * time.Second} // finds a master that has rebooted
 	c, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return ""
@@ -103,4 +103,4 @@ func (b *Balancer) heardDistress(m *member) {
 }
 
 // calls reports whether m's master has just said that it is cut off.
-func (m *member) calls(now time.Time) bool { return now.Sub(m.called) < distressLasts }
+func (m *member) calls(now time.Time) bool { return now.Sub(m.called) < distressTTL }

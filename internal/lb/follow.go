@@ -110,7 +110,7 @@ type refusal struct {
 func (b *Balancer) admit(ctx context.Context, list []Backend, force bool) error {
 	r := &b.refused
 	if !slices.Equal(list, r.list) || force {
-		*r = refusal{list: list, pause: backoff.Backoff{Base: lookUpAgain, Max: b.cfg.ResolveEvery}}
+		*r = refusal{list: list, pause: backoff.Backoff{Base: lookUpRetry, Max: b.cfg.ResolveEvery}}
 	}
 	if r.err != nil && time.Now().Before(r.until) {
 		return r.err

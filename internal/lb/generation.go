@@ -25,7 +25,7 @@ type savedGenerations struct {
 
 // generations is the balancer's part of this. Balancer.mu guards it.
 type generations struct {
-	own   pool.Allegiance
+	own   pool.GenerationChoice
 	told  bool // own is from Config.Generation
 	saved savedGenerations
 }
@@ -43,7 +43,7 @@ func (b *Balancer) recallGenerations() {
 	if err != nil || saved.Source != b.cfg.SourceName {
 		return
 	}
-	b.generations = generations{own: pool.Allegiance{Generation: saved.Generation, Chosen: true}, saved: saved}
+	b.generations = generations{own: pool.GenerationChoice{Generation: saved.Generation, Chosen: true}, saved: saved}
 	for key, m := range b.members {
 		m.generation, m.sighted = saved.Backends[key]
 	}
@@ -56,7 +56,7 @@ func (b *Balancer) followGeneration() {
 	b.mu.Lock()
 	g := &b.generations
 	if g.told = told; told {
-		g.own = pool.Allegiance{Generation: own, Chosen: true}
+		g.own = pool.GenerationChoice{Generation: own, Chosen: true}
 	}
 	b.refresh(time.Now())
 	now := savedGenerations{Source: b.cfg.SourceName, Generation: g.own.Generation, Backends: map[string]string{}}

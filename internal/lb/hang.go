@@ -9,7 +9,7 @@ import (
 
 // A backend that hangs sends nothing at all, neither to its probes nor to its clients. One whose
 // etcd hangs answers its probes, but not its clients' requests. Their connections are reset, in
-// the second case after stuckMost, so that the clients reconnect instead of waiting. This
+// the second case after stuckTimeout, so that the clients reconnect instead of waiting. This
 // happens only once another backend has answered a probe since the hang began. If all backends
 // seem to hang, the fault may be ours, and a reset would not help anybody. Nor would it while they are
 // overloaded (overload.go).
@@ -54,7 +54,7 @@ func (m *member) hangsSince() time.Time {
 // stuckTooLong reports whether m's etcd has not answered it for so long that m's connections
 // should be reset.
 func (m *member) stuckTooLong(now time.Time) bool {
-	return m.health.State != pool.Ready && !m.stuckSince.IsZero() && now.Sub(m.stuckSince) > stuckMost
+	return m.health.State != pool.Ready && !m.stuckSince.IsZero() && now.Sub(m.stuckSince) > stuckTimeout
 }
 
 // A usable backend is declared hung before Check.Timeout is over if all of this is true:
@@ -65,11 +65,11 @@ func (m *member) stuckTooLong(now time.Time) bool {
 //
 // That can be wrong: its machine may only have paused for half a second. So only one backend at a time
 // is judged early, until its probe has ended. If the probe was answered after all, the balancer waits
-// for the full Check.Timeout during the next patientFor.
+// for the full Check.Timeout during the next earlyJudgementPause.
 
 const (
-	earlyQuestions = 2 // requests that the backend has not answered
-	patientFor     = 10 * time.Minute
+	earlyQuestions      = 2 // requests that the backend has not answered
+	earlyJudgementPause = 10 * time.Minute
 )
 
 // doubt is what is known of a backend that answers neither a probe nor a follow-up request.
@@ -128,8 +128,8 @@ func (b *Balancer) learn(m *member, r probe.Result, now time.Time) {
 	}
 	m.early = false
 	if answered := r.Answer == pool.OK || r.Answer == pool.Red; answered && now.Sub(m.silentSince) < b.cfg.Check.Timeout {
-		b.patient = now.Add(patientFor)
-		b.log.Info("backend did not hang, it was only slow; for a while only the check timeout counts", "backend", m.backend.Name, "for", patientFor)
+		b.patient = now.Add(earlyJudgementPause)
+		b.log.Info("backend did not hang, it was only slow; for a while only the check timeout counts", "backend", m.backend.Name, "for", earlyJudgementPause)
 	}
 }
 

@@ -134,9 +134,9 @@ func TestShortTroubleWithEtcdCutsNothing(t *testing.T) {
 		since time.Duration // zero: its etcd answers
 		want  bool
 	}{
-		"for long":                     {pool.Draining, stuckMost + time.Millisecond, true},
-		"for a moment":                 {pool.Draining, stuckMost / 2, false},
-		"one probe only":               {pool.Ready, stuckMost + time.Millisecond, false},
+		"for long":                     {pool.Draining, stuckTimeout + time.Millisecond, true},
+		"for a moment":                 {pool.Draining, stuckTimeout / 2, false},
+		"one probe only":               {pool.Ready, stuckTimeout + time.Millisecond, false},
 		"it is draining, etcd is fine": {pool.Draining, 0, false},
 	} {
 		m := &member{}

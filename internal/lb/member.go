@@ -139,13 +139,13 @@ func (m *member) hostName() string {
 func (m *member) key() string { return m.listed + " " + m.backend.Address }
 
 const (
-	distrustFirst  = 5 * time.Second
-	distrustMost   = time.Minute
+	minDistrust    = 5 * time.Second
+	maxDistrust    = time.Minute
 	distrustStreak = 3
-	// stuckMost is how long a backend whose etcd does not answer keeps its connections. On a busy
+	// stuckTimeout is how long a backend whose etcd does not answer keeps its connections. On a busy
 	// machine, an API server needs more than a second until it uses another member instead of one
 	// that was killed, and the requests that wait for that succeed.
-	stuckMost = 2 * time.Second
+	stuckTimeout = 2 * time.Second
 	// steadyAfter is how long a backend must have been ready to be a reason to reset connections of
 	// others.
 	steadyAfter = time.Second

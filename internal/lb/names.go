@@ -16,7 +16,7 @@ import (
 
 const (
 	lookUpTimeout = 3 * time.Second
-	lookUpAgain   = time.Second // pause after a failure; doubled each time up to ResolveEvery
+	lookUpRetry   = time.Second // pause after a failure; doubled each time up to ResolveEvery
 	// maxMissed is the number of answers in a row that may leave an address out before it is dropped.
 	// Round-robin name servers leave some addresses out of each answer.
 	maxMissed = 3
@@ -38,7 +38,7 @@ func (n *name) plan(now time.Time, failed bool, every time.Duration) {
 		n.again, n.next = 0, now.Add(every)
 		return
 	}
-	n.again = min(max(2*n.again, lookUpAgain), every)
+	n.again = min(max(2*n.again, lookUpRetry), every)
 	n.next = now.Add(n.again)
 }
 

@@ -420,14 +420,14 @@ func TestLookUpsAreNeverTooMany(t *testing.T) {
 	now := time.Now()
 	for i := range 200 {
 		n.plan(now, true, every)
-		if d := n.next.Sub(now); d != min(lookUpAgain<<min(i, 10), every) {
+		if d := n.next.Sub(now); d != min(lookUpRetry<<min(i, 10), every) {
 			t.Fatalf("pause %v after %d failures", d, i+1)
 		}
 	}
 	if n.plan(now, false, every); n.next.Sub(now) != every {
 		t.Errorf("after an answer: %v", n.next.Sub(now))
 	}
-	if n.plan(now, true, every); n.next.Sub(now) != lookUpAgain {
+	if n.plan(now, true, every); n.next.Sub(now) != lookUpRetry {
 		t.Errorf("after another failure: %v", n.next.Sub(now))
 	}
 }

@@ -26,7 +26,7 @@ func TestRebalancingMakesUpForWhatItSpared(t *testing.T) {
 	}
 	s[1].start()
 	r.until("b", "ready")
-	for since, want := range map[time.Duration]time.Duration{2 * time.Second: 2 * time.Second, time.Hour: mostOwed} {
+	for since, want := range map[time.Duration]time.Duration{2 * time.Second: 2 * time.Second, time.Hour: maxRebalanceBacklog} {
 		if owed := r.rebalance(time.Now(), since); owed != want {
 			t.Errorf("after %v without an end %v are owed, want %v", since, owed, want)
 		}

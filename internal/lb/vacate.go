@@ -21,32 +21,32 @@ const WhyStopping = "stopping"
 const (
 	// stopLag is how much later than hactl-vip the API server may be told to stop.
 	stopLag = 200 * time.Millisecond
-	// goodbyeMost limits the wait for it. New clients wait meanwhile, and client-go gives up after 30 s.
-	goodbyeMost = 10 * time.Second
+	// maxGoawayWait limits the wait for it. New clients wait meanwhile, and client-go gives up after 30 s.
+	maxGoawayWait = 10 * time.Second
 	// lastStreams is how long connections are awaited after its GOAWAY. Logs and shells never end.
 	lastStreams = 2 * time.Second
 
-	// unreachableLeast is how long a machine must not have acknowledged a probe: TCP has repeated it by then.
-	unreachableLeast = 250 * time.Millisecond
+	// minUnreachable is how long a machine must not have acknowledged a probe: TCP has repeated it by then.
+	minUnreachable = 250 * time.Millisecond
 
 	// vacateAnswer is how long a balancer may take to begin. One that hangs must not keep the addresses.
-	vacateAnswer = time.Second
-	vacateMost   = goodbyeMost + dataplane.VacateMost + time.Second
+	vacateAnswer  = time.Second
+	maxVacateTime = maxGoawayWait + dataplane.MaxVacateTime + time.Second
 	// vacateHold limits how long new clients are held back, in case the caller hangs.
-	vacateHold = vacateMost + 5*time.Second
+	vacateHold = maxVacateTime + 5*time.Second
 )
 
-// goodbye is what is known of the own API server. Its times count from the start of vacating.
-type goodbye struct {
+// goawayState is what is known of the own API server. Its times count from the start of vacating.
+type goawayState struct {
 	answer pool.Answer   // of its last probe
 	probed time.Duration // when that was sent
 	gone   time.Duration // when it was first found not to listen
 }
 
 // awaited reports whether the API server may be about to end its connections.
-func (g goodbye) awaited(now time.Duration) bool {
+func (g goawayState) awaited(now time.Duration) bool {
 	switch {
-	case now >= goodbyeMost:
+	case now >= maxGoawayWait:
 		return false
 	case g.answer == pool.Gone: // it closes its listener, and sends GOAWAY
 		return now < g.gone+lastStreams
@@ -75,7 +75,7 @@ func (b *Balancer) noteHome(now time.Time) {
 
 // awaitedHome returns the function that tells dataplane.Engine.Vacate whom to wait for, from now on.
 func (b *Balancer) awaitedHome() func() *dataplane.Target {
-	began, kicked, g := time.Now(), false, goodbye{}
+	began, kicked, g := time.Now(), false, goawayState{}
 	return func() *dataplane.Target {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -122,7 +122,7 @@ func (b *Balancer) cutOff(now time.Time) (cut bool) {
 	defer b.mu.Unlock()
 	for _, m := range b.members {
 		if m.backend.Name != b.cfg.Name && m.removed.IsZero() {
-			if m.path.Unreachable(now) < unreachableLeast {
+			if m.path.Unreachable(now) < minUnreachable {
 				return false
 			}
 			cut = true
@@ -161,7 +161,7 @@ func (c *Client) Vacate(ctx context.Context) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("balancer at %s: %s", c.path, resp.Status)
 	}
-	limit.Reset(vacateMost)
+	limit.Reset(maxVacateTime)
 	if _, err := io.ReadFull(resp.Body, make([]byte, 1)); err != nil {
 		return fmt.Errorf("balancer at %s: wait for its connections: %w", c.path, err)
 	}

@@ -121,36 +121,36 @@ func TestVacateLeavesConnectionsToAStoppingAPIServer(t *testing.T) {
 
 func TestGoodbyeMutants(t *testing.T) {
 	const s = time.Second
-	broken := func(awaited func(goodbye, time.Duration) bool) string {
+	broken := func(awaited func(goawayState, time.Duration) bool) string {
 		for rule, c := range map[string]struct {
-			goodbye
+			goawayState
 			now  time.Duration
 			want bool
 		}{
-			"a probe from before the move says nothing": {goodbye{answer: pool.OK, probed: -s}, s, true},
-			"a server that stays is not awaited":        {goodbye{answer: pool.OK, probed: s}, s, false},
-			"nor one that hangs":                        {goodbye{answer: pool.Silent, probed: s}, 2 * s, false},
-			"one that stops is awaited":                 {goodbye{answer: pool.Red, probed: s}, 4 * s, true},
-			"but not forever":                           {goodbye{answer: pool.Red, probed: 20 * s}, 20 * s, false},
-			"its last requests are awaited":             {goodbye{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 5 * s, true},
-			"a shell is not":                            {goodbye{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 7 * s, false},
+			"a probe from before the move says nothing": {goawayState{answer: pool.OK, probed: -s}, s, true},
+			"a server that stays is not awaited":        {goawayState{answer: pool.OK, probed: s}, s, false},
+			"nor one that hangs":                        {goawayState{answer: pool.Silent, probed: s}, 2 * s, false},
+			"one that stops is awaited":                 {goawayState{answer: pool.Red, probed: s}, 4 * s, true},
+			"but not forever":                           {goawayState{answer: pool.Red, probed: 20 * s}, 20 * s, false},
+			"its last requests are awaited":             {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 5 * s, true},
+			"a shell is not":                            {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 7 * s, false},
 		} {
-			if awaited(c.goodbye, c.now) != c.want {
+			if awaited(c.goawayState, c.now) != c.want {
 				return rule
 			}
 		}
 		return ""
 	}
-	if rule := broken(goodbye.awaited); rule != "" {
+	if rule := broken(goawayState.awaited); rule != "" {
 		t.Errorf("broken: %s", rule)
 	}
-	for name, change := range map[string]func(*goodbye, *time.Duration){
-		"an old probe counts":       func(g *goodbye, _ *time.Duration) { g.probed = s },
-		"a stopping server stays":   func(g *goodbye, _ *time.Duration) { g.answer = pool.OK },
-		"GOAWAY ends every request": func(g *goodbye, _ *time.Duration) { g.gone = -lastStreams },
-		"time stands still":         func(_ *goodbye, now *time.Duration) { *now = 0 },
+	for name, change := range map[string]func(*goawayState, *time.Duration){
+		"an old probe counts":       func(g *goawayState, _ *time.Duration) { g.probed = s },
+		"a stopping server stays":   func(g *goawayState, _ *time.Duration) { g.answer = pool.OK },
+		"GOAWAY ends every request": func(g *goawayState, _ *time.Duration) { g.gone = -lastStreams },
+		"time stands still":         func(_ *goawayState, now *time.Duration) { *now = 0 },
 	} {
-		if broken(func(g goodbye, now time.Duration) bool { change(&g, &now); return g.awaited(now) }) == "" {
+		if broken(func(g goawayState, now time.Duration) bool { change(&g, &now); return g.awaited(now) }) == "" {
 			t.Errorf("not caught: %s", name)
 		}
 	}

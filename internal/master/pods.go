@@ -17,7 +17,7 @@ func (h *Host) Pod(name string, command ...string) staticpod.Pod {
 	return staticpod.Pod{Layout: h.layout, Podmaster: h.programs.Podmaster, Name: name, Command: command, Image: images.Pause}
 }
 
-// Supervised returns a service as the configuration's supervisor runs it. With the kubelet, a stand-in
+// Supervised returns a service as the configuration's supervisor runs it. With the kubelet, a wrapper
 // takes the place of each of Kubernetes' components. Their requests are kubeadm's.
 func (h *Host) Supervised(s units.Service) units.Service {
 	name := strings.TrimPrefix(s.Name, Podmaster)
@@ -37,7 +37,7 @@ func (h *Host) Supervised(s units.Service) units.Service {
 	default: // a user's singleton with the API server's name
 		return s
 	}
-	s.Exec = slices.Concat(s.Exec[:at], pod.StandIn())
+	s.Exec = slices.Concat(s.Exec[:at], pod.Wrapper())
 	s.Writes = slices.Concat(s.Writes, []string{h.layout.Run(), staticpod.Manifests(h.layout)})
 	return s
 }

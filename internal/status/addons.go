@@ -11,8 +11,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// AddonPatience is how long an add-on may be pending or being removed before that is a warning.
-const AddonPatience = 5 * time.Minute
+// AddonPendingLimit is how long an add-on may be pending or being removed before that is a warning.
+const AddonPendingLimit = 5 * time.Minute
 
 // addonGrace is how long an essential add-on may fail before it degrades the cluster: one error of an API
 // server fails it until the next pass.
@@ -77,7 +77,7 @@ func (j *judge) addons() {
 	}
 	for _, a := range j.r.Addons {
 		object, hint := "addon:"+a.Name, j.hint.anywhere("addon ls "+a.Name)
-		late := !a.Since.IsZero() && j.r.Time.Sub(a.Since) > AddonPatience
+		late := !a.Since.IsZero() && j.r.Time.Sub(a.Since) > AddonPendingLimit
 		switch {
 		case a.State == addons.Failed:
 			j.add(a.level(j.r.Time), CodeAddonFailed, object, hint, "add-on %s cannot be applied%s", a.Name, because(a.Message))

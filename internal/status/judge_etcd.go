@@ -101,8 +101,8 @@ func (j *judge) alarms() {
 // alarm automatically; package upkeep has the rule.
 const winnable = 0.8
 
-// roomWithin is how long the agents take to drop what etcd keeps of the past.
-const roomWithin = 2 * time.Minute
+// compactionGrace is how long the agents take to drop what etcd keeps of the past.
+const compactionGrace = 2 * time.Minute
 
 // OutOfSpace reports whether there is an alarm about a full database.
 func (e *Etcd) OutOfSpace() bool {
@@ -115,7 +115,7 @@ func (j *judge) noSpace(who string) {
 	fullOfData := slices.ContainsFunc(e.Members, func(m Member) bool { return e.Quota > 0 && float64(m.DBInUse) >= winnable*float64(e.Quota) })
 	since := j.r.Since(Reason{Code: CodeEtcdUsage, Object: "etcd"})
 	switch {
-	case fullOfData && !since.IsZero() && j.r.Time.Sub(since) > roomWithin:
+	case fullOfData && !since.IsZero() && j.r.Time.Sub(since) > compactionGrace:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd usage"),
 			"etcd refuses every write: its database is full (alarm NOSPACE of %s). Delete something, and hactl clears the alarm", who)
 	case fullOfData:

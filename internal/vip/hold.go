@@ -14,8 +14,8 @@ const (
 	// holdFor is how long the addresses stay after an answered renewal was sent. The lease lasts longer,
 	// so after a short stall of etcd they return to the same master, whose connections continue.
 	holdFor = 1500 * time.Millisecond
-	// abandonMost is how much longer they stay, so that the balancer can reset their connections.
-	abandonMost = 200 * time.Millisecond
+	// maxAbandonTime is how much longer they stay, so that the balancer can reset their connections.
+	maxAbandonTime = 200 * time.Millisecond
 	// putEvery is the shortest pause between two renewals of their lifetime. The shortest lifetime is a second.
 	putEvery = 400 * time.Millisecond
 	// The pause between two runs of the hook take doubles from the first to the last. They never end, because
@@ -134,7 +134,7 @@ func (k *Keeper) vacate(leased context.Context) {
 
 // abandon must come before the addresses go. Afterwards no reset can be sent, and watches would hang.
 func (k *Keeper) abandon(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, abandonMost)
+	ctx, cancel := context.WithTimeout(ctx, maxAbandonTime)
 	defer cancel()
 	if err := k.cfg.Balancer.Abandon(ctx); err != nil {
 		k.cfg.Logger.Warn("connections to the virtual IP may hang", "err", err)

@@ -32,8 +32,8 @@ type round struct {
 	asked, claimed bool  // there was a question; it was answered
 }
 
-// hearing is what a candidate has heard of the address during another master's lease.
-type hearing struct {
+// observations is what a candidate has heard of the address during another master's lease.
+type observations struct {
 	token, beat int64
 	heard       bool // the address has answered a ping during this lease
 	missed      int  // pings since the last answer
@@ -42,9 +42,9 @@ type hearing struct {
 }
 
 // after adds a round.
-func (h hearing) after(r round) hearing {
+func (h observations) after(r round) observations {
 	if r.token != h.token || r.pinged {
-		h = hearing{token: r.token, heard: r.pinged, rest: h.rest}
+		h = observations{token: r.token, heard: r.pinged, rest: h.rest}
 	}
 	if !r.pinged {
 		h.missed++
@@ -60,12 +60,12 @@ func (h hearing) after(r round) hearing {
 }
 
 // asks reports whether a question goes with the next ping, which may be the last one that silence needs.
-func (h hearing) asks() bool {
+func (h observations) asks() bool {
 	return h.heard && h.missed >= silentAfter-1 && !h.unclaimed && h.rest == 0
 }
 
 // silent returns the lease's token if its address has stopped answering, else 0.
-func (h hearing) silent() int64 {
+func (h observations) silent() int64 {
 	if h.heard && h.missed >= silentAfter && h.unclaimed {
 		return h.token
 	}
@@ -74,7 +74,7 @@ func (h hearing) silent() int64 {
 
 // witness keeps k.silent up to date until ctx ends.
 func (k *Keeper) witness(ctx context.Context) {
-	var h hearing
+	var h observations
 	// The first ping makes the kernel resolve the address. The holder should not have to answer that in the
 	// second of its first announcement.
 	wait := link.Pause
@@ -82,7 +82,7 @@ func (k *Keeper) witness(ctx context.Context) {
 		if k.awaitOthersLease(ctx); !sleep.For(ctx, wait) {
 			return
 		}
-		h, wait = hearing{rest: h.rest}, 0
+		h, wait = observations{rest: h.rest}, 0
 		if err := k.listen(ctx, &h); err != nil {
 			k.cfg.Logger.Debug("the holder cannot be heard", "err", err)
 			sleep.For(ctx, retryAfter)
@@ -91,7 +91,7 @@ func (k *Keeper) witness(ctx context.Context) {
 }
 
 // listen pings the first address while another master has the lease.
-func (k *Keeper) listen(ctx context.Context, h *hearing) error {
+func (k *Keeper) listen(ctx context.Context, h *observations) error {
 	defer k.silent.Set(0)
 	defer k.hears.Store(false)
 	l, err := k.cfg.Places[0].Find()

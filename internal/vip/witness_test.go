@@ -16,7 +16,7 @@ import (
 // hear plays a story, and returns what was heard and the rounds that had a question. In the story, y is a
 // round with answers, n one without, and a one in which only a question is answered. In an A, the lease is
 // also renewed. | begins another lease.
-func hear(story string, after func(hearing, round) hearing) (h hearing, questions []int) {
+func hear(story string, after func(observations, round) observations) (h observations, questions []int) {
 	r := round{token: 1}
 	for i, c := range story {
 		switch c {
@@ -36,7 +36,7 @@ func hear(story string, after func(hearing, round) hearing) (h hearing, question
 }
 
 // misheard returns a story that after gets wrong.
-func misheard(after func(hearing, round) hearing) string {
+func misheard(after func(observations, round) observations) string {
 	for story, want := range map[string]bool{
 		"ynnn": true, "ynn": false, "ynnynn": false, "ynnny": false,
 		"nnnnnn": false, // pings may be filtered
@@ -53,16 +53,16 @@ func misheard(after func(hearing, round) hearing) string {
 }
 
 func TestSilenceMutants(t *testing.T) {
-	if story := misheard(hearing.after); story != "" {
+	if story := misheard(observations.after); story != "" {
 		t.Errorf("misheard: %s", story)
 	}
-	for name, change := range map[string]func(h *hearing, r *round){
-		"one lost answer is silence":    func(h *hearing, r *round) { h.missed, r.asked = silentAfter, true },
-		"a holder need not have spoken": func(h *hearing, _ *round) { h.heard = true },
-		"all holders are the same one":  func(h *hearing, r *round) { h.token = r.token },
-		"unanswered pings are enough":   func(_ *hearing, r *round) { r.claimed = false },
+	for name, change := range map[string]func(h *observations, r *round){
+		"one lost answer is silence":    func(h *observations, r *round) { h.missed, r.asked = silentAfter, true },
+		"a holder need not have spoken": func(h *observations, _ *round) { h.heard = true },
+		"all holders are the same one":  func(h *observations, r *round) { h.token = r.token },
+		"unanswered pings are enough":   func(_ *observations, r *round) { r.claimed = false },
 	} {
-		mutant := func(h hearing, r round) hearing {
+		mutant := func(h observations, r round) observations {
 			change(&h, &r)
 			return h.after(r)
 		}
@@ -77,7 +77,7 @@ func TestQuestionsAreRare(t *testing.T) {
 		strings.Repeat("y", 100): 0, strings.Repeat("yn", 100): 0, strings.Repeat("A", 100): 0,
 		"y" + strings.Repeat("n", 100): 1, "y" + strings.Repeat("A", 100): 1,
 	} {
-		if _, questions := hear(story, hearing.after); len(questions) != want {
+		if _, questions := hear(story, observations.after); len(questions) != want {
 			t.Errorf("%s: questions in the rounds %v, want %d", story, questions, want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestQuestionsAreRare(t *testing.T) {
 	for i := range story {
 		story[i] = "ynnaaA"[random.IntN(6)]
 	}
-	_, questions := hear(string(story), hearing.after)
+	_, questions := hear(string(story), observations.after)
 	if len(questions) < 100 {
 		t.Fatalf("only %d questions", len(questions))
 	}

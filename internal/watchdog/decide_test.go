@@ -220,7 +220,7 @@ func TestTurnsSayWhen(t *testing.T) {
 			t.Errorf("%v into the round: wait %v, want %v", into, got, want)
 		}
 	}
-	if _, err := (Turns{Index: 0, Masters: 1}).Permit(t.Context(), Ask{Unit: "u"}); err != nil {
+	if _, err := (Turns{Index: 0, Masters: 1}).Permit(t.Context(), RestartRequest{Unit: "u"}); err != nil {
 		t.Errorf("alone: %v", err)
 	}
 }

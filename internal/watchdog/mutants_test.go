@@ -232,7 +232,7 @@ func TestMutantThatWaitsForThePermitIsCaught(t *testing.T) {
 		w.decide = func(p Policy, h History, now time.Time) Action {
 			a := decide(p, h, now)
 			if a.Kind == Restart {
-				_, _ = w.permit(context.Background(), Ask{Unit: "kube-apiserver"})
+				_, _ = w.permit(context.Background(), RestartRequest{Unit: "kube-apiserver"})
 			}
 			return a
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Ask is a request for a restart.
-type Ask struct {
+// RestartRequest is a request for a restart.
+type RestartRequest struct {
 	Unit   string
 	Reason Reason
 	// Gentle means that the unit works, so the restart can wait (Leak).
@@ -18,7 +18,7 @@ type Ask struct {
 // Permit returns an error if a unit may not be restarted now. Otherwise release, which may be
 // nil, is called when the restart is over. It should return within a few seconds. If it does
 // not, the restart is refused and requested again later.
-type Permit func(ctx context.Context, ask Ask) (release func(), err error)
+type Permit func(ctx context.Context, ask RestartRequest) (release func(), err error)
 
 // Turns is the rule while the masters cannot ask each other. The wall clock is divided into
 // slots, and each master begins restarts only in the first half of its own. No two masters
@@ -32,7 +32,7 @@ type Turns struct {
 }
 
 // Permit implements the type Permit.
-func (t Turns) Permit(context.Context, Ask) (release func(), err error) {
+func (t Turns) Permit(context.Context, RestartRequest) (release func(), err error) {
 	if wait := t.wait(time.Now()); wait > 0 {
 		return nil, fmt.Errorf("it is another master's time slot; ours begins in %v", wait.Round(time.Second))
 	}

@@ -22,7 +22,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 	why := w.decide(w.cfg.Policy, t.history, time.Now())
 	w.mu.Unlock()
 	gentle := why.Reason == Leak
-	release, err := w.permit(ctx, Ask{Unit: t.Unit, Reason: why.Reason, Gentle: gentle})
+	release, err := w.permit(ctx, RestartRequest{Unit: t.Unit, Reason: why.Reason, Gentle: gentle})
 	now := time.Now()
 	w.mu.Lock()
 	if err != nil {
@@ -60,7 +60,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 }
 
 // permit asks Config.Permit. If that hangs, the permit is refused. release may be nil.
-func (w *Watchdog) permit(ctx context.Context, ask Ask) (release func(), err error) {
+func (w *Watchdog) permit(ctx context.Context, ask RestartRequest) (release func(), err error) {
 	if w.cfg.Permit == nil {
 		return nil, nil // there is nothing to release
 	}

@@ -249,7 +249,7 @@ func (w *world) uses(pid int) Usage {
 	return Usage{Memory: 1 << 30}
 }
 
-func (w *world) permit(ctx context.Context, _ Ask) (func(), error) {
+func (w *world) permit(ctx context.Context, _ RestartRequest) (func(), error) {
 	w.mu.Lock()
 	says := w.permits
 	w.mu.Unlock()

@@ -136,8 +136,8 @@ func (w *Watchdog) setSick(checked map[string]string) {
 	}
 }
 
-// kept is the content of Config.StateFile.
-type kept struct {
+// savedState is the content of Config.StateFile.
+type savedState struct {
 	Pauses   map[string]Pause       `json:"pauses,omitempty"`
 	Restarts map[string][]time.Time `json:"restarts"`
 }
@@ -157,7 +157,7 @@ func (w *Watchdog) save() error {
 	w.saving.Lock()
 	defer w.saving.Unlock()
 	w.mu.Lock()
-	k := kept{Pauses: maps.Clone(w.pauses), Restarts: map[string][]time.Time{}}
+	k := savedState{Pauses: maps.Clone(w.pauses), Restarts: map[string][]time.Time{}}
 	for _, t := range w.targets {
 		if len(t.history.Restarts) > 0 {
 			k.Restarts[t.Unit] = t.history.Restarts
@@ -175,7 +175,7 @@ func (w *Watchdog) load() {
 	if w.cfg.StateFile == "" {
 		return
 	}
-	k, err := readKept(w.cfg.StateFile)
+	k, err := readSavedState(w.cfg.StateFile)
 	if err != nil {
 		w.log.Error("the watchdog's state is lost", "err", err)
 	}
@@ -187,17 +187,17 @@ func (w *Watchdog) load() {
 	}
 }
 
-func readKept(path string) (kept, error) {
+func readSavedState(path string) (savedState, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return kept{}, nil
+		return savedState{}, nil
 	}
 	if err != nil {
-		return kept{}, err
+		return savedState{}, err
 	}
-	var k kept
+	var k savedState
 	if err := json.Unmarshal(b, &k); err != nil {
-		return kept{}, fmt.Errorf("%s: %w", path, err)
+		return savedState{}, fmt.Errorf("%s: %w", path, err)
 	}
 	for _, restarts := range k.Restarts {
 		slices.SortFunc(restarts, time.Time.Compare)

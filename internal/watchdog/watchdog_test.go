@@ -310,14 +310,14 @@ func TestDecisionsAreBounded(t *testing.T) {
 func TestLatePermitIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		released := false
-		dog, err := New(Config{Supervisor: &world{}, Permit: func(context.Context, Ask) (func(), error) {
+		dog, err := New(Config{Supervisor: &world{}, Permit: func(context.Context, RestartRequest) (func(), error) {
 			<-time.After(time.Minute)
 			return func() { released = true }, nil
 		}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := dog.permit(t.Context(), Ask{Unit: "a"}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := dog.permit(t.Context(), RestartRequest{Unit: "a"}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("permit = %v, want a deadline", err)
 		}
 		<-time.After(time.Minute)
@@ -332,7 +332,7 @@ func TestPermitIsHeldUntilTheResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{procs: map[string]Process{}, says: map[string]string{}, restart: map[string][]string{"a": {"takes", "7s"}}}
 		held := time.Duration(0)
-		dog, err := New(Config{Supervisor: w, Targets: []Target{{Unit: "a"}}, Permit: func(context.Context, Ask) (func(), error) {
+		dog, err := New(Config{Supervisor: w, Targets: []Target{{Unit: "a"}}, Permit: func(context.Context, RestartRequest) (func(), error) {
 			began := time.Now()
 			return func() { held = time.Since(began) }, nil
 		}})
@@ -387,7 +387,7 @@ func FuzzReadKept(f *testing.F) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		k, err := readKept(path)
+		k, err := readSavedState(path)
 		if err == nil {
 			h := History{Restarts: k.Restarts["a"]}
 			if n := len(h.recent(time.Hour, noon)); n > len(h.Restarts) {

@@ -51,10 +51,10 @@ func (l layers) allowed(from, to string) error {
 	return nil
 }
 
-// Test files are exempt: they may put a package together with those that use it.
-func TestImportsPointDown(t *testing.T) {
-	order := documented(t)
-	seen := 0
+// imports returns the import paths of each directory's package. Test files are left out: they
+// may put a package together with those that use it.
+func imports(t *testing.T) map[string][]string {
+	all := map[string][]string{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -76,25 +76,65 @@ func TestImportsPointDown(t *testing.T) {
 		if err != nil {
 			return err
 		}
+		pkg := filepath.ToSlash(rel)
+		paths := all[pkg]
 		for _, imp := range f.Imports {
 			p, err := strconv.Unquote(imp.Path.Value)
 			if err != nil {
 				return err
 			}
-			if to, ok := strings.CutPrefix(p, module); ok {
-				seen++
-				if err := order.allowed(filepath.ToSlash(rel), to); err != nil {
-					t.Errorf("%s: %v", path, err)
-				}
+			if !slices.Contains(paths, p) {
+				paths = append(paths, p)
 			}
 		}
+		all[pkg] = paths
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seen < 5 {
-		t.Fatalf("only %d imports of our own seen: the walk is broken", seen)
+	if len(all["cmd/hactl"]) < 5 {
+		t.Fatalf("cmd/hactl imports only %q: the walk is broken", all["cmd/hactl"])
+	}
+	return all
+}
+
+func TestImportsPointDown(t *testing.T) {
+	order := documented(t)
+	for from, paths := range imports(t) {
+		for _, p := range paths {
+			if to, ours := strings.CutPrefix(p, module); ours {
+				if err := order.allowed(from, to); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+	}
+}
+
+// All code in cmd and internal is part of a program that users run, and none of it imports what
+// only tests need.
+func TestHelpersOfTestsAreBelowTest(t *testing.T) {
+	all, linked := imports(t), map[string]bool{}
+	var link func(pkg string)
+	link = func(pkg string) {
+		linked[pkg] = true
+		for _, p := range all[pkg] {
+			if to, ours := strings.CutPrefix(p, module); ours && !linked[to] {
+				link(to)
+			}
+			if p == "testing" || strings.HasPrefix(p, "testing/") || p == "net/http/httptest" || p == "go.uber.org/goleak" {
+				t.Errorf("%s imports %s outside its tests", pkg, p)
+			}
+		}
+	}
+	link("cmd/hactl")
+	link("cmd/podmaster")
+	for pkg, paths := range all {
+		onlyDoc := len(paths) == 0
+		if strings.HasPrefix(pkg, "internal/") && !linked[pkg] && !onlyDoc {
+			t.Errorf("neither hactl nor podmaster imports %s: move it below test, or remove it", pkg)
+		}
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
 

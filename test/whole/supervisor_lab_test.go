@@ -78,7 +78,7 @@ func TestStaticPods(t *testing.T) {
 	})
 }
 
-// logPods shows the stand-ins' messages and the ends of the pods' logs, if the test has failed.
+// logPods shows the wrappers' messages and the ends of the pods' logs, if the test has failed.
 func (s site) logPods() {
 	if !s.t.Failed() {
 		return
@@ -315,9 +315,9 @@ func (s site) kubeletStopped() {
 func (s site) manifestFaults() {
 	const file = manifests + "hactl-" + apiServer + ".json"
 	for host, harm := range map[string]string{"m1": "sed -i s/--allow-privileged=true/--allow-privileged=false/ ", "m2": "rm "} {
-		pid, standIn := s.pid(host, apiServer), s.mainPID(host, apiServer)
+		pid, wrapper := s.pid(host, apiServer), s.mainPID(host, apiServer)
 		s.measure("manifest: "+strings.Fields(harm)[0], func() {
-			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; while test -e /proc/%s; do sleep 0.1; done; kill -CONT %[1]s", standIn, harm, file, pid))
+			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; while test -e /proc/%s; do sleep 0.1; done; kill -CONT %[1]s", wrapper, harm, file, pid))
 			s.replaced(host, pid)
 		})
 		s.sh(host, "grep -q allow-privileged=true "+file+" && grep -q allow-privileged=true /proc/"+s.pid(host, apiServer)+"/cmdline")

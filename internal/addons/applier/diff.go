@@ -210,7 +210,7 @@ func (p *pass) unchecked(it *item, earlier []Change) string {
 		return slices.ContainsFunc(earlier, func(c Change) bool { return c.Action != Unchanged && c.Action != Refused && is(c) })
 	}
 	switch crd := p.defines[kindOf(it.Ref)]; {
-	case it.err == nil || errors.As(it.err, new(replacement)) || errors.As(it.err, new(claimed)) || interrupted(it.err):
+	case it.err == nil || errors.As(it.err, new(replacement)) || errors.As(it.err, new(ownershipError)) || interrupted(it.err):
 	case apierrors.IsNotFound(it.err) && coming(func(c Change) bool { return c.Kind == "Namespace" && c.Name == it.Namespace && c.Action != Update }):
 		return noNamespace
 	case apierrors.IsInternalError(it.err) && strings.Contains(it.err.Error(), "failed calling webhook"):

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// patience is how long an add-on may be on its way before it is degraded.
-	patience = 5 * time.Minute
+	// progressDeadline is how long an add-on may be on its way before it is degraded.
+	progressDeadline = 5 * time.Minute
 	// maxMessage limits Status.Message, in bytes: the server may quote a whole object.
 	maxMessage = 1000
 )
@@ -180,7 +180,7 @@ func listed[T any](all []T) []T { return all[:min(len(all), addons.MaxListed)] }
 // way for too long.
 func after(last, s addons.Status, now time.Time) addons.Status {
 	underway := s.State == addons.Progressing || s.State == addons.Removing
-	if underway && (last.State == addons.Degraded || last.State == s.State && now.Sub(last.Since) > patience) {
+	if underway && (last.State == addons.Degraded || last.State == s.State && now.Sub(last.Since) > progressDeadline) {
 		s.State = addons.Degraded
 	}
 	if s.Since = last.Since; s.State != last.State {

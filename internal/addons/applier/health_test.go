@@ -23,8 +23,8 @@ func TestAfter(t *testing.T) {
 		later       time.Duration
 		want        addons.State
 	}{
-		{addons.Progressing, addons.Progressing, patience, addons.Progressing},
-		{addons.Progressing, addons.Progressing, patience + time.Second, addons.Degraded},
+		{addons.Progressing, addons.Progressing, progressDeadline, addons.Progressing},
+		{addons.Progressing, addons.Progressing, progressDeadline + time.Second, addons.Degraded},
 		{addons.Removing, addons.Removing, time.Hour, addons.Degraded},
 		{addons.Degraded, addons.Progressing, time.Second, addons.Degraded},
 		{addons.Degraded, addons.Ready, time.Second, addons.Ready},

@@ -31,10 +31,10 @@ type item struct {
 	err    error                      // why it cannot be applied; a claimed if it is somebody else's
 }
 
-// claimed is the error for an object that is somebody else's.
-type claimed string
+// ownershipError is the error for an object that is somebody else's.
+type ownershipError string
 
-func (c claimed) Error() string { return string(c) }
+func (c ownershipError) Error() string { return string(c) }
 
 // observe returns the add-on's objects in the order of applying, each with what Kubernetes has.
 func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured) ([]*item, error) {
@@ -117,14 +117,14 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 			return err // it moves here
 		}
 		if it.shared = stageOf(it.Ref) == namespaces; !it.shared {
-			return claimed("it belongs to add-on " + owner + ": remove it from one of the two")
+			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two")
 		}
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
 	case p.BuiltIn:
-		return claimed(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
+		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
 	default:
-		return claimed("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
+		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
 	}
 	return nil
 }

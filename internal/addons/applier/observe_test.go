@@ -52,7 +52,7 @@ func TestAnObjectThatExists(t *testing.T) {
 		p := &pass{Record: addons.Record{Name: "x", Spec: addons.Spec{Adopt: c.adopt}}, kube: occupied{served: kindOf(it.Ref).WithVersion("v1")}}
 		got := "merged"
 		switch err := p.read(t.Context(), it); {
-		case errors.As(err, new(claimed)):
+		case errors.As(err, new(ownershipError)):
 			got = "refused"
 		case err != nil:
 			t.Fatal(err)

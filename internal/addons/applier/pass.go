@@ -59,14 +59,14 @@ func safeRules() rules {
 		decide: decide,
 		toRecord: func(items []*item) (refs []addons.Ref) {
 			for _, it := range items {
-				if it.err == nil || errors.As(it.err, new(claimed)) { // its owner may hand it over
+				if it.err == nil || errors.As(it.err, new(ownershipError)) { // its owner may hand it over
 					refs = append(refs, it.Ref)
 				}
 			}
 			return refs
 		},
 		mayApply: func(items []*item) bool {
-			return !slices.ContainsFunc(items, func(it *item) bool { return errors.As(it.err, new(claimed)) })
+			return !slices.ContainsFunc(items, func(it *item) bool { return errors.As(it.err, new(ownershipError)) })
 		},
 		mayPrune:  func(items []*item) bool { return failure(items) == nil },
 		unusable:  func(err error) bool { return err != nil },

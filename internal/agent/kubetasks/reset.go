@@ -15,8 +15,8 @@ import (
 
 const (
 	exchangeEvery = time.Second
-	// restartWithin is more than an API server needs to finish its requests, and to start.
-	restartWithin = 3 * time.Minute
+	// restartTimeout is more than an API server needs to finish its requests, and to start.
+	restartTimeout = 3 * time.Minute
 )
 
 // CacheReset restarts the API server after this master's data was replaced, by whichever command,
@@ -37,7 +37,7 @@ func (c *CacheReset) Run(ctx context.Context) error {
 	return supervise.Every(ctx, exchangeEvery, func(ctx context.Context) error {
 		g, unknown := etcddata.ReadGeneration(state)
 		if e, ok := etcddata.LastExchange(state); ok && e != handled {
-			ctx, cancel := context.WithTimeout(ctx, restartWithin)
+			ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 			defer cancel()
 			restarted, err := master.DropCache(ctx, c.Manager, e)
 			if restarted {

@@ -10,14 +10,14 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// settleAgain is the pause between two comparisons for one alarm CORRUPT. Each reads every key.
-const settleAgain = 15 * time.Second
+// compareRetry is the pause between two comparisons for one alarm CORRUPT. Each reads every key.
+const compareRetry = 15 * time.Second
 
 // settleAlarm makes the alarm CORRUPT name the members that a majority finds damaged, so that their
 // agents replace them, and ends it if there are none. Every agent does this, because any other may be
 // down; etcd refuses all requests meanwhile, so there is no lock to take, and no client to disturb.
 func (r *Rejoiner) settleAlarm(ctx context.Context) error {
-	if time.Since(r.settled) < settleAgain {
+	if time.Since(r.settled) < compareRetry {
 		return nil
 	}
 	raised, ended, err := r.Admin.SettleCorrupt(ctx)

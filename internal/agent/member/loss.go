@@ -136,11 +136,11 @@ func successor(leader *etcdserverpb.StatusResponse, members []*etcdserverpb.Memb
 	return candidate{}, false
 }
 
-// mostBehind is how many entries a successor may lack. Writes stop while it catches up.
-const mostBehind = 1000
+// maxSuccessorLag is how many entries a successor may lack. Writes stop while it catches up.
+const maxSuccessorLag = 1000
 
 // canSucceed reports whether s is the status of a healthy voter that follows the leader closely.
 func canSucceed(s, leader *etcdserverpb.StatusResponse) bool {
 	return !s.IsLearner && len(s.Errors) == 0 && s.Leader == leader.Leader && s.Header.GetMemberId() != leader.Leader &&
-		s.RaftAppliedIndex+mostBehind >= leader.RaftAppliedIndex
+		s.RaftAppliedIndex+maxSuccessorLag >= leader.RaftAppliedIndex
 }

@@ -29,10 +29,10 @@ const (
 	// rejoinTimeout is how long one attempt may take, since other changes of members have to
 	// finish first.
 	rejoinTimeout = time.Minute
-	// doubtAgain is how long to wait after it was doubtful which member is wrong, and rebuildAgain
+	// doubtRetry is how long to wait after it was doubtful which member is wrong, and minRebuildInterval
 	// the minimum time between two rebuilds of a damaged member.
-	doubtAgain   = 30 * time.Second
-	rebuildAgain = 24 * time.Hour
+	doubtRetry         = 30 * time.Second
+	minRebuildInterval = 24 * time.Hour
 )
 
 // Rejoiner replaces this master's member by a new one with the others' data if its own is
@@ -209,11 +209,11 @@ func (r *Rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.Reported
 // was not replaced recently. After a negative result it waits for a while, since the check reads
 // every key.
 func (r *Rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
-	if time.Since(r.doubted) < doubtAgain {
+	if time.Since(r.doubted) < doubtRetry {
 		return false
 	}
 	why := "no majority confirms the damage"
-	if etcdadmin.RebuiltSince(r.Etcd, time.Now().Add(-rebuildAgain)) {
+	if etcdadmin.RebuiltSince(r.Etcd, time.Now().Add(-minRebuildInterval)) {
 		why = "it was rebuilt less than a day ago"
 	} else if r.Admin.Agree(ctx, ms, id) {
 		return true

@@ -40,27 +40,27 @@ const askTimeout = 3 * time.Second
 const sourceRendezvous = "rendezvous"
 
 // Rendezvous keeps this master's rendezvous open while there is a valid token, so that new
-// machines always find somebody. It also updates the token file according to the order in etcd.
+// machines always find somebody. It also updates the token file according to the spec in etcd.
 type Rendezvous struct {
 	Layout     layout.Layout
 	Cluster    *config.Cluster // at the start: for ports and the path of the token file
 	Self       config.Master
 	Machine    string
-	Orders     *token.Store
+	Tokens     *token.Store
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 	Now        func() time.Time
 
 	Record func(event.Event)
 
-	news    chan struct{} // has an element when an order has come
+	news    chan struct{} // has an element when a spec has come
 	foreign string        // the machines with another cluster's keys that were reported last
 
 	mu     sync.Mutex
-	order  *token.Order // the last one; nil: none has come
-	closed string       // why the rendezvous is closed; empty: it is open
-	known  bool         // closed is valid
-	stamp  string       // identifies the versions of the files from which last was made
+	spec   *token.Spec // the last one; nil: none has come
+	closed string      // why the rendezvous is closed; empty: it is open
+	known  bool        // closed is valid
+	stamp  string      // identifies the versions of the files from which last was made
 	last   rendezvous.Card
 }
 
@@ -81,7 +81,7 @@ func (m *Rendezvous) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // after a panic, too
 	m.news = make(chan struct{}, 1)
-	watch.Go(func() { m.Orders.Watch(ctx, m.receive, m.logWatchErrors()) })
+	watch.Go(func() { m.Tokens.Watch(ctx, m.receive, m.logWatchErrors()) })
 	for ctx.Err() == nil {
 		text, err := m.token()
 		if err == nil {
@@ -95,11 +95,11 @@ func (m *Rendezvous) Run(ctx context.Context) error {
 	return nil
 }
 
-// receive handles an order from etcd.
-func (m *Rendezvous) receive(o token.Order) {
+// receive handles a spec from etcd.
+func (m *Rendezvous) receive(o token.Spec) {
 	m.mu.Lock()
-	same := m.order != nil && *m.order == o
-	m.order = &o
+	same := m.spec != nil && *m.spec == o
+	m.spec = &o
 	m.mu.Unlock()
 	if !same {
 		m.Logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
@@ -148,10 +148,10 @@ func (m *Rendezvous) wait(ctx context.Context) {
 
 func (m *Rendezvous) file() string { return m.Layout.Under(m.Cluster.Token.File) }
 
-// token updates the file according to the last order, and returns the token if it is valid now.
+// token updates the file according to the last spec, and returns the token if it is valid now.
 func (m *Rendezvous) token() (string, error) {
 	m.mu.Lock()
-	order := m.order
+	order := m.spec
 	m.mu.Unlock()
 	if order != nil {
 		if err := m.apply(*order); err != nil {
@@ -165,7 +165,7 @@ func (m *Rendezvous) token() (string, error) {
 	return text, pki.TokenValid(text, m.Now())
 }
 
-func (m *Rendezvous) apply(o token.Order) error {
+func (m *Rendezvous) apply(o token.Spec) error {
 	have, err := os.ReadFile(m.file())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -329,7 +329,7 @@ func (m *Rendezvous) secrets(ctx context.Context, text string) (rendezvous.Secre
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := m.Orders.Good(ctx, text); err != nil {
+	if err := m.Tokens.Good(ctx, text); err != nil {
 		if errors.Is(err, token.ErrNotGood) {
 			return nil, err
 		}

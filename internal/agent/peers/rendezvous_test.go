@@ -86,9 +86,9 @@ func (mc *rendezvousCluster) addMaster(i int, text string) {
 	}
 	m.Machine, err = rendezvous.MachineID(l)
 	must(mc.T, err)
-	m.Orders, err = token.New(mc.etcd.Client(), key, mc.config.Name)
+	m.Tokens, err = token.New(mc.etcd.Client(), key, mc.config.Name)
 	must(mc.T, err)
-	mc.orders = m.Orders
+	mc.orders = m.Tokens
 	mc.hosts, mc.layouts, mc.logs = append(mc.hosts, m), append(mc.layouts, l), append(mc.logs, log)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -210,7 +210,7 @@ func (mc *rendezvousCluster) waitStatus(open bool, why string) {
 
 func (mc *rendezvousCluster) order(text string) {
 	mc.Helper()
-	must(mc.T, mc.orders.Put(mc.Context(), token.Order{Token: text, At: time.Now(), By: "m1"}))
+	must(mc.T, mc.orders.Put(mc.Context(), token.Spec{Token: text, At: time.Now(), By: "m1"}))
 }
 
 func TestANewMachineFindsTheAgents(t *testing.T) {

@@ -46,7 +46,7 @@ type Outsider struct {
 	Follows func() bool // reports whether its member follows a leader; nil: unknown
 
 	// Tests replace these two; nil: the real ones.
-	decide func(*outsideHistory, outsideSight, time.Time) outsideAction
+	decide func(*outsideHistory, membershipAnswer, time.Time) outsideAction
 	local  func(netip.Addr) bool // reports whether an address is this machine's
 
 	history outsideHistory
@@ -79,7 +79,7 @@ func (o *Outsider) step(ctx context.Context, now time.Time) bool {
 		return o.out // nobody has answered
 	}
 	known := collect.ReadOutside(o.Layout)
-	sight := outsideSight{
+	sight := membershipAnswer{
 		foreign: fmt.Sprintf("%x", list.Header.GetClusterId()) != in.ClusterID,
 		removed: in.State == etcddata.Removed,
 		stopped: o.out || known.Why != "",

@@ -15,8 +15,8 @@ const (
 	outsideAtStart = 10 * time.Second
 )
 
-// outsideSight is what one answer from etcd says about this machine's member.
-type outsideSight struct {
+// membershipAnswer is what one answer from etcd says about this machine's member.
+type membershipAnswer struct {
 	foreign bool // the answer came from another cluster, which says nothing about our member
 	listed  bool
 	copied  bool // the member is listed, but answers elsewhere: this machine has a copy of its disk
@@ -41,7 +41,7 @@ const (
 )
 
 // decide contains the whole rule: what to do after an answer.
-func (h *outsideHistory) decide(s outsideSight, now time.Time) outsideAction {
+func (h *outsideHistory) decide(s membershipAnswer, now time.Time) outsideAction {
 	if s.foreign {
 		return keepUnits
 	}

@@ -43,26 +43,26 @@ func TestAMachineThatIsNoMemberServesNothing(t *testing.T) {
 	}
 }
 
-type outsideRule = func(*outsideHistory, outsideSight, time.Time) outsideAction
+type outsideRule = func(*outsideHistory, membershipAnswer, time.Time) outsideAction
 
 // Each of outsideMutants is the rule without one part, which the test must detect.
 var outsideMutants = map[string]outsideRule{
-	"any cluster's list of members counts":     outsideSeeing(func(s *outsideSight) { s.foreign = false }),
-	"one answer is enough":                     outsideSeeing(func(s *outsideSight) { s.removed = true }),
-	"a copy of a member's disk is that member": outsideSeeing(func(s *outsideSight) { s.copied = false }),
+	"any cluster's list of members counts":     outsideSeeing(func(s *membershipAnswer) { s.foreign = false }),
+	"one answer is enough":                     outsideSeeing(func(s *membershipAnswer) { s.removed = true }),
+	"a copy of a member's disk is that member": outsideSeeing(func(s *membershipAnswer) { s.copied = false }),
 	"a machine that is no member goes on":      outsideWithout(stopUnits),
 	"a member again gets nothing back":         outsideWithout(startUnits),
 }
 
-func outsideSeeing(change func(*outsideSight)) outsideRule {
-	return func(h *outsideHistory, s outsideSight, now time.Time) outsideAction {
+func outsideSeeing(change func(*membershipAnswer)) outsideRule {
+	return func(h *outsideHistory, s membershipAnswer, now time.Time) outsideAction {
 		change(&s)
 		return h.decide(s, now)
 	}
 }
 
 func outsideWithout(never outsideAction) outsideRule {
-	return func(h *outsideHistory, s outsideSight, now time.Time) outsideAction {
+	return func(h *outsideHistory, s membershipAnswer, now time.Time) outsideAction {
 		if do := h.decide(s, now); do != never {
 			return do
 		}

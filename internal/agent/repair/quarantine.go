@@ -48,9 +48,9 @@ const (
 	rebootAfter = 5 * time.Minute
 	// rebootQuiet is how long no other host may reboot after that.
 	rebootQuiet = 10 * time.Minute
-	// rebootAgain is the minimum time between two reboots of one host: if one did not help, the
+	// minRebootInterval is the minimum time between two reboots of one host: if one did not help, the
 	// next will not either.
-	rebootAgain = 24 * time.Hour
+	minRebootInterval = 24 * time.Hour
 )
 
 // Drainer is what a Quarantine needs of this host's balancer.
@@ -147,7 +147,7 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 // mayReboot reports whether the host has been beyond repair for long enough. A host that has
 // recovered may still have its mark in etcd, if etcd could not be updated.
 func (s markState) mayReboot(after time.Duration, now time.Time) bool {
-	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= rebootAgain
+	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= minRebootInterval
 }
 
 // confirm reports whether an ill host that has no mark in etcd has gone on failing for markConfirm
@@ -364,7 +364,7 @@ func (q *Quarantine) tryReboot(ctx context.Context, now time.Time) {
 	err := q.Reboot(ctx)
 	if err != nil {
 		// Try again in a minute, not in a second.
-		q.state.Rebooted = now.Add(time.Minute - rebootAgain)
+		q.state.Rebooted = now.Add(time.Minute - minRebootInterval)
 		_ = q.save()
 	}
 	q.record("reboot", "", true, q.state.Mark.Reason, err)

@@ -24,8 +24,8 @@ import (
 const (
 	// checkEvery is the pause between two reads of the add-ons' records, and the limit for one.
 	checkEvery = 5 * time.Second
-	// patience is how long a task may fail before the status says so. A store that moves takes minutes.
-	patience = 5 * time.Minute
+	// failureGrace is how long a task may fail before the status says so. A store that moves takes minutes.
+	failureGrace = 5 * time.Minute
 )
 
 // Telemetry runs the tasks of the add-ons that are enabled.
@@ -128,7 +128,7 @@ func (t *Telemetry) Notices() (all []status.WatchNotice) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(t.failing)) {
-		if n := t.failing[name]; time.Since(n.Since) >= patience {
+		if n := t.failing[name]; time.Since(n.Since) >= failureGrace {
 			all = append(all, n)
 		}
 	}

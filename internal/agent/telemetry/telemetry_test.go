@@ -55,7 +55,7 @@ func TestATaskRunsWhileItsAddonIsEnabled(t *testing.T) {
 		enabled.Store(true)
 		after("enabled", time.Minute, 1, 0)
 		etcdDown.Store(true)
-		after("without etcd", patience, 1, 1)
+		after("without etcd", failureGrace, 1, 1)
 		enabled.Store(false)
 		etcdDown.Store(false)
 		after("disabled again", 0, 0, 0)

@@ -10,32 +10,32 @@ const (
 	calmAfter = 30 * time.Second
 )
 
-// wish is what should become of the units.
-type wish int
+// desiredState is what should become of the units.
+type desiredState int
 
 const (
-	leaveAlone wish = iota
+	leaveAlone desiredState = iota
 	stop
 	serve
 )
 
 // rule decides for a master that is in maintenance. Its zero value has seen nothing yet.
 type rule struct {
-	wish   wish
-	needed bool      // at the last look
-	since  time.Time // since when all looks have agreed on that
+	desired desiredState
+	needed  bool      // at the last look
+	since   time.Time // since when all looks have agreed on that
 }
 
 // next takes the result of a look, and returns the wish. It is pure.
-func (r *rule) next(needed bool, now time.Time) wish {
+func (r *rule) next(needed bool, now time.Time) desiredState {
 	if r.since.IsZero() || needed != r.needed {
 		r.needed, r.since = needed, now
 	}
 	switch lasts := now.Sub(r.since); {
 	case needed && lasts >= recallAfter:
-		r.wish = serve
-	case !needed && (r.wish != serve || lasts >= calmAfter):
-		r.wish = stop
+		r.desired = serve
+	case !needed && (r.desired != serve || lasts >= calmAfter):
+		r.desired = stop
 	}
-	return r.wish
+	return r.desired
 }

@@ -95,7 +95,7 @@ func (k *Keeper) step(ctx context.Context, now time.Time) {
 		k.looked = now
 		k.look(ctx, now)
 	}
-	k.bring(ctx, k.rule.wish, k.why)
+	k.bring(ctx, k.rule.desired, k.why)
 }
 
 // owe sets owed, and the marker. If that fails, only a restart of the agent forgets it.
@@ -157,7 +157,7 @@ func (k *Keeper) look(ctx context.Context, now time.Time) {
 
 // bring starts the jobs that fulfil a wish, and reports whether none was needed. They run simultaneously, as the
 // virtual IP's hand-over requires.
-func (k *Keeper) bring(ctx context.Context, w wish, why string) (done bool) {
+func (k *Keeper) bring(ctx context.Context, w desiredState, why string) (done bool) {
 	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	defer cancel()
 	states, err := k.Manager.Units(asked)

@@ -24,7 +24,7 @@ var stories = [][2]string{
 	{"-++----+----", "__SSSSSSSSSS"},
 }
 
-func tell(next func(*rule, bool, time.Time) wish) (wrong []string) {
+func tell(next func(*rule, bool, time.Time) desiredState) (wrong []string) {
 	for _, story := range stories {
 		r, got := &rule{}, ""
 		for i, look := range story[0] {
@@ -41,15 +41,15 @@ func TestRuleAndItsMutants(t *testing.T) {
 	for _, wrong := range tell((*rule).next) {
 		t.Error(wrong)
 	}
-	for name, mutant := range map[string]func(*rule, bool, time.Time) wish{
-		"it never serves again": func(r *rule, _ bool, now time.Time) wish { return r.next(false, now) },
-		"one look is enough": func(r *rule, needed bool, now time.Time) wish {
+	for name, mutant := range map[string]func(*rule, bool, time.Time) desiredState{
+		"it never serves again": func(r *rule, _ bool, now time.Time) desiredState { return r.next(false, now) },
+		"one look is enough": func(r *rule, needed bool, now time.Time) desiredState {
 			r.next(needed, now.Add(-recallAfter))
 			return r.next(needed, now)
 		},
-		"it withdraws again at once": func(r *rule, needed bool, now time.Time) wish {
+		"it withdraws again at once": func(r *rule, needed bool, now time.Time) desiredState {
 			if !needed {
-				r.wish = leaveAlone
+				r.desired = leaveAlone
 			}
 			return r.next(needed, now)
 		},

@@ -28,17 +28,19 @@ const (
 	removalRest = 3
 )
 
-// gentle is a writer for work that is not urgent, on a machine on which clients wait for etcd and
+// throttledWriter is a writer for work that is not urgent, on a machine on which clients wait for etcd and
 // the API: it pauses most of the time.
-type gentle struct {
+type throttledWriter struct {
 	w io.Writer
 	n int // written since the last pause
 	*pacer
 }
 
-func newGentle(w io.Writer, p *pacer) *gentle { return &gentle{w: w, pacer: p} }
+func newThrottledWriter(w io.Writer, p *pacer) *throttledWriter {
+	return &throttledWriter{w: w, pacer: p}
+}
 
-func (g *gentle) Write(p []byte) (done int, err error) {
+func (g *throttledWriter) Write(p []byte) (done int, err error) {
 	for len(p) > 0 && err == nil {
 		var n int
 		n, err = g.w.Write(p[:min(len(p), gentleStep)])

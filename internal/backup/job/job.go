@@ -118,7 +118,7 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 		return j.cfg.Admin.Stream(ctx, source, func(size int64) (io.Writer, error) {
 			w, err := begin(size)
 			if j.cfg.Gentle {
-				w = newGentle(w, newPacer(ctx, 0))
+				w = newThrottledWriter(w, newPacer(ctx, 0))
 			}
 			return w, err
 		})

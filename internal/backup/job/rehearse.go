@@ -122,7 +122,7 @@ func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer)
 		return w.Write(p)
 	}), dir: dir})
 	if pace != nil {
-		to = newGentle(to, pace)
+		to = newThrottledWriter(to, pace)
 	}
 	go func() { defer close(done); _ = w.CloseWithError(r.Snapshot(to)) }()
 	defer func() { _ = database.Close(); <-done }()
@@ -136,10 +136,10 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 const (
-	// readStep is about how many bytes are read from the restored member at once, and mostKeys how
+	// readStep is about how many bytes are read from the restored member at once, and maxKeys how
 	// many keys. Clients may have to wait for that long.
 	readStep = 256 << 10
-	mostKeys = 500
+	maxKeys  = 500
 )
 
 // readMember shows all of member's keys to judge, and returns how many of them the backup contained,
@@ -163,7 +163,7 @@ func readMember(ctx context.Context, member *etcdrestore.TestMember, last int64,
 			}
 			judge.See(kv.Key, kv.Value)
 		}
-		keys = min(mostKeys, max(1, int64(len(resp.Kvs))*readStep/size))
+		keys = min(maxKeys, max(1, int64(len(resp.Kvs))*readStep/size))
 		if !resp.More {
 			return count, nil
 		}

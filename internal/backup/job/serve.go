@@ -63,16 +63,16 @@ func serveBackup(w http.ResponseWriter, r *http.Request, t backup.Target) error 
 	}
 	defer from.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if _, err := io.Copy(unhurried{w}, from); err != nil {
+	if _, err := io.Copy(perWriteDeadline{w}, from); err != nil {
 		panic(http.ErrAbortHandler) // an error's text must not become a part of the backup
 	}
 	return nil
 }
 
-// unhurried replaces the server's time limit for a whole response with one for each write.
-type unhurried struct{ w http.ResponseWriter }
+// perWriteDeadline replaces the server's time limit for a whole response with one for each write.
+type perWriteDeadline struct{ w http.ResponseWriter }
 
-func (u unhurried) Write(p []byte) (int, error) {
+func (u perWriteDeadline) Write(p []byte) (int, error) {
 	if err := http.NewResponseController(u.w).SetWriteDeadline(time.Now().Add(stalled)); err != nil {
 		return 0, err
 	}

@@ -49,8 +49,8 @@ type reading struct {
 
 // A Meter judges the time between two readings if it is within these bounds.
 const (
-	leastSpan = 500 * time.Millisecond
-	mostSpan  = 15 * time.Second
+	minSpan = 500 * time.Millisecond
+	maxSpan = 15 * time.Second
 )
 
 // CPU returns an error if the machine is overloaded, or has been since the last call.
@@ -88,7 +88,7 @@ func (m *Meter) read(proc string, at time.Time) error {
 func (m *Meter) lately(now reading) (waited, stolen, idle float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if span := now.at.Sub(m.last.at); span >= leastSpan && span <= mostSpan {
+	if span := now.at.Sub(m.last.at); span >= minSpan && span <= maxSpan {
 		percent := func(d time.Duration) float64 { return 100 * float64(d) / float64(span) }
 		waited, stolen, idle = percent(now.waited-m.last.waited), percent(now.stolen-m.last.stolen), percent(now.idle-m.last.idle)
 	}

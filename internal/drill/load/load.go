@@ -134,7 +134,7 @@ func one(ctx context.Context, client *http.Client, cfg Config, i int, due time.T
 	for {
 		var after time.Duration
 		r.Code, after, r.Err = send(ctx, client, cfg, i)
-		if !cfg.RetryAfter || after < 0 || r.Asked == mostRetries || !sleep.For(ctx, after) {
+		if !cfg.RetryAfter || after < 0 || r.Asked == maxRetries || !sleep.For(ctx, after) {
 			break
 		}
 		r.Asked++
@@ -164,8 +164,8 @@ func (cfg Config) dial(ctx context.Context, network, addr string) (net.Conn, err
 	return &openedConn{Conn: c, at: time.Now()}, nil
 }
 
-// mostRetries is the same as in client-go.
-const mostRetries = 10
+// maxRetries is the same as in client-go.
+const maxRetries = 10
 
 // send sends a request. after is the time until the server wants it again, negative if it does not
 // say.

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// wellWithin is how long the cluster may take to be healthy again, and bootsWithin if a machine
+	// recoveryTimeout is how long the cluster may take to be healthy again, and bootTimeout if a machine
 	// must boot first.
-	wellWithin  = 3 * time.Minute
-	bootsWithin = 15 * time.Minute
+	recoveryTimeout = 3 * time.Minute
+	bootTimeout     = 15 * time.Minute
 	// margin is how much longer than asked a failure lasts if this process cannot end it: then the
 	// master repairs itself.
 	margin = 10 * time.Second
-	// judgeWithin is how long the clients may take to read everything once more.
-	judgeWithin = 30 * time.Second
+	// judgeTimeout is how long the clients may take to read everything once more.
+	judgeTimeout = 30 * time.Second
 )
 
 // run causes one failure while clients work, and repairs it whatever happens. If there was a failure, it returns
@@ -49,9 +49,9 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 	case cluster.FrontDoor.Endpoint() != "":
 		k.Server = "https://" + cluster.EndpointAddress(config.Master{})
 	}
-	orders, within := f.Orders(before, on), wellWithin
+	orders, within := f.Requests(before, on), recoveryTimeout
 	if f.Action == drill.CutPower {
-		within = bootsWithin
+		within = bootTimeout
 	}
 	clients := &drill.Clients{Server: k.Server, TLS: conf}
 	switch err := clients.Begin(ctx, lasts+2*within+time.Minute); {
@@ -111,7 +111,7 @@ func (d session) conclude(ctx context.Context, r *drill.Report, clients *drill.C
 		fmt.Fprintln(d.Progress, "interrupted; checking that no write is lost")
 	}
 	ctx = context.WithoutCancel(ctx)
-	judging, cancel := context.WithTimeout(ctx, judgeWithin)
+	judging, cancel := context.WithTimeout(ctx, judgeTimeout)
 	defer cancel()
 	r.Writes = clients.Judge(judging)
 	told, err := d.Cluster.Events(r.Harmed.Add(-time.Second), "").Next(ctx)
@@ -126,7 +126,7 @@ func (d session) conclude(ctx context.Context, r *drill.Report, clients *drill.C
 	}
 }
 
-func (d session) order(ctx context.Context, orders map[string]drill.Order, r *drill.Report, lasts time.Duration) error {
+func (d session) order(ctx context.Context, orders map[string]drill.Request, r *drill.Report, lasts time.Duration) error {
 	for name, o := range orders {
 		o.Seconds, o.By, o.Reason = (lasts + margin).Seconds(), r.By, r.Reason
 		if err := d.ask(ctx, name, http.MethodPost, o); err != nil {
@@ -137,7 +137,7 @@ func (d session) order(ctx context.Context, orders map[string]drill.Order, r *dr
 }
 
 // heal retries until it succeeds: an agent that was killed is back soon.
-func (d session) heal(ctx context.Context, orders map[string]drill.Order, within time.Duration) error {
+func (d session) heal(ctx context.Context, orders map[string]drill.Request, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var errs []error

@@ -69,7 +69,7 @@ func (d session) series(ctx context.Context) ([]*drill.Report, error) {
 
 // healthy waits until the cluster is healthy: it may need a moment to settle after a failure.
 func (d session) healthy(ctx context.Context) *status.Report {
-	ctx, cancel := context.WithTimeout(ctx, wellWithin)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	for {
 		if r := d.report(ctx); r.ControlPlaneHealthy() || !sleep.For(ctx, time.Second) {

@@ -75,7 +75,7 @@ func commonRevision(before []MemberStatus, now map[uint64]*etcdserverpb.StatusRe
 	at, idle := int64(0), true
 	for _, m := range before {
 		st := now[m.ID]
-		if st == nil || st.GetRaftAppliedIndex()+caughtUpWithin < applied {
+		if st == nil || st.GetRaftAppliedIndex()+maxLearnerLag < applied {
 			continue
 		}
 		revision := st.GetHeader().GetRevision()

@@ -62,10 +62,10 @@ func (s Step) who() string {
 	return s.ID
 }
 
-// caughtUpWithin is how many log entries a learner may be behind and still be promoted. etcd
+// maxLearnerLag is how many log entries a learner may be behind and still be promoted. etcd
 // itself requires only nine tenths of the log, so many more entries may be missing, and a new
 // voter cannot agree to anything until it has them.
-const caughtUpWithin = 1000
+const maxLearnerLag = 1000
 
 // node is a member with what matters for the rules.
 type node struct {
@@ -101,7 +101,7 @@ func nodes(members []MemberStatus) []node {
 			peer: etcddata.Peer{Name: m.Name}, urls: m.PeerURLs, id: m.IDText,
 			learner: m.Role == Learner, leader: m.Role == Leader,
 			healthy:  m.Healthy(),
-			caughtUp: m.Applied+caughtUpWithin >= index,
+			caughtUp: m.Applied+maxLearnerLag >= index,
 			corrupt:  slices.Contains(m.Alarms, Corrupt),
 		}
 		if len(m.PeerURLs) > 0 {

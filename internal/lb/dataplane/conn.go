@@ -28,7 +28,7 @@ type end struct {
 	failed   bool // the socket has an error
 	eof      bool // everything that it sent was read
 	shut     bool // we have told it that we will send nothing more
-	brief    bool // only unsentMost bytes may wait in it
+	brief    bool // only maxUnsent bytes may wait in it
 }
 
 // flow is one direction of a connection, with the data that was read but not yet written.

@@ -51,7 +51,7 @@ func (l *loop) helloReceived(c *conn, p []byte, r result) {
 	v, whole := readHello(c.hello)
 	switch v {
 	case helloMore:
-		if l.held > l.mostHeld && len(c.hello) > ordinaryHello {
+		if l.held > l.maxHeld && len(c.hello) > ordinaryHello {
 			l.eng.count.silentDropped.Add(1)
 			l.close(c, true)
 		}

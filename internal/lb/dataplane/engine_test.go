@@ -130,8 +130,8 @@ func TestSlowReaderIsBounded(t *testing.T) {
 	release := hold(p.loops[0])
 	unsent, err := unix.IoctlGetInt(int(p.loops[0].conns[0].client.fd), unix.SIOCOUTQNSD)
 	release()
-	if err != nil || unsent > 2*unsentMost {
-		t.Errorf("%d KiB wait in the client's socket, %v; want little more than %d", unsent>>10, err, unsentMost>>10)
+	if err != nil || unsent > 2*maxUnsent {
+		t.Errorf("%d KiB wait in the client's socket, %v; want little more than %d", unsent>>10, err, maxUnsent>>10)
 	}
 }
 

@@ -28,22 +28,22 @@ type loop struct {
 	eng *Engine
 	ep  int
 
-	now      int64 // milliseconds since the engine's birth, at the last wake-up
-	swept    int64
-	sweeps   int
-	conns    []*conn // by slot
-	free     []*conn
-	due      []*conn // connections that have something to do
-	spare    []*conn
-	scratch  []*Target
-	open     int
-	pipes    pipeCache
-	held     int     // bytes of unfinished ClientHellos
-	mostHeld int     // limit of held
-	tokens   float64 // replays that the budget now allows
-	paused   int64   // when to accept connections again; 0: not paused
-	streak   streak  // see wait
-	reserve  int32   // a file descriptor to give up when no other is left
+	now     int64 // milliseconds since the engine's birth, at the last wake-up
+	swept   int64
+	sweeps  int
+	conns   []*conn // by slot
+	free    []*conn
+	due     []*conn // connections that have something to do
+	spare   []*conn
+	scratch []*Target
+	open    int
+	pipes   pipeCache
+	held    int     // bytes of unfinished ClientHellos
+	maxHeld int     // limit of held
+	tokens  float64 // replays that the budget now allows
+	paused  int64   // when to accept connections again; 0: not paused
+	streak  streak  // see wait
+	reserve int32   // a file descriptor to give up when no other is left
 
 	helloQ queue // clients that have not sent their whole ClientHello
 	tryQ   queue // connections whose backend has not sent its first byte, and can be replaced
@@ -57,7 +57,7 @@ type loop struct {
 	peer       *acceptBuf
 	tcpInfo    *tcpInfoBuf
 	one        *int32
-	unsent     *int32 // unsentMost
+	unsent     *int32 // maxUnsent
 	opts       []sockOpt
 	lingerNone *unix.Linger
 
@@ -81,10 +81,10 @@ func newLoop(id int, e *Engine) (_ *loop, err error) {
 	l.helloQ.after = e.cfg.HelloTimeout.Milliseconds()
 	l.tryQ.after = e.cfg.ReplayAfter.Milliseconds()
 	l.lastQ.after = e.cfg.AnswerTimeout.Milliseconds()
-	l.mostHeld = e.cfg.HelloMemory / e.cfg.Loops
+	l.maxHeld = e.cfg.HelloMemory / e.cfg.Loops
 	l.pipes.max = max(1, e.cfg.MaxPipes/e.cfg.Loops)
 	l.opts = deadPeerOpts(e.cfg.DeadAfter)
-	*l.one, *l.unsent = 1, unsentMost
+	*l.one, *l.unsent = 1, maxUnsent
 	defer func() {
 		if err != nil {
 			l.release()

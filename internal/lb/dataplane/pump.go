@@ -11,10 +11,10 @@ const (
 	spliceMax  = 1 << 20
 	spliceTurn = 4
 
-	// unsentMost is how many bytes of a bulk transfer may wait in the receiver's socket, besides those
+	// maxUnsent is how many bytes of a bulk transfer may wait in the receiver's socket, besides those
 	// on their way. The kernel would take megabytes, and the later it sends them, the fewer of them are
 	// still in the processor's cache.
-	unsentMost = 256 << 10
+	maxUnsent = 256 << 10
 )
 
 // outcome is the result of a direction's turn.

@@ -20,11 +20,11 @@ func (c *conn) speaks(now int32) {
 	}
 }
 
-// spare estimates the ticks until the client's next request; 0: it may come at any moment. A
+// ticksUntilNextRequest estimates the ticks until the client's next request; 0: it may come at any moment. A
 // client that is later than its rhythm may be late, or has stopped sending. One without a
 // rhythm may be in its first pause. With choice, other connections can be closed instead, so
 // both are left alone until they have been silent for so long that they have certainly stopped.
-func (c *conn) spare(now int32, choice bool) int32 {
+func (c *conn) ticksUntilNextRequest(now int32, choice bool) int32 {
 	silent := now - c.up.last
 	due := c.rhythm - silent
 	switch {

@@ -30,7 +30,7 @@ func TestSpareIsFarFromTheNextRequest(t *testing.T) {
 			c.up.last, c.down.last = ticks(asks), ticks(answered)
 			found := false
 			for now := asks - asks%1000 + phase; now < next; now += 300 {
-				if now < answered || ticks(now)-c.lastBytes() < ticks(quiet) || c.spare(ticks(now), true) == 0 {
+				if now < answered || ticks(now)-c.lastBytes() < ticks(quiet) || c.ticksUntilNextRequest(ticks(now), true) == 0 {
 					continue
 				}
 				found = true
@@ -65,10 +65,10 @@ func TestSpare(t *testing.T) {
 		"a long one, has stopped": {620, 600, 20, 20},
 	} {
 		c := &conn{rhythm: tc.rhythm}
-		if got := c.spare(tc.silent, true); got != tc.choice {
+		if got := c.ticksUntilNextRequest(tc.silent, true); got != tc.choice {
 			t.Errorf("%s: %d ticks, want %d", name, got, tc.choice)
 		}
-		if got := c.spare(tc.silent, false); got != tc.anyway {
+		if got := c.ticksUntilNextRequest(tc.silent, false); got != tc.anyway {
 			t.Errorf("%s, when all are to end: %d ticks, want %d", name, got, tc.anyway)
 		}
 	}

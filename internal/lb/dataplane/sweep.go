@@ -81,7 +81,7 @@ const openingTurns = 3
 // closing them would make that request fail.
 func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 	var found []*conn
-	spare := func(c *conn) int32 { return c.spare(l.tick(), t != nil) }
+	spare := func(c *conn) int32 { return c.ticksUntilNextRequest(l.tick(), t != nil) }
 	limit := l.tick() - int32(quiet.Milliseconds()/tickMS)
 	open := l.tick() - openRequestMS/tickMS
 	young := l.tick() - int32(l.eng.cfg.MoveAfter.Milliseconds()/tickMS)

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	vacateEvery = 3 * time.Millisecond
-	vacateLeast = 200 * time.Millisecond // handshakes that are under way end meanwhile
-	// VacateMost is how long Vacate looks for a pause in which to close a connection.
-	VacateMost = 5 * time.Second
+	vacateEvery   = 3 * time.Millisecond
+	minVacateTime = 200 * time.Millisecond // handshakes that are under way end meanwhile
+	// MaxVacateTime is how long Vacate looks for a pause in which to close a connection.
+	MaxVacateTime = 5 * time.Second
 )
 
 func (e *Engine) isVirtual(fd int32) bool {
@@ -67,7 +67,7 @@ func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func(c
 			closed.Add(1)
 			return false
 		})
-		if left == 0 && time.Since(began) >= vacateLeast {
+		if left == 0 && time.Since(began) >= minVacateTime {
 			done(closed.Load())
 			break
 		}
@@ -127,7 +127,7 @@ func (l *loop) mayClose(c *conn, passed time.Duration) bool {
 	if rawTCPInfo(c.client.fd, l.tcpInfo) {
 		quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
 	}
-	return passed >= VacateMost || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
+	return passed >= MaxVacateTime || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
 }
 
 // between reports whether a connection that has been quiet for so long is probably between an answer and
@@ -137,7 +137,7 @@ func between(answered bool, quiet, passed time.Duration) bool {
 	pause := 5 * time.Millisecond
 	switch {
 	case !answered:
-		return quiet >= VacateMost
+		return quiet >= MaxVacateTime
 	case quiet >= 200*time.Millisecond:
 		return true
 	case passed < 250*time.Millisecond:

@@ -25,8 +25,8 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/hactl/hactl/internal/base/testwait"
 	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const (

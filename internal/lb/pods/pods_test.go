@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/base/testwait"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestOnlyTheNodeAndItsPodsAreDiverted(t *testing.T) {

@@ -20,8 +20,8 @@ type Sighting struct {
 	ReadySince time.Time // zero: it is not ready
 }
 
-// Allegiance decides which generation of a cluster a balancer serves, if nobody tells it.
-type Allegiance struct {
+// GenerationChoice decides which generation of a cluster a balancer serves, if nobody tells it.
+type GenerationChoice struct {
 	Generation string
 	Chosen     bool // Generation is final until it has no backends; false: it is that of most
 
@@ -31,7 +31,7 @@ type Allegiance struct {
 
 // Observe updates a. seen has the backends that have ever answered; complete says that each of the
 // others has been tried.
-func (a *Allegiance) Observe(seen []Sighting, complete bool, now time.Time) {
+func (a *GenerationChoice) Observe(seen []Sighting, complete bool, now time.Time) {
 	var own, ownReady int
 	var others []Sighting // that are ready
 	for _, s := range seen {
@@ -53,10 +53,10 @@ func (a *Allegiance) Observe(seen []Sighting, complete bool, now time.Time) {
 	case !a.Chosen && n <= ownReady:
 		a.Chosen = complete && ownReady > 0
 	case !a.Chosen:
-		*a = Allegiance{Generation: best, Chosen: complete, served: now}
+		*a = GenerationChoice{Generation: best, Chosen: complete, served: now}
 	case n == 0:
 	case own == 0, !a.split && now.Sub(a.served) >= lostAfter && now.Sub(since) >= foundAfter:
-		*a = Allegiance{Generation: best, Chosen: true, served: now}
+		*a = GenerationChoice{Generation: best, Chosen: true, served: now}
 	}
 }
 

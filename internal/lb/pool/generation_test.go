@@ -21,8 +21,8 @@ var allegiances = map[string]struct{ story, want string }{
 	"it starts during a split":          {"BBA BBA", "b"},
 }
 
-func follow(story string, mistake func(*Allegiance)) string {
-	a := Allegiance{Generation: "a"}
+func follow(story string, mistake func(*GenerationChoice)) string {
+	a := GenerationChoice{Generation: "a"}
 	now, seen := time.Unix(1, 0), make([]Sighting, 3)
 	for word := range strings.FieldsSeq(story) {
 		for i, letter := range word {
@@ -43,17 +43,17 @@ func follow(story string, mistake func(*Allegiance)) string {
 
 func TestAllegiance(t *testing.T) {
 	for name, tt := range allegiances {
-		if got := follow(tt.story, func(*Allegiance) {}); got != tt.want {
+		if got := follow(tt.story, func(*GenerationChoice) {}); got != tt.want {
 			t.Errorf("%s: it serves %s, want %s", name, got, tt.want)
 		}
 	}
 }
 
 func TestAllegianceMutants(t *testing.T) {
-	for what, mistake := range map[string]func(*Allegiance){
-		"it follows the majority": func(a *Allegiance) { a.Chosen = false },
-		"it forgets a split":      func(a *Allegiance) { a.split = false },
-		"it does not wait":        func(a *Allegiance) { a.served = time.Unix(-100, 0) },
+	for what, mistake := range map[string]func(*GenerationChoice){
+		"it follows the majority": func(a *GenerationChoice) { a.Chosen = false },
+		"it forgets a split":      func(a *GenerationChoice) { a.split = false },
+		"it does not wait":        func(a *GenerationChoice) { a.served = time.Unix(-100, 0) },
 	} {
 		noticed := false
 		for _, tt := range allegiances {

@@ -2,10 +2,10 @@ package pool
 
 import "time"
 
-// Strain says whether the backends as a whole are overloaded. Then a backend that seems to hang is
+// Overload says whether the backends as a whole are overloaded. Then a backend that seems to hang is
 // probably only slow, and its clients would overload the next one. The zero value is calm.
-type Strain struct {
-	first, last time.Time // signs, without a gap of strainLasts between them
+type Overload struct {
+	first, last time.Time // signs, without a gap of overloadTTL between them
 	certain     bool
 }
 
@@ -13,21 +13,21 @@ const (
 	// strainAfter is how long the signs must go on. It is longer than the pause that all backends
 	// have when etcd's leader is lost, which is just when one of them really hangs.
 	strainAfter = 3 * time.Second
-	// strainLasts is how long after the last sign the backends count as overloaded.
-	strainLasts = 5 * time.Second
+	// overloadTTL is how long after the last sign the backends count as overloaded.
+	overloadTTL = 5 * time.Second
 )
 
 // Sign records something that overload would explain.
-func (s *Strain) Sign(now time.Time) {
-	if now.Sub(s.last) >= strainLasts {
-		*s = Strain{first: now}
+func (s *Overload) Sign(now time.Time) {
+	if now.Sub(s.last) >= overloadTTL {
+		*s = Overload{first: now}
 	}
 	s.last = now
 	s.certain = s.certain || now.Sub(s.first) >= strainAfter
 }
 
 // Assume makes the backends count as overloaded at once.
-func (s *Strain) Assume(now time.Time) { s.last, s.certain = now, true }
+func (s *Overload) Assume(now time.Time) { s.last, s.certain = now, true }
 
 // Overloaded reports whether the backends count as overloaded.
-func (s Strain) Overloaded(now time.Time) bool { return s.certain && now.Sub(s.last) < strainLasts }
+func (s Overload) Overloaded(now time.Time) bool { return s.certain && now.Sub(s.last) < overloadTTL }

@@ -12,8 +12,8 @@ import (
 // that is not answered, either, it calls Hangs, which knows more than one Prober.
 
 const (
-	// leastPatience is more than TCP needs to send a lost packet again, which is 200ms.
-	leastPatience = 250 * time.Millisecond
+	// minFollowUpDelay is more than TCP needs to send a lost packet again, which is 200ms.
+	minFollowUpDelay = 250 * time.Millisecond
 	// patientFactor is greater than slowFactor, because the first slow answers of a machine that
 	// is getting busy should not look like a hang.
 	patientFactor = 8
@@ -23,7 +23,7 @@ const (
 // patience returns how long a backend may be silent before Hangs is called, if its slowest
 // recent answer took that long; 0: Timeout is not longer.
 func patience(timeout, slowest time.Duration) time.Duration {
-	if p := max(leastPatience, timeout/4, patientFactor*slowest); p < timeout {
+	if p := max(minFollowUpDelay, timeout/4, patientFactor*slowest); p < timeout {
 		return p
 	}
 	return 0

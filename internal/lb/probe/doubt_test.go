@@ -86,7 +86,7 @@ func TestHangsNeedsTwoUnansweredQuestions(t *testing.T) {
 				if got := len(silent) > 0; got != tc.want {
 					t.Fatalf("called %d times", len(silent))
 				}
-				if tc.want && silent[0] != leastPatience {
+				if tc.want && silent[0] != minFollowUpDelay {
 					t.Errorf("first called after %v", silent[0])
 				}
 				if tc.want && (len(silent) > 1) == tc.believed {
@@ -115,7 +115,7 @@ func TestRestartedBackendGetsTheWholeTimeout(t *testing.T) {
 		t.Errorf("after its first answer: %v", got)
 	}
 	settle(pool.OK, time.Millisecond, recentAnswers-1)
-	if got := p.patience(); got != leastPatience {
-		t.Errorf("after ten answers: %v, want %v", got, leastPatience)
+	if got := p.patience(); got != minFollowUpDelay {
+		t.Errorf("after ten answers: %v, want %v", got, minFollowUpDelay)
 	}
 }

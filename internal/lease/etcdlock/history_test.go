@@ -46,7 +46,7 @@ func TestHistoryIsLinearizable(t *testing.T) {
 	leader.Kill()
 	wg.Wait()
 	leader.Restart()
-	tail := history.Tail{Name: file}
+	tail := linear.Tail{Name: file}
 	ops, err := tail.Next()
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@
 //	Elector ──▶ Recorder ──▶ etcdlock.Lock
 //	               │ a line before each call, and one after it
 //	               ▼
-//	             a file, opened for appending; Tail reads it, even while it grows
+//	             a file, opened for appending; linear.Tail reads it, even while it grows
 //
 // A call without a second line was never answered, because its caller was killed. It may have
 // taken effect, or may still do so. The times are those of the recorder's clock.

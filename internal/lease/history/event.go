@@ -10,8 +10,8 @@ import (
 // Kind is the kind of a call.
 type Kind string
 
-// The kinds. Deleted is not a call: a test that deletes the lock's keys by hand records it with
-// Note.
+// The kinds. Deleted is not a call: a test that deletes the lock's keys by hand adds it to the
+// history.
 const (
 	Read    Kind = "read"
 	Take    Kind = "take"
@@ -61,8 +61,8 @@ type Op struct {
 	Err      string // for people
 }
 
-// line is a line of the file: the beginning or the end of an Op.
-type line struct {
+// Line is a line of the file: the beginning or the end of an Op.
+type Line struct {
 	Who    string        `json:"who"`
 	Run    string        `json:"run"`
 	N      int64         `json:"n"`
@@ -79,9 +79,9 @@ type line struct {
 }
 
 // lines returns the lines that are written before and after the call.
-func (o Op) lines() (call, done line) {
-	call = line{Who: o.Who, Run: o.Run, N: o.N, Kind: o.Kind, At: o.Call, ID: o.ID}
-	done = line{Who: o.Who, Run: o.Run, N: o.N, Kind: o.Kind, At: o.Return, Done: true, Answer: o.Answer, Token: o.Token, Err: o.Err}
+func (o Op) lines() (call, done Line) {
+	call = Line{Who: o.Who, Run: o.Run, N: o.N, Kind: o.Kind, At: o.Call, ID: o.ID}
+	done = Line{Who: o.Who, Run: o.Run, N: o.N, Kind: o.Kind, At: o.Return, Done: true, Answer: o.Answer, Token: o.Token, Err: o.Err}
 	switch o.Kind {
 	case Take:
 		call.Seen = &o.Seen
@@ -95,26 +95,7 @@ func (o Op) lines() (call, done line) {
 	return call, done
 }
 
-// add sets the fields that a line contains.
-func (o *Op) add(l line) {
-	o.Who, o.Run, o.N, o.Kind = l.Who, l.Run, l.N, l.Kind
-	if l.Token != 0 {
-		o.Token = l.Token
-	}
-	if !l.Done {
-		o.Call, o.ID, o.ValidFor = l.At, l.ID, l.Valid
-		if l.Seen != nil {
-			o.Seen = *l.Seen
-		}
-		return
-	}
-	o.Return, o.Answer, o.Err = l.At, l.Answer, l.Err
-	if l.Got != nil {
-		o.Got = *l.Got
-	}
-}
-
-func (l line) encode() []byte {
+func (l Line) encode() []byte {
 	b, err := json.Marshal(l)
 	if err != nil {
 		panic(err) // plain structs: cannot fail

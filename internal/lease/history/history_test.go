@@ -1,4 +1,4 @@
-package history
+package history_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/internal/lease/history"
+	"github.com/hactl/hactl/test/history/linear"
 	"github.com/hactl/hactl/test/leasetest"
 )
 
@@ -38,29 +40,29 @@ func (mute) Renewal(time.Duration) func(context.Context) error {
 // Such a take has written its claim, but has no token to record.
 func TestATakeInARestoredStoreHasAnUnknownAnswer(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "h")
-	out, err := Open(file)
+	out, err := history.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	l := New(Config{Who: "m1", Out: out, Clock: &tick{}}).Lock(&leasetest.Memory{})
+	l := history.New(history.Config{Who: "m1", Out: out, Clock: &tick{}}).Lock(&leasetest.Memory{})
 	if _, err := l.Take(t.Context(), lease.Record{Store: 1}, lease.Claim{ID: "x"}); !errors.Is(err, lease.ErrRestored) {
 		t.Fatal(err)
 	}
-	tail := Tail{Name: file}
-	if ops, err := tail.Next(); err != nil || len(ops) != 1 || ops[0].Answer != Unknown {
+	tail := linear.Tail{Name: file}
+	if ops, err := tail.Next(); err != nil || len(ops) != 1 || ops[0].Answer != history.Unknown {
 		t.Errorf("%+v, %v", ops, err)
 	}
 }
 
 func TestRecorderWritesEveryCall(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "h")
-	out, err := Open(file)
+	out, err := history.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	r := New(Config{Who: "m1", Out: out, Clock: &tick{}})
+	r := history.New(history.Config{Who: "m1", Out: out, Clock: &tick{}})
 	l := r.Lock(silent{&leasetest.Memory{}})
 	ctx := t.Context()
 	rec, err := l.Read(ctx)
@@ -80,21 +82,17 @@ func TestRecorderWritesEveryCall(t *testing.T) {
 	if err := h.Release(ctx, lease.Release{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Note(Deleted, func() error { return nil }); err != nil {
-		t.Fatal(err)
-	}
-	tail := Tail{Name: file}
+	tail := linear.Tail{Name: file}
 	ops, err := tail.Next()
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []Op{
-		{Kind: Read, Answer: OK},
-		{Kind: Take, Answer: OK, ID: "x", Token: h.Token()},
-		{Kind: Take, Answer: Changed, ID: "y"},
-		{Kind: Renew, Answer: Unknown, Token: h.Token()},
-		{Kind: Release, Answer: OK, Token: h.Token()},
-		{Kind: Deleted, Answer: OK},
+	want := []history.Op{
+		{Kind: history.Read, Answer: history.OK},
+		{Kind: history.Take, Answer: history.OK, ID: "x", Token: h.Token()},
+		{Kind: history.Take, Answer: history.Changed, ID: "y"},
+		{Kind: history.Renew, Answer: history.Unknown, Token: h.Token()},
+		{Kind: history.Release, Answer: history.OK, Token: h.Token()},
 	}
 	if len(ops) != len(want) {
 		t.Fatalf("%+v", ops)
@@ -114,13 +112,13 @@ func TestRecorderWritesEveryCall(t *testing.T) {
 // A file is read while it grows, and a call whose caller was killed stays open.
 func TestTail(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "h")
-	tail := Tail{Name: file, Ahead: 10 * time.Second}
+	tail := linear.Tail{Name: file, Ahead: 10 * time.Second}
 	if ops, err := tail.Next(); err != nil || len(ops) != 0 {
 		t.Fatalf("no file yet: %v, %v", ops, err)
 	}
 	add := func(text string) {
 		t.Helper()
-		f, err := Open(file)
+		f, err := history.Open(file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,21 +127,21 @@ func TestTail(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	call := Op{Who: "m1", Run: "r", N: 1, Kind: Renew, Call: 11 * time.Second, Return: 12 * time.Second, Token: 5, Answer: OK}
-	killed := Op{Who: "m1", Run: "r", N: 2, Kind: Renew, Call: 13 * time.Second, Token: 5}
-	begin, end := call.lines()
-	open, _ := killed.lines()
-	text := string(end.encode())
-	add(string(begin.encode()) + string(open.encode()) + text[:10])
+	call := history.Op{Who: "m1", Run: "r", N: 1, Kind: history.Renew, Call: 11 * time.Second, Return: 12 * time.Second, Token: 5, Answer: history.OK}
+	killed := history.Op{Who: "m1", Run: "r", N: 2, Kind: history.Renew, Call: 13 * time.Second, Token: 5}
+	begin, end := call.Lines()
+	open, _ := killed.Lines()
+	text := string(end.Encode())
+	add(string(begin.Encode()) + string(open.Encode()) + text[:10])
 	if ops, err := tail.Next(); err != nil || len(ops) != 0 || len(tail.Open()) != 2 {
 		t.Fatalf("in the middle of a line: %v, %v, open %v", ops, err, tail.Open())
 	}
 	add(text[10:])
 	ops, err := tail.Next()
-	if err != nil || len(ops) != 1 || ops[0].Call != time.Second || ops[0].Return != 2*time.Second || ops[0].Token != 5 || ops[0].Answer != OK {
+	if err != nil || len(ops) != 1 || ops[0].Call != time.Second || ops[0].Return != 2*time.Second || ops[0].Token != 5 || ops[0].Answer != history.OK {
 		t.Fatalf("%+v, %v", ops, err)
 	}
-	if open := tail.Open(); len(open) != 1 || open[0].N != 2 || open[0].Call != 3*time.Second || open[0].Answer != Unknown {
+	if open := tail.Open(); len(open) != 1 || open[0].N != 2 || open[0].Call != 3*time.Second || open[0].Answer != history.Unknown {
 		t.Errorf("open: %+v", open)
 	}
 	add("not a line\n")
@@ -158,7 +156,7 @@ type full struct{}
 func (full) Write([]byte) (int, error) { return 0, os.ErrClosed }
 
 func TestFullDiskHoldsUpNoCall(t *testing.T) {
-	l := New(Config{Who: "m1", Out: full{}}).Lock(&leasetest.Memory{})
+	l := history.New(history.Config{Who: "m1", Out: full{}}).Lock(&leasetest.Memory{})
 	if _, err := l.Read(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -55,12 +55,6 @@ func (r *Recorder) Lock(l lease.Lock) lease.Lock { return &lock{Lock: l, r: r} }
 // Held returns h with every call recorded.
 func (r *Recorder) Held(h lease.Held) lease.Held { return &held{Held: h, r: r} }
 
-// Note records f, which is not a call of a lease.Lock: it deletes the lock's keys by hand.
-func (r *Recorder) Note(kind Kind, f func() error) error {
-	op := Op{Kind: kind}
-	return r.call(&op, func() error { return f() })
-}
-
 // call runs f, and records op before and after it.
 func (r *Recorder) call(op *Op, f func() error) error {
 	op.Who, op.Run, op.N = r.cfg.Who, r.run, r.n.Add(1)
@@ -84,7 +78,7 @@ func (r *Recorder) call(op *Op, f func() error) error {
 	return err
 }
 
-func (r *Recorder) write(l line) {
+func (r *Recorder) write(l Line) {
 	if _, err := r.cfg.Out.Write(l.encode()); err != nil {
 		r.warnOnce.Do(func() { r.cfg.Logger.Warn("the history cannot be written", "err", err) })
 	}

@@ -194,7 +194,7 @@ func (g *Gate) process(ctx context.Context, term *lease.Term) error {
 		// A stopped process does not read, and keeps the last deadline that it knows.
 		order, err := json.Marshal(gateOrder{Target: target, Deadline: deadline})
 		if err == nil {
-			err = writeWithin(orders, order, roomWithin)
+			err = writeWithin(orders, order, pipeWriteTimeout)
 		}
 		if err != nil {
 			g.log.Debug("the gate's process does not read its new deadline", "err", err)

@@ -25,8 +25,8 @@ const (
 	DefaultHealthGrace   = 30 * time.Second
 )
 
-// slowPatience is how many failed probes count as one while the work is only slow.
-const slowPatience = 30
+// slowProbeFactor is how many failed probes count as one while the work is only slow.
+const slowProbeFactor = 30
 
 // HealthConfig says how to probe the work.
 type HealthConfig struct {
@@ -40,7 +40,7 @@ type HealthConfig struct {
 	CAFile   string // for https; empty: the machine's CAs
 	Insecure bool   // do not verify https; only for loopback addresses
 	// Slow reports whether the work may only be slow, because the machine is overloaded. It then gets
-	// slowPatience times as many probes to start, or to answer in time. nil: it never is.
+	// slowProbeFactor times as many probes to start, or to answer in time. nil: it never is.
 	Slow func() bool
 }
 
@@ -139,12 +139,12 @@ func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error
 		case !seen && time.Now().Before(grace), suspended != nil && suspended():
 			continue
 		case (!seen || errors.Is(err, context.DeadlineExceeded)) && h.cfg.Slow != nil && h.cfg.Slow():
-			if excused++; excused%slowPatience != 0 {
+			if excused++; excused%slowProbeFactor != 0 {
 				continue
 			}
 		}
 		if fails++; fails >= h.cfg.Fails {
-			sick <- fmt.Errorf("%d probes in a row: %w", fails+excused-excused/slowPatience, err)
+			sick <- fmt.Errorf("%d probes in a row: %w", fails+excused-excused/slowProbeFactor, err)
 			return
 		}
 	}

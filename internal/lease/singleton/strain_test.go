@@ -59,8 +59,8 @@ func TestSlowWorkGetsMoreProbes(t *testing.T) {
 		probes int
 	}{
 		"silent on a calm machine": {false, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 2},
-		"silent under overload":    {true, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 2 * slowPatience},
-		"never healthy":            {true, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, 2 * slowPatience},
+		"silent under overload":    {true, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 2 * slowProbeFactor},
+		"never healthy":            {true, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, 2 * slowProbeFactor},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(c.answer))
 		h, err := NewHealth(HealthConfig{URL: server.URL, Every: 1, Timeout: 5 * time.Millisecond, Grace: 1, Fails: 2, Slow: func() bool { return c.slow }})

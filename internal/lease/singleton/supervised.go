@@ -161,14 +161,14 @@ func (g *supervised) send(message any) error {
 		return err
 	}
 	// A stopped supervisor does not read, but the pipe has room for some thousand orders.
-	if err := writeWithin(g.orders, b, roomWithin); err != nil {
+	if err := writeWithin(g.orders, b, pipeWriteTimeout); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
 	return nil
 }
 
-// roomWithin is how long an order waits for room in a full pipe.
-const roomWithin = 100 * time.Millisecond
+// pipeWriteTimeout is how long an order waits for room in a full pipe.
+const pipeWriteTimeout = 100 * time.Millisecond
 
 // writeWithin writes b, and gives up if the pipe stays full for limit. What fits is written without a
 // deadline, because on a busy machine that may pass before this process runs again.
@@ -229,9 +229,9 @@ func (g *supervised) follow(ctx context.Context, term *lease.Term, margin time.D
 	}
 }
 
-// killPatience is how long to wait until killed processes are gone. It takes that long only if
+// reapTimeout is how long to wait until killed processes are gone. It takes that long only if
 // the kernel holds one in an uninterruptible sleep.
-const killPatience = 10 * time.Second
+const reapTimeout = 10 * time.Second
 
 // kill kills the supervisor, the command and all their descendants, whatever state they are in. It
 // returns lease.ErrUnconfirmed if any of them is left.
@@ -240,7 +240,7 @@ func (g *supervised) kill() error {
 	if g.supervisor == nil { // it is not our child, but acts when the pipe ends
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), killPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), reapTimeout)
 	defer cancel()
 	if err := process.KillDescendants(ctx); err != nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)

@@ -17,7 +17,7 @@ func TestAnOrderOnlyFailsIfThePipeIsFull(t *testing.T) {
 	defer w.Close()
 	written := 0
 	for ; err == nil; written++ {
-		err = writeWithin(w, []byte(`{"deadline":1234567890}`), -roomWithin)
+		err = writeWithin(w, []byte(`{"deadline":1234567890}`), -pipeWriteTimeout)
 	}
 	if written < 100 || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("order %d: %v", written, err)

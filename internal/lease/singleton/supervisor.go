@@ -105,9 +105,9 @@ type killable interface {
 	kill() error
 }
 
-// killWithin is how long to wait until the work is dead. It takes that long only if the kernel
+// killTimeout is how long to wait until the work is dead. It takes that long only if the kernel
 // holds a process.
-const killWithin = time.Minute
+const killTimeout = time.Minute
 
 func (g *supervisor) run(orders *json.Decoder) error {
 	if err := orders.Decode(&g.job); err != nil {

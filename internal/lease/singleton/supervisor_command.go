@@ -195,7 +195,7 @@ func (r *runningCommand) kill() error {
 	if r.killTimer != nil {
 		_ = r.killTimer.Light(0) // disarm it: the supervisor is acting, which may take longer
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), killWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	return process.KillDescendants(ctx)
 }

@@ -26,7 +26,7 @@ func (u supervisedUnit) permit(clock lease.Clock, deadline time.Duration) error 
 }
 
 func (u supervisedUnit) kill() error {
-	ctx, cancel := context.WithTimeout(context.Background(), killWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
-	return systemd.End(ctx, u.Target, unitPatience)
+	return systemd.End(ctx, u.Target, unitStopTimeout)
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// unitPatience is how long a unit's stop commands may take at a lease's deadline, before the
+// unitStopTimeout is how long a unit's stop commands may take at a lease's deadline, before the
 // whole unit is killed.
-const unitPatience = 100 * time.Millisecond
+const unitStopTimeout = 100 * time.Millisecond
 
 // UnitConfig is a systemd unit that runs while the lock is held.
 type UnitConfig struct {
@@ -252,7 +252,7 @@ func (u *Unit) stop(ctx context.Context, grace time.Duration, lost <-chan struct
 	if polite.Err() == nil {
 		u.cfg.Logger.Warn("the unit's stop failed; it is killed", "err", err)
 	}
-	kill, cancelKill := context.WithTimeout(context.WithoutCancel(ctx), killPatience)
+	kill, cancelKill := context.WithTimeout(context.WithoutCancel(ctx), reapTimeout)
 	defer cancelKill()
 	return systemd.End(kill, u.bound.Target(), 0)
 }

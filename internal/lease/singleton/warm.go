@@ -13,9 +13,9 @@ import (
 // BeginFD is the file descriptor from which the command of a Warm reads one byte when its lease begins.
 const BeginFD = 3
 
-// standbyPatience is how many times more health probes a standby may fail than a holder. Nobody waits for
+// standbyProbeFactor is how many times more health probes a standby may fail than a holder. Nobody waits for
 // it, and each start costs the servers from which it fills its caches.
-const standbyPatience = 10
+const standbyProbeFactor = 10
 
 // successorFirst is how long a candidate whose lease has ended waits before it starts a standby. Filling its
 // caches loads the servers, which the next holder needs just then.
@@ -143,7 +143,7 @@ func (w *Warm) watch(ctx context.Context, s *standby) error {
 	go func() {
 		defer close(probing)
 		if h := w.child.cfg.Health; h != nil {
-			patient := h.with(func(cfg *HealthConfig) { cfg.Fails *= standbyPatience })
+			patient := h.with(func(cfg *HealthConfig) { cfg.Fails *= standbyProbeFactor })
 			patient.watch(ctx, sick, func(err error) { s.answered = s.answered || err == nil }, nil)
 		}
 	}()

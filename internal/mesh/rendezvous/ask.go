@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// askTimeout limits a question. It is sent again after askAgain, since the other side may not
+	// askTimeout limits a question. It is sent again after askRetry, since the other side may not
 	// have seen us yet.
 	askTimeout = 10 * time.Second
-	askAgain   = time.Second
+	askRetry   = time.Second
 )
 
 // pending is a question of ours that waits for its answer.
@@ -95,7 +95,7 @@ func (n *Node) ask(ctx context.Context, name string, q message) (message, error)
 
 // await sends the question again and again until the answer comes.
 func (n *Node) await(ctx context.Context, lib *memberlist.Memberlist, node string, text []byte, answers <-chan message) (message, error) {
-	again := time.NewTicker(askAgain)
+	again := time.NewTicker(askRetry)
 	defer again.Stop()
 	for {
 		to := n.peer(node)

@@ -148,7 +148,7 @@ func (t *session) order(ctx context.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.orders.Put(ctx, token.Order{Token: text, At: time.Now().UTC(), By: by}); err != nil {
+	if err := t.orders.Put(ctx, token.Spec{Token: text, At: time.Now().UTC(), By: by}); err != nil {
 		return t.etcdError(err)
 	}
 	o, err := t.orders.Get(ctx)

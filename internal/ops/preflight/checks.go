@@ -38,9 +38,9 @@ const (
 	// FsyncError is one default heartbeat: a leader with such a disk loses its leadership again
 	// and again.
 	FsyncError = 100 * time.Millisecond
-	// MemoryLeast is 2 GB as reported by the kernel, which keeps some for itself (kubeadm's 1700
+	// MinMemory is 2 GB as reported by the kernel, which keeps some for itself (kubeadm's 1700
 	// MB). An idle master needs about 600 MB.
-	MemoryLeast = 1700 << 20
+	MinMemory = 1700 << 20
 	// OpenFilesWarning and OpenFilesError are limits for the files that a unit can open: a
 	// connection through the balancer needs two, and up to four more for its pipes.
 	OpenFilesWarning = 65536

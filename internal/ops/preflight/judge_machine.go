@@ -9,9 +9,9 @@ import (
 const (
 	// oldestSystemd supports all protections in our units (ProtectProc since 247).
 	oldestSystemd = 247
-	// leastSystemd can kill hung processes (WatchdogSignal since 240): without that, a frozen
+	// minSystemd can kill hung processes (WatchdogSignal since 240): without that, a frozen
 	// podmaster's program would continue after its lease.
-	leastSystemd = 240
+	minSystemd = 240
 )
 
 func judgeRoot(f *Facts, v *verdict) {
@@ -28,9 +28,9 @@ func judgeSystemd(f *Facts, v *verdict) {
 			"PID 1 is not systemd, which has to supervise the master's processes")
 	case s.State == "stopping", s.State == "maintenance":
 		v.Add(Error, "systemctl is-system-running --wait", "systemd is %s", s.State)
-	case s.Version != 0 && s.Version < leastSystemd:
+	case s.Version != 0 && s.Version < minSystemd:
 		v.Add(f.unlessMember(), fmt.Sprintf("use a distribution with systemd %d or newer", oldestSystemd),
-			"systemd %d cannot kill hung processes; %d is the first version that can", s.Version, leastSystemd)
+			"systemd %d cannot kill hung processes; %d is the first version that can", s.Version, minSystemd)
 	case s.Version != 0 && s.Version < oldestSystemd:
 		v.Add(Warning, "upgrade the machine's distribution",
 			"systemd %d is older than %d: the units run with less protection", s.Version, oldestSystemd)
@@ -131,7 +131,7 @@ func judgeMemory(f *Facts, v *verdict) {
 	switch {
 	case f.MemoryErr != nil:
 		unknown(v, f.MemoryErr)
-	case f.Memory < MemoryLeast:
+	case f.Memory < MinMemory:
 		v.Add(Warning, "give the machine 2 GB or more", "%s of memory: a master's processes may be killed for lack of it", size(f.Memory))
 	}
 }

@@ -99,9 +99,9 @@ const (
 	logsNeed = 1 << 30 // for a master's logs, including rotated ones
 	// walNeed is for etcd's log and snapshots: five of each (max-wals), with 64 MiB for each log
 	// file and one more that is preallocated.
-	walNeed   = 512 << 20
-	etcdLeast = 1 << 30
-	logsLeast = 64 << 20
+	walNeed      = 512 << 20
+	minEtcdSpace = 1 << 30
+	minLogSpace  = 64 << 20
 )
 
 // lookVolumes examines the file systems of the master's current or future directories.
@@ -117,8 +117,8 @@ func lookVolumes(l layout.Layout, c *config.Cluster) []Volume {
 		path        string
 		need, least uint64
 	}{
-		{l.EtcdData(), etcd, min(etcd, etcdLeast)},
-		{l.Logs(), logsNeed, logsLeast},
+		{l.EtcdData(), etcd, min(etcd, minEtcdSpace)},
+		{l.Logs(), logsNeed, minLogSpace},
 	} {
 		dev, v := lookVolume(existing(d.path))
 		i, known := byDevice[dev]

@@ -19,9 +19,9 @@ type Way struct {
 	Why     string
 }
 
-// wayTimeout is how long another machine may take to answer: its kernel does that, and ours
+// portTimeout is how long another machine may take to answer: its kernel does that, and ours
 // repeats a lost packet after one second and after two more.
-const wayTimeout = 4 * time.Second
+const portTimeout = 4 * time.Second
 
 // ClosedWays tries, concurrently, the ports on which other masters must reach m, and returns those
 // from which no answer comes. The machine must be known to be on. It does not matter whether a
@@ -37,7 +37,7 @@ func ClosedWays(ctx context.Context, c *config.Cluster, m config.Master) []Way {
 	var wg sync.WaitGroup
 	for i, p := range ports {
 		wg.Go(func() {
-			asked, cancel := context.WithTimeout(ctx, wayTimeout)
+			asked, cancel := context.WithTimeout(ctx, portTimeout)
 			defer cancel()
 			conn, err := (&net.Dialer{}).DialContext(asked, "tcp", p.String())
 			if err == nil {

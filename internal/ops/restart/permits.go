@@ -42,7 +42,7 @@ func NewPermits(cfg PermitsConfig) *Permits {
 }
 
 // Permit implements watchdog.Permit.
-func (p *Permits) Permit(ctx context.Context, ask watchdog.Ask) (func(), error) {
+func (p *Permits) Permit(ctx context.Context, ask watchdog.RestartRequest) (func(), error) {
 	part, urgency := PartOf(ask.Unit), Hung
 	if ask.Gentle {
 		urgency = Optional
@@ -74,12 +74,12 @@ func (p *Permits) Reboot(ctx context.Context) (release func(), err error) {
 	if err := p.cfg.Probes.may(ctx, Host, Optional); err != nil {
 		return nil, err
 	}
-	return p.lock(ctx, watchdog.Ask{Unit: "host", Reason: watchdog.BudgetUsed})
+	return p.lock(ctx, watchdog.RestartRequest{Unit: "host", Reason: watchdog.BudgetUsed})
 }
 
 // withoutEtcd is the rule while etcd is unreachable: each master has a time slot, and a
 // share of the budget.
-func (p *Permits) withoutEtcd(ctx context.Context, ask watchdog.Ask) (func(), error) {
+func (p *Permits) withoutEtcd(ctx context.Context, ask watchdog.RestartRequest) (func(), error) {
 	release, err := p.currentTurns().Permit(ctx, ask)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (p *Permits) spendAlone() error {
 }
 
 // lock takes the lock and counts the restart.
-func (p *Permits) lock(ctx context.Context, ask watchdog.Ask) (func(), error) {
+func (p *Permits) lock(ctx context.Context, ask watchdog.RestartRequest) (func(), error) {
 	lock, err := Try(ctx, p.cfg.Client)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ type restartRecord struct {
 
 // count adds the restart to the log if the budget allows it. The caller holds the lock, so that
 // nobody else counts at the same time.
-func (p *Permits) count(ctx context.Context, lock *Lock, ask watchdog.Ask) error {
+func (p *Permits) count(ctx context.Context, lock *Lock, ask watchdog.RestartRequest) error {
 	if p.cfg.Budget <= 0 {
 		return nil
 	}

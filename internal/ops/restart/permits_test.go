@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-var hungAPIServer = watchdog.Ask{Unit: "kube-apiserver", Reason: watchdog.NoAnswer}
+var hungAPIServer = watchdog.RestartRequest{Unit: "kube-apiserver", Reason: watchdog.NoAnswer}
 
 // permitsOf returns the permits of one of the masters.
 func permitsOf(client *clientv3.Client, masters, index, budget int, file string) *Permits {
@@ -37,13 +37,13 @@ func TestOnePermitInTheCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
+	if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 		t.Error("a second master was permitted, too")
 	}
-	if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
+	if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
 		t.Error("a restart for a leak was permitted meanwhile")
 	}
-	if free, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-lb"}); err != nil {
+	if free, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-lb"}); err != nil {
 		t.Errorf("what is not shared needs no permit: %v", err)
 	} else {
 		free()
@@ -112,7 +112,7 @@ func TestTurnsWithoutEtcd(t *testing.T) {
 			permitted++
 			release()
 		}
-		if _, err := p.Permit(ctx, watchdog.Ask{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
+		if _, err := p.Permit(ctx, watchdog.RestartRequest{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
 			t.Error("a leak was permitted without etcd: it can wait")
 		}
 		cancel()
@@ -187,7 +187,7 @@ func TestPermitWithoutSpace(t *testing.T) {
 	for _, p := range []*Permits{m1, m2} {
 		p.cfg.Turns.Masters = 1 // according to the clock it would always be its turn
 	}
-	if _, err := m1.Permit(t.Context(), watchdog.Ask{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
+	if _, err := m1.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-lb", Reason: watchdog.Leak, Gentle: true}); err == nil {
 		t.Error("a leak was permitted: it can wait")
 	}
 	for range 4 {
@@ -195,7 +195,7 @@ func TestPermitWithoutSpace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m2.Permit(t.Context(), watchdog.Ask{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
+		if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 			t.Errorf("a second master meanwhile: %v", err)
 		}
 		release()

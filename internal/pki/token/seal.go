@@ -9,15 +9,15 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// Order is the current token, as the masters get it.
-type Order struct {
+// Spec is the current token, as the masters get it.
+type Spec struct {
 	Token string    `json:"token"` // empty: the token was revoked
 	At    time.Time `json:"at"`    // by the clock of the master By
 	By    string    `json:"by"`    // the master on which the command was run
 }
 
 // Revoked reports whether there is no token any more.
-func (o Order) Revoked() bool { return o.Token == "" }
+func (o Spec) Revoked() bool { return o.Token == "" }
 
 // ErrSealed is returned, wrapped, if the value in etcd was encrypted with another key, or is
 // damaged.
@@ -30,7 +30,7 @@ func newSealer(gossipKey []byte, cluster string) (sealer, error) {
 	return sealer{s}, err
 }
 
-func (s sealer) seal(o Order) ([]byte, error) {
+func (s sealer) seal(o Spec) ([]byte, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
@@ -39,14 +39,14 @@ func (s sealer) seal(o Order) ([]byte, error) {
 }
 
 // open decrypts what seal returned. Its errors do not reveal the content.
-func (s sealer) open(value []byte) (Order, error) {
+func (s sealer) open(value []byte) (Spec, error) {
 	text, err := s.Open(value)
 	if err != nil {
-		return Order{}, fmt.Errorf("%w: %w", ErrSealed, err)
+		return Spec{}, fmt.Errorf("%w: %w", ErrSealed, err)
 	}
-	var o Order
+	var o Spec
 	if err := json.Unmarshal(text, &o); err != nil {
-		return Order{}, fmt.Errorf("%w: the content is damaged", ErrSealed)
+		return Spec{}, fmt.Errorf("%w: the content is damaged", ErrSealed)
 	}
 	if o.Revoked() {
 		return o, nil

@@ -13,32 +13,32 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Key is the order's key in etcd.
+// Key is the spec's key in etcd.
 const Key = layout.KeyToken
 
 // ErrNotGood is returned, wrapped, by Good for a token that was replaced or revoked.
 var ErrNotGood = errors.New("the token was replaced or revoked")
 
-// Store reads and writes the order in etcd.
+// Store reads and writes the spec in etcd.
 type Store struct {
 	client *clientv3.Client
-	key    etcdrecord.Key[Order]
+	key    etcdrecord.Key[Spec]
 }
 
 // New returns the Store of a cluster. The gossip key (from pki.GossipKeyFile, 32 bytes) encrypts
-// the order. The caller closes the client.
+// the spec. The caller closes the client.
 func New(client *clientv3.Client, gossipKey []byte, cluster string) (*Store, error) {
 	s, err := newSealer(gossipKey, cluster)
-	return &Store{client, etcdrecord.Key[Order]{KV: client, Name: Key, What: "the token", Encode: s.seal, Decode: s.open}}, err
+	return &Store{client, etcdrecord.Key[Spec]{KV: client, Name: Key, What: "the token", Encode: s.seal, Decode: s.open}}, err
 }
 
-// Put makes o the order for all masters.
-func (s *Store) Put(ctx context.Context, o Order) error { return s.key.Put(ctx, o) }
+// Put makes o the spec for all masters.
+func (s *Store) Put(ctx context.Context, o Spec) error { return s.key.Put(ctx, o) }
 
-// Get returns the order; nil if there never was one. The read is linearizable, so the result was
+// Get returns the spec; nil if there never was one. The read is linearizable, so the result was
 // current at some time during the call. It returns ErrSealed, wrapped, if it cannot decrypt the
 // order.
-func (s *Store) Get(ctx context.Context) (*Order, error) {
+func (s *Store) Get(ctx context.Context) (*Spec, error) {
 	e, err := s.key.Get(ctx)
 	if err != nil || e.Revision == 0 {
 		return nil, err
@@ -63,10 +63,10 @@ func (s *Store) Good(ctx context.Context, text string) error {
 }
 
 // Watch calls the function each with the current order, if there is one, and with every later one,
-// until ctx ends. It may pass the same order twice. If the key is removed by hand, the last order stays in
+// until ctx ends. It may pass the same order twice. If the key is removed by hand, the last spec stays in
 // force. Watch passes errors, such as an unreachable etcd, to trouble, and keeps trying.
-func (s *Store) Watch(ctx context.Context, each func(Order), trouble func(error)) {
-	s.key.Follow(ctx, s.client, backoff.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second}, func(o Order, err error) bool {
+func (s *Store) Watch(ctx context.Context, each func(Spec), trouble func(error)) {
+	s.key.Follow(ctx, s.client, backoff.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second}, func(o Spec, err error) bool {
 		if err != nil {
 			trouble(err)
 		} else {

@@ -34,7 +34,7 @@ func testSealer(tb testing.TB, key []byte, cluster string) sealer {
 
 func TestSeal(t *testing.T) {
 	s := testSealer(t, gossipKey, "prod")
-	o := Order{Token: pki.NewToken(time.Time{}), At: time.Unix(1800000000, 0).UTC(), By: "the-first-master"}
+	o := Spec{Token: pki.NewToken(time.Time{}), At: time.Unix(1800000000, 0).UTC(), By: "the-first-master"}
 	value, err := s.seal(o)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestSeal(t *testing.T) {
 	if again, err := s.seal(o); err != nil || bytes.Equal(again, value) {
 		t.Error("sealed twice, it looks the same: the nonce is used again")
 	}
-	if got, err := s.open(must(s.seal(Order{By: "m2"}))); err != nil || !got.Revoked() {
+	if got, err := s.open(must(s.seal(Spec{By: "m2"}))); err != nil || !got.Revoked() {
 		t.Errorf("a revocation: %+v, %v", got, err)
 	}
 	for name, other := range map[string]sealer{
@@ -59,7 +59,7 @@ func TestSeal(t *testing.T) {
 			t.Errorf("opened with %s: %v", name, err)
 		}
 	}
-	if _, err := s.open(must(s.seal(Order{Token: "a password"}))); !errors.Is(err, pki.ErrToken) {
+	if _, err := s.open(must(s.seal(Spec{Token: "a password"}))); !errors.Is(err, pki.ErrToken) {
 		t.Errorf("a token of somebody's own: %v", err)
 	}
 	if _, err := s.open([]byte(`{"v":2}`)); !errors.Is(err, ErrSealed) || !strings.Contains(err.Error(), "version 2") {
@@ -79,7 +79,7 @@ func must(b []byte, err error) []byte {
 
 func FuzzOpen(f *testing.F) {
 	s := testSealer(f, gossipKey, "prod")
-	value := must(s.seal(Order{By: "m1"}))
+	value := must(s.seal(Spec{By: "m1"}))
 	f.Add(value)
 	f.Add([]byte(`{"v":1,"nonce":"AAAA","text":"AAAA"}`))
 	f.Add([]byte(`{"v":1,"nonce":"AAAAAAAAAAAAAAAA"}`))
@@ -111,10 +111,10 @@ func TestGood(t *testing.T) {
 		}
 	}
 	good(nil, a, "before any order")
-	put(t, s, Order{Token: b, At: time.Now(), By: "m1"})
+	put(t, s, Spec{Token: b, At: time.Now(), By: "m1"})
 	good(ErrNotGood, a, "replaced")
 	good(nil, b, "the new one")
-	put(t, s, Order{At: time.Now(), By: "m1"})
+	put(t, s, Spec{At: time.Now(), By: "m1"})
 	good(ErrNotGood, b, "revoked")
 	if _, err := etcd.Client().Put(ctx, Key, "rubbish"); err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestGood(t *testing.T) {
 	}
 }
 
-func put(t *testing.T, s *Store, o Order) {
+func put(t *testing.T, s *Store, o Spec) {
 	t.Helper()
 	if err := s.Put(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -138,11 +138,11 @@ func put(t *testing.T, s *Store, o Order) {
 // watched collects the results of Watch.
 type watched struct {
 	mu       sync.Mutex
-	orders   []Order
+	orders   []Spec
 	troubles []error
 }
 
-func (w *watched) each(o Order) { w.mu.Lock(); defer w.mu.Unlock(); w.orders = append(w.orders, o) }
+func (w *watched) each(o Spec) { w.mu.Lock(); defer w.mu.Unlock(); w.orders = append(w.orders, o) }
 func (w *watched) trouble(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,23 +167,23 @@ func TestWatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, s, Order{By: "before"})
+	put(t, s, Spec{By: "before"})
 	w := &watched{}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); s.Watch(ctx, w.each, w.trouble) }()
 	defer func() { cancel(); <-done }()
 	w.waitLast(t, "before")
-	put(t, s, Order{By: "while"})
+	put(t, s, Spec{By: "while"})
 	w.waitLast(t, "while")
-	// An order that cannot be decrypted is reported, and the next one is still processed.
+	// A spec that cannot be decrypted is reported, and the next one is still processed.
 	if _, err := etcd.Client().Put(t.Context(), Key, "rubbish"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := etcd.Client().Delete(t.Context(), Key); err != nil {
 		t.Fatal(err)
 	}
-	put(t, s, Order{By: "after rubbish"})
+	put(t, s, Spec{By: "after rubbish"})
 	w.waitLast(t, "after rubbish")
 	w.mu.Lock()
 	if len(w.troubles) != 1 || !errors.Is(w.troubles[0], ErrSealed) {
@@ -193,6 +193,6 @@ func TestWatch(t *testing.T) {
 	// etcd may be unavailable for a long time.
 	etcd.Members[0].Stop()
 	etcd.Members[0].Restart()
-	put(t, s, Order{By: "after a restart"})
+	put(t, s, Spec{By: "after a restart"})
 	w.waitLast(t, "after a restart")
 }

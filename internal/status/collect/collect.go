@@ -20,14 +20,14 @@ const (
 	Timeout     = 3 * time.Second // for a whole report
 )
 
-// patientFactor multiplies the time limits on an overloaded machine. All its answers are slow, and the usual
+// overloadFactor multiplies the time limits on an overloaded machine. All its answers are slow, and the usual
 // limits would report a cluster that works as down.
-const patientFactor = 5
+const overloadFactor = 5
 
 // stretch returns the factor for the time limits. overloaded may be nil.
 func stretch(overloaded func() bool) time.Duration {
 	if overloaded != nil && overloaded() {
-		return patientFactor
+		return overloadFactor
 	}
 	return 1
 }
@@ -114,7 +114,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 		Dev: c.cfg.Dev, DevDir: c.cfg.DevDir, Unknown: []status.Unknown{},
 		Masters: make([]status.Master, n), APIServers: make([]status.APIServer, n), Balancers: make([]status.Balancer, n),
 	}
-	nodes, paused := make([]inside, n), make([][]string, n)
+	nodes, paused := make([]masterFacts, n), make([][]string, n)
 	probes := newProber(filepath.Join(c.cfg.Layout.PKI(), "ca.crt"), c.call)
 
 	var wg sync.WaitGroup
@@ -162,7 +162,7 @@ func (c *Collector) Report(ctx context.Context) *status.Report {
 }
 
 // fill adds what is known about a master's parts to the report.
-func fill(r *status.Report, i int, m config.Master, t inside) {
+func fill(r *status.Report, i int, m config.Master, t masterFacts) {
 	master := &r.Masters[i]
 	*master = status.Master{Name: m.Name, Address: m.Address, Spare: m.Spare, Agent: t.agent, ProcessesFrom: t.from}
 	if n := t.node; n != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// etcdSaid is what etcd reported about itself and the singletons.
-type etcdSaid struct {
+// etcdFacts is what etcd reported about itself and the singletons.
+type etcdFacts struct {
 	members []etcdadmin.MemberStatus // from each member itself, with or without a quorum
 	agreed  []etcdlock.Info          // from a linearizable read, which proves that there is a quorum
 	err     error                    // why agreed is missing
@@ -34,7 +34,7 @@ func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) 
 	}
 	defer func() { _ = client.Close() }()
 
-	var said etcdSaid
+	var said etcdFacts
 	var wg sync.WaitGroup
 	wg.Go(func() { said.members = etcdadmin.ObserveWithin(ctx, urls, conf, max(etcdadmin.ObserveTimeout, c.call)) })
 	read := func(into *[]etcdlock.Info, why *error, serializable bool) {

@@ -12,7 +12,7 @@ import (
 )
 
 // join combines what etcd reported.
-func join(c *config.Cluster, said etcdSaid) status.Etcd {
+func join(c *config.Cluster, said etcdFacts) status.Etcd {
 	e := status.Etcd{Quorum: status.No, Membership: status.No, Quota: int64(c.Etcd.Quota), Members: []status.Member{}}
 	if said.err == nil {
 		e.Quorum, e.Membership = status.Yes, status.Yes

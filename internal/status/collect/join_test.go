@@ -42,68 +42,68 @@ func TestJoin(t *testing.T) {
 	noLeader := errors.New("etcdserver: no leader")
 	cases := []struct {
 		name  string
-		said  etcdSaid
+		said  etcdFacts
 		check func(e status.Etcd) bool
 	}{
-		{"all well", etcdSaid{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}}, func(e status.Etcd) bool {
+		{"all well", etcdFacts{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}}, func(e status.Etcd) bool {
 			return e.Quorum == status.Yes && e.Membership == status.Yes && e.Leader == "m1" && e.Term == 4 && e.Members[1].Leader == "m1" &&
 				e.Members[0].Role == status.RoleLeader && e.Quota == 8<<30
 		}},
-		{"the members' own quota counts", etcdSaid{members: []etcdadmin.MemberStatus{{Name: "m1", Endpoint: at(0), DBQuota: 5}}}, func(e status.Etcd) bool { return e.Quota == 5 }},
-		{"one that is down is known by its master", etcdSaid{members: []etcdadmin.MemberStatus{down(1, refused), up(0, "a", "a", 4)}}, func(e status.Etcd) bool {
+		{"the members' own quota counts", etcdFacts{members: []etcdadmin.MemberStatus{{Name: "m1", Endpoint: at(0), DBQuota: 5}}}, func(e status.Etcd) bool { return e.Quota == 5 }},
+		{"one that is down is known by its master", etcdFacts{members: []etcdadmin.MemberStatus{down(1, refused), up(0, "a", "a", 4)}}, func(e status.Etcd) bool {
 			return e.Members[0].Name == "m1" && e.Members[1].Name == "m2" && e.Members[1].Error == "connection refused" && e.Members[1].Role == ""
 		}},
-		{"no quorum", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "", 4), down(1, refused)}}, func(e status.Etcd) bool {
+		{"no quorum", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "", 4), down(1, refused)}}, func(e status.Etcd) bool {
 			return e.Quorum == status.No && e.Membership == status.No && e.Why == "m1 sees no leader" && e.Leader == ""
 		}},
-		{"nobody answers", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{down(0, refused), down(1, "no answer within 1.2s")}}, func(e status.Etcd) bool {
+		{"nobody answers", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{down(0, refused), down(1, "no answer within 1.2s")}}, func(e status.Etcd) bool {
 			return e.Quorum == status.No && e.Why == "no member responds" && e.Members[1].Error == "no answer in time"
 		}},
-		{"no member at all", etcdSaid{err: noLeader}, func(e status.Etcd) bool { return e.Quorum == status.No && e.Members == nil || len(e.Members) == 0 }},
-		{"a leader and yet no read", etcdSaid{err: fmt.Errorf("etcd: %w", context.DeadlineExceeded), members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}},
+		{"no member at all", etcdFacts{err: noLeader}, func(e status.Etcd) bool { return e.Quorum == status.No && e.Members == nil || len(e.Members) == 0 }},
+		{"a leader and yet no read", etcdFacts{err: fmt.Errorf("etcd: %w", context.DeadlineExceeded), members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}},
 			func(e status.Etcd) bool { return e.Quorum == status.Unclear && strings.Contains(e.Why, "follow m1") }},
-		{"a leader and a read that is refused", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}},
+		{"a leader and a read that is refused", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "a", 4)}},
 			func(e status.Etcd) bool { return e.Quorum == status.No && e.Why == "etcdserver: no leader" }},
-		{"no read, and too few follow", etcdSaid{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "", 4)}},
+		{"no read, and too few follow", etcdFacts{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "", 4)}},
 			func(e status.Etcd) bool { return e.Quorum == status.No }},
-		{"no read, and the leader does not respond", etcdSaid{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{
+		{"no read, and the leader does not respond", etcdFacts{err: context.DeadlineExceeded, members: []etcdadmin.MemberStatus{
 			up(0, "a", "c", 4), up(1, "b", "c", 4), {Name: "m3", IDText: "c", Error: "no answer within 1.2s", Role: etcdadmin.Voter},
 		}}, func(e status.Etcd) bool { return e.Quorum == status.No }},
-		{"our certificate is refused everywhere", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{down(0, badCert), down(1, badCert)}}, func(e status.Etcd) bool {
+		{"our certificate is refused everywhere", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{down(0, badCert), down(1, badCert)}}, func(e status.Etcd) bool {
 			return e.Quorum == status.Unclear && e.Membership == status.Unclear && e.Why == "remote error: tls: expired certificate"
 		}},
-		{"our certificate is refused by one, the other is down", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{down(0, badCert), down(1, refused)}},
+		{"our certificate is refused by one, the other is down", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{down(0, badCert), down(1, refused)}},
 			func(e status.Etcd) bool { return e.Quorum == status.No }},
-		{"a frozen leader's own word", etcdSaid{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "b", 5)}}, func(e status.Etcd) bool {
+		{"a frozen leader's own word", etcdFacts{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "b", 5)}}, func(e status.Etcd) bool {
 			return e.Leader == "m2" && e.Term == 5 && e.Members[0].Role == status.RoleVoter && e.Members[1].Role == status.RoleLeader
 		}},
-		{"nobody leads in the highest term", etcdSaid{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "", 5)}}, func(e status.Etcd) bool {
+		{"nobody leads in the highest term", etcdFacts{err: noLeader, members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), up(1, "b", "", 5)}}, func(e status.Etcd) bool {
 			return e.Leader == "" && e.Term == 5 && e.Why == "m2 sees no leader"
 		}},
-		{"a member of new data answers at an old one's address", etcdSaid{members: []etcdadmin.MemberStatus{
+		{"a member of new data answers at an old one's address", etcdFacts{members: []etcdadmin.MemberStatus{
 			up(0, "a", "a", 4), {IDText: "ff", Endpoint: at(1), Reachable: true, Role: etcdadmin.Voter},
 			{Name: "m2", IDText: "b", Role: etcdadmin.Voter, Error: "it was added and never started"},
 		}}, func(e status.Etcd) bool {
 			return len(e.Members) == 2 && e.Members[1].ID == "b" && !e.Members[1].Reachable && e.Members[1].Error == "another member responds there: ff"
 		}},
-		{"a master's new address is no fourth voter", etcdSaid{members: []etcdadmin.MemberStatus{
+		{"a master's new address is no fourth voter", etcdFacts{members: []etcdadmin.MemberStatus{
 			up(0, "a", "a", 4), {Endpoint: at(1), Error: refused, Unlisted: true},
 			{Name: "m2", IDText: "b", Role: etcdadmin.Voter, Endpoint: "https://10.0.9.2:2379", PeerURLs: []string{"https://10.0.9.2:2380"}, Reachable: true, LeaderID: "a", Term: 4},
 		}}, func(e status.Etcd) bool {
 			return len(e.Members) == 2 && e.Members[1].ID == "b" && e.Members[1].Reachable &&
 				e.Members[1].PeerURL == "https://10.0.9.2:2380" && e.Members[1].MovedTo == c.Masters[1].EtcdPeerURL()
 		}},
-		{"two clusters", etcdSaid{members: []etcdadmin.MemberStatus{
+		{"two clusters", etcdFacts{members: []etcdadmin.MemberStatus{
 			of("c1", up(0, "a", "a", 4)), {IDText: "ff", Endpoint: at(1), ClusterID: "c2", Reachable: true, LeaderID: "ff", Unlisted: true},
 		}}, func(e status.Etcd) bool {
 			return len(e.Members) == 1 && len(e.Clusters) == 2 && slices.Equal(e.Clusters[0], []string{"m1"}) && slices.Equal(e.Clusters[1], []string{"m2"})
 		}},
-		{"a member of an old cluster without a leader", etcdSaid{members: []etcdadmin.MemberStatus{
+		{"a member of an old cluster without a leader", etcdFacts{members: []etcdadmin.MemberStatus{
 			of("c1", up(0, "a", "a", 4)), {IDText: "ff", Endpoint: at(1), ClusterID: "c2", Reachable: true, Unlisted: true},
 		}}, func(e status.Etcd) bool { return len(e.Members) == 1 && e.Clusters == nil }},
-		{"a master that has not joined is no voter", etcdSaid{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), {Endpoint: at(1), Error: refused, Unlisted: true}}},
+		{"a master that has not joined is no voter", etcdFacts{members: []etcdadmin.MemberStatus{up(0, "a", "a", 4), {Endpoint: at(1), Error: refused, Unlisted: true}}},
 			func(e status.Etcd) bool { return len(e.Members) == 1 }},
-		{"strangers and unstarted ones come last", etcdSaid{members: []etcdadmin.MemberStatus{
+		{"strangers and unstarted ones come last", etcdFacts{members: []etcdadmin.MemberStatus{
 			{IDText: "c", Role: etcdadmin.Learner, Error: "it was added and never started"}, {Name: "old", IDText: "d"}, {IDText: "e"}, up(1, "b", "b", 5),
 		}}, func(e status.Etcd) bool {
 			return len(e.Members) == 4 && e.Members[0].Name == "m2" && e.Members[1].ID == "c"

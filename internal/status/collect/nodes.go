@@ -11,8 +11,8 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// inside is what is known about one master's parts.
-type inside struct {
+// masterFacts is what is known about one master's parts.
+type masterFacts struct {
 	node    *status.Node
 	from    string // "agent" or "supervisor"; empty: nobody answered
 	agent   status.Agent
@@ -27,7 +27,7 @@ const (
 
 // node asks a master's agent over the network. If that fails and the master is on this machine,
 // it asks through the agent's unix socket, and then reads what the agent would have read.
-func (c *Collector) node(ctx context.Context, m config.Master) inside {
+func (c *Collector) node(ctx context.Context, m config.Master) masterFacts {
 	local, here := c.cfg.Locals[m.Name]
 	socket := make(chan *status.Node, 1)
 	if here && c.cfg.Socket != nil {
@@ -47,12 +47,12 @@ func (c *Collector) node(ctx context.Context, m config.Master) inside {
 		if here {
 			n = c.withOwnEyes(ctx, n, local)
 		}
-		return inside{
+		return masterFacts{
 			node: n, from: fromAgent, unknown: missing(n),
 			agent: status.Agent{Reachable: true, Version: n.Version, Latency: status.In(rtt), Skew: status.In(Skew(n.Time, sent, rtt))},
 		}
 	}
-	t := inside{agent: status.Agent{Error: words(err)}, unknown: map[string]string{}}
+	t := masterFacts{agent: status.Agent{Error: words(err)}, unknown: map[string]string{}}
 	if n := <-socket; n != nil {
 		t.node, t.from, t.unknown = n, fromAgent, missing(n)
 		t.agent.Version = n.Version

@@ -10,7 +10,7 @@ import (
 
 func TestAddonsAreShown(t *testing.T) {
 	d, r := hostile(t), report(t, "healthy")
-	d.latest = look{report: r}
+	d.latest = snapshot{report: r}
 	if _, text := get(t, d, "localhost", "/"); strings.Contains(text, "Add-ons") {
 		t.Error("a cluster without add-ons has their section")
 	}

@@ -29,7 +29,7 @@ func TestAddressIsShown(t *testing.T) {
 		r := report(t, "healthy")
 		withVIP(r)
 		change(r)
-		v := draw(look{report: r}, "")
+		v := draw(snapshot{report: r}, "")
 		if c := v.Address[0]; fmt.Sprintf("%s: %s, %s", c.Tone, c.Word, c.More) != want || v.Address[1].Word != "serving" {
 			t.Errorf("got %v, want %s", v.Address, want)
 		}

@@ -113,7 +113,7 @@ func serve(t *testing.T, state prepared) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.latest, d.asked = look{report: state.report, events: state.events, silent: state.silent(), trends: state.trends(), nodes: nodeList{all: state.nodes}}, time.Now().Add(time.Hour)
+	d.latest, d.asked = snapshot{report: state.report, events: state.events, silent: state.silent(), trends: state.trends(), nodes: nodeList{all: state.nodes}}, time.Now().Add(time.Hour)
 	server := httptest.NewServer(d.Handler())
 	t.Cleanup(server.Close)
 	return server.URL

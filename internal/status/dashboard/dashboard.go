@@ -16,14 +16,14 @@ import (
 const (
 	// fresh is how long one answer of the cluster is used for all requests.
 	fresh = time.Second
-	// patience limits one query; it allows for masters that do not respond.
-	patience = 5 * time.Second
+	// queryTimeout limits one query; it allows for masters that do not respond.
+	queryTimeout = 5 * time.Second
 	// Memory is how far back the page can show events.
 	Memory = 7 * 24 * time.Hour
 	// trendsFresh is how long the masters' metrics are used: they have a new one each minute.
 	trendsFresh = trend.Every / 2
-	// most is how many events are kept, about as many as three masters' files hold.
-	most = 24000
+	// maxEvents is how many events are kept, about as many as three masters' files hold.
+	maxEvents = 24000
 )
 
 // Config says where the page gets its data.
@@ -44,11 +44,11 @@ type Dashboard struct {
 	mu      sync.Mutex
 	asked   time.Time
 	plotted time.Time // when Trends was last called
-	latest  look
+	latest  snapshot
 }
 
-// look is what is known about the cluster at one moment.
-type look struct {
+// snapshot is what is known about the cluster at one moment.
+type snapshot struct {
 	report *status.Report
 	events []event.Event // of the last Memory, oldest first
 	silent []string      // masters whose events cannot be read now
@@ -66,16 +66,16 @@ func New(cfg Config) (*Dashboard, error) {
 }
 
 // look queries the cluster, unless that was done a moment ago.
-func (d *Dashboard) look(ctx context.Context) look {
+func (d *Dashboard) look(ctx context.Context) snapshot {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if time.Since(d.asked) < fresh {
 		return d.latest
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // other requests use the answer, too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout) // other requests use the answer, too
 	defer cancel()
 	var told []event.Event
-	next := look{trends: d.latest.trends}
+	next := snapshot{trends: d.latest.trends}
 	var wg sync.WaitGroup
 	if d.cfg.Trends != nil && time.Since(d.plotted) >= trendsFresh {
 		d.plotted = time.Now()
@@ -107,5 +107,5 @@ func remember(known, told []event.Event, now time.Time) []event.Event {
 	all := slices.Concat(known, told)
 	event.Sort(all)
 	all = slices.DeleteFunc(all, func(e event.Event) bool { return now.Sub(e.Time) > Memory })
-	return all[max(0, len(all)-most):]
+	return all[max(0, len(all)-maxEvents):]
 }

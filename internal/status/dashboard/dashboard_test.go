@@ -113,7 +113,7 @@ func hostile(t *testing.T) *Dashboard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.latest, d.asked = look{report: r, events: events, silent: []string{evil}}, time.Now().Add(time.Hour)
+	d.latest, d.asked = snapshot{report: r, events: events, silent: []string{evil}}, time.Now().Add(time.Hour)
 	return d
 }
 
@@ -129,7 +129,7 @@ func TestTextStaysText(t *testing.T) {
 }
 
 func TestUnknownLooksUnknown(t *testing.T) {
-	v := draw(look{report: report(t, "no-quorum")}, "")
+	v := draw(snapshot{report: report(t, "no-quorum")}, "")
 	if v.Tone != status.ToneBad || len(v.Masters) != 3 || !v.Masters[1].HoldsUnknown {
 		t.Errorf("no quorum: %+v", v)
 	}
@@ -139,7 +139,7 @@ func TestUnknownLooksUnknown(t *testing.T) {
 		}
 	}
 	r := &status.Report{Cluster: "prod", Verdict: status.Down, Masters: []status.Master{{Name: "m1"}}}
-	if v := draw(look{report: r}, ""); v.Tone != status.ToneUnknown || len(v.Gauges) != 0 {
+	if v := draw(snapshot{report: r}, ""); v.Tone != status.ToneUnknown || len(v.Gauges) != 0 {
 		t.Errorf("nothing answers: %+v", v)
 	}
 }
@@ -165,7 +165,7 @@ func TestWhereToTypeIsNoCommand(t *testing.T) {
 
 // The token tells which of two holders is the later one.
 func TestHoldersAndTokens(t *testing.T) {
-	v := draw(look{report: report(t, "healthy")}, "")
+	v := draw(snapshot{report: report(t, "healthy")}, "")
 	for i, want := range []string{"kube-scheduler · token 4000", "kube-controller-manager · token 4001", ""} {
 		if got := strings.Join(v.Masters[i].Holds, ", "); got != want {
 			t.Errorf("%s runs %q, want %q", v.Masters[i].Name, got, want)
@@ -177,19 +177,19 @@ func TestHoldersAndTokens(t *testing.T) {
 func TestWhatIsSaidOfAFault(t *testing.T) {
 	r := report(t, "master-lost")
 	events := []event.Event{{Time: r.Time.Add(-12 * time.Second), Master: "m1", Unit: "backend:m2", Action: "eject"}}
-	c := draw(look{report: r, events: events, silent: []string{"m2"}}, "").Causes
+	c := draw(snapshot{report: r, events: events, silent: []string{"m2"}}, "").Causes
 	if len(c) != 1 || c[0].Since != "14:59:48" || len(c[0].Effects) != 1 || !strings.Contains(c[0].Repair, "you must do it") {
 		t.Errorf("a lost master: %+v", c)
 	}
 	r = report(t, "healthy")
 	r.APIServers[2].Ready, r.Masters[2].Watchdog.Targets[0].State = status.No, "failing"
 	status.Judge(r)
-	if c = draw(look{report: r}, "").Causes; len(c) != 1 || c[0].Since != "" || !strings.Contains(c[0].Repair, "restarts it") {
+	if c = draw(snapshot{report: r}, "").Causes; len(c) != 1 || c[0].Since != "" || !strings.Contains(c[0].Repair, "restarts it") {
 		t.Errorf("an API server that hangs: %+v", c)
 	}
 	r.Masters[2].Watchdog.Targets[0].Held = true
 	status.Judge(r)
-	if c = draw(look{report: r}, "").Causes; len(c) != 1 || c[0].Repair != "" {
+	if c = draw(snapshot{report: r}, "").Causes; len(c) != 1 || c[0].Repair != "" {
 		t.Errorf("one that is no longer restarted: %+v", c)
 	}
 }
@@ -213,7 +213,7 @@ func TestFullBars(t *testing.T) {
 // The page says how many more masters may fail, and when etcd will be full.
 func TestWhatIsLeft(t *testing.T) {
 	for name, want := range map[string]string{"healthy": "One more master", "master-lost": "", "no-quorum": ""} {
-		if got := draw(look{report: report(t, name)}, "").Endures; !strings.HasPrefix(got, want) || (want == "") != (got == "") {
+		if got := draw(snapshot{report: report(t, name)}, "").Endures; !strings.HasPrefix(got, want) || (want == "") != (got == "") {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -76,7 +76,7 @@ func each(value func(trend.Backend) (v float64, known bool)) func(string, trend.
 }
 
 // plots draws the masters' samples between from and to. It is pure.
-func plots(l look, masters []string, from, to time.Time) []plot {
+func plots(l snapshot, masters []string, from, to time.Time) []plot {
 	step := max(finest, to.Sub(from)/points)
 	n := int(to.Sub(from) / step)
 	g := grid{start: to.Truncate(step).Add(-time.Duration(n-1) * step), step: step, points: n}

@@ -30,7 +30,7 @@ func TestPlots(t *testing.T) {
 			samples["m2"] = append(samples["m2"], trend.Sample{Time: at, Size: size, Backends: backends})
 		}
 	}
-	all := plots(look{trends: samples}, []string{"m1", "m2", "m3"}, now.Add(-6*time.Hour), now)
+	all := plots(snapshot{trends: samples}, []string{"m1", "m2", "m3"}, now.Add(-6*time.Hour), now)
 	var got []string
 	for _, p := range all {
 		text := p.Note

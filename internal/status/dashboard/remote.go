@@ -22,7 +22,7 @@ const (
 	// connecting is how long an agent may take to accept a connection, and answering to send its
 	// page, for which it may have to wait for masters that do not respond.
 	connecting = time.Second
-	answering  = patience + 2*time.Second
+	answering  = queryTimeout + 2*time.Second
 )
 
 // Remote serves the page of the first agent that answers, on a loopback address. A machine that is

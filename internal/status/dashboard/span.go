@@ -21,7 +21,7 @@ var (
 
 // spansOf returns the periods on offer, the shortest first, and the one with this name. For any other
 // name, that is the one that fits the cluster's age.
-func spansOf(l look, name string) (offered []span, shown span) {
+func spansOf(l snapshot, name string) (offered []span, shown span) {
 	shown = usualSpan
 	if age, known := l.age(); known {
 		if i := slices.IndexFunc(youngSpans, func(s span) bool { return age <= s.Length }); i >= 0 {
@@ -39,7 +39,7 @@ func spansOf(l look, name string) (offered []span, shown span) {
 }
 
 // age returns the age of the oldest event or metric.
-func (l look) age() (age time.Duration, known bool) {
+func (l snapshot) age() (age time.Duration, known bool) {
 	if len(l.events) > 0 {
 		age, known = l.report.Time.Sub(l.events[0].Time), true
 	}

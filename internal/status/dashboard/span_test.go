@@ -23,7 +23,7 @@ func TestTimelineFitsAYoungCluster(t *testing.T) {
 		{time.Minute, 48 * time.Hour, "", "6h of 1h 6h 24h 7d"}, // old, and quiet
 		{0, 0, "", "6h of 1h 6h 24h 7d"},
 	} {
-		l := look{report: r}
+		l := snapshot{report: r}
 		if c.events > 0 {
 			l.events = []event.Event{{Time: r.Time.Add(-c.events), Master: "m1", Unit: "hactl-etcd", Action: "leads"}}
 		}

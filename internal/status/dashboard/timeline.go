@@ -16,9 +16,9 @@ import (
 type drawing struct {
 	Lanes []lane
 	Ticks []tick
-	Told  []told // newest first
-	Older []told // those before, which are folded away
-	More  int    // how many are left out of these, too
+	Told  []eventView // newest first
+	Older []eventView // those before, which are folded away
+	More  int         // how many are left out of these, too
 
 	from, to time.Time
 }
@@ -49,7 +49,7 @@ type tick struct {
 	Text string
 }
 
-type told struct {
+type eventView struct {
 	Time   time.Time
 	Master string
 	Text   string
@@ -108,7 +108,7 @@ func timeline(events []event.Event, masters []string, from, to time.Time) drawin
 		if tone != status.ToneGood {
 			same = strings.Join([]string{e.Master, e.Unit, e.Action, e.Reason}, "\x00")
 		}
-		d.Told = append(d.Told, told{Time: e.Time, Master: e.Master, Text: text, Tone: tone, same: same})
+		d.Told = append(d.Told, eventView{Time: e.Time, Master: e.Master, Text: text, Tone: tone, same: same})
 		if sign == "" || next[i] > 0 && e.Action != "yields" && upgraded(e, upgrades) {
 			continue // an upgrade restarts processes: its own mark says enough
 		}
@@ -200,12 +200,12 @@ func (d *drawing) darken(silent []string, events []event.Event, open map[string]
 }
 
 // once merges the repetitions of a problem into one row, at the time of the latest.
-func once(all []told) []told {
+func once(all []eventView) []eventView {
 	type before struct {
 		row, times int
 	}
 	seen := map[string]*before{}
-	var rows []told
+	var rows []eventView
 	for _, t := range all { // newest first
 		b := seen[t.same]
 		if b == nil || t.same == "" {
@@ -280,15 +280,15 @@ func grave(t status.Tone) int {
 	return slices.Index([]status.Tone{status.ToneUnknown, status.ToneGood, status.ToneOdd, status.ToneBad}, t)
 }
 
-// spell is a period in which a master led etcd, or a unit did not run.
-type spell struct {
+// period is a period in which a master led etcd, or a unit did not run.
+type period struct {
 	master, kind, title string
 	since, until        time.Time
 }
 
 // spells finds the periods in which a master led etcd, and those in which a unit did not run.
-func spells(events []event.Event, now time.Time) []spell {
-	var out []spell
+func spells(events []event.Event, now time.Time) []period {
+	var out []period
 	down := map[string]int{} // master and unit → index
 	leads := -1
 	for _, e := range events {
@@ -302,12 +302,12 @@ func spells(events []event.Event, now time.Time) []spell {
 				out[leads].until = e.Time
 			}
 			leads = len(out)
-			out = append(out, spell{e.Master, "leads", "leads etcd, " + e.Detail, e.Time, now})
+			out = append(out, period{e.Master, "leads", "leads etcd, " + e.Detail, e.Time, now})
 		case e.Action == "yields" && leads >= 0 && e.Master == out[leads].master && e.Unit == "hactl-etcd":
 			out[leads].until, leads = e.Time, -1
 		case e.Action == "ended" && !isDown:
 			down[key] = len(out)
-			out = append(out, spell{e.Master, "down", e.Unit + " was not running: " + e.Reason, e.Time, now})
+			out = append(out, period{e.Master, "down", e.Unit + " was not running: " + e.Reason, e.Time, now})
 		case e.Action == "active" && isDown:
 			out[i].until = e.Time
 			delete(down, key)

@@ -63,7 +63,7 @@ type cellView struct {
 }
 
 // draw turns a look into the page's content. It is pure.
-func draw(l look, spanName string) view {
+func draw(l snapshot, spanName string) view {
 	r := l.report
 	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
 	v.Address, v.Nodes = address(r), l.nodes.view()

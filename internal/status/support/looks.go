@@ -18,9 +18,9 @@ const (
 	value = `(\\"[^"\n]+\\"|"(?:[^"\\\n]|\\.)+"|'[^'\n]+'|\\?["']?[^\s"'\\,;]+)`
 )
 
-// A look is a kind of text that looks like a secret. The pattern's first group is kept, and its
+// A secretPattern is a kind of text that looks like a secret. The pattern's first group is kept, and its
 // second is the secret.
-type look struct {
+type secretPattern struct {
 	pattern *regexp.Regexp
 	// words are in lower case. One of them is on the line on which a match begins; nil: not
 	// necessarily. Searching for them is much faster than for the pattern.
@@ -37,7 +37,7 @@ func harmless(pattern string) *regexp.Regexp {
 
 var secretWords = []string{"pass", "pwd", "sig", "secret", "credential", "key", "token"}
 
-var looks = []look{
+var looks = []secretPattern{
 	{pattern: regexp.MustCompile(`(?s)()(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|$))`)},
 	{pattern: regexp.MustCompile(`()(hactl(?:-worker)?1\.[A-Za-z0-9._-]+)`), words: []string{"hactl1.", "hactl-worker1."}},
 	{pattern: regexp.MustCompile(`()\b([a-z0-9]{6}\.[a-z0-9]{16})\b`)}, // a bootstrap token
@@ -54,7 +54,7 @@ var looks = []look{
 }
 
 // remove returns text without what has this look.
-func (l look) remove(text []byte) []byte {
+func (l secretPattern) remove(text []byte) []byte {
 	if l.words == nil {
 		return l.replace(text)
 	}
@@ -75,7 +75,7 @@ func (l look) remove(text []byte) []byte {
 }
 
 // replace replaces the secrets in text, and keeps the quotes around them.
-func (l look) replace(text []byte) (out []byte) {
+func (l secretPattern) replace(text []byte) (out []byte) {
 	done := 0
 	for _, at := range l.pattern.FindAllSubmatchIndex(text, -1) {
 		from, to := at[4], at[5]

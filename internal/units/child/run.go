@@ -70,7 +70,7 @@ const late = 50 * time.Millisecond
 
 // runOnce starts the unit's process, and returns why it ended, after all of its processes are
 // gone. It stops the process when the life ends.
-func (u *unit) runOnce(l *life) string {
+func (u *unit) runOnce(l *activation) string {
 	r, err := u.launch()
 	if err != nil {
 		u.finish(l, err.Error())
@@ -121,7 +121,7 @@ func (u *unit) launch() (*run, error) {
 }
 
 // finish records that a process ended, or could not be started.
-func (u *unit) finish(l *life, exit string) {
+func (u *unit) finish(l *activation, exit string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.run = nil
@@ -137,7 +137,7 @@ func (u *unit) finish(l *life, exit string) {
 }
 
 // watch returns when the main process has ended. reason is not empty if the supervisor killed it.
-func (u *unit) watch(l *life, r *run) (reason string) {
+func (u *unit) watch(l *activation, r *run) (reason string) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -191,7 +191,7 @@ func (u *unit) overdue(r *run, at time.Time) bool {
 // stop ends the process with SIGTERM, and with SIGKILL after StopTimeout or if the life is ended
 // by force. It returns when the main process has ended. reason is not empty if it had to be
 // killed.
-func (u *unit) stop(l *life, r *run) (reason string) {
+func (u *unit) stop(l *activation, r *run) (reason string) {
 	u.set(func(s *units.State) { s.Active = units.Deactivating })
 	if !isClosed(l.force) {
 		_ = r.proc.SignalGroup(syscall.SIGTERM)

@@ -32,13 +32,13 @@ type unit struct {
 	spec    units.Unit
 	state   units.State
 	changed latest.Change // of the state, or of ended
-	life    *life         // nil: stopped
+	life    *activation   // nil: stopped
 	run     *run          // nil: no process
 	ended   int           // processes that ended, or could not be started
 }
 
-// life is the time from a start command to a stop command, including all restarts in between.
-type life struct {
+// activation is the time from a start command to a stop command, including all restarts in between.
+type activation struct {
 	ctx    context.Context // cancelled when the life ends, in the order in which units stop
 	cancel context.CancelFunc
 	force  chan struct{} // closed by end: do not wait after SIGTERM
@@ -107,7 +107,7 @@ func (u *unit) begin() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &life{ctx: ctx, cancel: cancel, force: make(chan struct{}), done: make(chan struct{})}
+	l := &activation{ctx: ctx, cancel: cancel, force: make(chan struct{}), done: make(chan struct{})}
 	u.life = l
 	u.setLocked(func(s *units.State) { s.Active, s.Status = units.Activating, "" })
 	go func() {
@@ -210,7 +210,7 @@ func (u *unit) logHint() string {
 }
 
 // live runs one process after the other until the life ends.
-func (u *unit) live(l *life) {
+func (u *unit) live(l *activation) {
 	u.awaitOrder(l.ctx)
 	pauses := u.restart
 	for l.ctx.Err() == nil {

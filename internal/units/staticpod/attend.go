@@ -11,21 +11,21 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// Attendant is what the holder of a lease does for a pod, besides running its stand-ins.
+// Attendant is what the holder of a lease does for a pod, besides running its wrappers.
 type Attendant struct {
 	Pod Pod
 	// Lost is closed when the program must not run any longer.
 	Lost <-chan struct{}
-	// Patience is how long the pod may have no program, however many stand-ins come and go.
-	Patience time.Duration
+	// StartTimeout is how long the pod may have no program, however many wrappers come and go.
+	StartTimeout time.Duration
 }
 
-// Run calls standIns, which runs one stand-in after the other until its context ends. When Patience is over,
-// Run ends that context, and returns ErrNotStarted, wrapped, unless standIns has an error.
+// Run calls wrappers, which runs one wrapper after the other until its context ends. When Patience is over,
+// Run ends that context, and returns ErrNotStarted, wrapped, unless wrappers has an error.
 //
 // It kills the program when the lease is lost, and before it returns. The pipe does not do that for a
-// stand-in that cannot die, because it waits for a dead disk.
-func (a Attendant) Run(ctx context.Context, standIns func(context.Context) error) error {
+// wrapper that cannot die, because it waits for a dead disk.
+func (a Attendant) Run(ctx context.Context, wrappers func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	returned := make(chan struct{})
 	var both sync.WaitGroup
@@ -39,15 +39,15 @@ func (a Attendant) Run(ctx context.Context, standIns func(context.Context) error
 		}
 	})
 	both.Go(func() {
-		for seen := time.Now(); sleep.For(ctx, a.Patience/25); {
+		for seen := time.Now(); sleep.For(ctx, a.StartTimeout/25); {
 			if a.program() != 0 {
 				seen = time.Now()
-			} else if time.Since(seen) >= a.Patience {
-				cancel(fmt.Errorf("%w within %v", ErrNotStarted, a.Patience))
+			} else if time.Since(seen) >= a.StartTimeout {
+				cancel(fmt.Errorf("%w within %v", ErrNotStarted, a.StartTimeout))
 			}
 		}
 	})
-	err := standIns(ctx)
+	err := wrappers(ctx)
 	close(returned)
 	cancel(nil)
 	both.Wait()

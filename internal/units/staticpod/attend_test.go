@@ -21,7 +21,7 @@ func TestALeaseIsGivenUpIfThePodDoesNotStart(t *testing.T) {
 	for stopped, want := range map[error]error{nil: ErrNotStarted, unconfirmed: unconfirmed} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := Attendant{Pod: w.pod, Patience: 25 * time.Second}.Run(t.Context(), func(ctx context.Context) error {
+			err := Attendant{Pod: w.pod, StartTimeout: 25 * time.Second}.Run(t.Context(), func(ctx context.Context) error {
 				record, err := newRecord(dir)
 				if err != nil {
 					return err
@@ -44,7 +44,7 @@ func TestALeaseIsGivenUpIfThePodDoesNotStart(t *testing.T) {
 func TestTheProgramDiesEvenIfItsStandInCannot(t *testing.T) {
 	for _, lose := range []bool{true, false} {
 		w := newWorld(t)
-		w.standIn(Config{}) // it stays
+		w.wrapper(Config{}) // it stays
 		c := w.start(w.command())
 		testwait.For(t, "the record", time.Minute, func() error {
 			if pid, _ := Process(w.pod.Layout, w.pod.Name); pid == 0 {
@@ -53,7 +53,7 @@ func TestTheProgramDiesEvenIfItsStandInCannot(t *testing.T) {
 			return nil
 		})
 		lost := make(chan struct{})
-		w.ok(Attendant{Pod: w.pod, Lost: lost, Patience: time.Hour}.Run(t.Context(), func(context.Context) error {
+		w.ok(Attendant{Pod: w.pod, Lost: lost, StartTimeout: time.Hour}.Run(t.Context(), func(context.Context) error {
 			if lose {
 				close(lost)
 				c.awaitEnd()

@@ -16,14 +16,14 @@ import (
 	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
-// The stand-in's side of the protocol with Enter. An entry sends its ticket and command. The answer is
+// The wrapper's side of the protocol with Enter. An entry sends its ticket and command. The answer is
 // the program's environment with the reading end of the pipe, or the end of the connection. The program
 // inherits the connection, which therefore ends with it.
 
 // maxMessage is more than a command line or an environment needs.
 const maxMessage = 128 << 10
 
-// door is a stand-in's sockets.
+// door is a wrapper's sockets.
 type door struct {
 	entries  chan entry
 	env      []string

@@ -15,11 +15,11 @@ import (
 	"github.com/hactl/hactl/internal/base/linux"
 )
 
-// askEvery is how often an entry looks for a stand-in.
+// askEvery is how often an entry looks for a wrapper.
 const askEvery = 100 * time.Millisecond
 
-// Enter is a container's first program. args are the stand-in's directory, the ticket and the command.
-// It waits until a stand-in admits it, and then becomes that command. It only returns with an error.
+// Enter is a container's first program. args are the wrapper's directory, the ticket and the command.
+// It waits until a wrapper admits it, and then becomes that command. It only returns with an error.
 func Enter(args []string) error { return enter(os.Getpid(), args) }
 
 func enter(pid int, args []string) error {
@@ -45,7 +45,7 @@ func enter(pid int, args []string) error {
 	}
 }
 
-// ask returns what a stand-in gives to the entry that it admits.
+// ask returns what a wrapper gives to the entry that it admits.
 func ask(c *net.UnixConn, request []string) (env []string, pipe int, err error) {
 	text, _ := json.Marshal(request) // strings cannot fail
 	if _, err := c.Write(text); err != nil {
@@ -95,7 +95,7 @@ func dieWith(pipe int) error {
 		}
 	}
 	if _, err := unix.Read(pipe, make([]byte, 1)); !errors.Is(err, unix.EAGAIN) { // no signal comes for an earlier end
-		return errors.New("the stand-in has ended")
+		return errors.New("the wrapper has ended")
 	}
 	return nil
 }

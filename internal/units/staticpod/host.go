@@ -34,7 +34,7 @@ func (h Host) State(ctx context.Context, unit string) (units.State, error) {
 	return h.withPod(s), err
 }
 
-// withPod replaces a main process that is a stand-in by its program. A podmaster stays its unit's.
+// withPod replaces a main process that is a wrapper by its program. A podmaster stays its unit's.
 func (h Host) withPod(s units.State) units.State {
 	if pid, wanted := Process(h.Layout, strings.TrimSuffix(s.Name, ".service")); wanted {
 		s.MainPID = pid
@@ -50,7 +50,7 @@ func (h Host) Program(unit string) int {
 
 // Signal implements units.Host.
 func (h Host) Signal(ctx context.Context, unit string, sig syscall.Signal) error {
-	// A stand-in passes these two on. It would end before it got them, and a second SIGTERM means haste.
+	// A wrapper passes these two on. It would end before it got them, and a second SIGTERM means haste.
 	if pid := h.Program(unit); pid != 0 && sig != syscall.SIGKILL && sig != syscall.SIGTERM {
 		if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("signal the pod of %s: %w", unit, err)

@@ -64,7 +64,7 @@ func (p Pod) render(mounts []mount, ticket, suffix string) ([]byte, error) {
 	}, "", "  ")
 }
 
-// manifest is what a stand-in wants the kubelet to run.
+// manifest is what a wrapper wants the kubelet to run.
 type manifest struct {
 	file string
 	text []byte
@@ -84,7 +84,7 @@ func (p Pod) manifestWith(mounts []mount, ticket, suffix string) (manifest, erro
 
 var ticketPattern = regexp.MustCompile(`ticket-[A-Z2-7]{16}`)
 
-// inherit returns the manifest of an earlier stand-in, if that is for the same pod. The kubelet then
+// inherit returns the manifest of an earlier wrapper, if that is for the same pod. The kubelet then
 // restarts its container, and keeps the previous one's log.
 func (p Pod) inherit(mounts []mount) (manifest, bool) {
 	have, err := os.ReadFile(manifestFile(p.Layout, p.Name))

@@ -58,7 +58,7 @@ func TestParse(t *testing.T) {
 	p := newWorld(t).pod
 	p.CPU, p.Ready, p.Writes = "1", "https://[::1]:1/readyz", []string{"/a b", "/c"}
 	p.Command = append(p.Command, "--", "--name", "other")
-	if got, err := Parse(p.StandIn()); err != nil || !reflect.DeepEqual(got, p) {
+	if got, err := Parse(p.Wrapper()); err != nil || !reflect.DeepEqual(got, p) {
 		t.Errorf("%+v, %v; want %+v", got, err, p)
 	}
 	for _, line := range []string{"/bin/true", "p __pod --image i -- /x", "p __pod --name ../n --image i -- /x", "p __pod --name n --image i -- x", "p __pod --what"} {

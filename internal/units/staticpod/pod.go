@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// The arguments with which podmaster is a stand-in, and a container's entry.
+// The arguments with which podmaster is a wrapper, and a container's entry.
 const (
 	RunArg   = "__pod"
 	EnterArg = "__pod-entry"
@@ -30,8 +30,8 @@ type Pod struct {
 	Writes    []string // directories that it may change
 }
 
-// StandIn returns the command line that calls Run.
-func (p Pod) StandIn() []string {
+// Wrapper returns the command line that calls Run.
+func (p Pod) Wrapper() []string {
 	args := slices.Concat([]string{p.Podmaster, RunArg}, p.Layout.RootArgs())
 	add := func(name string, values ...string) {
 		for _, v := range values {
@@ -48,10 +48,10 @@ func (p Pod) StandIn() []string {
 	return slices.Concat(args, []string{"--"}, p.Command)
 }
 
-// InUnit reports whether the text of a unit file runs a stand-in.
+// InUnit reports whether the text of a unit file runs a wrapper.
 func InUnit(text []byte) bool { return bytes.Contains(text, []byte(" "+RunArg+" ")) }
 
-// Parse is the inverse of StandIn.
+// Parse is the inverse of Wrapper.
 func Parse(argv []string) (p Pod, err error) {
 	if len(argv) < 2 || argv[1] != RunArg {
 		return p, errors.New("not the command line of a static pod")

@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// A stand-in keeps the PID of its pod's process in a record, which only counts while it is locked.
+// A wrapper keeps the PID of its pod's process in a record, which only counts while it is locked.
 
 // newRecord returns an empty, locked record.
 func newRecord(dir string) (*os.File, error) {
@@ -30,7 +30,7 @@ func newRecord(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Process returns whether the named pod has a stand-in, and the PID of its program; 0: it does not run.
+// Process returns whether the named pod has a wrapper, and the PID of its program; 0: it does not run.
 func Process(l layout.Layout, name string) (pid int, wanted bool) {
 	f, err := os.Open(filepath.Join(meetingDir(l, name), recordFile))
 	if err != nil {
@@ -45,7 +45,7 @@ func Process(l layout.Layout, name string) (pid int, wanted bool) {
 	return pid, true
 }
 
-// Sweep removes the manifests that killed stand-ins have left for the named pods.
+// Sweep removes the manifests that killed wrappers have left for the named pods.
 func Sweep(l layout.Layout, names ...string) error {
 	var errs []error
 	for _, name := range names {

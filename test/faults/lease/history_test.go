@@ -17,17 +17,17 @@ import (
 // lockHistory has the requests of every podmaster, guard and ExecStopPost= to the lock, with the
 // answers. It shows whether the lock itself was correct, whatever the work did.
 type lockHistory struct {
-	files map[string]*history.Tail // by candidate
-	notes []history.Op             // changes of the keys by the test
-	carry []history.Op             // earlier requests without an answer, which may still take effect
-	ops   int                      // checked so far
+	files map[string]*linear.Tail // by candidate
+	notes []history.Op            // changes of the keys by the test
+	carry []history.Op            // earlier requests without an answer, which may still take effect
+	ops   int                     // checked so far
 }
 
-func newLockHistory() *lockHistory { return &lockHistory{files: map[string]*history.Tail{}} }
+func newLockHistory() *lockHistory { return &lockHistory{files: map[string]*linear.Tail{}} }
 
 // follow reads a candidate's file from now on. ahead is how far its clock is ahead.
 func (h *lockHistory) follow(who, file string, ahead time.Duration) {
-	h.files[who] = &history.Tail{Name: file, Ahead: ahead}
+	h.files[who] = &linear.Tail{Name: file, Ahead: ahead}
 }
 
 // deleted calls f, which deletes the lock's keys, and records that.

@@ -42,7 +42,7 @@ const patience = time.Minute
 
 // cause causes a drill's failure with the code that the agents use for it.
 func cause(f drill.Fault) harm {
-	try := func(ctx context.Context, do func(context.Context, drill.Order) error, o drill.Order) error {
+	try := func(ctx context.Context, do func(context.Context, drill.Request) error, o drill.Request) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		err := do(ctx, o)
@@ -55,7 +55,7 @@ func cause(f drill.Fault) harm {
 		var heals []func(context.Context) error
 		var failed error
 		for _, m := range masters {
-			for on, order := range f.Orders(c.status, m) {
+			for on, order := range f.Requests(c.status, m) {
 				h := c.host(on)
 				failed = errors.Join(failed, try(ctx, h.Harm, order))
 				heals = append(heals, func(ctx context.Context) error { return try(ctx, h.Heal, order) })

@@ -27,7 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lb"
-	"github.com/hactl/hactl/internal/vip/daemon"
+	"github.com/hactl/hactl/internal/vip"
 )
 
 // roleEnv says what this process is: "test", or "PART NAME ROOT" for a part of a master.
@@ -81,7 +81,7 @@ func runPart(part, name string, l layout.Layout) error {
 	case "lb":
 		return runBalancer(ctx, c, self, l, log)
 	}
-	return daemon.Run(ctx, c, self, l, log)
+	return vip.RunUnit(ctx, c, self, l, log)
 }
 
 func runEtcd(ctx context.Context, c *config.Cluster, self config.Master, l layout.Layout) error {

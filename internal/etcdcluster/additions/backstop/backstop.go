@@ -126,7 +126,7 @@ func EndFirst(f *os.File) (*os.File, error) {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		return nil, os.NewSyscallError("getrlimit", err)
 	}
-	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, int(min(limit.Cur, mostFiles))-spare)
+	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, int(min(limit.Cur, maxFiles))-spare)
 	if err != nil {
 		return nil, os.NewSyscallError("fcntl", err)
 	}
@@ -137,8 +137,8 @@ func EndFirst(f *os.File) (*os.File, error) {
 }
 
 const (
-	mostFiles = 1 << 16 // a process with more open files may lose a connection when it is killed
-	spare     = 16      // how many files EndFirst can be used for
+	maxFiles = 1 << 16 // a process with more open files may lose a connection when it is killed
+	spare    = 16      // how many files EndFirst can be used for
 )
 
 // ListenBehind listens as the second program, at a loopback address. Connections to other addresses

@@ -52,9 +52,9 @@ const (
 	// detourTry is how long another member gets at least to show that it works, and how long to wait
 	// until other members no longer need this one.
 	detourTry = time.Second
-	// detourPatience is how long to wait for calls that are under way before the
+	// drainTimeout is how long to wait for calls that are under way before the
 	// defragmentation begins. Calls that take longer must wait for its end.
-	detourPatience = 2 * time.Second
+	drainTimeout = 2 * time.Second
 	// catchUpLimit is how long it may take to apply the entries that were committed meanwhile.
 	catchUpLimit = time.Minute
 )
@@ -293,7 +293,7 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	began := time.Now()
 	select {
 	case <-before:
-	case <-time.After(detourPatience):
+	case <-time.After(drainTimeout):
 	}
 	locked := time.Now()
 	resp, err := handler(ctx, req)

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	tryWithin   = 2 * time.Second        // how long another member may take for its first answer; an election is shorter
-	searchPause = 100 * time.Millisecond // after a search that found nobody
+	firstAnswerTimeout = 2 * time.Second        // how long another member may take for its first answer; an election is shorter
+	searchPause        = 100 * time.Millisecond // after a search that found nobody
 )
 
 // others finds another member that answers.
@@ -171,7 +171,7 @@ func (s *others) search() (conn *grpc.ClientConn, client string, cluster uint64,
 		}
 		creds = credentials.NewTLS(conf)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), tryWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), firstAnswerTimeout)
 	defer cancel()
 	type answer struct {
 		conn *grpc.ClientConn

@@ -57,10 +57,10 @@ type StandIn struct{ cfg Config }
 func New(cfg Config) *StandIn { return &StandIn{cfg} }
 
 const (
-	homeCheck    = 50 * time.Millisecond // the pause between two looks at whether the member serves, while there are clients
-	clusterCheck = 20                    // how many of homeCheck are between two looks at the machine's cluster
-	retryAfter   = 5 * time.Second       // after the address could not be used
-	leastPause   = 5 * time.Second       // between two pings of a client; etcd's own limit
+	homeCheck       = 50 * time.Millisecond // the pause between two looks at whether the member serves, while there are clients
+	clusterCheck    = 20                    // how many of homeCheck are between two looks at the machine's cluster
+	retryAfter      = 5 * time.Second       // after the address could not be used
+	minPingInterval = 5 * time.Second       // between two pings of a client; etcd's own limit
 )
 
 // Run answers until ctx ends.
@@ -138,7 +138,7 @@ func (s *StandIn) newAbsence() *absence {
 	a.server = relay.NewServer(creds, func(more ...grpc.ServerOption) *grpc.Server {
 		return grpc.NewServer(append(more,
 			grpc.ForceServerCodecV2(relay.RawAnswers{}),
-			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: leastPause}),
+			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval}),
 			grpc.UnknownServiceHandler(a.pass),
 		)...)
 	})

@@ -23,7 +23,7 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// The test binary is also the stand-in, the entry, and the program.
+// The test binary is also the wrapper, the entry, and the program.
 func TestMain(m *testing.M) {
 	switch {
 	case len(os.Args) < 2:
@@ -76,8 +76,8 @@ func (w world) ok(err error) {
 
 func (w world) file() string { return manifestFile(w.pod.Layout, w.pod.Name) }
 
-// standIn starts one. result waits for its end.
-func (w world) standIn(cfg Config) (stop func(), result func() error) {
+// wrapper starts one. result waits for its end.
+func (w world) wrapper(cfg Config) (stop func(), result func() error) {
 	ctx, stop := context.WithCancel(w.Context())
 	cfg.Pod = w.pod
 	ended := make(chan error, 1)
@@ -152,7 +152,7 @@ func (c container) awaitEnd() {
 func TestTheWaitForTheKubeletIsNotTheProgramsStartTime(t *testing.T) {
 	w := newWorld(t)
 	notified := make(chan string, 10)
-	stop, result := w.standIn(Config{Notify: func(s string) { notified <- s }})
+	stop, result := w.wrapper(Config{Notify: func(s string) { notified <- s }})
 	c := w.start(w.command())
 	c.says("runs")
 	stop()
@@ -175,7 +175,7 @@ func TestTheFirstProcessOfANamespaceIsRefused(t *testing.T) {
 func TestStopWaitsForTheProgram(t *testing.T) {
 	w := newWorld(t)
 	notified := make(chan string, 10)
-	stop, result := w.standIn(Config{Env: []string{"GREETING=hello"}, Notify: func(s string) { notified <- s }})
+	stop, result := w.wrapper(Config{Env: []string{"GREETING=hello"}, Notify: func(s string) { notified <- s }})
 	c := w.start(w.command())
 	c.says("runs $(A) hello")
 	for s := ""; s != "READY=1"; {
@@ -200,15 +200,15 @@ func TestStopWaitsForTheProgram(t *testing.T) {
 
 func TestTheProgramDiesWithItsStandIn(t *testing.T) {
 	w := newWorld(t)
-	standIn := w.start(w.pod.StandIn())
+	wrapper := w.start(w.pod.Wrapper())
 	argv := w.command()
 	c := w.start(argv)
 	c.says("runs")
-	w.ok(errors.Join(c.Process.Signal(syscall.SIGSTOP), standIn.Process.Kill()))
-	_ = standIn.Wait()
+	w.ok(errors.Join(c.Process.Signal(syscall.SIGSTOP), wrapper.Process.Kill()))
+	_ = wrapper.Wait()
 	c.awaitEnd()
 	if pid, wanted := Process(w.pod.Layout, "work"); pid != 0 || wanted {
-		t.Errorf("the record of a dead stand-in counts: %d", pid)
+		t.Errorf("the record of a dead wrapper counts: %d", pid)
 	}
 	w.start(argv).says("waiting") // as after a power cut
 	w.ok(Sweep(w.pod.Layout, "work"))
@@ -230,7 +230,7 @@ func TestAStandInThatEndsBeforeTheProgramStarts(t *testing.T) {
 
 func TestOnlyOneContainerOfTheManifestRuns(t *testing.T) {
 	w := newWorld(t)
-	w.standIn(Config{})
+	w.wrapper(Config{})
 	argv := w.command()
 	edited, earlier := slices.Clone(argv), slices.Clone(argv)
 	edited[len(argv)-1], earlier[3] = "edited", "ticket-other"
@@ -242,7 +242,7 @@ func TestOnlyOneContainerOfTheManifestRuns(t *testing.T) {
 
 func TestTheManifestIsRepaired(t *testing.T) {
 	w := newWorld(t)
-	w.standIn(Config{})
+	w.wrapper(Config{})
 	argv := w.command()
 	for _, harm := range []func() error{
 		func() error { return os.Remove(w.file()) },
@@ -259,7 +259,7 @@ func TestACrashKeepsThePodUnlessTheKubeletPauses(t *testing.T) {
 	w := newWorld(t)
 	var argv []string
 	for range 2 {
-		_, result := w.standIn(Config{ReplaceAfter: time.Hour, RenameAfter: time.Hour})
+		_, result := w.wrapper(Config{ReplaceAfter: time.Hour, RenameAfter: time.Hour})
 		if argv == nil {
 			argv = w.command()
 		}
@@ -270,13 +270,13 @@ func TestACrashKeepsThePodUnlessTheKubeletPauses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.standIn(Config{ReplaceAfter: time.Millisecond, RenameAfter: time.Hour})
+	w.wrapper(Config{ReplaceAfter: time.Millisecond, RenameAfter: time.Hour})
 	w.start(w.command(argv...)).says("runs")
 }
 
 func TestAPodThatDoesNotStartGetsAnotherName(t *testing.T) {
 	w := newWorld(t)
-	w.standIn(Config{RenameAfter: time.Millisecond})
+	w.wrapper(Config{RenameAfter: time.Millisecond})
 	testwait.For(t, "another name", time.Minute, func() error {
 		if text, _ := os.ReadFile(w.file()); !strings.Contains(string(text), `"name": "work-`) {
 			return errors.New(string(text))

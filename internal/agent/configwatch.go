@@ -1,4 +1,4 @@
-package lifecycle
+package agent
 
 import (
 	"bytes"
@@ -20,10 +20,10 @@ import (
 // configEvery is the pause between two checks of the configuration.
 const configEvery = 3 * time.Second
 
-// ConfigWatch ends the agent when the configuration has changed: its supervisor starts it again
+// configWatch ends the agent when the configuration has changed: its supervisor starts it again
 // with the new one, which may have other masters or limits. No other unit is affected. An invalid
 // configuration, or one without this master, is ignored, and so are networks that the cluster cannot bear.
-type ConfigWatch struct {
+type configWatch struct {
 	Cluster *config.Cluster // with which the agent runs
 	Self    config.Master
 	Layout  layout.Layout
@@ -32,7 +32,7 @@ type ConfigWatch struct {
 }
 
 // Run checks until ctx ends. It returns supervise.ErrExit after a change.
-func (w *ConfigWatch) Run(ctx context.Context) error {
+func (w *configWatch) Run(ctx context.Context) error {
 	first, err := config.Marshal(w.Cluster)
 	if err != nil {
 		return err

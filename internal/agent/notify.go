@@ -1,4 +1,4 @@
-package lifecycle
+package agent
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// Notifier reports to the agent's supervisor that the agent serves, and then that it is alive.
-type Notifier struct {
+// notifier reports to the agent's supervisor that the agent serves, and then that it is alive.
+type notifier struct {
 	Notify func(state string) // in the format of sd_notify
 	Every  time.Duration      // the pause between two WATCHDOG=1; 0: none is sent
 	Alive  health.Check       // WATCHDOG=1 is only sent while this succeeds
 }
 
 // Run notifies until ctx ends.
-func (n Notifier) Run(ctx context.Context) error {
+func (n notifier) Run(ctx context.Context) error {
 	n.Notify("READY=1")
 	if n.Every <= 0 {
 		return supervise.ErrDone

@@ -28,7 +28,7 @@ func TestStatusWaitsForNews(t *testing.T) {
 
 	time.AfterFunc(50*time.Millisecond, func() { _ = r.Drain("a") })
 	for _, when := range []string{"before the change", "after it"} {
-		ctx, cancel := context.WithTimeout(t.Context(), newsPatience*2/3)
+		ctx, cancel := context.WithTimeout(t.Context(), longPollTimeout*2/3)
 		got, err := client.StatusAfter(ctx, known.Changed)
 		cancel()
 		if err != nil || !got.Backends[0].Drained || got.Changed.Equal(known.Changed) {

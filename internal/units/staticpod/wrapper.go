@@ -19,11 +19,11 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// Config is what a stand-in needs.
+// Config is what a wrapper needs.
 type Config struct {
 	Pod Pod
 	Env []string // of the program; it is not in the manifest
-	// Notify gets the stand-in's status and the program's notifications, in the format of sd_notify; nil:
+	// Notify gets the wrapper's status and the program's notifications, in the format of sd_notify; nil:
 	// the program gets no socket for them.
 	Notify func(state string)
 	// ReplaceAfter is how long the kubelet may take to restart a container that has ended since the boot.
@@ -39,16 +39,16 @@ type Config struct {
 // compareEvery is how often the manifest is compared with what it should be.
 const compareEvery = time.Second
 
-// removalTime is how long a stand-in waits after its predecessor has stopped. If the kubelet still has that
+// removalTime is how long a wrapper waits after its predecessor has stopped. If the kubelet still has that
 // one's pod, it only looks at the new one again after 10 to 15 s.
 const removalTime = 3 * time.Second
 
 // startTime is systemd's default limit for a start. The program gets all of it, however late the kubelet was.
 const startTime = 90 * time.Second
 
-// Run is the stand-in: it has the kubelet run the program once. When ctx ends, it sends the program SIGTERM,
+// Run is the wrapper: it has the kubelet run the program once. When ctx ends, it sends the program SIGTERM,
 // waits for it without a limit, removes the manifest and returns nil. If the program ends by itself, Run
-// returns ErrEnded, wrapped, and leaves the manifest for the next stand-in.
+// returns ErrEnded, wrapped, and leaves the manifest for the next wrapper.
 func Run(ctx context.Context, cfg Config) error {
 	p := cfg.Pod
 	dir := meetingDir(p.Layout, p.Name)
@@ -70,14 +70,14 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer d.close()
-	s := &standIn{Config: cfg, log: cmp.Or(cfg.Logger, logging.Discard()).With("pod", p.Name), door: d, record: record}
+	s := &wrapper{Config: cfg, log: cmp.Or(cfg.Logger, logging.Discard()).With("pod", p.Name), door: d, record: record}
 	if s.mounts, err = p.mounts(); err != nil {
 		return err
 	}
 	return s.run(ctx, ranBefore)
 }
 
-type standIn struct {
+type wrapper struct {
 	Config
 	log    *slog.Logger
 	door   *door
@@ -91,7 +91,7 @@ type standIn struct {
 	rename   <-chan time.Time // and of RenameAfter
 }
 
-func (s *standIn) run(ctx context.Context, ranBefore bool) (err error) {
+func (s *wrapper) run(ctx context.Context, ranBefore bool) (err error) {
 	var inherited bool
 	if s.manifest, inherited = s.Pod.inherit(s.mounts); !inherited {
 		err = s.newPod("")
@@ -125,7 +125,7 @@ func (s *standIn) run(ctx context.Context, ranBefore bool) (err error) {
 	return err
 }
 
-func (s *standIn) newPod(suffix string) (err error) {
+func (s *wrapper) newPod(suffix string) (err error) {
 	if s.manifest, err = s.Pod.newManifest(s.mounts, suffix); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (s *standIn) newPod(suffix string) (err error) {
 }
 
 // admit lets a container start the program, if it is the first that this manifest has made.
-func (s *standIn) admit(e entry) error {
+func (s *wrapper) admit(e entry) error {
 	if s.program != nil || !e.asksFor(s.manifest.ticket, s.Pod.Command) {
 		_ = e.conn.Close()
 		return nil
@@ -156,7 +156,7 @@ func (s *standIn) admit(e entry) error {
 
 // stop signals the program itself. Removing the manifest first would depend on the kubelet, whose
 // second SIGTERM would make an API server drop its requests.
-func (s *standIn) stop() error {
+func (s *wrapper) stop() error {
 	if s.program != nil {
 		// If this fails it has ended.
 		_ = errors.Join(s.program.Signal(syscall.SIGTERM), s.program.Signal(syscall.SIGCONT))
@@ -167,7 +167,7 @@ func (s *standIn) stop() error {
 	return errors.Join(ondisk.Remove(s.manifest.file), s.record.Truncate(0)) // for removalTime
 }
 
-func (s *standIn) notify(state string) {
+func (s *wrapper) notify(state string) {
 	if s.Notify != nil {
 		s.Notify(state)
 	}

@@ -1,6 +1,4 @@
-// Package daemon runs package vip as the unit hactl-vip: with cluster.yaml's settings, the master's
-// balancer, and its supervisor's watchdog.
-package daemon
+package vip
 
 import (
 	"context"
@@ -23,12 +21,12 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/process"
-	"github.com/hactl/hactl/internal/vip"
 	"github.com/hactl/hactl/internal/vip/link"
 )
 
-// Run takes part in moving c's virtual IP until ctx ends.
-func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.Layout, log *slog.Logger) error {
+// RunUnit is the unit hactl-vip. It takes part in moving c's virtual IP until ctx ends, with cluster.yaml's
+// settings, the master's balancer, and its supervisor's watchdog.
+func RunUnit(ctx context.Context, c *config.Cluster, self config.Master, l layout.Layout, log *slog.Logger) error {
 	dir := filepath.Join(l.PKI(), "etcd")
 	conf, err := pki.ClientTLS(pki.Files{
 		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
@@ -52,14 +50,14 @@ func Run(ctx context.Context, c *config.Cluster, self config.Master, l layout.La
 		return err
 	}
 	hooks := c.FrontDoor.VIPHooks
-	keeper, err := vip.New(vip.Config{
+	keeper, err := New(Config{
 		Places: link.Places(c.FrontDoor, self), Lock: lock, Lone: len(c.Masters) == 1,
 		Candidate: etcdlock.Candidate{Name: self.Name, Address: self.Address, ID: rand.Text(), Since: time.Now().UTC(), Host: me.Host, PID: me.PID, Start: me.Start},
 		Alive: func(c etcdlock.Candidate) bool {
 			return process.Identity{Host: c.Host, PID: c.PID, Start: c.Start}.Alive()
 		},
 		Balancer: balancer{lb.NewClient(l.LBAdminSocket()), c.VirtualAddresses()},
-		Hooks:    vip.Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, Owed: l.VIPTokenFile()},
+		Hooks:    Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, Owed: l.VIPTokenFile()},
 		Report:   notifier(sdNotify), Logger: log,
 	})
 	if err != nil {
@@ -124,9 +122,9 @@ func serves(s lb.Status, addresses []string) error {
 	case s.Why == lb.WhyStopping:
 		return errors.New("the balancer is stopping")
 	case !slices.ContainsFunc(s.Backends, tried):
-		return vip.ErrNoBackend
+		return ErrNoBackend
 	case s.LosesPackets():
-		return vip.ErrLossy
+		return ErrLossy
 	}
 	return nil
 }

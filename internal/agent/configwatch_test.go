@@ -1,4 +1,4 @@
-package lifecycle
+package agent
 
 import (
 	"context"
@@ -76,7 +76,7 @@ func TestAChangedConfigurationEndsTheAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		w := ConfigWatch{Cluster: c, Self: c.Masters[0], Layout: l, Manager: deafSupervisor{}, Logger: logging.Discard()}
+		w := configWatch{Cluster: c, Self: c.Masters[0], Layout: l, Manager: deafSupervisor{}, Logger: logging.Discard()}
 		if err := w.Run(ctx); !errors.Is(err, supervise.ErrExit) {
 			t.Errorf("Run = %v, want ErrExit", err)
 		}

@@ -1,4 +1,4 @@
-package history
+package linear
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/hactl/hactl/internal/lease/history"
 )
 
 // Tail reads a history file, even while it grows.
@@ -20,7 +22,7 @@ type Tail struct {
 	Ahead time.Duration
 
 	off  int64
-	open map[key]Op
+	open map[key]history.Op
 }
 
 type key struct {
@@ -29,21 +31,21 @@ type key struct {
 }
 
 // Next returns the calls that were answered since the last Next, in the order of their answers.
-func (t *Tail) Next() ([]Op, error) {
+func (t *Tail) Next() ([]history.Op, error) {
 	data, err := t.more()
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}
 	if t.open == nil {
-		t.open = map[key]Op{}
+		t.open = map[key]history.Op{}
 	}
-	var out []Op
+	var out []history.Op
 	for {
 		text, rest, whole := bytes.Cut(data, []byte("\n"))
 		if !whole { // the last line is not complete yet
 			return out, nil
 		}
-		var l line
+		var l history.Line
 		if err := json.Unmarshal(text, &l); err != nil {
 			return nil, fmt.Errorf("history: %s at byte %d: %w", t.Name, t.off, err)
 		}
@@ -51,7 +53,7 @@ func (t *Tail) Next() ([]Op, error) {
 		l.At -= t.Ahead
 		k := key{l.Run, l.N}
 		op := t.open[k]
-		op.add(l)
+		add(&op, l)
 		if l.Done {
 			delete(t.open, k)
 			out = append(out, op)
@@ -62,12 +64,12 @@ func (t *Tail) Next() ([]Op, error) {
 }
 
 // Open returns the calls that were not answered, in the order in which they began.
-func (t *Tail) Open() []Op {
-	var out []Op
+func (t *Tail) Open() []history.Op {
+	var out []history.Op
 	for _, op := range t.open {
 		out = append(out, op)
 	}
-	slices.SortFunc(out, func(a, b Op) int { return cmp.Or(cmp.Compare(a.Call, b.Call), cmp.Compare(a.N, b.N)) })
+	slices.SortFunc(out, func(a, b history.Op) int { return cmp.Or(cmp.Compare(a.Call, b.Call), cmp.Compare(a.N, b.N)) })
 	return out
 }
 
@@ -85,4 +87,23 @@ func (t *Tail) more() ([]byte, error) {
 		return nil, err
 	}
 	return io.ReadAll(f)
+}
+
+// add sets those fields of o that a line contains.
+func add(o *history.Op, l history.Line) {
+	o.Who, o.Run, o.N, o.Kind = l.Who, l.Run, l.N, l.Kind
+	if l.Token != 0 {
+		o.Token = l.Token
+	}
+	if !l.Done {
+		o.Call, o.ID, o.ValidFor = l.At, l.ID, l.Valid
+		if l.Seen != nil {
+			o.Seen = *l.Seen
+		}
+		return
+	}
+	o.Return, o.Answer, o.Err = l.At, l.Answer, l.Err
+	if l.Got != nil {
+		o.Got = *l.Got
+	}
 }
