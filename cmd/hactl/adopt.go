@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/adopt"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 )
 
 func adoptCommand(e *env) *cli.Command {
@@ -87,7 +87,7 @@ func runAdoptPlan(c *cli.Context, e *env) error {
 }
 
 // adoptStep completes a command that changes this master, and ends with the words next.
-func adoptStep(e *env, do func(context.Context, bootstrap.Config) (*adopt.Result, error), next string, cmd *cli.Command) *cli.Command {
+func adoptStep(e *env, do func(context.Context, converge.Config) (*adopt.Result, error), next string, cmd *cli.Command) *cli.Command {
 	cmd.Flags = append(cmd.Flags,
 		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
 		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},

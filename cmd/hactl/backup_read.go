@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/backups"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
 )
 
@@ -122,7 +122,7 @@ func printBackedUpConfig(c *cli.Context, e *env) error {
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	src, err := restore.Open(ctx, bootstrap.Config{Layout: layoutOf(c), Progress: e.stderr}, restoreFrom(c, e, from))
+	src, err := restore.Open(ctx, converge.Config{Layout: layoutOf(c), Progress: e.stderr}, restoreFrom(c, e, from))
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,9 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
@@ -114,7 +117,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 		return err
 	}
 	var ignore []string
-	if s := bootstrap.ReadSpare(l); s != nil { // run by the agent, with nobody to repeat the flags
+	if s := journal.ReadSpare(l); s != nil { // run by the agent, with nobody to repeat the flags
 		ignore = s.Ignore
 		if c.String("podmaster") == "" && s.Podmaster != "" {
 			if err := c.Set("podmaster", s.Podmaster); err != nil {
@@ -130,14 +133,17 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 		return err
 	}
 	defer closeSystemd()
-	cfg.JoinOnly, cfg.InPlaceOf = join, c.String("in-place-of")
-	cfg.LostFor = c.Duration("lost-for")
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
-	cfg.KeepAddons = rollout.IsWorker(os.Getppid())
-	cfg.Given = bootstrap.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore}
+	reason := converge.Reconfigure
+	if rollout.IsWorker(os.Getppid()) {
+		reason = converge.Upgrade
+	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	result, err := bootstrap.Run(ctx, cfg)
+	result, err := bootstrap.RunWith(ctx, cfg, membership.Request{
+		Without: c.StringSlice("without"), JoinOnly: join, InPlaceOf: c.String("in-place-of"), LostFor: c.Duration("lost-for"),
+		AsSpare: journal.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore},
+	}, reason)
 	if err != nil {
 		return etcdadmin.Explain(err)
 	}
@@ -148,10 +154,10 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 }
 
 // bootstrapConfig reads the flags. ignore names preflight checks whose errors are ignored.
-func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) (bootstrap.Config, func(), error) {
+func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) (converge.Config, func(), error) {
 	self, err := hactlBinary()
 	if err != nil {
-		return bootstrap.Config{}, nil, err
+		return converge.Config{}, nil, err
 	}
 	podmaster := c.String("podmaster")
 	if podmaster == "" {
@@ -159,31 +165,31 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	}
 	logger, err := loggerOf(c, e)
 	if err != nil {
-		return bootstrap.Config{}, nil, err
+		return converge.Config{}, nil, err
 	}
 	units, err := systemd.New(systemd.Config{})
 	if err != nil {
-		return bootstrap.Config{}, nil, err
+		return converge.Config{}, nil, err
 	}
 	ignore = append(ignore, c.StringSlice("ignore-preflight")...)
 	if err := preflight.CheckIgnore(ignore); err != nil {
-		return bootstrap.Config{}, nil, exitcode.Errorf(exitcode.Usage, "--ignore-preflight: %w", err).WithHint("hactl preflight --help")
+		return converge.Config{}, nil, exitcode.Errorf(exitcode.Usage, "--ignore-preflight: %w", err).WithHint("hactl preflight --help")
 	}
 	file := c.String("config")
 	if file != "" {
 		if file, err = filepath.Abs(file); err != nil {
-			return bootstrap.Config{}, nil, err
+			return converge.Config{}, nil, err
 		}
 	}
-	var node bootstrap.Node
+	var node converge.Node
 	if systemdRuns(l) {
 		node = worker.OnMaster{Layout: l, Hactl: self, Host: units, Prove: netcheck.Run, Journaled: killAt(e)}
 	}
-	return bootstrap.Config{
+	return converge.Config{
 		File: file, Layout: l, Name: c.String("name"),
-		Without: c.StringSlice("without"), AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Elsewhere: !systemdRuns(l),
+		AllowEven: c.Bool("allow-even"), DryRun: c.Bool("dry-run"), Offline: !systemdRuns(l),
 		Hactl: self, Podmaster: podmaster, Host: units, Node: node,
-		Checks: &bootstrap.Checks{Ignore: ignore},
+		Checks: &converge.Checks{Ignore: ignore},
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {
 			return api.ClusterReport(ctx, cluster, l)
 		},
@@ -218,7 +224,7 @@ func hactlBinary() (string, error) {
 	return strings.TrimSuffix(self, " (deleted)"), nil
 }
 
-func printBootstrap(e *env, r *bootstrap.Result) error {
+func printBootstrap(e *env, r *converge.Result) error {
 	if r.DryRun {
 		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/preview"
@@ -73,7 +73,7 @@ func TestExitCodesOfTheFirstRelease(t *testing.T) {
 func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 	printed := map[string]any{
 		"GET /v1/node":             status.Node{}, // agents of two releases ask each other for these
-		"hactl bootstrap":          bootstrap.Result{},
+		"hactl bootstrap":          converge.Result{},
 		"hactl cert ls":            certReport{},
 		"hactl config validate":    preview.Report{},
 		"hactl etcd alarm list":    []etcdadmin.Alarm{},

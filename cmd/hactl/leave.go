@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
@@ -32,13 +32,13 @@ func leaveCommand(e *env) *cli.Command {
 }
 
 func runLeave(c *cli.Context, e *env) error {
-	return runRetire(c, e, retire.Leave, proceedUnattended, func(r *bootstrap.Result) string {
+	return runRetire(c, e, retire.Leave, proceedUnattended, func(r *converge.Result) string {
 		return fmt.Sprintf("%s has left cluster %s. Next: remove it from cluster.yaml on the other masters", r.Master, r.Cluster)
 	})
 }
 
 // runRetire runs leave or reset. farewell is what it says afterwards about a master.
-func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error), otherwise unattended, farewell func(*bootstrap.Result) string) error {
+func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error), otherwise unattended, farewell func(*converge.Result) string) error {
 	asJSON, err := wantsJSON(c, "text")
 	if err != nil {
 		return err
@@ -49,9 +49,9 @@ func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) 
 		Confirm: confirmer(c, e, otherwise),
 		Force:   func() bool { return overrides(c, e, "force") },
 		Node:    func() (worker.Config, func(), error) { return workerConfig(c, e) },
-		Master: func() (bootstrap.Config, func(), error) {
+		Master: func() (converge.Config, func(), error) {
 			if err := cmp.Or(noArguments(c), needsSystemd(c, "for masters of hactl dev: hactl dev stop NAME, or hactl dev down")); err != nil {
-				return bootstrap.Config{}, nil, err
+				return converge.Config{}, nil, err
 			}
 			return bootstrapConfig(c, e, l)
 		},

@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/preflight/probe"
 	"github.com/hactl/hactl/internal/ops/worker"
@@ -147,5 +147,5 @@ func loadCluster(file string, l layout.Layout) (*config.Cluster, error) {
 		}
 		file = l.ConfigFile()
 	}
-	return bootstrap.LoadConfig(file, l)
+	return local.LoadConfig(file, l)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/recovery"
 	"github.com/hactl/hactl/internal/status/collect"
 )
@@ -53,7 +53,7 @@ func recoverSelf[T any](cluster *config.Cluster, name string, locals map[string]
 			return self, nil
 		}
 	}
-	m, err := bootstrap.WhoAmI(cluster, name)
+	m, err := local.WhoAmI(cluster, name)
 	return m.Name, err
 }
 

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/retire"
 )
 
@@ -25,7 +25,7 @@ func resetCommand(e *env) *cli.Command {
 }
 
 func runReset(c *cli.Context, e *env) error {
-	return runRetire(c, e, retire.Reset, refuseUnattended, func(*bootstrap.Result) string {
+	return runRetire(c, e, retire.Reset, refuseUnattended, func(*converge.Result) string {
 		return "this machine has no units, keys or state of hactl now; a configuration and a token in /etc/hactl are kept"
 	})
 }

@@ -78,7 +78,7 @@ func runRestore(c *cli.Context, e *env) error {
 	defer closeHost()
 	machine.Name = nameOf(c, e)
 	o := restore.Options{
-		Machine: machine, From: restoreFrom(c, e, c.Args().First()), Timeout: c.Duration("timeout"),
+		Machine: machine, Without: c.StringSlice("without"), From: restoreFrom(c, e, c.Args().First()), Timeout: c.Duration("timeout"),
 		Confirm: confirmer(c, e, refuseUnattended), StartHint: startCommand(l, e),
 	}
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
 )
 
@@ -34,7 +34,7 @@ func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	if !restore.IsSnapshot(from) && snapshot.InDirectory(from) == "" && c.String("identity") == "" && c.String("pki") == "" {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--restore needs the key that opens the backup").WithHint("--identity FILE, as hactl backup key printed it")
 	}
-	src, err := restore.Open(c.Context, bootstrap.Config{Layout: layoutOf(c), File: c.String("config"), Progress: e.stderr}, restoreFrom(c, e, from))
+	src, err := restore.Open(c.Context, converge.Config{Layout: layoutOf(c), File: c.String("config"), Progress: e.stderr}, restoreFrom(c, e, from))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -206,7 +206,7 @@ func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
 func TestARepeatedRestoreEndsDifferently(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		var out, talk bytes.Buffer
-		if err := printRestored(&env{stdout: &out, stderr: &talk}, &restore.Result{Start: &bootstrap.Result{Cluster: "prod"}, Unchanged: true}, asJSON); err != nil {
+		if err := printRestored(&env{stdout: &out, stderr: &talk}, &restore.Result{Start: &converge.Result{Cluster: "prod"}, Unchanged: true}, asJSON); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(talk.String(), "\nNothing was restored") || !strings.Contains(talk.String(), "--again") || strings.Contains(out.String(), `"unchanged": true`) != asJSON {

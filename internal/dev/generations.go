@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 )
 
 // generations returns the generation of the cluster to which each master's member belongs.
@@ -44,7 +44,7 @@ func (f *Directory) founded() bool { return slices.ContainsFunc(f.MasterNames(),
 
 // interrupted reports whether bootstrap or restore has begun on a master, and not finished.
 func (f *Directory) interrupted(name string) bool {
-	last, err := bootstrap.ReadJournal(f.Layout(name))
+	last, err := journal.Read(f.Layout(name))
 	return err == nil && last.InterruptedAt() != ""
 }
 

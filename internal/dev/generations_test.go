@@ -13,7 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 )
 
 // Data are only given up if they are certainly of a cluster that a restored one replaced.
@@ -98,8 +98,8 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 // one is the only member.
 func TestWhichMastersRunBootstrap(t *testing.T) {
 	cutOff := func(t *testing.T, f *Directory, name string) {
-		const journal = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
-		if err := os.WriteFile(bootstrap.JournalFile(f.Layout(name)), []byte(journal), 0o600); err != nil {
+		const text = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
+		if err := os.WriteFile(journal.File(f.Layout(name)), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
@@ -260,7 +260,7 @@ func (f *Directory) prepareMaster(ctx context.Context, c *config.Cluster, name s
 	if err := host.WriteFiles(); err != nil {
 		return err
 	}
-	plan, err := bootstrap.Plan(c, name, l, cfg.Programs)
+	plan, err := converge.Plan(c, name, l, cfg.Programs)
 	if err != nil {
 		return err
 	}

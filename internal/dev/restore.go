@@ -19,7 +19,8 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -30,7 +31,7 @@ type Restore struct {
 	backup  string // its name
 	cluster *config.Cluster
 	secrets rendezvous.Secrets
-	run     func(ctx context.Context, machine bootstrap.Config, timeout time.Duration) error
+	run     func(ctx context.Context, machine converge.Config, without []string, timeout time.Duration) error
 }
 
 // FromBackup adapts src to a dev cluster, which is an isolated copy of the original. Of the backup's
@@ -45,8 +46,8 @@ func FromBackup(src *restore.Source) (*Restore, error) {
 		src.Secrets[strings.TrimPrefix(kube.EncryptionFile(layout.Layout{}), "/")] = own // without the flag, it must be in the usual file
 	}
 	src.Files, src.Manifest.Members = nil, nil // the original members may keep running
-	run := func(ctx context.Context, machine bootstrap.Config, timeout time.Duration) error {
-		_, err := restore.Run(ctx, restore.Options{Machine: machine, Source: src, Newest: true, Timeout: timeout})
+	run := func(ctx context.Context, machine converge.Config, without []string, timeout time.Duration) error {
+		_, err := restore.Run(ctx, restore.Options{Machine: machine, Without: without, Source: src, Newest: true, Timeout: timeout})
 		return err
 	}
 	return &Restore{src.ID, cluster, src.Secrets, run}, nil
@@ -133,13 +134,12 @@ func (f *Directory) mustRestore(cfg Config) (bool, error) {
 func (f *Directory) restoreFirst(ctx context.Context, cfg Config, hasData func()) error {
 	names := f.MasterNames()
 	machine := f.bootstrapConfig(names[0], cfg)
-	machine.Without = names[1:]
 	machine.Journaled = func(step, state string) {
-		if step == bootstrap.StepIntent && state == steps.Done {
+		if step == journal.StepIntent && state == steps.Done {
 			hasData()
 		}
 	}
-	err := cfg.Restore.run(ctx, machine, cfg.setUpTimeout())
+	err := cfg.Restore.run(ctx, machine, names[1:], cfg.setUpTimeout())
 	if _, begun := checkpoint.Pending(machine.Layout); err != nil && begun { // the ways out for a machine do not apply
 		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again; to discard the cluster: %s", Command(f.Dir, "down --purge"))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 )
 
 // A restore that was killed after it wrote the intent, but before the data was in their place,
@@ -53,7 +53,7 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	up := func(dir, backup string, before func(etcdconf.Config) error) error {
 		cfg.Dir = dir
 		cfg.Restore = &Restore{backup: backup, cluster: config.Default(), secrets: secrets,
-			run: func(_ context.Context, machine bootstrap.Config, _ time.Duration) error {
+			run: func(_ context.Context, machine converge.Config, _ []string, _ time.Duration) error {
 				c, err := config.Load(machine.Layout)
 				if err != nil {
 					return err

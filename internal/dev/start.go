@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/child"
 )
@@ -84,24 +85,24 @@ func shareReports(ask reportFunc) reportFunc {
 }
 
 // setUp is a command that makes a machine a master.
-type setUp func(context.Context, bootstrap.Config) error
+type setUp func(context.Context, converge.Config) error
 
 // found is hactl bootstrap. The first master creates the cluster, and the others join as learners.
-func found(ctx context.Context, cfg bootstrap.Config) error {
+func found(ctx context.Context, cfg converge.Config) error {
 	_, err := bootstrap.Run(ctx, cfg)
 	return err
 }
 
 // rejoin is hactl join for a master that has been given the cluster's keys.
-func rejoin(ctx context.Context, cfg bootstrap.Config) error {
-	cfg.Rejoin = true
-	return found(ctx, cfg)
+func rejoin(ctx context.Context, cfg converge.Config) error {
+	_, err := bootstrap.Rejoin(ctx, cfg)
+	return err
 }
 
 // bootstrapConfig is bootstrap's configuration for one master. There are no preflight checks: they
 // are about a machine of its own, with root and systemd.
-func (f *Directory) bootstrapConfig(name string, cfg Config) bootstrap.Config {
-	return bootstrap.Config{
+func (f *Directory) bootstrapConfig(name string, cfg Config) converge.Config {
+	return converge.Config{
 		Layout: f.Layout(name), Name: name, Hactl: cfg.Programs.Hactl, Podmaster: cfg.Programs.Podmaster,
 		Host: child.NewHost(f.Layout(name), func(ctx context.Context) error {
 			return f.startHost(ctx, name, cfg.Programs.Hactl, "--idle")

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -111,7 +111,7 @@ func (f *Directory) recordAddons(ctx context.Context, progress io.Writer) {
 	name := f.MasterNames()[0]
 	c, err := config.Load(f.Layout(name))
 	if err == nil {
-		_, err = bootstrap.RecordAddons(ctx, f.Layout(name), c, name)
+		_, err = converge.RecordAddons(ctx, f.Layout(name), c, name)
 	}
 	if err != nil {
 		fmt.Fprintf(progress, "warning: the add-ons stay as they are: %s\n", plain.Line(err.Error()))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -56,7 +57,7 @@ func TestOneIsLate(t *testing.T) {
 		wg.Go(func() { early[i] = m.run(t.Context(), n, "bootstrap") })
 	}
 	for _, n := range []string{"m1", "m2"} {
-		testwait.For(t, n+" to wait at the secrets", patience, func() error { return m.at(t, n, bootstrap.StepSecrets) })
+		testwait.For(t, n+" to wait at the secrets", patience, func() error { return m.at(t, n, journal.StepSecrets) })
 	}
 	m.refused(t, "m1", 3, "another hactl bootstrap", "bootstrap")
 	late := m.run(t.Context(), "m3", "bootstrap")

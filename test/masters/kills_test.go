@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
@@ -53,10 +53,10 @@ func TestKilledWhileLeaving(t *testing.T) {
 	w := m.writer(t, others...)
 
 	began := time.Now()
-	for _, at := range entries(bootstrap.LeaveSteps()) {
+	for _, at := range entries(retire.LeaveSteps()) {
 		m.killAt(t, "m3", at, "leave")
 		w.progress(t, "after leave was killed at "+at)
-		if at == bootstrap.StepRemove+":"+steps.Done {
+		if at == retire.StepRemove+":"+steps.Done {
 			// Its units are still enabled: when they start again, they must find out that it is no
 			// member any more. (A boot would do the same, but would never complete.)
 			m.shell(t, "m3", "systemctl stop hactl-etcd; systemctl start --no-block hactl.target hactl-etcd hactl-agent kube-apiserver podmaster@kube-scheduler podmaster@kube-controller-manager")
@@ -68,7 +68,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 		m.oneOfEach(t)
 	}
 	m.must(t, "m3", "leave")
-	t.Logf("measure: leave, killed %d times: %.1fs", len(entries(bootstrap.LeaveSteps())), time.Since(began).Seconds())
+	t.Logf("measure: leave, killed %d times: %.1fs", len(entries(retire.LeaveSteps())), time.Since(began).Seconds())
 	if v := m.voters(t, "m1"); !slices.Equal(v, others) {
 		t.Errorf("voters %v, want %v", v, others)
 	}
@@ -76,7 +76,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 	m.configureOn(t, others, others...)
 	m.healthy(t, others...)
 
-	for _, at := range entries(bootstrap.ResetSteps()) {
+	for _, at := range entries(retire.ResetSteps()) {
 		m.killAt(t, "m3", at, "reset", "--yes")
 		m.refused(t, "m3", 3, "hactl reset finishes it", "join", "--timeout", "5s")
 	}

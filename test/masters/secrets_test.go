@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -75,7 +75,7 @@ func TestSecretsAreHidden(t *testing.T) {
 	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
 	programs := master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"}
 	all := keyFiles(t, c, programs)
-	files, err := bootstrap.RenderUnits(c, "m1", layout.Layout{}, programs, systemd.Options{Version: 252})
+	files, err := converge.RenderUnits(c, "m1", layout.Layout{}, programs, systemd.Options{Version: 252})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
@@ -25,7 +25,7 @@ func upgradeEntries(part upgrade.Part) []string {
 	}
 	if part != upgrade.Programs {
 		all = append(all, string(part)+"/restart:"+steps.Begun)
-		for _, e := range entries([]string{bootstrap.StepFiles, bootstrap.StepUnits, bootstrap.StepStart, bootstrap.StepServe}) {
+		for _, e := range entries([]string{journal.StepFiles, journal.StepUnits, journal.StepStart, journal.StepServe}) {
 			all = append(all, string(part)+"/"+e)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -33,18 +33,18 @@ func Files() []string {
 // Parse takes each of Files in base64. One that is damaged counts as missing.
 func Parse(files []string) Record {
 	var (
-		intent  etcddata.Intent
-		journal bootstrap.Record
-		node    worker.Record
+		intent etcddata.Intent
+		last   journal.Record
+		node   worker.Record
 	)
-	for i, record := range []any{&intent, &journal, &node} {
+	for i, record := range []any{&intent, &last, &node} {
 		_ = json.Unmarshal(decode(files[i]), record)
 	}
 	switch ca := decode(files[3]); {
 	case intent.Member != "": // first: as a node, a master may have another name
 		return Record{intent.Member, intent.Cluster, ca}
-	case journal.Spare != nil:
-		return Record{journal.Master, "", ca}
+	case last.Spare != nil:
+		return Record{last.Master, "", ca}
 	default:
 		return Record{node.Node, node.Cluster, ca}
 	}

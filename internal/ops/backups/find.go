@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 )
 
 // Finder finds backups from this machine.
@@ -94,7 +94,7 @@ func (f Finder) Open(ctx context.Context, arg string) (name string, r io.ReadClo
 
 func (f Finder) cluster() (*config.Cluster, error) {
 	if f.ConfigFile != "" {
-		return bootstrap.LoadConfig(f.ConfigFile, f.Layout)
+		return local.LoadConfig(f.ConfigFile, f.Layout)
 	}
 	cluster, err := config.Load(f.Layout)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -17,6 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/testwait"
@@ -24,11 +27,11 @@ import (
 
 // newSearchers returns n machines with the same token, and a file that expects three masters and names
 // the first machine as its seed.
-func newSearchers(t *testing.T, n int) (ms []*machine, cfgs []Config) {
+func newSearchers(t *testing.T, n int) (ms []*machine, reqs []membership.Request) {
 	ms = newMachines(t, n)
 	c := *ms[0].Cluster
 	for _, m := range c.Masters {
-		cfgs = append(cfgs, Config{address: netip.MustParseAddr(m.Address)})
+		reqs = append(reqs, membership.Request{Address: netip.MustParseAddr(m.Address)})
 	}
 	c.Masters, c.Discovery = nil, &config.Discovery{Seeds: []string{c.Masters[0].Address}, Expect: 3}
 	text, err := config.Marshal(&c)
@@ -39,7 +42,7 @@ func newSearchers(t *testing.T, n int) (ms []*machine, cfgs []Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ms, cfgs
+	return ms, reqs
 }
 
 // Three machines discover each other, are interrupted before and after the list is stored, and create one
@@ -47,7 +50,7 @@ func newSearchers(t *testing.T, n int) (ms []*machine, cfgs []Config) {
 // are not needed.
 func TestDiscoveryCreatesOneCluster(t *testing.T) {
 	t.Parallel()
-	ms, cfgs := newSearchers(t, 5)
+	ms, reqs := newSearchers(t, 5)
 	ms[0].Cluster.Masters = ms[0].Cluster.Masters[:3] // what the test's members and agents are told
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -55,8 +58,8 @@ func TestDiscoveryCreatesOneCluster(t *testing.T) {
 	for i, m := range ms[:3] {
 		m.Agent = m.attend
 		wg.Go(func() {
-			for _, at := range []string{StepDiscover + ":" + steps.Begun, StepDiscover + ":" + steps.Done, StepSecrets + ":" + steps.Done, StepServe + ":" + steps.Begun} {
-				if _, err := m.run(ctx, cfgs[i], at); err != nil {
+			for _, at := range []string{membership.StepDiscover + ":" + steps.Begun, membership.StepDiscover + ":" + steps.Done, journal.StepSecrets + ":" + steps.Done, journal.StepServe + ":" + steps.Begun} {
+				if _, err := m.run(ctx, reqs[i], at); err != nil {
 					t.Errorf("%s, cut at %s: %v", m.Name, at, err)
 					cancel()
 					return
@@ -82,14 +85,14 @@ func TestDiscoveryCreatesOneCluster(t *testing.T) {
 	if err := os.Remove(config.DiscoveredFile(ms[1].Layout)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ms[1].run(ctx, cfgs[1], ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "keys or data of a cluster") {
+	if _, err := ms[1].run(ctx, reqs[1], ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "keys or data of a cluster") {
 		t.Errorf("a member without its list: %v", err)
 	}
 
 	for _, i := range []int{3, 4} {
 		wg.Go(func() {
 			for range 2 {
-				if _, err := ms[i].run(ctx, cfgs[i], ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "not one of the masters") {
+				if _, err := ms[i].run(ctx, reqs[i], ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "not one of the masters") {
 					t.Errorf("%s, one too many: %v", ms[i].Name, err)
 				}
 			}
@@ -105,7 +108,7 @@ func TestDiscoveryCreatesOneCluster(t *testing.T) {
 // of a master that calls it.
 func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 	t.Parallel()
-	ms, cfgs := newSearchers(t, 5)
+	ms, reqs := newSearchers(t, 5)
 	old := ms[0].Cluster.Masters[:3]
 	if err := config.RecordDiscovered(ms[1].Layout, old); err != nil {
 		t.Fatal(err)
@@ -114,18 +117,18 @@ func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 	var wg, all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	stays := func(i int) { all.Go(func() { _, _ = ms[i].run(ctx, cfgs[i], "") }) } // it waits for m3 until the test ends
+	stays := func(i int) { all.Go(func() { _, _ = ms[i].run(ctx, reqs[i], "") }) } // it waits for m3 until the test ends
 	stays(1)
 	testwait.For(t, "m2 at the rendezvous", time.Minute, func() error {
-		j, err := ReadJournal(ms[1].Layout)
-		if err == nil && j.InterruptedAt() != StepSecrets {
+		j, err := journal.Read(ms[1].Layout)
+		if err == nil && j.InterruptedAt() != journal.StepSecrets {
 			err = errors.New("it is at the step " + j.InterruptedAt())
 		}
 		return err
 	})
 	for _, i := range []int{3, 4} {
 		wg.Go(func() {
-			if _, err := ms[i].run(ctx, cfgs[i], ""); exitcode.Of(err) != exitcode.Refused {
+			if _, err := ms[i].run(ctx, reqs[i], ""); exitcode.Of(err) != exitcode.Refused {
 				t.Errorf("%s: %v", ms[i].Name, err)
 			}
 		})
@@ -141,19 +144,18 @@ func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 
 func TestDiscoveryStoresNothingUnlessItIsDone(t *testing.T) {
 	t.Parallel()
-	ms, cfgs := newSearchers(t, 1)
-	m, dry := ms[0], cfgs[0]
-	dry.DryRun = true
-	if r, err := m.run(t.Context(), dry, ""); err != nil || !r.DryRun || !strings.Contains(r.Steps[0].Note, "find 3 masters") {
+	ms, reqs := newSearchers(t, 1)
+	m := ms[0]
+	if r, err := m.runWith(t.Context(), converge.Config{DryRun: true}, reqs[0], ""); err != nil || !r.DryRun || !strings.Contains(r.Steps[0].Note, "find 3 masters") {
 		t.Errorf("dry run: %+v, %v", r, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if _, err := m.run(ctx, cfgs[0], ""); !errors.Is(err, context.DeadlineExceeded) && exitcode.Of(err) != exitcode.TimedOut {
+	if _, err := m.run(ctx, reqs[0], ""); !errors.Is(err, context.DeadlineExceeded) && exitcode.Of(err) != exitcode.TimedOut {
 		t.Errorf("alone: %v", err)
 	}
 	m.Name = "no_label"
-	if _, err := m.run(t.Context(), cfgs[0], ""); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "no_label") {
+	if _, err := m.run(t.Context(), reqs[0], ""); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "no_label") {
 		t.Errorf("a bad name: %v", err)
 	}
 	if _, err := os.Stat(config.DiscoveredFile(m.Layout)); !errors.Is(err, fs.ErrNotExist) {

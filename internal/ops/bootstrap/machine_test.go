@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hosttest"
 )
@@ -20,17 +22,23 @@ func newMachines(t *testing.T, n int) (all []*machine) {
 	return all
 }
 
+const m1, m2, m3 = "m1", "m2", "m3"
+
 var errCut = errors.New("cut")
 
 // run runs a command until it writes this journal entry; empty: to the end.
-func (m *machine) run(ctx context.Context, cfg Config, until string) (result *Result, err error) {
+func (m *machine) run(ctx context.Context, req membership.Request, until string) (*converge.Result, error) {
+	return m.runWith(ctx, converge.Config{}, req, until)
+}
+
+func (m *machine) runWith(ctx context.Context, cfg converge.Config, req membership.Request, until string) (result *converge.Result, err error) {
 	bin := m.Cluster.Kubernetes.BinDir
 	cfg.Layout, cfg.Name, cfg.Hactl, cfg.Podmaster = m.Layout, m.Name, filepath.Join(bin, "hactl"), filepath.Join(bin, "podmaster")
 	cfg.Host, cfg.Progress = m, m.T.Output()
 	cfg.Report = func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errCut }
 	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
 		cfg.Journaled = hook
-		result, err = Run(ctx, cfg)
+		result, err = RunWith(ctx, cfg, req, converge.Reconfigure)
 		return err
 	})
 	return result, err

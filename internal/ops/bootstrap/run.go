@@ -3,206 +3,151 @@ package bootstrap
 import (
 	"context"
 	"fmt"
-	"strings"
 
-	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// The steps of bootstrap and join, in order, as the journal names them.
-const (
-	StepPreflight = "preflight" // the machine passes the checks
-	StepConfig    = "config"    // the configuration is installed
-	StepMeet      = "meet"      // the machines find each other
-	StepSecrets   = "secrets"   // the CAs and shared keys are created or fetched
-	StepFiles     = "files"     // certificates, kubeconfigs and Kubernetes' own files are written
-	StepUnits     = "units"     // unit files are installed
-	StepIntent    = "intent"    // this machine may create the cluster, or has a slot in it
-	StepEtcd      = "etcd"      // the units are enabled, the member runs
-	StepVote      = "vote"      // the member is a voter
-	StepStart     = "start"     // everything else runs
-	StepServe     = "serve"     // API server, balancer and singletons are ready
-	StepNode      = "node"      // the master is a node if it should be; else an installed kubelet runs
-)
-
-// Steps lists the names of bootstrap's steps in order.
-func Steps() []string { return steps.Names((&run{}).steps()) }
-
-func (r *run) steps() []steps.Step {
-	return []steps.Step{
-		{Name: StepPreflight, Do: r.preflight},
-		{Name: StepConfig, Do: r.installConfig}, // running parts read this file, so the checks come first
-		{Name: StepMeet, Do: r.openRendezvous},  // from here on the others see this machine
-		{Name: StepSecrets, Do: r.secrets},      // waits for the others
-		{Name: StepFiles, Do: r.files},
-		{Name: StepUnits, Do: r.units},
-		{Name: StepIntent, Do: r.intent}, // waits for the others, too
-		{Name: StepEtcd, Do: r.etcd},
-		{Name: StepVote, Do: r.vote},
-		{Name: StepStart, Do: r.start}, // the agent needs the rendezvous's port
-		{Name: StepServe, Do: r.serve},
-		{Name: StepNode, Do: r.node},
-	}
+// Run is hactl bootstrap without any request about this machine's place in the cluster.
+func Run(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
+	return RunWith(ctx, cfg, membership.Request{}, converge.Reconfigure)
 }
 
-// run is a bootstrap, join or restore in progress.
-type run struct {
-	command
-	text  []byte // the configuration's canonical text
-	host  *master.Host
-	order []string     // unit files in the order in which they are started
-	spare *SpareRecord // this machine was a spare before; nil: it was not
+// run is a command in progress.
+type run struct{ *membership.Candidate }
 
-	podsWork bool // the kubelet has shown that it starts static pods
-
-	mayDisable []string // essential add-ons for which that is confirmed
-
-	card            cardState
-	rendezvous      Rendezvous // nil: this machine needs none
-	rendezvousEnded chan error
-	closeRendezvous func()
-	shown           map[string]string // the differences of other configurations that were shown, by machine
-
-	takeTurn func(ctx context.Context, unit string) (release func(), err error) // turn, unless a test replaces it
-}
-
-func newRun(cfg Config) *run {
-	r := &run{command: newCommand(cfg), closeRendezvous: func() {}, shown: map[string]string{}}
-	r.takeTurn = r.turn
-	return r
-}
-
-// Run makes this machine a master, or returns the reason why it cannot. It runs every step each
+// RunWith makes this machine a master, or returns the reason why it cannot. It runs every step each
 // time; a step whose work is done already notices that. ctx limits the time.
-func Run(ctx context.Context, cfg Config) (*Result, error) {
-	if planned, err := discover(ctx, cfg); planned != nil || err != nil {
+func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, reason converge.Reason) (*converge.Result, error) {
+	if planned, err := membership.Discover(ctx, cfg, req); planned != nil || err != nil {
 		return planned, err
 	}
-	r := newRun(cfg)
-	if err := r.identify(); err != nil {
+	r := &run{membership.New(cfg, req, reason)}
+	if err := r.Identify(); err != nil {
 		return nil, err
 	}
 	if cfg.DryRun {
-		r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, DryRun: true, Steps: []steps.Result{}}
-		r.spare = ReadSpare(cfg.Layout)
-		return &r.result, r.plan(ctx)
+		return &r.Result, r.preview(ctx)
 	}
-	if !cfg.Rejoin { // which does not start the old data
-		if err := RefuseMixedState(cfg.Layout); err != nil {
-			return nil, err
-		}
-	}
-	if cfg.Confirm != nil && !r.keepsAddons() {
-		disabled, _ := r.previewDisables(ctx)
-		if err := r.confirmDisabling(disabled); err != nil {
-			return nil, err
-		}
-	}
-	if _, err := r.begin(CommandBootstrap); err != nil {
+	if err := local.RefuseMixedState(cfg.Layout); err != nil {
 		return nil, err
 	}
-	defer r.close()
-	if err := r.runSteps(ctx, r.steps()); err != nil {
-		return &r.result, err
+	if err := r.ConfirmAddons(ctx); err != nil {
+		return nil, err
 	}
-	return &r.result, r.finish()
+	return r.take(ctx, r.preparation(), r.Goal(r.intent))
 }
 
-// begin opens the journal of a command, and returns the previous command's record.
-func (r *run) begin(command string) (Record, error) {
-	r.result = Result{Cluster: r.cluster.Name, Master: r.self.Name, Steps: []steps.Result{}}
-	if err := r.cfg.Layout.MkdirAll(); err != nil {
-		return Record{}, unwritten("make the directories", r.cfg.Layout.State(), err)
+// preparation returns the steps that give this machine the configuration and the cluster's keys.
+func (r *run) preparation() []steps.Step {
+	return []steps.Step{
+		{Name: journal.StepPreflight, Do: r.preflight},
+		{Name: journal.StepConfig, Do: r.InstallConfig}, // running parts read this file, so the checks come first
+		{Name: journal.StepMeet, Do: r.Meet},            // from here on the others see this machine
+		{Name: journal.StepSecrets, Do: r.Secrets},      // waits for the others
 	}
-	last, err := r.openJournal(command)
-	if err == nil {
-		r.sayResuming(last)
-		r.spare = last.Spare
-	}
-	return last, err
 }
 
-func (r *run) finish() error {
-	if !r.result.Spare {
-		r.result.Kubeconfig = r.cfg.Layout.Kubeconfig("admin")
-	} else if err := checkpoint.Finish(r.cfg.Layout); err != nil { // a spare never gets to the step start
+// Steps lists the names of Run's steps in order.
+func Steps() []string {
+	r := &run{membership.New(converge.Config{}, membership.Request{}, converge.Reconfigure)}
+	return steps.Names(append(r.preparation(), r.Goal(r.intent)(r.Master)...))
+}
+
+// take runs the first steps and then converges, under the command's journal.
+func (r *run) take(ctx context.Context, first []steps.Step, goal converge.Goal) (*converge.Result, error) {
+	last, err := r.Begin(journal.CommandBootstrap)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	r.WasSpare = last.Spare != nil
+	if err := r.RunSteps(ctx, first); err != nil {
+		return &r.Result, err
+	}
+	if err := r.Converge(ctx, goal); err != nil {
+		return &r.Result, err
+	}
+	return &r.Result, r.Finish()
+}
+
+// preview says what would be done, and changes nothing.
+func (r *run) preview(ctx context.Context) error {
+	r.Result = converge.Result{Cluster: r.Cluster.Name, Master: r.Self.Name, DryRun: true, Steps: []steps.Result{}}
+	r.WasSpare = journal.ReadSpare(r.Layout) != nil
+	member, err := r.Outlook()
+	if err != nil {
 		return err
 	}
-	return r.journal.finish()
+	return r.Preview(ctx, member)
 }
 
-func (r *run) close() {
-	r.closeRendezvous()
-	r.journal.close()
-}
-
-func (r *run) programs() master.Binaries {
-	return master.Binaries{Hactl: r.cfg.Hactl, Podmaster: r.cfg.Podmaster, KubeBin: r.cluster.Kubernetes.BinDir}
-}
-
-// files writes the master's certificates, and the files that its programs read.
-func (r *run) files(context.Context) (string, error) {
-	if err := r.host.WriteFiles(); err != nil {
+// preflight determines what this machine is, and checks whether it can be a master.
+func (r *run) preflight(ctx context.Context) (string, error) {
+	if err := r.Look(ctx); err != nil {
 		return "", err
 	}
-	return "certificates and files are in place", nil
+	return r.checkMachine(ctx)
 }
 
-// plan says what would be done, and changes nothing.
-func (r *run) plan(ctx context.Context) error {
-	own, err := readLocalState(r.cfg.Layout, r.cluster)
-	if err != nil {
-		return err
+func (r *run) checkMachine(ctx context.Context) (string, error) {
+	if err := r.refuseInMaintenance(ctx); err != nil {
+		return "", err
 	}
-	r.card.setPhase(own.Phase)
-	r.card.setFingerprint(own.CA)
-	note := func(step, format string, args ...any) {
-		text := fmt.Sprintf(format, args...)
-		r.result.Steps = append(r.result.Steps, steps.Result{Name: step, Note: text})
-		fmt.Fprintf(r.cfg.Progress, "%s: %s\n", step, text)
+	return r.Preflight(ctx)
+}
+
+// refuseInMaintenance refuses to start units that this master's agent would stop again. It only asks the cluster
+// if the agent runs and the API server does not.
+func (r *run) refuseInMaintenance(ctx context.Context) error {
+	is := func(unit, active string) bool {
+		s, err := r.Host.State(ctx, unit)
+		return err == nil && s.Active == active
 	}
-	note(StepConfig, "cluster %s, this is %s at %s", r.cluster.Name, r.self.Name, r.self.Address)
-	if !same(r.cfg.File, r.cfg.Layout.ConfigFile()) {
-		note(StepConfig, "install %s as %s", r.cfg.File, r.cfg.Layout.ConfigFile())
+	if !is(systemd.FileName(master.Agent), units.Active) || !is(systemd.FileName(master.APIServer), units.Inactive) {
+		return nil
 	}
-	if err := r.check(ctx, nil); err != nil {
-		return err
-	}
-	s := r.situation(nil)
-	if r.standsBy() {
-		what := "it is a spare"
-		if r.cfg.InPlaceOf != "" {
-			what = "it would replace " + r.cfg.InPlaceOf
-		}
-		note(StepIntent, "this machine has the cluster's keys; %s", what)
-	} else if n := Decide(s); n.Do == Wait || n.Do == Refuse {
-		note(StepMeet, "this machine is %s; alone it would %s: %s", own.Phase, n.Do, n.Why)
-	} else {
-		note(StepMeet, "this machine is %s; alone it would continue: %s", own.Phase, n.Why)
-	}
-	want, _, err := r.unitFiles(ctx)
-	if err != nil {
-		return err
-	}
-	changed, err := r.cfg.Host.Outdated(want)
-	if err != nil {
-		return err
-	}
-	if len(changed) > 0 {
-		note(StepUnits, "write %s", strings.Join(changed, ", "))
-	}
-	note(StepStart, "enable and start what is not running")
-	if disabled, err := r.previewDisables(ctx); err != nil {
-		note(StepServe, "whether add-ons would be disabled is not known: %v", err)
-	} else if len(disabled) > 0 {
-		note(StepServe, "disable running add-ons, and delete their objects: %s", list(disabled))
-	}
-	if r.cfg.Node != nil && r.cluster.MastersAreNodes() {
-		note(StepNode, "make this master a %s node, and give its control plane priority over pods", r.cluster.MastersAsNodes)
-	}
-	if r.cfg.Node != nil && r.cluster.StaticPods() {
-		note(StepNode, "run Kubernetes' components as static pods")
+	if report, err := r.Report(ctx, r.Cluster); err == nil && report.Withdrawn(r.Self.Name) {
+		return exitcode.Errorf(exitcode.Refused, "%s is in maintenance", r.Self.Name).
+			WithHint("hactl maintenance end %s; then run the same command again", r.Self.Name)
 	}
 	return nil
+}
+
+// intent gets this machine the permission to start a member: to create the cluster, or to take
+// the place that the cluster has added for it.
+func (r *run) intent(ctx context.Context) (string, error) {
+	own, err := local.ReadState(r.Layout, r.Cluster)
+	if err != nil {
+		return "", err
+	}
+	if own.Phase == rendezvous.Member {
+		return r.Resume(ctx, own)
+	}
+	if r.StandsBy() { // the cluster exists, and its agent is at the rendezvous
+		return r.JoinOrStandBy(ctx)
+	}
+	n, err := r.Agree(ctx)
+	if err != nil {
+		return "", err
+	}
+	switch n.Do {
+	case membership.Create:
+		if err := r.Create(); err != nil {
+			return "", err
+		}
+		return "this machine creates the cluster: " + n.Why, nil
+	case membership.Join:
+		return r.JoinOrStandBy(ctx)
+	default:
+		return "", fmt.Errorf("this machine is not a member, but was told to %s", n.Do)
+	}
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -66,10 +69,10 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 		wg.Go(func() {
 			for _, step := range Steps() {
 				for _, state := range []string{steps.Begun, steps.Done} {
-					if step == StepServe && state == steps.Done {
+					if step == journal.StepServe && state == steps.Done {
 						return // nothing here would serve
 					}
-					if _, err := m.run(ctx, Config{}, step+":"+state); err != nil {
+					if _, err := m.run(ctx, membership.Request{}, step+":"+state); err != nil {
 						t.Errorf("%s, cut at %s:%s: %v", m.Name, step, state, err)
 						cancel()
 						return
@@ -100,9 +103,9 @@ func TestThreeMachinesCreateOneClusterWhereverTheyAreInterrupted(t *testing.T) {
 	if len(clusters) != 1 || len(keys) != 1 {
 		t.Errorf("the clusters %v with the keys %v, want one", clusters, keys)
 	}
-	r := newRun(Config{Layout: ms[0].Layout})
-	r.cluster = ms[0].Cluster
-	admin, err := r.admin()
+	r := converge.New(converge.Config{Layout: ms[0].Layout})
+	r.Cluster = ms[0].Cluster
+	admin, err := r.Admin()
 	if err != nil {
 		t.Fatal(err)
 	}

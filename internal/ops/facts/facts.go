@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -66,13 +66,13 @@ type Evidence struct {
 func Of(e Evidence) Facts {
 	const kind = "MachineFacts"
 	var (
-		intent  etcddata.Intent
-		journal bootstrap.Record
-		node    worker.Record
-		kube    struct{ Emulation config.Emulation }
+		intent etcddata.Intent
+		last   journal.Record
+		node   worker.Record
+		kube   struct{ Emulation config.Emulation }
 	)
 	for name, record := range map[string]any{
-		layout.EtcdIntentName: &intent, layout.BootstrapJournalName: &journal, layout.WorkerJournalName: &node, layout.KubernetesName: &kube,
+		layout.EtcdIntentName: &intent, layout.BootstrapJournalName: &last, layout.WorkerJournalName: &node, layout.KubernetesName: &kube,
 	} {
 		if text, exists := e.Records[name]; exists {
 			if err := json.Unmarshal(text, record); err != nil {
@@ -84,16 +84,16 @@ func Of(e Evidence) Facts {
 		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns,
 		Emulated: kube.Emulation.Version(), OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
-	refusedLeave := journal.Command == bootstrap.CommandLeave && (journal.GivenUp != "" || journal.InterruptedAt() == bootstrap.StepCheck)
-	if journal.InterruptedAt() != "" && !refusedLeave {
-		f.Unfinished = journal.Command
+	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)
+	if last.InterruptedAt() != "" && !refusedLeave {
+		f.Unfinished = last.Command
 	}
-	current := e.Running && !e.Changed && len(journal.Restart) == 0
+	current := e.Running && !e.Changed && len(last.Restart) == 0
 	switch c := f.ParseConfig(); {
 	case intent.Member != "":
 		f.Role, f.Cluster, f.Name, f.Left, f.Current = "master", intent.Cluster, intent.Member, intent.State == etcddata.Removed, current
-	case journal.Spare != nil && c != nil:
-		f.Role, f.Cluster, f.Name, f.Current = "spare", c.Name, journal.Master, current
+	case last.Spare != nil && c != nil:
+		f.Role, f.Cluster, f.Name, f.Current = "spare", c.Name, last.Master, current
 	case node.Node != "":
 		f.Role, f.Cluster, f.Name, f.Left = "worker", node.Cluster, node.Node, node.Left
 		f.Current, f.Config = (e.Healthy || e.onlySlow()) && !e.Changed && !node.Pending, nil

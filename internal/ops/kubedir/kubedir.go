@@ -13,7 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/binaries"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 )
 
 // Machine is a machine as one user sees it.
@@ -55,7 +55,7 @@ func (m Machine) Complete(o binaries.Order) (_ binaries.Order, err error) {
 	if err := o.Check(); err != nil {
 		return o, err
 	}
-	o.ByVersion = m.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || bootstrap.ReadSpare(l) != nil)
+	o.ByVersion = m.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || journal.ReadSpare(l) != nil)
 	return o, nil
 }
 

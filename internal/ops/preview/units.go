@@ -11,7 +11,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -43,17 +44,17 @@ func Units(ctx context.Context, o UnitsOptions) (files []units.File, who string,
 			listen = fmt.Sprintf(":%d", cluster.FrontDoor.Port)
 		}
 		who = "a worker"
-		files, err = bootstrap.RenderWorker(cluster, l, p, listen, on)
+		files, err = converge.RenderWorker(cluster, l, p, listen, on)
 	} else {
 		if listen != "" {
 			return nil, "", exitcode.Errorf(exitcode.Usage, "--listen only goes with --worker: a master's balancer listens on the master's address and frontDoor.port")
 		}
-		self, serr := bootstrap.WhoAmI(cluster, o.Name)
+		self, serr := local.WhoAmI(cluster, o.Name)
 		if serr != nil {
 			return nil, "", serr
 		}
 		who = self.Name
-		files, err = bootstrap.RenderUnits(cluster, who, l, p, on)
+		files, err = converge.RenderUnits(cluster, who, l, p, on)
 	}
 	if err != nil {
 		return nil, "", exitcode.Errorf(exitcode.Usage, "%w", err)

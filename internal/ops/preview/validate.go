@@ -8,7 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -70,7 +70,7 @@ func unusable(cluster *config.Cluster) []*config.FieldError {
 		return faults
 	}
 	programs := master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster", KubeBin: cluster.Kubernetes.BinDir}
-	if _, err := bootstrap.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
+	if _, err := converge.RenderUnits(cluster, cluster.Masters[0].Name, layout.Layout{}, programs, systemd.Options{}); err != nil {
 		return []*config.FieldError{{Err: err}}
 	}
 	return nil

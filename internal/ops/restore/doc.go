@@ -5,7 +5,7 @@
 //
 //	dry run   restore.go   check and test the data, change nothing
 //	offline   offline.go   write the files of a machine that is not running; it becomes the only member
-//	online    online.go    the steps on each running master; those shared with bootstrap are bootstrap's
+//	online    online.go    the steps on each running master; it calls membership and converge
 //
 // Both ways that change something write keys and files with install.go, and learn from progress.go how
 // far an earlier command came. Undo and PutBack are in undo.go.

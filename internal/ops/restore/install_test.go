@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 )
 
 // A restore ends after it has moved the old keys aside, and before it has written all files. The same
@@ -79,7 +79,7 @@ func TestKeysAreNotPutBackWhileTheMemberRuns(t *testing.T) {
 	if err := errors.Join(err, err2, err3); err != nil {
 		t.Fatal(err)
 	}
-	o := Options{Machine: bootstrap.Config{Layout: m.Layout, Name: m.Name, Elsewhere: true}}
+	o := Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}}
 	if err := PutBack(t.Context(), o, aside); exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v", err)
 	}
@@ -98,7 +98,7 @@ func TestARunningMemberIsRefusedBeforeTheBackupIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unlock()
-	_, err = Run(t.Context(), Options{Machine: bootstrap.Config{Layout: m.Layout, Name: m.Name, Elsewhere: true}, Source: sourceOf("prod-1", []byte("not a database"), secrets)})
+	_, err = Run(t.Context(), Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}, Source: sourceOf("prod-1", []byte("not a database"), secrets)})
 	if exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("got %v", err)
 	}

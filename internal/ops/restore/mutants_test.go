@@ -14,7 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 )
 
 // catches expects the real rule, whose name is empty, to pass, and every mutant to fail. judge returns
@@ -130,7 +131,7 @@ func rotatedMaster(t *testing.T, database []byte) (o Options, key, clusterID str
 	m, other := newMachines(t, 1)[0], layout.Layout{Root: t.TempDir()}
 	secrets, err := master.EnsureSecrets(m.Layout, m.Cluster)
 	_, err2 := master.EnsureSecrets(other, m.Cluster)
-	o = Options{Machine: bootstrap.Config{Layout: m.Layout, Name: m.Name, Elsewhere: true}, Source: sourceOf("prod-1", database, secrets)}
+	o = Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}, Source: sourceOf("prod-1", database, secrets)}
 	first, err3 := Run(t.Context(), o)
 	if err := errors.Join(err, err2, err3); err != nil {
 		t.Fatal(err)
@@ -160,7 +161,7 @@ func TestUndoMutants(t *testing.T) {
 		if _, err := newSession(o).applyUndo(t.Context(), u, false); err != nil {
 			t.Fatal(err)
 		}
-		if own, err := ownGeneration(l); err != nil || own.ClusterID != clusterID {
+		if own, err := local.Generation(l); err != nil || own.ClusterID != clusterID {
 			return fmt.Sprintf("the data is of %v (%v)", own, err)
 		}
 		if contentOf(kube.EncryptionFile(l)) != key {

@@ -11,9 +11,14 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/backups"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/pki"
 )
 
 // The steps that only a restore has. The journal records them by these names.
@@ -24,43 +29,58 @@ const (
 
 // Steps lists the names of an online restore's steps in order.
 func Steps() []string {
-	o := &online{boot: &bootstrap.Session{}}
-	return steps.Names(append(o.checks(), o.changes()...))
+	o := (&run{src: &Source{}}).newOnline()
+	return steps.Names(slices.Concat(o.checks(), o.changes(), o.goal()(o.master.Master)))
 }
 
 // checks are the steps before the old cluster is touched.
 func (o *online) checks() []steps.Step {
 	return []steps.Step{
-		{Name: bootstrap.StepPreflight, Do: o.preflight},
+		{Name: journal.StepPreflight, Do: o.preflight},
 		{Name: StepBackup, Do: o.readBackup},
 	}
 }
 
-// changes are the other steps. The old data is only moved aside once all machines have met.
+// changes are the steps that stop the old cluster, and give this machine the configuration and the backup's keys.
 func (o *online) changes() []steps.Step {
 	return []steps.Step{
 		{Name: StepQuiet, Do: o.stopOldCluster},
-		{Name: bootstrap.StepConfig, Do: o.replaceConfig},
-		o.boot.Step(bootstrap.StepMeet),
-		{Name: bootstrap.StepSecrets, Do: o.installKeys},
-		o.boot.Step(bootstrap.StepFiles),
-		o.boot.Step(bootstrap.StepUnits),
-		{Name: bootstrap.StepIntent, Do: o.createOrJoin},
-		o.boot.Step(bootstrap.StepEtcd),
-		o.boot.Step(bootstrap.StepVote),
-		o.boot.Step(bootstrap.StepStart),
-		o.boot.Step(bootstrap.StepServe),
-		o.boot.Step(bootstrap.StepNode),
+		{Name: journal.StepConfig, Do: o.replaceConfig},
+		{Name: journal.StepMeet, Do: o.master.Meet},
+		{Name: journal.StepSecrets, Do: o.installKeys},
 	}
 }
+
+// goal is a master that serves the restored cluster. The old data is only moved aside once all machines have met.
+func (o *online) goal() converge.Goal { return o.master.Goal(o.createOrJoin) }
 
 // online is a restore on a running machine, while its steps run.
 type online struct {
 	*run
-	boot     *bootstrap.Session
-	record   bootstrap.RestoreRecord
+	master   *membership.Candidate
+	record   journal.RestoreRecord
 	done     bool                  // this machine is already in the restored cluster
 	prepared *etcdrestore.Prepared // the backup's data, ready for use
+}
+
+func (r *run) newOnline() *online {
+	machine := r.Machine
+	machine.File = r.configFile
+	o := &online{run: r, master: membership.New(machine, membership.Request{Without: r.Without}, converge.Restore)}
+	o.master.Provides = r.files.Missing
+	o.master.Terms = membership.Terms{Key: o.rendezvousKey, Stranger: "a master is running", Restores: r.src.ID}
+	return o
+}
+
+// rendezvousKey derives the key from the backup, since the token may have expired. No secrets are handed out:
+// everybody has them from the backup.
+func (o *online) rendezvousKey() ([]byte, func() (rendezvous.Secrets, error), error) {
+	gossip, err := pki.ParseGossipKey(master.GossipKeyIn(o.src.Secrets))
+	if err != nil {
+		return nil, nil, fmt.Errorf("the backup's gossip key: %w", err)
+	}
+	key, err := rendezvous.RestoreKey(gossip, o.master.Cluster.Name)
+	return key, func() (rendezvous.Secrets, error) { return nil, nil }, err
 }
 
 // online restores on this machine, together with the other masters.
@@ -71,19 +91,20 @@ func (r *run) online(ctx context.Context) error {
 	if err := r.confirmOnline(ctx); err != nil {
 		return err
 	}
-	machine := r.Machine
-	machine.File = r.configFile
-	boot, err := bootstrap.BeginRestore(machine, bootstrap.Restore{Backup: r.src.ID, Secrets: r.src.Secrets, Brings: r.files.Missing})
+	o := r.newOnline()
+	if err := o.master.Identify(); err != nil {
+		return err
+	}
+	last, err := o.master.Begin(journal.CommandRestore)
 	if err != nil {
 		return err
 	}
-	defer boot.Close()
-	o := &online{run: r, boot: boot}
+	defer o.master.Close()
 	defer func() { _ = o.prepared.Discard() }()
-	if err := o.begin(); err != nil {
+	if err := o.begin(last); err != nil {
 		return err
 	}
-	if err := boot.Run(ctx, o.checks()); err != nil {
+	if err := o.master.RunSteps(ctx, o.checks()); err != nil {
 		return err
 	}
 	if r.Timeout > 0 {
@@ -91,11 +112,14 @@ func (r *run) online(ctx context.Context) error {
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
 	}
-	if err := boot.Run(ctx, o.changes()); err != nil {
+	if err := o.master.RunSteps(ctx, o.changes()); err != nil {
 		return err
 	}
-	r.result.Start, err = boot.Finish()
-	return err
+	if err := o.master.Converge(ctx, o.goal()); err != nil {
+		return err
+	}
+	r.result.Start = &o.master.Result
+	return o.master.Finish()
 }
 
 // confirmOnline prints the plan and asks, unless the machine is already in the restored cluster.
@@ -108,7 +132,7 @@ func (r *run) confirmOnline(ctx context.Context) error {
 		r.say("%s has already been restored from this backup: its data stays as it is, and its services are started", r.self.Name)
 		r.listAside()
 		r.files, r.rotated = master.FilePlan{}, nil // nothing is replaced
-		return bootstrap.RefuseMixedState(r.layout)
+		return local.RefuseMixedState(r.layout)
 	}
 	if r.src.Manifest.ID != "" {
 		_ = backups.Protect(ctx, r.layout, r.src.Manifest.Name()) // an empty machine has nobody to tell
@@ -118,8 +142,7 @@ func (r *run) confirmOnline(ctx context.Context) error {
 }
 
 // begin records in the journal which restore this is: a new one, or one that was interrupted.
-func (o *online) begin() (err error) {
-	last := o.boot.Last
+func (o *online) begin(last journal.Record) (err error) {
 	if o.record, err = recordFor(last, o.src.ID, o.Again, o.layout); err != nil {
 		return err
 	}
@@ -127,20 +150,23 @@ func (o *online) begin() (err error) {
 		return err
 	}
 	o.result.Unchanged = o.done && (!leftUnfinished(last, o.src.ID) || last.Repeated)
-	o.boot.Record(o.record, o.result.Unchanged)
+	o.master.Journal.Restore, o.master.Journal.Repeated = &o.record, o.result.Unchanged
 	return nil
 }
 
-// preflight adds to bootstrap's checks that no old member runs elsewhere.
+// preflight adds to the checks of every master that no old member runs elsewhere.
 func (o *online) preflight(ctx context.Context) (string, error) {
-	note, err := o.boot.Step(bootstrap.StepPreflight).Do(ctx)
+	if err := o.master.Look(ctx); err != nil {
+		return "", err
+	}
+	note, err := o.master.Preflight(ctx)
 	if err != nil {
 		return "", err
 	}
 	if o.done {
 		return "this machine is already in the restored cluster", nil
 	}
-	o.boot.StartOver()
+	o.master.StartOver(o.src.Secrets.Fingerprint())
 	return note, o.refuseOldMembers(ctx)
 }
 
@@ -161,14 +187,14 @@ func (o *online) stopOldCluster(ctx context.Context) (string, error) {
 	if o.done {
 		return "", nil
 	}
-	own, err := ownGeneration(o.layout)
+	own, err := local.Generation(o.layout)
 	if err != nil {
 		return "", err
 	}
 	if err := checkpoint.Begin(o.layout, own.ClusterID, o.src.ID); err != nil {
 		return "", err
 	}
-	return bootstrap.Quiesce(ctx, o.Machine)
+	return converge.Quiesce(ctx, o.Machine)
 }
 
 // replaceConfig installs the configuration, and keeps a copy of the previous one.
@@ -177,7 +203,7 @@ func (o *online) replaceConfig(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	note, err := o.boot.Step(bootstrap.StepConfig).Do(ctx)
+	note, err := o.master.InstallConfig(ctx)
 	if aside != "" {
 		note += "; the previous one is kept as " + aside
 	}
@@ -195,22 +221,29 @@ func (o *online) installKeys(context.Context) (string, error) {
 // Only now is its old data moved aside.
 func (o *online) createOrJoin(ctx context.Context) (string, error) {
 	if o.done {
-		return o.boot.Resume(ctx)
+		own, err := local.ReadState(o.layout, o.master.Cluster)
+		if err != nil {
+			return "", err
+		}
+		return o.master.Resume(ctx, own)
 	}
-	create, err := o.boot.Agree(ctx, func(ctx context.Context) bool { return slices.ContainsFunc(o.otherGenerations(ctx), o.isRestored) })
-	if err != nil {
+	o.master.Terms.Absent = o.restoredMaster
+	switch n, err := o.master.Agree(ctx); {
+	case err != nil:
 		return "", err
-	}
-	if !create {
+	case n.Do == membership.Join:
 		return o.join(ctx)
+	case n.Do != membership.Create:
+		return "", fmt.Errorf("this machine restores a backup, but was told to %s", n.Do)
 	}
 	if err := errors.Join(o.refuseOldMembers(ctx), o.refuseExcluded(ctx)); err != nil {
 		return "", err
 	}
+	var err error
 	if o.result.Etcd, err = o.prepared.Begin(); err != nil {
 		return "", err
 	}
-	o.boot.Created()
+	o.master.Created()
 	return "this machine creates the restored cluster" + asideNote(o.result.Etcd.Aside), nil
 }
 
@@ -220,7 +253,7 @@ func (o *online) join(ctx context.Context) (string, error) {
 	if err := o.prepared.Discard(); err != nil { // the others have the same data, or newer
 		return "", err
 	}
-	if err := o.boot.AwaitCluster(ctx); err != nil {
+	if err := o.master.AwaitCluster(ctx); err != nil {
 		return "", err
 	}
 	member, err := o.member()
@@ -230,8 +263,17 @@ func (o *online) join(ctx context.Context) (string, error) {
 	if o.result.Etcd.Aside, err = etcdrestore.MoveDataAside(member); err != nil {
 		return "", err
 	}
-	note, err := o.boot.Join(ctx)
+	note, err := o.master.Rejoin(ctx)
 	return note + asideNote(o.result.Etcd.Aside), err
+}
+
+// restoredMaster returns a name if a master already runs the restored cluster: its agent does not come to this
+// rendezvous.
+func (o *online) restoredMaster(ctx context.Context) string {
+	if slices.ContainsFunc(o.otherGenerations(ctx), o.isRestored) {
+		return "a restored master"
+	}
+	return ""
 }
 
 // isRestored reports whether another master's generation is the restored cluster that this machine

@@ -57,7 +57,7 @@ func (r *run) refuseLeakyPractice() error {
 func (r *run) refuseExcluded(ctx context.Context) error {
 	at := map[string]string{}
 	for _, m := range r.cluster.Masters {
-		if slices.Contains(r.Machine.Without, m.Name) {
+		if slices.Contains(r.Without, m.Name) {
 			at[m.Address] = m.Name
 		}
 	}

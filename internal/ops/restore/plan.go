@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 )
 
 // plan finds out which master this is, refuses what must not be restored here, and works out which
@@ -74,7 +74,7 @@ func (r *run) chooseConfig() (err error) {
 // otherClusterInstalled reports whether the installed configuration is not for the backup's cluster.
 // It refuses if that configuration has drop-ins, which would apply to the backup's, too.
 func (r *run) otherClusterInstalled() (bool, error) {
-	c, err := bootstrap.LoadConfig(r.layout.ConfigFile(), r.layout)
+	c, err := local.LoadConfig(r.layout.ConfigFile(), r.layout)
 	if of := r.src.Manifest.Cluster; err != nil || of == "" || c.Name == of {
 		return false, err
 	}
@@ -88,14 +88,14 @@ func (r *run) otherClusterInstalled() (bool, error) {
 
 // identify reads the configuration, and finds this machine in it.
 func (r *run) identify() (err error) {
-	if r.cluster, err = bootstrap.LoadConfig(r.configFile, r.layout); err != nil {
+	if r.cluster, err = local.LoadConfig(r.configFile, r.layout); err != nil {
 		return err
 	}
 	if of := r.src.Manifest.Cluster; of != "" && r.cluster.Name != of {
 		return exitcode.Errorf(exitcode.Refused, "the backup is of cluster %q, but %s is for %q", of, r.configFile, r.cluster.Name).
 			WithHint("use --config with the right cluster.yaml, or another backup; to replace this machine's cluster with the backup's: --force-foreign")
 	}
-	if r.self, err = bootstrap.WhoAmI(r.cluster, r.Machine.Name); err != nil {
+	if r.self, err = local.WhoAmI(r.cluster, r.Machine.Name); err != nil {
 		hint := "new machines at other addresses need a cluster.yaml that names them: --config FILE"
 		if r.backupsConfig {
 			hint += "; hactl backup config prints the one in the backup"

@@ -10,27 +10,19 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
 )
 
 // This file reads from a machine's disk how far a restore has come.
 
-// ownGeneration returns the generation that this machine is in; the zero value: none.
-func ownGeneration(l layout.Layout) (etcddata.Generation, error) {
-	g, err := etcddata.ReadGeneration(l.State())
-	if errors.Is(err, fs.ErrNotExist) {
-		return g, nil
-	}
-	return g, err
-}
-
 // recordFor returns the record of the restore that begins or continues after the command last.
-func recordFor(last bootstrap.Record, backup string, again bool, l layout.Layout) (bootstrap.RestoreRecord, error) {
+func recordFor(last journal.Record, backup string, again bool, l layout.Layout) (journal.RestoreRecord, error) {
 	if leftUnfinished(last, backup) {
 		return *last.Restore, nil
 	}
-	r := bootstrap.RestoreRecord{Backup: backup}
-	g, err := ownGeneration(l)
+	r := journal.RestoreRecord{Backup: backup}
+	g, err := local.Generation(l)
 	if err == nil && (again || !restoredFrom(g, backup)) {
 		r.Replaces = g.ClusterID
 	}
@@ -38,8 +30,8 @@ func recordFor(last bootstrap.Record, backup string, again bool, l layout.Layout
 }
 
 // leftUnfinished reports whether the command last was a restore of backup that was interrupted.
-func leftUnfinished(last bootstrap.Record, backup string) bool {
-	return last.Command == bootstrap.CommandRestore && last.InterruptedAt() != "" && last.Restore != nil && last.Restore.Backup == backup
+func leftUnfinished(last journal.Record, backup string) bool {
+	return last.Command == journal.CommandRestore && last.InterruptedAt() != "" && last.Restore != nil && last.Restore.Backup == backup
 }
 
 func restoredFrom(g etcddata.Generation, backup string) bool {
@@ -47,20 +39,20 @@ func restoredFrom(g etcddata.Generation, backup string) bool {
 }
 
 // created reports whether the generation g began with the restore r.
-func created(r bootstrap.RestoreRecord, g etcddata.Generation) bool {
+func created(r journal.RestoreRecord, g etcddata.Generation) bool {
 	return restoredFrom(g, r.Backup) && g.ClusterID != r.Replaces
 }
 
 // isDone reports whether this machine is in the cluster that the restore r created.
-func isDone(r bootstrap.RestoreRecord, l layout.Layout) (bool, error) {
-	g, err := ownGeneration(l)
+func isDone(r journal.RestoreRecord, l layout.Layout) (bool, error) {
+	g, err := local.Generation(l)
 	return created(r, g) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()), err
 }
 
 // alreadyRestored reports whether this machine is in the cluster restored from backup. Then the same
 // command only makes sure that everything runs.
 func alreadyRestored(l layout.Layout, backup string, again bool) (bool, error) {
-	last, err := bootstrap.ReadJournal(l)
+	last, err := journal.Read(l)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
@@ -73,8 +65,8 @@ func alreadyRestored(l layout.Layout, backup string, again bool) (bool, error) {
 
 // interruptedAt reports whether the last command was a restore that ended at one of these steps.
 func interruptedAt(l layout.Layout, names ...string) bool {
-	last, err := bootstrap.ReadJournal(l)
-	return err == nil && last.Command == bootstrap.CommandRestore && slices.Contains(names, last.InterruptedAt())
+	last, err := journal.Read(l)
+	return err == nil && last.Command == journal.CommandRestore && slices.Contains(names, last.InterruptedAt())
 }
 
 // withWayOut adds to the error of a restore how to continue, and how to go back. interrupted: a signal
@@ -99,7 +91,7 @@ func withWayOut(l layout.Layout, interrupted bool, err error) error {
 		return exitcode.Errorf(code, "%w\nthe restore is unfinished, and this machine does not serve", err).WithHint("to continue: %s. To go back: %s", hint, back)
 	case !interrupted:
 		return err
-	case interruptedAt(l, bootstrap.StepStart, bootstrap.StepServe, bootstrap.StepNode):
+	case interruptedAt(l, journal.StepStart, journal.StepServe, journal.StepNode):
 		return exitcode.Errorf(code, "%w\nthis machine is in the restored cluster, whose services are starting", err).
 			WithHint("to continue: hactl status, or %s. To go back: hactl restore --undo on every master", hint)
 	}

@@ -16,14 +16,16 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 )
 
 // Options say what is restored, and on which machine.
 type Options struct {
 	// Machine describes the master as for a bootstrap. File is the configuration to use; empty: the
-	// installed one, or else the backup's. With Elsewhere the restore is offline.
-	Machine bootstrap.Config
+	// installed one, or else the backup's. With Offline only its files are written.
+	Machine converge.Config
+	// Without names masters that are not available when the cluster is created.
+	Without []string
 	From    From
 	// Source replaces From if the caller has opened it already, and will close it.
 	Source *Source
@@ -51,7 +53,7 @@ type Result struct {
 	Master   string               `json:"master"`
 	DryRun   bool                 `json:"dryRun,omitempty"`
 	Etcd     etcdrestore.Restored `json:"etcd,omitzero"`
-	Start    *bootstrap.Result    `json:"start,omitempty"`
+	Start    *converge.Result     `json:"start,omitempty"`
 	// Unchanged: an earlier command had completed this restore, so nothing was restored now.
 	Unchanged   bool     `json:"unchanged,omitempty"`
 	Files       []string `json:"files,omitempty"`       // written besides the keys and the configuration
@@ -82,7 +84,7 @@ func Run(ctx context.Context, o Options) (result *Result, err error) {
 	switch {
 	case o.Machine.DryRun:
 		err = r.dryRun(ctx)
-	case o.Machine.Elsewhere:
+	case o.Machine.Offline:
 		err = r.offline(ctx)
 	default:
 		err = etcdadmin.Explain(r.online(ctx))

@@ -28,6 +28,9 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -44,9 +47,9 @@ func newMachines(t *testing.T, n int) (all []*machine) {
 }
 
 // config describes the machine to bootstrap and restore.
-func (m *machine) config(hook func(step, state string)) bootstrap.Config {
+func (m *machine) config(hook func(step, state string)) converge.Config {
 	bin := m.Cluster.Kubernetes.BinDir
-	return bootstrap.Config{
+	return converge.Config{
 		Layout: m.Layout, Name: m.Name, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster"),
 		Host: m, Progress: m.T.Output(), Journaled: hook,
 	}
@@ -79,7 +82,7 @@ func (m *machine) bootstrap() error {
 
 // repeated reports whether the last restore found that an earlier one had been completed.
 func (m *machine) repeated() bool {
-	last, err := bootstrap.ReadJournal(m.Layout)
+	last, err := journal.Read(m.Layout)
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -127,7 +130,7 @@ func databaseOf(t *testing.T, n int) []byte {
 }
 
 // started is the last journal entry of a restore that machines reach here, without Kubernetes.
-const started = bootstrap.StepServe + ":" + steps.Begun
+const started = journal.StepServe + ":" + steps.Begun
 
 // restoreOn runs the command on all machines at the same time. The first cut of them are
 // interrupted at every journal entry.
@@ -153,7 +156,7 @@ func restoreOn(t *testing.T, database []byte, ms []*machine, cut int) rendezvous
 					cancel()
 					return
 				}
-				if i == 0 && until == bootstrap.StepIntent+":"+steps.Begun {
+				if i == 0 && until == journal.StepIntent+":"+steps.Begun {
 					m.cutWhileMoving(database)
 				}
 			}
@@ -271,12 +274,10 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 		}
 		return len(line), nil
 	})
-	boot, err := bootstrap.BeginRestore(cfg, bootstrap.Restore{})
-	if err != nil {
+	o := (&run{session: newSession(Options{Machine: cfg}), src: &Source{}, cluster: m.Cluster, self: m.Cluster.Masters[0]}).newOnline()
+	if err := o.master.Identify(); err != nil {
 		t.Fatal(err)
 	}
-	defer boot.Close()
-	o := &online{boot: boot, run: &run{session: newSession(Options{Machine: cfg}), cluster: m.Cluster, self: m.Cluster.Masters[0]}}
 	if _, err := o.join(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
@@ -307,31 +308,31 @@ func TestWhichRestoreContinues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cut := func(r bootstrap.RestoreRecord) bootstrap.Record {
-		return bootstrap.Record{Command: bootstrap.CommandRestore, Restore: &r, Steps: []bootstrap.StepRecord{{Name: StepQuiet, State: steps.Begun}}}
+	cut := func(r journal.RestoreRecord) journal.Record {
+		return journal.Record{Command: journal.CommandRestore, Restore: &r, Steps: []journal.StepRecord{{Name: StepQuiet, State: steps.Begun}}}
 	}
 	for _, c := range []struct {
 		what, id, from string // where this machine's data come from
-		last           bootstrap.Record
+		last           journal.Record
 		again          bool
 		replaces       string
 		there          bool
 	}{
-		{"a running cluster", "a", "", bootstrap.Record{}, false, "a", false},
-		{"restored from it", "b", "b1", bootstrap.Record{}, false, "", true},
-		{"restored from it, and again", "b", "b1", bootstrap.Record{}, true, "b", false},
-		{"restored from another", "b", "b2", bootstrap.Record{}, false, "b", false},
-		{"cut before it restored", "a", "", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", false},
-		{"cut after it restored", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", true},
-		{"again, and cut before it restored", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b1", Replaces: "b"}), false, "b", false},
-		{"cut with another backup", "b", "b1", cut(bootstrap.RestoreRecord{Backup: "b2", Replaces: "b"}), false, "", true},
+		{"a running cluster", "a", "", journal.Record{}, false, "a", false},
+		{"restored from it", "b", "b1", journal.Record{}, false, "", true},
+		{"restored from it, and again", "b", "b1", journal.Record{}, true, "b", false},
+		{"restored from another", "b", "b2", journal.Record{}, false, "b", false},
+		{"cut before it restored", "a", "", cut(journal.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", false},
+		{"cut after it restored", "b", "b1", cut(journal.RestoreRecord{Backup: "b1", Replaces: "a"}), false, "a", true},
+		{"again, and cut before it restored", "b", "b1", cut(journal.RestoreRecord{Backup: "b1", Replaces: "b"}), false, "b", false},
+		{"cut with another backup", "b", "b1", cut(journal.RestoreRecord{Backup: "b2", Replaces: "b"}), false, "", true},
 	} {
 		member(c.id, c.from)
 		r, err := recordFor(c.last, "b1", c.again, l)
 		if err != nil || r.Backup != "b1" || r.Replaces != c.replaces {
 			t.Errorf("%s: %+v, %v; want that it replaces %q", c.what, r, err, c.replaces)
 		}
-		g, err := ownGeneration(l)
+		g, err := local.Generation(l)
 		if err != nil || created(r, g) != c.there {
 			t.Errorf("%s: there: %v, %v", c.what, !c.there, err)
 		}
@@ -371,7 +372,7 @@ func TestWhichClusterALateMasterJoins(t *testing.T) {
 		{"back in time", "b2", "b", "b", false},
 		{"another backup of the first cluster", "b0", "a", "", false},
 	} {
-		o := &online{run: &run{src: &Source{Manifest: backup.Manifest{EtcdID: c.madeBy}}}, record: bootstrap.RestoreRecord{Backup: c.backup, Replaces: c.replaces}}
+		o := &online{run: &run{src: &Source{Manifest: backup.Manifest{EtcdID: c.madeBy}}}, record: journal.RestoreRecord{Backup: c.backup, Replaces: c.replaces}}
 		if got := o.isRestored(restored); got != c.joins {
 			t.Errorf("%s: joins = %v", c.what, got)
 		}

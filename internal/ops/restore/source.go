@@ -24,7 +24,8 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/backups"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -66,7 +67,7 @@ const archiveSuffix = ".tar.zst.age"
 
 // Open opens a source, and reads everything but etcd's data. Of machine it uses Layout, File and
 // Progress.
-func Open(ctx context.Context, machine bootstrap.Config, from From) (*Source, error) {
+func Open(ctx context.Context, machine converge.Config, from From) (*Source, error) {
 	s := &Source{from: from, name: from.Backup, progress: cmp.Or(machine.Progress, io.Discard)}
 	file, peeked, err := s.openSnapshot(ctx, machine.Layout)
 	if err != nil {
@@ -165,7 +166,7 @@ func (s *Source) readSnapshot(file *snapshot.File, l layout.Layout) (err error) 
 }
 
 // readBackup reads the beginning of a backup. content is nil unless the backup is open already.
-func (s *Source) readBackup(ctx context.Context, machine bootstrap.Config, content io.ReadCloser) error {
+func (s *Source) readBackup(ctx context.Context, machine converge.Config, content io.ReadCloser) error {
 	arg := s.from.Backup
 	if s.from.PKI != "" || s.from.EncryptionConfig != "" {
 		if _, err := os.Stat(arg); err != nil && arg != "" && arg != "-" && !strings.HasSuffix(arg, ".age") {
@@ -202,7 +203,7 @@ func (s *Source) Config() (*config.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bootstrap.LoadConfig(file, layout.Layout{Root: s.unpacked}) // without this machine's drop-ins
+	return local.LoadConfig(file, layout.Layout{Root: s.unpacked}) // without this machine's drop-ins
 }
 
 // unpackConfig writes the backup's configuration and drop-ins to a temporary directory, and returns

@@ -18,7 +18,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -72,7 +73,7 @@ func (s session) undo(ctx context.Context, aside string) error {
 	if err := s.confirm("Return this master to its state before the restore?"); err != nil {
 		return err
 	}
-	needsBootstrap, err := s.applyUndo(ctx, u, aside == "" && !s.Machine.Elsewhere)
+	needsBootstrap, err := s.applyUndo(ctx, u, aside == "" && !s.Machine.Offline)
 	if err != nil && exitcode.Of(err) != exitcode.Refused {
 		return exitcode.Errorf(exitcode.Of(err), "%w", err).WithHint("the same command again completes it")
 	}
@@ -102,11 +103,11 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 		return false, err
 	}
 	defer unlock()
-	if own, err := ownGeneration(l); err != nil || own.ClusterID != u.current { // the keys would no longer fit the data
+	if own, err := local.Generation(l); err != nil || own.ClusterID != u.current { // the keys would no longer fit the data
 		return false, cmp.Or(err, error(errPlanOutdated))
 	}
 	if stop {
-		if _, err := bootstrap.Quiesce(ctx, s.Machine); err != nil {
+		if _, err := converge.Quiesce(ctx, s.Machine); err != nil {
 			return false, err
 		}
 	}
@@ -121,7 +122,7 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 	if err := s.putBackAll(u, member); err != nil {
 		return false, err
 	}
-	if needsBootstrap = !s.Machine.Elsewhere && (stop || pending || u.files != nil && u.files.Config); needsBootstrap {
+	if needsBootstrap = !s.Machine.Offline && (stop || pending || u.files != nil && u.files.Config); needsBootstrap {
 		err = checkpoint.AwaitStart(l)
 	} else {
 		err = checkpoint.Finish(l)

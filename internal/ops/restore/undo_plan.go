@@ -11,7 +11,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
 )
 
 // errUndone is returned by planUndo if the last restore has been undone already.
@@ -31,7 +32,7 @@ type undoPlan struct {
 // planUndo finds what returns this machine to the old data in dir or, if dir is empty, undoes the
 // last restore. It changes nothing. It returns fs.ErrNotExist if dir has no old data.
 func planUndo(l layout.Layout, dir string) (*undoPlan, error) {
-	own, err := ownGeneration(l)
+	own, err := local.Generation(l)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (u *undoPlan) findFinished(own etcddata.Generation) error {
 		case !slices.Contains(own.Ancestors, old.ClusterID()):
 			return exitcode.Errorf(exitcode.Refused, "the data that was moved aside last (%s) is not from before this cluster's restore", old).
 				WithHint("if you want it: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
-		case time.Since(own.Began) > undoWithin || interruptedAt(u.layout, bootstrap.StepPreflight, StepBackup):
+		case time.Since(own.Began) > undoWithin || interruptedAt(u.layout, journal.StepPreflight, StepBackup):
 			return exitcode.Errorf(exitcode.Refused, "the last restore that changed this machine is that of %s, which may not be the one that you mean", own.Began.Format(time.RFC3339)).
 				WithHint("to undo that one: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
 		}

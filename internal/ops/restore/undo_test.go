@@ -17,7 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -47,8 +47,8 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		mixed       bool // it has the old data and the backup's keys
 	}{
 		{StepQuiet + ":" + steps.Done, "unfinished", false},
-		{bootstrap.StepFiles + ":" + steps.Done, "unfinished", true},
-		{bootstrap.StepIntent + ":" + steps.Done, "unfinished", false},
+		{journal.StepFiles + ":" + steps.Done, "unfinished", true},
+		{journal.StepIntent + ":" + steps.Done, "unfinished", false},
 		{started, "in the restored cluster", false},
 	} {
 		if err := m.restore(t.Context(), sourceOf("prod-2", database, secrets), c.until); err != nil {
@@ -119,7 +119,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	journal := bootstrap.JournalFile(m.Layout)
+	journal := journal.File(m.Layout)
 	refused("another restore ended during its download", os.WriteFile(journal, []byte(`{"version": 1, "command": "restore", "steps": [{"name": "backup", "state": "begun"}]}`), 0o600))
 	own, err := etcddata.ReadGeneration(m.Layout.State())
 	own.Began = time.Now().Add(-2 * undoWithin)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -28,18 +28,18 @@ type Options struct {
 	// Node and Master return the configuration of a role, and a function that releases it. Each is
 	// only called if the role is acted on.
 	Node   func() (worker.Config, func(), error)
-	Master func() (bootstrap.Config, func(), error)
+	Master func() (converge.Config, func(), error)
 }
 
 // Result has at most one of its fields set, and none if the user declined.
 type Result struct {
 	Worker *worker.Result // the machine was only a worker
-	Master *bootstrap.Result
+	Master *converge.Result
 }
 
 type (
 	nodeStep   func(context.Context, worker.Config) (*worker.Result, error)
-	masterStep func(context.Context, bootstrap.Config) (*bootstrap.Result, error)
+	masterStep func(context.Context, converge.Config) (*converge.Result, error)
 )
 
 // Leave removes this machine from its cluster. It asks once.
@@ -49,7 +49,7 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 		return Result{}, err
 	}
 	if here != nil {
-		if err := o.checkMaster(ctx, here, bootstrap.Leave); err != nil {
+		if err := o.checkMaster(ctx, here, LeaveMaster); err != nil {
 			return Result{}, err
 		}
 		r, err := o.onNode(ctx, worker.Leave, "Remove this machine from its cluster? Its pods are stopped, and its node is deleted.")
@@ -58,13 +58,13 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 		}
 		o.Confirm = nil
 	}
-	return o.onMaster(ctx, bootstrap.Leave)
+	return o.onMaster(ctx, LeaveMaster)
 }
 
 // Reset wipes this machine. It asks for each role.
 func Reset(ctx context.Context, o Options) (Result, error) {
-	reset := func(ctx context.Context, cfg bootstrap.Config) (*bootstrap.Result, error) {
-		return bootstrap.Reset(ctx, bootstrap.ResetConfig{Config: cfg, Force: o.Force()})
+	reset := func(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
+		return ResetMaster(ctx, cfg, o.Force())
 	}
 	here, err := worker.Here(o.Layout)
 	if err != nil {
@@ -97,7 +97,7 @@ func (o Options) checkMaster(ctx context.Context, node *worker.Record, do master
 	if !node.Master {
 		return nil
 	}
-	_, err := o.onMaster(ctx, func(ctx context.Context, cfg bootstrap.Config) (*bootstrap.Result, error) {
+	_, err := o.onMaster(ctx, func(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
 		cfg.DryRun, cfg.Progress, cfg.Confirm = true, io.Discard, nil
 		return do(ctx, cfg)
 	})

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -32,7 +32,7 @@ func TestTheNodeStaysIfTheMasterCannotGo(t *testing.T) {
 			Layout:  node(t, true),
 			Confirm: func(string) (bool, error) { return true, nil },
 			Node:    func() (worker.Config, func(), error) { return worker.Config{}, nil, errors.New("the node came first") },
-			Master:  func() (bootstrap.Config, func(), error) { return bootstrap.Config{}, nil, refused },
+			Master:  func() (converge.Config, func(), error) { return converge.Config{}, nil, refused },
 		})
 		if !errors.Is(err, refused) {
 			t.Errorf("%s: %v, want the master's refusal", name, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -27,7 +27,7 @@ func SystemdBalancer(host *systemd.Manager, l layout.Layout, hactl string) func(
 		if err != nil {
 			return nil, err
 		}
-		files, err := bootstrap.RenderWorker(cluster, l, master.Binaries{Hactl: hactl}, listen, systemd.ThisMachine(version))
+		files, err := converge.RenderWorker(cluster, l, master.Binaries{Hactl: hactl}, listen, systemd.ThisMachine(version))
 		want := map[string][]byte{}
 		for _, f := range files {
 			want[f.Name] = f.Text

@@ -21,13 +21,13 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// OnMaster is the bootstrap.Node of a machine. Of a Config it uses Layout, Hactl, Host, Prove and
+// OnMaster is the converge.Node of a machine. Of a Config it uses Layout, Hactl, Host, Prove and
 // Journaled.
 type OnMaster Config
 
@@ -60,7 +60,7 @@ func changeOf(c *config.Cluster, r *Record) change {
 	return leaveAlone
 }
 
-// Check implements bootstrap.Node.
+// Check implements converge.Node.
 func (o OnMaster) Check(ctx context.Context, c *config.Cluster, ignore []string) (*preflight.Report, error) {
 	here, err := Here(o.Layout)
 	if err != nil {
@@ -79,7 +79,7 @@ func (o OnMaster) Check(ctx context.Context, c *config.Cluster, ignore []string)
 	return r.check(ctx)
 }
 
-// Reserved implements bootstrap.Node.
+// Reserved implements converge.Node.
 func (o OnMaster) Reserved(c *config.Cluster) (int64, error) {
 	here, err := Here(o.Layout)
 	if err != nil || changeOf(c, here) != joinNode {
@@ -113,30 +113,30 @@ func reserve(cores int, memory uint64) object {
 	}
 }
 
-// Apply implements bootstrap.Node.
-func (o OnMaster) Apply(ctx context.Context, order bootstrap.NodeOrder) (string, error) {
+// Apply implements converge.Node.
+func (o OnMaster) Apply(ctx context.Context, req converge.NodeRequest) (string, error) {
 	here, err := Here(o.Layout)
 	if err != nil {
 		return "", err
 	}
-	what := changeOf(order.Cluster, here)
+	what := changeOf(req.Cluster, here)
 	if what == leaveAlone {
 		return "", nil
 	}
 	cfg := Config(o)
-	cfg.master = &asMaster{order.Cluster, order.Self}
+	cfg.master = &asMaster{req.Cluster, req.Self}
 	r, err := newRun(cfg)
 	if err != nil {
 		return "", err
 	}
-	r.Runner, r.nested = order.Runner, true
+	r.Runner, r.nested = req.Runner, true
 	if what == removeNode {
 		return "this master is no node any more", r.stopBeingNode(ctx)
 	}
-	return r.becomeNode(ctx, order)
+	return r.becomeNode(ctx, req)
 }
 
-func (r *run) becomeNode(ctx context.Context, order bootstrap.NodeOrder) (string, error) {
+func (r *run) becomeNode(ctx context.Context, req converge.NodeRequest) (string, error) {
 	if err := r.settle(); err != nil {
 		return "", err
 	}
@@ -147,9 +147,9 @@ func (r *run) becomeNode(ctx context.Context, order bootstrap.NodeOrder) (string
 		return "", err
 	}
 	// Only a new master waits for pods: they must not hold up a repair, an upgrade or a change of settings.
-	r.record.Checked = r.record.Checked || order.Repair
+	r.record.Checked = r.record.Checked || req.Repair
 	r.registerOnly = r.record.Checked || !r.settings.Network
-	r.restart = order.Restored
+	r.restart = req.Restored
 	if _, err := asNode(r.cfg.Layout); err != nil {
 		if err := r.issueTicket(ctx); err != nil {
 			return "", err

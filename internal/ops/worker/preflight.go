@@ -7,7 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
@@ -64,7 +64,7 @@ func (r *run) checks() (preflight.WorkerConfig, error) {
 	own, err := readOwn(l)
 	saved, _ := Read(l) // r.record already describes the node that this run makes
 	_, notNode := asNode(l)
-	joined := (saved.Node != "" || notNode == nil) && !saved.Left || bootstrap.ReadSpare(l) != nil // a spare is part of the cluster, too
+	joined := (saved.Node != "" || notNode == nil) && !saved.Left || journal.ReadSpare(l) != nil // a spare is part of the cluster, too
 	c := preflight.WorkerConfig{
 		Layout: l, Joined: joined, Kubelet: r.kubelet, Port: r.port(),
 		Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),

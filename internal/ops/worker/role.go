@@ -14,8 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/jointoken"
+	"github.com/hactl/hactl/internal/ops/journal"
 )
 
 // useOwnMaster lets a master that becomes a node use its own control-plane endpoint, and issue its own
@@ -46,7 +46,7 @@ func (cfg *Config) issueTicket(ctx context.Context) error {
 // returns an error if that is not certain, since a worker gets a different configuration and
 // balancer.
 func ownMaster(l layout.Layout) (config.Master, *config.Cluster, error) {
-	if bootstrap.ReadSpare(l) != nil {
+	if journal.ReadSpare(l) != nil {
 		return config.Master{}, nil, exitcode.Errorf(exitcode.Refused, "this machine is a spare, ready to become a master").
 			WithHint("to make it a worker instead: hactl reset; then run the same command again")
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -58,9 +58,9 @@ func (p *planner) refuseStrangers() {
 			p.refuse(m.Name, resetHint, "it has other keys than %s: these are two clusters of the same name", witness)
 		case f.Name != m.Name || m.Master == (f.Role == Worker):
 			p.refuse(m.Name, resetHint, "it is the cluster's %s %s", f.Role, plain.Word(f.Name))
-		case f.Left && m.Master, f.Unfinished == bootstrap.CommandLeave, f.Unfinished == bootstrap.CommandReset:
+		case f.Left && m.Master, f.Unfinished == journal.CommandLeave, f.Unfinished == journal.CommandReset:
 			p.refuse(m.Name, "take it out of the file, and add --prune; or hactl reset there, and it joins again", "it has left the cluster, or begun to")
-		case f.Unfinished == bootstrap.CommandRestore && p.Backup == nil:
+		case f.Unfinished == journal.CommandRestore && p.Backup == nil:
 			p.refuse(m.Name, "hactl apply --restore, with the same backup; or hactl restore --undo there", "a restore was interrupted")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/binaries"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
@@ -19,7 +19,7 @@ import (
 
 // Apply starts an upgrade, or continues one that was paused or has failed, and shows its progress.
 func Apply(ctx context.Context, o Options) error {
-	if err := bootstrap.RefuseDuringAdoption(o.Layout); err != nil {
+	if err := local.RefuseDuringAdoption(o.Layout); err != nil {
 		return err
 	}
 	s, err := connect(o)

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/binaries"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
@@ -75,7 +75,7 @@ func (s *session) planKubernetes(ctx context.Context, dir string, wish plan.Wish
 	if err := plan.CheckIgnore(s.Ignore); err != nil {
 		return nil, badIgnore(err, "plan")
 	}
-	self, err := bootstrap.WhoAmI(s.cluster, s.Name)
+	self, err := local.WhoAmI(s.cluster, s.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -17,5 +17,5 @@
 //	prove.go        the test write and the test pod
 //
 // Each part is idempotent: after an interruption it starts again, and finds what is already done.
-// The restart itself waits for the cluster's restart lock, in bootstrap.Restart.
+// The restart itself waits for the cluster's restart lock, in package converge.
 package rollout

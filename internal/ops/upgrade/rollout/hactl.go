@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -133,7 +133,7 @@ func (m *host) bootstrap(ctx context.Context, file string) error {
 		}
 	}
 	if !m.spare {
-		if err := bootstrap.CheckMaster(m.Layout, m.cluster); err != nil {
+		if err := local.CheckMaster(m.Layout, m.cluster); err != nil {
 			return err
 		}
 	}

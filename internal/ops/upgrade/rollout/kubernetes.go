@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
@@ -182,7 +182,7 @@ func (m *host) prepare(ctx context.Context, r upgrade.Record, part upgrade.Part)
 	if part == upgrade.Controllers || m.spare {
 		return m.restart(ctx, r, part)
 	}
-	return bootstrap.Render(ctx, m.bootstrapConfig(nil), m.unitsOf(part)...)
+	return converge.Run(ctx, m.machine(nil), converge.Rendered(m.unitsOf(part)...))
 }
 
 // restart restarts the units of a part, under the cluster's restart lock.
@@ -198,7 +198,7 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 	}
 	units := m.unitsOf(part)
 	if part == upgrade.Controllers && slices.Contains(r.Broken(Down(report)), m.self.Name) {
-		if err := bootstrap.Render(ctx, m.bootstrapConfig(nil), units...); err != nil {
+		if err := converge.Run(ctx, m.machine(nil), converge.Rendered(units...)); err != nil {
 			return err
 		}
 		for _, unit := range units { // no waiting: this master serves again only after the next part
@@ -208,11 +208,11 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 		}
 		return nil
 	}
-	return bootstrap.Restart(ctx, m.bootstrapConfig(journaled), units...)
+	return converge.Run(ctx, m.machine(journaled), converge.Restarted(units...))
 }
 
-func (m *host) bootstrapConfig(journaled func(step, state string)) bootstrap.Config {
-	return bootstrap.Config{
+func (m *host) machine(journaled func(step, state string)) converge.Config {
+	return converge.Config{
 		Hactl: m.Hactl, Podmaster: filepath.Join(filepath.Dir(m.Hactl), "podmaster"),
 		Layout: m.Layout, Name: m.self.Name, AllowEven: true, Host: m.units,
 		Report: func(ctx context.Context, cluster *config.Cluster) (*status.Report, error) {

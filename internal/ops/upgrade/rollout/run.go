@@ -14,7 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
@@ -50,10 +51,10 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer unlock()
-	if m.self, err = bootstrap.WhoAmI(cluster, o.Name); err != nil {
+	if m.self, err = local.WhoAmI(cluster, o.Name); err != nil {
 		return err
 	}
-	m.spare, m.peers = bootstrap.ReadSpare(o.Layout) != nil, artifacts.PeersOf(o.Layout, cluster, m.self.Name)
+	m.spare, m.peers = journal.ReadSpare(o.Layout) != nil, artifacts.PeersOf(o.Layout, cluster, m.self.Name)
 	if m.units, err = systemd.New(systemd.Config{}); err != nil {
 		return err
 	}

@@ -1,0 +1,133 @@
+package converge
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/steps"
+)
+
+// Converge takes the steps that lead to the goal, and records them in the open journal. A step whose work
+// is done already notices that. It stops early if this machine becomes a spare.
+func (m *Master) Converge(ctx context.Context, goal Goal) error { return m.RunSteps(ctx, goal(m)) }
+
+// A Goal is a wanted state of a master. It returns the steps that lead there.
+type Goal func(*Master) []steps.Step
+
+// Serving is a master whose units all run as the configuration says, and which is a node if it should be.
+// The caller's steps in member give it a voting etcd member.
+func Serving(member ...steps.Step) Goal {
+	return func(m *Master) []steps.Step {
+		return slices.Concat(
+			[]steps.Step{{Name: journal.StepFiles, Do: m.files}, {Name: journal.StepUnits, Do: m.units}},
+			member,
+			[]steps.Step{{Name: journal.StepStart, Do: m.start}, {Name: journal.StepServe, Do: m.serve}, {Name: journal.StepNode, Do: m.node}},
+		)
+	}
+}
+
+// Installed is a master that has its binaries and unit files. They are neither enabled nor started.
+func Installed() Goal {
+	return func(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepUnits, Do: m.units}} }
+}
+
+// Rendered is a master on which the named units get their current flags whenever they start next.
+func Rendered(units ...string) Goal {
+	return func(m *Master) []steps.Step {
+		return []steps.Step{
+			{Name: journal.StepFiles, Do: m.files},
+			{Name: journal.StepUnits, Do: func(ctx context.Context) (string, error) { return "", m.render(ctx, units) }},
+		}
+	}
+}
+
+// Restarted is a master that serves with new processes of the named units, whose binaries were replaced.
+// Their files are rewritten first, because an older program may not know a newer one's flags.
+func Restarted(units ...string) Goal {
+	return func(m *Master) []steps.Step {
+		render := m.render
+		if slices.Contains(units, apiServerUnit) {
+			render = m.renderAPIServer
+		}
+		return []steps.Step{
+			{Name: journal.StepFiles, Do: m.files},
+			{Name: journal.StepUnits, Do: func(ctx context.Context) (string, error) { return "", render(ctx, units) }},
+			{Name: journal.StepStart, Do: m.start},
+			{Name: journal.StepServe, Do: m.serve},
+		}
+	}
+}
+
+// Reason says why a master converges, and so what may hold it up. Each one includes those before it.
+type Reason int
+
+const (
+	// Reconfigure applies the configuration. It disables an essential add-on if Confirm agrees.
+	Reconfigure Reason = iota
+	// Upgrade restarts the units with a new hactl. It asks nothing, and keeps the essential add-ons.
+	Upgrade
+	// Repair brings a control plane back, which no node may keep it from: the node's faults only warn, and
+	// Kubernetes' components first run under systemd.
+	Repair
+	// Restore starts from other data. Neither the version of Kubernetes that ran here nor the state of a
+	// running kubelet counts any more, and the caller keeps a copy of the previous configuration.
+	Restore
+)
+
+func (m *Master) keepsAddons() bool { return m.Reason >= Upgrade }
+func (m *Master) repairs() bool     { return m.Reason >= Repair }
+
+// Run is a whole command that converges a machine which is a master already. It first waits for any
+// other command that changes this machine.
+func Run(ctx context.Context, cfg Config, goal Goal) error {
+	m := New(cfg)
+	if err := m.awaitJournal(ctx); err != nil {
+		return err
+	}
+	defer m.Close()
+	err := m.Identify() // a command that ran until now may have changed the configuration
+	if err == nil {
+		err = m.CheckAddress()
+	}
+	if err != nil {
+		return err
+	}
+	m.Journal.Master = m.Self.Name
+	if err := local.CheckMaster(m.Layout, m.Cluster); err != nil {
+		return err
+	}
+	if m.master, err = master.New(m.Cluster, m.Self.Name, m.Layout, m.programs()); err != nil {
+		return err
+	}
+	if err := m.Converge(ctx, goal); err != nil {
+		return err
+	}
+	return m.Journal.Finish()
+}
+
+// awaitJournal opens the journal once no other command has it open.
+func (m *Master) awaitJournal(ctx context.Context) error {
+	for {
+		_, err := m.OpenJournal(journal.CommandBootstrap)
+		if !errors.Is(err, steps.ErrLocked) {
+			return err
+		}
+		m.SayWaiting(err.Error())
+		if !sleep.For(ctx, pauseTime) {
+			return err
+		}
+	}
+}
+
+// files writes the master's certificates, and the files that its programs read.
+func (m *Master) files(context.Context) (string, error) {
+	if err := m.master.WriteFiles(); err != nil {
+		return "", err
+	}
+	return "certificates and files are in place", nil
+}

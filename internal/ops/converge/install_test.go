@@ -1,0 +1,31 @@
+package converge
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+)
+
+func TestAReplacedConfigurationIsKept(t *testing.T) {
+	var said strings.Builder
+	r, dir := New(Config{Progress: &said}), t.TempDir()
+	from, to := filepath.Join(dir, "given.yaml"), filepath.Join(dir, "cluster.yaml")
+	for _, text := range []string{"first", "first", "second"} {
+		if err := os.WriteFile(from, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.installFile(from, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+	copies := atomicfile.Copies(dir)
+	if len(copies) != 1 || strings.Count(said.String(), copies[0]) != 1 {
+		t.Fatalf("copies %v; it said %q", copies, said.String())
+	}
+	if text, err := os.ReadFile(copies[0]); err != nil || string(text) != "first" {
+		t.Errorf("%q, %v", text, err)
+	}
+}

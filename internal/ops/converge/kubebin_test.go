@@ -1,0 +1,56 @@
+package converge
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/journal"
+)
+
+// A new machine takes Kubernetes from the package. Once it is a master, a newer package changes
+// nothing, and a version that was fetched and configured restarts the API server.
+func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	r := New(Config{Layout: l, Progress: io.Discard})
+	r.Cluster, r.order = config.Default(), []string{apiServerUnit}
+	dir := l.Under("/opt/hactl/kube")
+	r.Cluster.Kubernetes.BinDir = dir
+	if err := l.MkdirAll(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.OpenJournal(journal.CommandBootstrap); err != nil {
+		t.Fatal(err)
+	}
+	defer r.Journal.Close()
+	for _, step := range []struct {
+		put, in, configured, runs string
+		restarts                  bool
+	}{
+		{"v1.36.3", l.Under(binaries.Packaged), "v1.36.3", "v1.36.3", true},
+		{"v1.37.0", l.Under(binaries.Packaged), "v1.37.0", "v1.36.3", false},
+		{"v1.37.0", binaries.Kept(dir, "v1.37.0"), "v1.36.3", "v1.36.3", false},
+		{"v1.37.0", binaries.Kept(dir, "v1.37.0"), "v1.37.0", "v1.37.0", true},
+	} {
+		for _, name := range binaries.Names() {
+			if err := errors.Join(os.MkdirAll(step.in, 0o755), os.WriteFile(filepath.Join(step.in, name), []byte("#!/bin/sh\necho Kubernetes "+step.put+"\n"), 0o755)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.Cluster.Kubernetes.Version, r.Journal.Restart = step.configured, nil
+		if err := r.pinKubernetes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !binaries.Uses(dir, step.runs, "kube-apiserver") || binaries.Look(t.Context(), dir).Version() != step.runs || slices.Contains(r.Journal.Restart, apiServerUnit) != step.restarts {
+			t.Errorf("%+v: it has %+v, and restarts %v", step, binaries.Look(t.Context(), dir), r.Journal.Restart)
+		}
+		r.SetPhase(rendezvous.Member)
+	}
+}

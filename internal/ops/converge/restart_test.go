@@ -1,0 +1,94 @@
+package converge
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/steps"
+)
+
+// The named units restart with the new binaries, one at a time, and the others keep running.
+func TestRestartOfNamedUnits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
+		r := New(Config{Layout: l, Host: sd})
+		r.Cluster = &config.Cluster{Masters: make([]config.Master, 3)}
+		r.takeTurn = func(_ context.Context, unit string) (func(), error) {
+			sd.calls = append(sd.calls, "turn of "+unit)
+			return func() { sd.calls = append(sd.calls, "end of turn") }, nil
+		}
+		j, _ := open(t, l, journal.CommandBootstrap)
+		defer j.Close()
+		r.Journal = j
+		if err := r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		want := []string{
+			"turn of podmaster@a.service", "restart podmaster@a.service", "end of turn",
+			"turn of podmaster@b.service", "restart podmaster@b.service", "end of turn", "start " + Target,
+		}
+		if !slices.Equal(sd.calls, want) || len(j.Restart) > 0 {
+			t.Errorf("%q, want\n%q; to be restarted still: %v", sd.calls, want, j.Restart)
+		}
+	})
+}
+
+// A restart waits until a user's command on the same machine has ended, but not forever.
+func TestRestartWaitsForOtherCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout.Layout{Root: t.TempDir()}
+		r := New(Config{Layout: l})
+		other, _ := open(t, l, journal.CommandLeave)
+		short, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := r.awaitJournal(short); !errors.Is(err, steps.ErrLocked) {
+			t.Errorf("after a minute: %v", err)
+		}
+		time.AfterFunc(time.Minute, other.Close)
+		if err := r.awaitJournal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.Journal.Close()
+	})
+}
+
+// A master that has left its cluster meanwhile is not started again.
+func TestNoRestartAfterLeave(t *testing.T) {
+	l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
+	text, err := config.Marshal(testCluster())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	in := etcddata.NewIntent("test", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
+	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
+		t.Fatal(err)
+	}
+	if err := local.CheckMaster(l, testCluster()); err != nil {
+		t.Errorf("a master: %v", err)
+	}
+	if err := etcddata.MarkRemoved(l.State()); err != nil {
+		t.Fatal(err)
+	}
+	err = Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, Restarted("podmaster@a.service"))
+	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
+		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
+	}
+}

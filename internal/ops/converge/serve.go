@@ -1,0 +1,121 @@
+package converge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/bindings"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// settle is how long all balancers may take to use an API server that has just become ready. After
+// that time, the status with which the command ends will not change a moment later.
+const settle = 5 * time.Second
+
+// serve waits until this machine's API server and balancer serve, and every singleton has a
+// holder, unless etcd is out of space. Then it records the built-in add-ons.
+func (m *Master) serve(ctx context.Context) (string, error) {
+	var ready time.Time
+	var obstacle *apiclient.Obstacle // the agent goes on trying, so this does not wait for it to go
+	poll := sleep.Poller{Every: pauseTime}
+	for {
+		report, err := m.Report(ctx, m.Cluster)
+		if err != nil {
+			return "", err
+		}
+		waits := notServing(report, m.Self.Name)
+		if len(waits) == 0 && !outOfSpace(report) && obstacle == nil {
+			// Users who copy admin.conf after this get the final one.
+			_, err := m.master.Bind(ctx)
+			if obstacle = apiclient.ObstacleOf(err); err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
+				waits = append(waits, err.Error())
+			}
+		}
+		if len(waits) == 0 {
+			if ready.IsZero() {
+				ready = time.Now()
+			}
+			if (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle && poll.Pause(ctx) {
+				continue
+			}
+			m.awaitOthers(ctx, report)
+			addons, err := m.recordAddons(ctx, outOfSpace(report))
+			if err != nil {
+				return "", err
+			}
+			if outOfSpace(report) {
+				return "API server and balancer serve; etcd is out of space: " +
+					"once every master has the larger quota, run hactl etcd alarm disarm" + addons, nil
+			}
+			if obstacle != nil {
+				return "API server, balancer and singletons serve" + addons + "; but " + obstacle.Error(), nil
+			}
+			return "API server, balancer and singletons serve" + addons, nil
+		}
+		m.SayWaiting(strings.Join(waits, "; "))
+		if !poll.Pause(ctx) {
+			return "", TimedOut(ctx, strings.Join(waits, "; "), "hactl status")
+		}
+	}
+}
+
+// notUsedYet reports whether any balancer does not use the API server of self yet.
+func notUsedYet(r *status.Report, self string) bool {
+	return slices.ContainsFunc(r.Balancers, func(b status.Balancer) bool {
+		return slices.ContainsFunc(b.Backends, func(k status.Backend) bool {
+			return k.Name == self && !slices.Contains([]string{status.BackendReady, status.BackendDrained, status.BackendRemoved}, k.State)
+		})
+	})
+}
+
+// notServing lists what this master still lacks. It ignores the other masters, which may come
+// later.
+func notServing(r *status.Report, self string) []string {
+	var waits []string
+	add := func(why, format string, args ...any) {
+		text := fmt.Sprintf(format, args...)
+		if why != "" {
+			text += " (" + why + ")"
+		}
+		waits = append(waits, text)
+	}
+	i := slices.IndexFunc(r.APIServers, func(a status.APIServer) bool { return a.Master == self })
+	switch {
+	case i < 0:
+		add("", "the status of %s's API server is not known", self)
+	case r.APIServers[i].Ready != status.Yes:
+		add(r.APIServers[i].Why, "the API server is not ready")
+		for _, reason := range r.Reasons {
+			if reason.Code == status.CodeAdmissionBlocked && reason.Object == status.TaskStart {
+				add("", "%s", reason.Text)
+			}
+		}
+	}
+	j := slices.IndexFunc(r.Balancers, func(b status.Balancer) bool { return b.Name == self })
+	switch {
+	case j < 0:
+		add("", "the status of %s's balancer is not known", self)
+	case r.Balancers[j].Serving != status.Yes:
+		add(r.Balancers[j].Why, "the balancer does not serve")
+	}
+	if len(r.Singletons) == 0 {
+		add("", "the status of the singletons is not known")
+	}
+	for _, s := range r.Singletons {
+		if s.Holder == "" && !s.Paused && !s.Extra && !outOfSpace(r) {
+			add("", "nobody runs %s yet", s.Name)
+		}
+	}
+	return waits
+}
+
+// outOfSpace reports whether etcd refuses all writes, so that no singleton can get a lease. That
+// lasts until every master has a larger quota: waiting for it here would keep the next master
+// from getting its own.
+func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }

@@ -1,0 +1,67 @@
+package converge
+
+import (
+	"context"
+	"strings"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/restart"
+)
+
+// turn waits until this master may restart a unit, as package restart decides. release ends the turn.
+func (m *Master) turn(ctx context.Context, name string) (release func(), err error) {
+	part, look := restart.PartOf(strings.TrimSuffix(name, ".service")), m.reportedView
+	switch {
+	case name == Socket:
+		part = restart.Balancer
+	case part == restart.Etcd:
+		look = m.membersView
+	case part == restart.Other:
+		return func() {}, nil
+	}
+	client, err := m.EtcdClient()
+	if err != nil {
+		return nil, err
+	}
+	lock, err := restart.Await(ctx, restart.Request{
+		Client: client, Self: m.Self.Name, Part: part, Look: look,
+		Waiting: func(why string) { m.SayWaiting("to restart " + name + ": " + why) },
+	})
+	if err != nil {
+		if ctx.Err() != nil {
+			err = TimedOut(ctx, err.Error(), "hactl status shows what is wrong")
+		}
+		_ = client.Close()
+		return nil, err
+	}
+	if lock == nil {
+		m.Say("restarting %s without the restart lock: etcd has no quorum", name)
+	}
+	return func() {
+		lock.Release()
+		_ = client.Close()
+	}, nil
+}
+
+func (m *Master) membersView(ctx context.Context) (restart.View, error) {
+	own, err := local.ReadState(m.Layout, m.Cluster)
+	if err != nil {
+		return restart.View{}, err
+	}
+	admin, err := m.Admin()
+	if err != nil {
+		return restart.View{}, err
+	}
+	all, _ := admin.Members(ctx) // if none is reachable, all says so
+	isOwn := func(s etcdadmin.MemberStatus) bool { return s.IDText != "" && s.IDText == own.Intent.MemberID }
+	return restart.View{Members: restart.Members(all, isOwn)}, nil
+}
+
+func (m *Master) reportedView(ctx context.Context) (restart.View, error) {
+	report, err := m.Report(ctx, m.Cluster)
+	if err != nil {
+		return restart.View{}, err
+	}
+	return restart.Reported(report, m.Self.Name), nil
+}

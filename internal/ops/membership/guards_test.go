@@ -1,0 +1,90 @@
+package membership
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/pki"
+)
+
+func candidate(cfg converge.Config) *Candidate { return New(cfg, Request{}, converge.Reconfigure) }
+
+func testCluster() *config.Cluster {
+	c := config.Default()
+	c.Name = "guards"
+	c.Masters = []config.Master{{Name: m1, Address: "127.0.0.1"}, {Name: m2, Address: "127.93.0.2"}}
+	return c
+}
+
+// An excluded master that answers may itself be the existing cluster.
+func TestAnExcludedMasterThatAnswersPreventsANewCluster(t *testing.T) {
+	c := testCluster()
+	r := candidate(converge.Config{})
+	r.Cluster, r.Without = c, []string{m2}
+	for _, n := range []Next{{Do: MakeSecrets}, {Do: Create}} {
+		if err := r.checkExcluded(t.Context(), n); err != nil {
+			t.Errorf("%s, and nobody there: %v", n.Do, err)
+		}
+	}
+	l, err := net.Listen("tcp", "127.93.0.2:2380")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for _, n := range []Next{{Do: MakeSecrets}, {Do: Create}} {
+		if err := r.checkExcluded(t.Context(), n); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "m2") {
+			t.Errorf("%s beside a running m2: %v", n.Do, err)
+		}
+	}
+	if err := r.checkExcluded(t.Context(), Next{Do: Join}); err != nil {
+		t.Errorf("it may join the cluster: %v", err)
+	}
+}
+
+// cards is a rendezvous that only provides cards.
+type cards struct {
+	Rendezvous
+	seen []rendezvous.Seen
+}
+
+func (c cards) Cards() ([]rendezvous.Seen, <-chan struct{}) { return c.seen, nil }
+
+func TestSecretsAreOnlySharedWhileTheClusterIsCreated(t *testing.T) {
+	c := testCluster()
+	l := layout.Layout{Root: t.TempDir()}
+	if err := l.MkdirAll(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := master.EnsureSecrets(l, c); err != nil {
+		t.Fatal(err)
+	}
+	seen := func(p rendezvous.Phase) cards {
+		return cards{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m2, Phase: p}}}}
+	}
+	good, old := pki.NewToken(time.Now().Add(time.Hour)), pki.NewToken(time.Now().Add(-time.Second))
+	for _, x := range []struct {
+		what  string
+		token string
+		at    Rendezvous
+		given bool
+	}{
+		{"while the cluster is created", good, seen(rendezvous.Fresh), true},
+		{"the token has expired", old, seen(rendezvous.Fresh), false},
+		{"there is a cluster, whose agents know the good token", good, seen(rendezvous.Member), false},
+	} {
+		r := candidate(converge.Config{Layout: l})
+		r.Cluster, r.rendezvous = c, x.at
+		s, err := r.handOut(x.token)
+		if (len(s) > 0) != x.given {
+			t.Errorf("%s: %d files, %v", x.what, len(s), err)
+		}
+	}
+}

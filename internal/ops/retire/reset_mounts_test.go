@@ -1,0 +1,51 @@
+package retire
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/test/mountstest"
+)
+
+// etcd's own disk is emptied. Other mounts stay, and so do backups, wherever they are.
+func TestResetKeepsMountsAndBackups(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	l, cluster := layout.Layout{Root: t.TempDir()}, testCluster()
+	cluster.Etcd.Backup.To = []string{"dir:///var/lib/hactl/etcd/backups"}
+	text, err := config.Marshal(cluster)
+	if err := errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	share, backup := filepath.Join(l.State(), "share"), filepath.Join(l.EtcdData(), "backups/1")
+	data := filepath.Join(l.EtcdData(), "member/wal/0")
+	precious := []string{mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share), backup, filepath.Join(l.State(), "notes/1")}
+	for _, file := range append(precious[2:], data) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var said bytes.Buffer
+	if _, err := ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(data); err == nil {
+		t.Error("etcd's data is left")
+	}
+	for _, file := range precious {
+		if _, err := os.Stat(file); err != nil {
+			t.Errorf("lost: %v", err)
+		}
+	}
+	if !strings.Contains(said.String(), share) {
+		t.Errorf("it does not name what stays: %s", &said)
+	}
+}

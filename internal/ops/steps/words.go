@@ -1,0 +1,36 @@
+package steps
+
+import (
+	"errors"
+	"io/fs"
+	"strings"
+	"syscall"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+)
+
+// List joins names as a sentence does: "a, b and c".
+func List(names []string) string {
+	n := len(names)
+	if n < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
+}
+
+// Unwritten adds a hint for the usual reasons why files cannot be written in dir.
+func Unwritten(what, dir string, err error) error {
+	if err == nil {
+		return nil
+	}
+	e := exitcode.Errorf(exitcode.Failed, "%s: %w", what, err)
+	switch {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return e.WithHint("make room on the disk of %s (df -h %s); then run the same command again", dir, dir)
+	case errors.Is(err, syscall.EROFS):
+		return e.WithHint("mount the disk of %s writable (dmesg | tail shows why it is not); then run the same command again", dir)
+	case errors.Is(err, fs.ErrPermission):
+		return e.WithHint("run it as root")
+	}
+	return e
+}
