@@ -9,15 +9,13 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/settings"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 const (
@@ -42,20 +40,12 @@ func RecordAddons(ctx context.Context, l layout.Layout, c *config.Cluster, name 
 
 // withSettings calls f with a connection to the master's own etcd member.
 func withSettings(l layout.Layout, c *config.Cluster, name string, f func(*settings.Settings) error) error {
-	keys, err := pki.New(pki.Config{Dir: l.PKI()})
-	if err != nil {
-		return err
-	}
-	gossip, err := keys.ReadGossipKey()
-	if err != nil {
-		return err
-	}
-	conf, err := master.EtcdTLS(l)
+	gossip, err := connect.GossipKey(l)
 	if err != nil {
 		return err
 	}
 	self, _ := c.MasterByName(name)
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf})
+	client, err := connect.Etcd(l, self.EtcdClientURL())
 	if err != nil {
 		return err
 	}
@@ -104,14 +94,12 @@ func (m *Master) confirmDisabling(names []string) error {
 	if len(names) == 0 || m.keepsAddons() {
 		return nil
 	}
-	if m.Confirm != nil {
-		yes, err := m.Confirm(fmt.Sprintf("%s disables add-ons that running pods need. Delete %s from cluster %s?", m.File, steps.List(names), m.Cluster.Name))
-		if err != nil {
-			return err
-		}
-		if !yes {
-			return exitcode.Errorf(exitcode.Refused, "disabling %s was not confirmed", steps.List(names)).WithHint("set addons.%s.enabled: true in %s", names[0], m.File)
-		}
+	yes, err := m.Confirm.Ask("%s disables add-ons that running pods need. Delete %s from cluster %s?", m.File, steps.List(names), m.Cluster.Name)
+	if err != nil {
+		return err
+	}
+	if !yes {
+		return exitcode.Errorf(exitcode.Refused, "disabling %s was not confirmed", steps.List(names)).WithHint("set addons.%s.enabled: true in %s", names[0], m.File)
 	}
 	m.mayDisable = append(m.mayDisable, names...)
 	return nil

@@ -26,7 +26,7 @@ type Config struct {
 
 	// Confirm is asked before a master leaves or is reset, and before an add-on that pods need is
 	// disabled; nil: the answer is yes.
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 
 	Hactl, Podmaster string     // the paths of this program and of podmaster
 	Host             units.Host // runs the units

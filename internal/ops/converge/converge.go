@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
@@ -112,16 +111,11 @@ func Run(ctx context.Context, cfg Config, goal Goal) error {
 
 // awaitJournal opens the journal once no other command has it open.
 func (m *Master) awaitJournal(ctx context.Context) error {
-	for {
+	locked := func(err error) bool { return errors.Is(err, steps.ErrLocked) }
+	return steps.Wait{Every: pauseTime, Passing: locked, Say: m.SayWaiting}.Retry(ctx, func(context.Context) error {
 		_, err := m.OpenJournal(journal.CommandBootstrap)
-		if !errors.Is(err, steps.ErrLocked) {
-			return err
-		}
-		m.SayWaiting(err.Error())
-		if !sleep.For(ctx, pauseTime) {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // files writes the master's certificates, and the files that its programs read.

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/etcdclient"
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -172,14 +172,8 @@ func (m *Master) sayLate(endpoint string) {
 
 // TimedOut returns the error of a wait that ended without success.
 func TimedOut(ctx context.Context, why, hint string) error {
-	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
-		return context.Cause(ctx)
-	}
-	e := exitcode.Errorf(exitcode.TimedOut, "timed out: %s", why)
-	if hint == "" {
-		hint = "run the same command again to continue, with a longer --timeout if needed"
-	}
-	return e.WithHint("%s", hint)
+	hint = cmp.Or(hint, "run the same command again to continue, with a longer --timeout if needed")
+	return steps.TimedOut("timed out", hint)(ctx, errors.New(why))
 }
 
 // pauseTime is the pause between two attempts at something that depends on others.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/mesh"
@@ -121,14 +120,14 @@ func (c *Candidate) newSearch(ctx context.Context) (search, error) {
 	}
 	short, _, _ := strings.Cut(hostname, ".")
 	c.Self.Name = cmp.Or(c.Name, strings.ToLower(short))
-	for { // at a first boot, names and routes may come later
-		if s.Seeds, c.Self.Address, err = c.locateSeeds(ctx); err == nil {
-			break
-		}
-		c.SayWaiting(err.Error())
-		if !sleep.For(ctx, time.Second) {
-			return s, converge.TimedOut(ctx, err.Error(), "check discovery.seeds; an IP address needs no name server")
-		}
+	// At a first boot, names and routes may come later.
+	ended := steps.TimedOut("timed out", "check discovery.seeds; an IP address needs no name server")
+	err = steps.Wait{Every: time.Second, Say: c.SayWaiting, Ended: ended}.Retry(ctx, func(ctx context.Context) (err error) {
+		s.Seeds, c.Self.Address, err = c.locateSeeds(ctx)
+		return err
+	})
+	if err != nil {
+		return s, err
 	}
 	if err := c.Cluster.CheckDiscovered([]config.Master{c.Self}); err != nil {
 		return s, exitcode.Errorf(exitcode.Usage, "this machine cannot be the master %s: %w", local.InWords([]config.Master{c.Self}), err).

@@ -53,16 +53,13 @@ func (c *Candidate) AwaitCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for {
+	return steps.Wait{Every: pauseTime, Ended: waitError}.Retry(ctx, func(ctx context.Context) error {
 		_, err := admin.Members(ctx)
-		if err == nil {
-			return nil
+		if err != nil {
+			c.SayWaiting(why(err))
 		}
-		c.SayWaiting(why(err))
-		if !sleep.For(ctx, pauseTime) {
-			return waitError(ctx, err)
-		}
-	}
+		return err
+	})
 }
 
 // JoinOrStandBy makes this machine a member, or a spare if all member slots are taken.
@@ -157,23 +154,18 @@ func (c *Candidate) join(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for {
-		note, err := c.takeSlot(ctx, admin)
-		if err == nil {
-			return note, nil
+	var note string
+	passing := func(err error) bool { return err != nil && steps.Uncoded(err) && !errors.Is(err, errNoSlot) }
+	err = steps.Wait{Every: pauseTime, Passing: passing, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
+		if note, err = c.takeSlot(ctx, admin); passing(err) {
+			c.SayWaiting(why(err))
 		}
-		if errors.Is(err, errNoSlot) {
-			return c.StandBy(ctx, c.AsSpare)
-		}
-		var final *exitcode.Error
-		if errors.As(err, &final) {
-			return "", err
-		}
-		c.SayWaiting(why(err))
-		if !sleep.For(ctx, pauseTime) {
-			return "", waitError(ctx, err)
-		}
+		return err
+	})
+	if errors.Is(err, errNoSlot) {
+		return c.StandBy(ctx, c.AsSpare)
 	}
+	return note, err
 }
 
 // why returns the reason to wait in words that stay the same from one attempt to the next.

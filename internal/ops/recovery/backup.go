@@ -9,7 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // backup makes a backup of the old cluster's data, like a scheduled one. It is recorded in the
@@ -17,11 +17,7 @@ import (
 func (r *run) backup(ctx context.Context, replay *etcdrestore.Replay) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.BackupWait)
 	defer cancel()
-	store, err := pki.New(pki.Config{Dir: r.Layout.PKI()})
-	if err != nil {
-		return "", err
-	}
-	gossip, err := store.ReadGossipKey()
+	gossip, err := connect.GossipKey(r.Layout)
 	if err != nil {
 		return "", err
 	}

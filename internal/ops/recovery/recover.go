@@ -439,15 +439,9 @@ func (r *run) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer client.Close()
-	for {
-		asked, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err := client.Get(asked, layout.KeyProbe, clientv3.WithCountOnly())
-		cancel()
-		if err == nil {
-			return "", nil
-		}
-		if !sleep.For(ctx, servesEvery) {
-			return "", errors.Join(ctx.Err(), err)
-		}
-	}
+	ended := func(ctx context.Context, reason error) error { return errors.Join(ctx.Err(), reason) }
+	return "", steps.Wait{Every: servesEvery, Limit: 2 * time.Second, Ended: ended}.Retry(ctx, func(ctx context.Context) error {
+		_, err := client.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
+		return err
+	})
 }

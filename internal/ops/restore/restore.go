@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Options say what is restored, and on which machine.
@@ -37,7 +38,7 @@ type Options struct {
 	// Timeout limits the steps after the backup was read, however long that took; 0: no limit.
 	Timeout time.Duration
 	// Confirm is asked before anything is changed; nil: the answer is yes.
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 	// StartHint and StopHint tell the user how to start this master, and to stop the others; empty:
 	// as on a machine with systemd.
 	StartHint, StopHint string
@@ -188,10 +189,7 @@ func (s session) say(format string, args ...any) {
 var errDeclined = errors.New("declined")
 
 func (s session) confirm(format string, args ...any) error {
-	if s.Confirm == nil {
-		return nil
-	}
-	yes, err := s.Confirm(fmt.Sprintf(format, args...))
+	yes, err := s.Confirm.Ask(format, args...)
 	if err == nil && !yes {
 		return errDeclined
 	}

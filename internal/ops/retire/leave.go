@@ -181,10 +181,10 @@ var errDeclined = errors.New("declined")
 // checkAndConfirm asks the user last, so that nobody confirms what is then refused.
 func (r *leaving) checkAndConfirm(ctx context.Context) (string, error) {
 	note, err := r.mayLeave(ctx)
-	if err != nil || r.Confirm == nil {
+	if err != nil {
 		return note, err
 	}
-	yes, err := r.Confirm(fmt.Sprintf("Remove %s from cluster %s (%s)? It can only return as a new master.", r.Self.Name, r.Cluster.Name, note))
+	yes, err := r.Confirm.Ask("Remove %s from cluster %s (%s)? It can only return as a new master.", r.Self.Name, r.Cluster.Name, note)
 	if err == nil && !yes {
 		err = errDeclined
 	}

@@ -71,8 +71,8 @@ func ResetMaster(ctx context.Context, cfg converge.Config, force bool) (*converg
 		fmt.Fprintf(r.Progress, "would stop and remove %s\nwould remove %s\n", orNothing(units), orNothing(paths))
 		return &r.Result, nil
 	}
-	if cfg.Confirm != nil && len(paths)+len(units) > 0 {
-		yes, err := cfg.Confirm(fmt.Sprintf("Wipe this machine: %s and %s?%s", orNothing(units), orNothing(paths), recoveryKeyWarning(cfg.Layout)))
+	if len(paths)+len(units) > 0 {
+		yes, err := cfg.Confirm.Ask("Wipe this machine: %s and %s?%s", orNothing(units), orNothing(paths), recoveryKeyWarning(cfg.Layout))
 		if err != nil || !yes {
 			return nil, err
 		}

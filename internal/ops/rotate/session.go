@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/status"
@@ -53,11 +54,7 @@ func open(o Options, what string) (*session, error) {
 
 // connect connects to etcd, whose servers may already have certificates from the CAs in o.
 func (r *session) connect(o *rotation.Order) error {
-	store, err := r.pki()
-	if err != nil {
-		return err
-	}
-	key, err := store.ReadGossipKey()
+	key, err := connect.GossipKey(r.Layout)
 	if err != nil {
 		return err
 	}

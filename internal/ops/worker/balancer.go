@@ -28,11 +28,7 @@ func SystemdBalancer(host *systemd.Manager, l layout.Layout, hactl string) func(
 			return nil, err
 		}
 		files, err := converge.RenderWorker(cluster, l, master.Binaries{Hactl: hactl}, listen, systemd.ThisMachine(version))
-		want := map[string][]byte{}
-		for _, f := range files {
-			want[f.Name] = f.Text
-		}
-		return want, err
+		return units.ByName(files), err
 	}
 }
 

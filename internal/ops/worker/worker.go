@@ -14,7 +14,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -220,20 +219,7 @@ const pause = 250 * time.Millisecond
 
 // until calls f until there is nothing left to wait for, and prints each new reason for waiting.
 func (r *run) until(ctx context.Context, hint string, f func(context.Context) (waits string, err error)) error {
-	poll := sleep.Poller{Every: pause}
-	for {
-		waits, err := f(ctx)
-		if err != nil || waits == "" {
-			return err
-		}
-		r.SayWaiting(waits)
-		if !poll.Pause(ctx) {
-			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return context.Cause(ctx)
-			}
-			return exitcode.Errorf(exitcode.TimedOut, "still waiting: %s", waits).WithHint("%s", hint)
-		}
-	}
+	return steps.Wait{Every: pause, Adaptive: true, Say: r.SayWaiting, Ended: steps.TimedOut("still waiting", hint)}.Until(ctx, f)
 }
 
 // place writes one of our files. If there is one that does not begin with mark, it is somebody

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -127,10 +127,8 @@ func (h hactlWork) Change(ctx context.Context, _ upgrade.Record, _ upgrade.Part,
 
 // bootstrap runs `hactl bootstrap` with the binary in file, once no other command changes this machine.
 func (m *host) bootstrap(ctx context.Context, file string) error {
-	for err := m.occupied(); err != nil; err = m.occupied() {
-		if !sleep.For(ctx, time.Second) {
-			return err
-		}
+	if err := (steps.Wait{Every: time.Second}).Retry(ctx, func(context.Context) error { return m.occupied() }); err != nil {
+		return err
 	}
 	if !m.spare {
 		if err := local.CheckMaster(m.Layout, m.cluster); err != nil {
@@ -142,15 +140,13 @@ func (m *host) bootstrap(ctx context.Context, file string) error {
 
 // awaitAgent waits until this master's agent reports the version.
 func (m *host) awaitAgent(ctx context.Context, version string) error {
-	for {
+	return steps.Wait{Every: time.Second}.Retry(ctx, func(ctx context.Context) error {
 		is, err := artifacts.AgentVersion(ctx, m.Layout, m.cluster, m.self)
 		if err == nil && is == version {
 			return nil
 		}
-		if !sleep.For(ctx, time.Second) {
-			return errors.Join(fmt.Errorf("its agent reports version %s, not %s", cmp.Or(plain.Text(is), "-"), version), err)
-		}
-	}
+		return errors.Join(fmt.Errorf("its agent reports version %s, not %s", cmp.Or(plain.Text(is), "-"), version), err)
+	})
 }
 
 // running returns the files of the running binaries, by name. A spare runs no podmaster yet, so for it
