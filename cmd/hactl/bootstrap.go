@@ -135,7 +135,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	defer closeSystemd()
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
 	reason := converge.Reconfigure
-	if rollout.IsWorker(os.Getppid()) {
+	if rollout.StartedByUpgrade(e.getenv) {
 		reason = converge.Upgrade
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))

@@ -173,6 +173,7 @@ func (m *host) executable(ctx context.Context, unit string) (string, error) {
 // last line is only quoted, for the upgrade's record.
 func (m *host) exec(ctx context.Context, file string, args ...string) error {
 	cmd := exec.CommandContext(ctx, file, args...)
+	cmd.Env = append(os.Environ(), upgradeVariable+"=1")
 	last := &lastLine{w: m.Progress}
 	cmd.Stdout, cmd.Stderr = last, last
 	if err := cmd.Run(); err != nil {

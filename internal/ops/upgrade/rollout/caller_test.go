@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAWorkerIsKnownByItsCommandLine(t *testing.T) {
+func TestAnOlderUpgradeIsKnownByItsCommandLine(t *testing.T) {
 	for line, want := range map[string]bool{
 		"upgrade work --name m1": true, // as the agents of all releases start it
 		"upgrade work":           true,
@@ -27,11 +27,27 @@ func TestAWorkerIsKnownByItsCommandLine(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := bufio.NewReader(stdout).ReadByte()
-		if IsWorker(cmd.Process.Pid) != want {
+		if isUpgradeProcess(cmd.Process.Pid) != want {
 			t.Errorf("%s: want %v", line, want)
 		}
 		if err := errors.Join(err, stdin.Close(), cmd.Wait()); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestAnUpgradeTellsTheCommandsThatItStarts(t *testing.T) {
+	var out strings.Builder
+	m := &host{Options: Options{Progress: &out}}
+	if err := m.exec(t.Context(), "env", "-u", "UNUSED"); err != nil {
+		t.Fatal(err)
+	}
+	getenv := func(name string) string {
+		_, after, _ := strings.Cut("\n"+out.String(), "\n"+name+"=")
+		value, _, _ := strings.Cut(after, "\n")
+		return value
+	}
+	if !StartedByUpgrade(getenv) || StartedByUpgrade(os.Getenv) {
+		t.Errorf("the command: %v; this test: %v", StartedByUpgrade(getenv), StartedByUpgrade(os.Getenv))
 	}
 }
