@@ -21,6 +21,9 @@ import (
 // plan finds out which master this is, refuses what must not be restored here, and works out which
 // keys and files change. It changes nothing.
 func (r *run) plan() (err error) {
+	if err := local.RefuseDuringAdoption(r.layout); err != nil { // kubeadm's member may run, or get the data back
+		return err
+	}
 	if err := r.chooseConfig(); err != nil {
 		return err
 	}

@@ -68,6 +68,16 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 	meant("if the data are lost")
 }
 
+func TestNothingIsRestoredDuringAnAdoption(t *testing.T) {
+	r := run{session: session{layout: layout.Layout{Root: t.TempDir()}}, src: &Source{close: func() {}}}
+	if err := atomicfile.MkdirWrite(r.layout.AdoptionFile(), []byte("{}"), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.plan(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "adoption") {
+		t.Error(err)
+	}
+}
+
 // A new machine has no adoption to commit.
 func TestAnAdoptionsSettingsAreNotRestored(t *testing.T) {
 	var zero layout.Layout
