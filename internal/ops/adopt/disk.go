@@ -19,8 +19,8 @@ import (
 // placeData refuses unless a rename can move the member's data from kubeadm's directory to hactl's, and hactl's
 // member can use it. It sets p.Disk if that takes a link.
 func placeData(p *plan.Plan, l layout.Layout, theirs string) {
-	if real, err := filepath.EvalSymlinks(theirs); err == nil {
-		theirs = real
+	if resolved, err := filepath.EvalSymlinks(theirs); err == nil {
+		theirs = resolved
 	}
 	member := filepath.Join(theirs, "member")
 	if mounts.Within(theirs, l.State()) || mounts.Within(theirs, l.EtcdData()) || mounts.Within(l.EtcdData(), member) {
@@ -38,10 +38,12 @@ func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 		disk = theirs
 	}
 	dir := filepath.Join(disk, "hactl")
-	for _, path := range []string{l.State(), dir} {
-		if !vacant(path) {
-			p.Refuse("move it away, or unmount it", "%s is on another disk than %s, so hactl would make that a link to %s, but %s is in use", theirs, l.State(), dir, path)
-		}
+	const inUse = "%s is in use: for etcd's data to stay on its disk, hactl must make %s a link to a new directory %s"
+	if !vacant(l.State()) {
+		p.Refuse("move it away, or unmount it", inUse, l.State(), l.State(), dir)
+	}
+	if exists(dir) {
+		p.Refuse("move it away", inUse, dir, l.State(), dir)
 	}
 	for _, hidden := range []string{"/home", "/root", "/tmp", "/var/tmp"} {
 		if mounts.Within(disk, l.Under(hidden)) {
@@ -89,10 +91,10 @@ func (b *before) linkState(l layout.Layout) error {
 	if b.Disk == "" {
 		return nil
 	}
-	if !hasMember(l.Under(b.Pods[plan.Etcd].Data)) { // the directory would be made below the mount point
+	if !hasMember(l.Under(b.Pods[plan.Etcd].Data)) { // the directory would be made on the wrong disk
 		return errors.New(b.Pods[plan.Etcd].Data + " lacks etcd's data: is its disk mounted?")
 	}
-	if err := errors.Join(os.MkdirAll(b.Disk, 0o700), os.Chmod(b.Disk, 0o700), atomicfile.SyncDir(filepath.Dir(b.Disk))); err != nil {
+	if err := errors.Join(os.MkdirAll(b.Disk, 0o700), atomicfile.SyncDir(filepath.Dir(b.Disk))); err != nil {
 		return err
 	}
 	if !b.linked(l) {
