@@ -44,12 +44,10 @@ func Install(ctx context.Context, cfg converge.Config) error {
 	if err := r.Identify(); err != nil {
 		return err
 	}
-	last, err := r.Begin(journal.CommandBootstrap)
-	if err != nil {
+	if err := r.begin(); err != nil {
 		return err
 	}
 	defer r.Close()
-	r.WasSpare = last.Spare != nil
 	if err := r.RunSteps(ctx, []steps.Step{{Name: journal.StepPreflight, Do: r.preflight}, {Name: journal.StepConfig, Do: r.InstallConfig}}); err != nil {
 		return err
 	}

@@ -32,14 +32,19 @@ func (m *machine) run(ctx context.Context, req membership.Request, until string)
 }
 
 func (m *machine) runWith(ctx context.Context, cfg converge.Config, req membership.Request, until string) (result *converge.Result, err error) {
+	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
+		cfg.Journaled = hook
+		result, err = RunWith(ctx, m.config(cfg), req, converge.Reconfigure)
+		return err
+	})
+	return result, err
+}
+
+// config completes cfg with this machine.
+func (m *machine) config(cfg converge.Config) converge.Config {
 	bin := m.Cluster.Kubernetes.BinDir
 	cfg.Layout, cfg.Name, cfg.Hactl, cfg.Podmaster = m.Layout, m.Name, filepath.Join(bin, "hactl"), filepath.Join(bin, "podmaster")
 	cfg.Host, cfg.Progress = m, m.T.Output()
 	cfg.Report = func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errCut }
-	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
-		cfg.Journaled = hook
-		result, err = RunWith(ctx, cfg, req, converge.Reconfigure)
-		return err
-	})
-	return result, err
+	return cfg
 }

@@ -62,14 +62,18 @@ func Steps() []string {
 	return steps.Names(append(r.preparation(), r.Goal(r.intent)(r.Master)...))
 }
 
+func (r *run) begin() error {
+	last, err := r.Begin(journal.CommandBootstrap)
+	r.WasSpare = last.Spare != nil
+	return err
+}
+
 // take runs the first steps and then converges, under the command's journal.
 func (r *run) take(ctx context.Context, first []steps.Step, goal converge.Goal) (*converge.Result, error) {
-	last, err := r.Begin(journal.CommandBootstrap)
-	if err != nil {
+	if err := r.begin(); err != nil {
 		return nil, err
 	}
 	defer r.Close()
-	r.WasSpare = last.Spare != nil
 	if err := r.RunSteps(ctx, first); err != nil {
 		return &r.Result, err
 	}

@@ -8,7 +8,7 @@
 //	files      write certificates and kubeconfigs          converge.go
 //	units      install unit files                          units.go, render.go; replaced.go in an upgrade
 //	           ··· the caller provides a voting member
-//	start      restart what changed, and start the rest    start.go, turn.go, vip.go
+//	start      restart what changed, and start the rest    start.go, turn.go, vip.go, drop.go
 //	serve      wait until clients are served               serve.go, addons.go
 //	node       become a node, as mastersAsNodes says       node.go, pods.go
 //

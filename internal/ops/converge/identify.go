@@ -2,10 +2,10 @@ package converge
 
 import (
 	"net/netip"
-	"os"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/local"
 )
@@ -57,7 +57,7 @@ func (m *Master) CheckAddress() error {
 // discovered.
 func (m *Master) whyUnlisted(err error) error {
 	file := config.DiscoveredFile(m.Layout)
-	if _, missing := os.Stat(file); missing != nil {
+	if !ondisk.Exists(file) {
 		return err
 	}
 	return exitcode.Errorf(exitcode.Refused, "discovery is over, and this machine is not one of the masters: %s", local.InWords(m.Cluster.Masters)).

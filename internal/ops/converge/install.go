@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/networks"
 	"github.com/hactl/hactl/internal/ops/local"
 )
@@ -17,7 +18,7 @@ func (m *Master) InstallConfig(context.Context) (string, error) {
 		return "", err
 	}
 	place := m.Layout.ConfigFile()
-	if local.SameFile(m.File, place) {
+	if ondisk.Same(m.File, place) {
 		return note, nil
 	}
 	from, err := local.DropIns(m.File, m.Layout)
@@ -34,7 +35,7 @@ func (m *Master) InstallConfig(context.Context) (string, error) {
 
 // installFile copies a configuration file, and keeps the one that it replaces.
 func (m *Master) installFile(from, to string) error {
-	if local.SameFile(from, to) {
+	if ondisk.Same(from, to) {
 		return nil
 	}
 	text, err := os.ReadFile(from)

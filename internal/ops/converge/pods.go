@@ -45,7 +45,7 @@ func (m *Master) startsKubelet(ctx context.Context) bool {
 	return errors.Is(err, units.ErrNoUnit) || err == nil && s.Active != units.Active
 }
 
-// inPods reports whether the installed units have stand-ins.
+// inPods reports whether the installed units have the wrappers of static pods.
 func (m *Master) inPods() (bool, error) {
 	text, err := m.Host.Installed(apiServerUnit)
 	return staticpod.InUnit(text), err
@@ -108,7 +108,7 @@ func (m *Master) explainPods(ctx context.Context) {
 	}
 }
 
-// sweepPods removes the manifests of stand-ins that were killed, and have no successor.
+// sweepPods removes the manifests of wrappers that were killed, and have no successor.
 func (m *Master) sweepPods() error {
 	return staticpod.Sweep(m.Layout, master.APIServer, config.KubeControllerManager, config.KubeScheduler, trialPod)
 }

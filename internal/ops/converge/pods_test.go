@@ -39,7 +39,7 @@ func TestOnlyKubernetesRunsInPods(t *testing.T) {
 			}
 		}
 		if strings.Contains(text, "PODMASTER_SUSPEND") {
-			t.Errorf("%s would suspend the stand-in, while its pod works on", name)
+			t.Errorf("%s would suspend the wrapper, while its pod works on", name)
 		}
 	}
 }

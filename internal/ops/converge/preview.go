@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/ops/journal"
-	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -20,7 +20,7 @@ func (m *Master) Note(step, format string, args ...any) {
 // Preview says what Converge would do for the goal Serving, and changes nothing. member is what the caller would do.
 func (m *Master) Preview(ctx context.Context, member steps.Result) error {
 	m.Note(journal.StepConfig, "cluster %s, this is %s at %s", m.Cluster.Name, m.Self.Name, m.Self.Address)
-	if !local.SameFile(m.File, m.Layout.ConfigFile()) {
+	if !ondisk.Same(m.File, m.Layout.ConfigFile()) {
 		m.Note(journal.StepConfig, "install %s as %s", m.File, m.Layout.ConfigFile())
 	}
 	if err := m.Check(ctx, nil); err != nil {

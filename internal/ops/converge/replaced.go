@@ -77,3 +77,17 @@ func (m *Master) restartLater(units []string) error {
 	}
 	return nil
 }
+
+// egressUnits are the API server's proxy, in the order of starting.
+var egressUnits = []string{master.Egress + ".socket", master.Egress + ".service"}
+
+// lacksEgress reports whether the configuration has a proxy that is not installed, or has yet to start.
+func (m *Master) lacksEgress() (bool, error) {
+	if !m.Cluster.Tunnels() {
+		return false, nil
+	}
+	have, err := m.Host.Rendered()
+	return slices.ContainsFunc(egressUnits, func(name string) bool {
+		return !slices.Contains(have, name) || slices.Contains(m.Journal.Restart, name)
+	}), err
+}

@@ -50,20 +50,3 @@ func (m *Master) canPassVIP(ctx context.Context) bool {
 	s, err := m.Host.State(ctx, vipUnit)
 	return err == nil && s.MainPID != 0 && strings.HasPrefix(s.Status, "holding")
 }
-
-// dropVIP removes the unit of a virtual IP that the configuration no longer has, before the balancer stops
-// listening there.
-func (m *Master) dropVIP(ctx context.Context) error {
-	if m.Cluster.FrontDoor.VIP != "" || !slices.Contains(m.order, Socket) {
-		return nil
-	}
-	have, err := m.Host.Rendered()
-	if err != nil || !slices.Contains(have, vipUnit) {
-		return err
-	}
-	if err := m.Stop(ctx, vipUnit); err != nil {
-		return err
-	}
-	m.Say("this master no longer takes the virtual IP")
-	return m.Host.Remove(ctx, vipUnit)
-}

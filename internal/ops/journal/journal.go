@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -240,9 +240,5 @@ func without(units []string, unit string) []string {
 
 // Write stores the record.
 func (j *Journal) Write() error {
-	text, err := json.MarshalIndent(j.Record, "", "  ")
-	if err != nil {
-		return err
-	}
-	return steps.Unwritten("journal", filepath.Dir(j.path), atomicfile.Write(j.path, append(text, '\n'), 0o600))
+	return steps.Unwritten("journal", filepath.Dir(j.path), jsonfile.Indented.Write(j.path, j.Record))
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -35,7 +35,7 @@ func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 func DropIns(file string, l layout.Layout) (from map[string]string, err error) {
 	from = map[string]string{}
 	dirs := []string{l.ConfigDropIns()}
-	if !SameFile(file, l.ConfigFile()) {
+	if !ondisk.Same(file, l.ConfigFile()) {
 		dirs = append(dirs, file+".d")
 	}
 	for _, dir := range dirs {
@@ -48,16 +48,6 @@ func DropIns(file string, l layout.Layout) (from map[string]string, err error) {
 		}
 	}
 	return from, nil
-}
-
-// SameFile reports whether two paths lead to one file.
-func SameFile(a, b string) bool {
-	fa, err := os.Stat(a)
-	if err != nil {
-		return false
-	}
-	fb, err := os.Stat(b)
-	return err == nil && os.SameFile(fa, fb)
 }
 
 // loadFor reads a configuration for the machine l. If it names no version of Kubernetes, a master keeps

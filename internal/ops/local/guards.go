@@ -3,10 +3,10 @@ package local
 import (
 	"errors"
 	"io/fs"
-	"os"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -14,8 +14,8 @@ import (
 
 // RefuseDuringAdoption is for commands after which an adoption could not be undone, or not be finished.
 func RefuseDuringAdoption(l layout.Layout) error {
-	if _, err := os.Stat(l.AdoptionFile()); err != nil {
-		return nil //nolint:nilerr // whoever may not look can change nothing either
+	if !ondisk.Exists(l.AdoptionFile()) {
+		return nil // whoever may not look can change nothing either
 	}
 	return exitcode.Errorf(exitcode.Refused, "an adoption is under way, and needs the masters and their versions to stay as they are").
 		WithHint("first hactl adopt commit, or hactl adopt undo")

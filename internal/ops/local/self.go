@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -21,17 +21,11 @@ import (
 
 // Addresses are the addresses on this machine's interfaces.
 func Addresses() ([]netip.Addr, error) {
-	all, err := net.InterfaceAddrs()
+	all, err := localnet.Addresses()
 	if err != nil {
 		return nil, fmt.Errorf("this machine's addresses: %w", err)
 	}
-	var out []netip.Addr
-	for _, a := range all {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			out = append(out, p.Addr().Unmap())
-		}
-	}
-	return out, nil
+	return all, nil
 }
 
 // State is what this machine is, according to its disk.

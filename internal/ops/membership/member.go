@@ -5,11 +5,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -223,7 +223,7 @@ func (c *Candidate) takeSlot(ctx context.Context, admin *etcdadmin.Admin) (strin
 		return "", err
 	}
 	done, err := admin.Replace(ctx, cfg)
-	if _, missing := os.Stat(done.Aside); missing == nil { // even if the attempt failed afterwards
+	if ondisk.Exists(done.Aside) { // even if the attempt failed afterwards
 		c.Say("the old data is kept in %s", done.Aside)
 	}
 	if err != nil {

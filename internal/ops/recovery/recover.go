@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,9 +14,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
@@ -169,14 +168,7 @@ func Begun(l layout.Layout) bool {
 	return err == nil && j.interruption(l) != notInterrupted
 }
 
-func readJournal(l layout.Layout) (journal, error) {
-	var j journal
-	text, err := os.ReadFile(journalFile(l))
-	if err == nil {
-		err = json.Unmarshal(text, &j)
-	}
-	return j, err
-}
+func readJournal(l layout.Layout) (journal, error) { return jsonfile.Read[journal](journalFile(l)) }
 
 // interruption is the point at which a recovery was interrupted, judged by the files on this
 // machine.
@@ -368,13 +360,7 @@ func (r *run) record(context.Context) (string, error) {
 	return "", journal{From: r.old.ClusterID, To: r.prepared.ClusterID}.write(r.Layout)
 }
 
-func (j journal) write(l layout.Layout) error {
-	text, err := json.Marshal(j)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(journalFile(l), text, 0o600)
-}
+func (j journal) write(l layout.Layout) error { return jsonfile.Compact.Write(journalFile(l), j) }
 
 // Elsewhere returns the error that says on which other master to run the recovery.
 func Elsewhere(cfg Config, f Finding) error {

@@ -10,6 +10,14 @@
 // Both ways that change something write keys and files with install.go, and learn from progress.go how
 // far an earlier command came. Undo and PutBack are in undo.go.
 //
+// A machine's disk says in five places how far a restore has come:
+//
+//	journal      which backup it is, which cluster it replaces, and its last step   package journal
+//	checkpoint   that it is unfinished, with the keys and files for an undo         package checkpoint
+//	intent       that this machine may start a member                               package etcddata
+//	generation   which cluster the data is of, and from which backup                package etcddata
+//	aside        the old data, keys and configuration, as *.before-restore-*        install.go, package etcdrestore
+//
 // Invariants:
 //   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.
 //   - Nothing is deleted: data, keys and configuration are moved aside or copied first.

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -77,9 +78,8 @@ func withWayOut(l layout.Layout, interrupted bool, err error) error {
 	}
 	change, pending := checkpoint.Pending(l)
 	hint := "the same command again"
-	var coded *exitcode.Error
-	if errors.As(err, &coded) && coded.Hint != "" && !interrupted {
-		hint = coded.Hint
+	if !interrupted {
+		hint = cmp.Or(exitcode.HintOf(err), hint)
 	}
 	code := exitcode.Of(err)
 	switch {

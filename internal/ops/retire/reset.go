@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -200,7 +201,7 @@ func recoveryKeyWarning(l layout.Layout) string {
 	for _, dir := range append(keyDirs(l), filepath.Join(l.Adopted(), "pki"), filepath.Join(filepath.Dir(l.AdoptionFile()), "pki")) {
 		files = append(files, filepath.Join(dir, pki.RecoveryKeyFile))
 	}
-	files = slices.DeleteFunc(files, func(file string) bool { _, err := os.Stat(file); return err != nil })
+	files = slices.DeleteFunc(files, func(file string) bool { return !ondisk.Exists(file) })
 	if len(files) == 0 {
 		return ""
 	}
@@ -323,7 +324,7 @@ func (r *resetting) removeState(context.Context) (string, error) {
 // refuseKubeadmsMaster protects the keys of a master that kubeadm runs, which are where hactl's would be.
 func refuseKubeadmsMaster(l layout.Layout) error {
 	manifest := filepath.Join(l.Kubernetes(), "manifests", "kube-apiserver.yaml")
-	if _, err := os.Stat(manifest); err == nil {
+	if ondisk.Exists(manifest) {
 		return exitcode.Errorf(exitcode.Refused, "kubeadm runs this master (%s), and needs the keys in %s", manifest, l.PKI()).
 			WithHint("after hactl adopt undo, only remove hactl's packages; to wipe the machine: kubeadm reset first")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
@@ -38,7 +38,7 @@ type session struct {
 
 // open connects to etcd. The caller closes the session.
 func open(o Options, what string) (*session, error) {
-	if _, err := os.Stat(o.Layout.AdoptionFile()); err == nil && !o.committed {
+	if ondisk.Exists(o.Layout.AdoptionFile()) && !o.committed {
 		return nil, exitcode.Errorf(exitcode.Refused, "with a new key, hactl adopt undo could not give this cluster back to kubeadm").WithHint("hactl adopt commit, on every master")
 	}
 	r := &session{Options: o, what: what, began: time.Now()}
@@ -48,7 +48,7 @@ func open(o Options, what string) (*session, error) {
 	}
 	for r.self = range collect.Locals(r.cluster, r.Layout) {
 	}
-	r.report = Report{Rotation: what, Cluster: r.cluster.Name, Masters: namesOf(r.cluster)}
+	r.report = Report{Rotation: what, Cluster: r.cluster.Name, Masters: r.cluster.MasterNames()}
 	return r, r.connect(nil)
 }
 
@@ -83,13 +83,6 @@ func (r *session) close() {
 	}
 }
 
-func namesOf(c *config.Cluster) (names []string) {
-	for _, m := range c.Masters {
-		names = append(names, m.Name)
-	}
-	return names
-}
-
 // participants returns all that must confirm a stage: the masters, and any other members of etcd, such as
 // one that joined before this machine's configuration was changed.
 func (r *session) participants() ([]string, error) {
@@ -97,7 +90,7 @@ func (r *session) participants() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := namesOf(cluster)
+	names := cluster.MasterNames()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	list, err := r.etcd.MemberList(ctx)

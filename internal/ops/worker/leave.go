@@ -128,9 +128,9 @@ func (r *run) remove(ctx context.Context) (string, error) {
 		}
 		return "node " + r.record.Node + " is deleted", nil
 	}
-	wish := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
+	patch := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
 	var n joining.Node
-	for err = api.Write(ctx, http.MethodPatch, path, wish, &n); !apiclient.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
+	for err = api.Write(ctx, http.MethodPatch, path, patch, &n); !apiclient.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
 		if o := apiclient.ObstacleOf(err); o != nil {
 			return "the node was not deleted (" + o.Problem() + "); " + byHand, nil
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -120,4 +121,11 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joini
 	case !ready:
 		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why, settings))
 	}
+}
+
+// ReachesAPI reports whether an API server has answered the worker, if only to say that its node is not ready.
+func (s *Status) ReachesAPI() bool {
+	return s.Node != "" && !slices.ContainsFunc(s.Reasons, func(r status.Reason) bool {
+		return r.Code == status.CodeFrontDoor || r.Code == codeLeft || strings.HasPrefix(r.Text, errNotNode.Error())
+	})
 }

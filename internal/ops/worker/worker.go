@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -125,11 +126,7 @@ func Read(l layout.Layout) (Record, error) {
 
 func (r Record) write(l layout.Layout) error {
 	r.Version = recordVersion
-	text, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(recordFile(l), append(text, '\n'), 0o600)
+	return jsonfile.Indented.Write(recordFile(l), r)
 }
 
 // run is a command in progress.

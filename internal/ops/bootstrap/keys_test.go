@@ -1,0 +1,89 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/internal/ops/membership"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/hosttest"
+)
+
+// withKeys returns three machines that have the keys of one cluster.
+func withKeys(t *testing.T) []*machine {
+	ms := newMachines(t, 3)
+	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, ms[0].Cluster)
+	for _, m := range ms {
+		err = errors.Join(err, master.WriteSecrets(m.Layout, m.Cluster, secrets))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ms
+}
+
+// journaled returns the machine's journal, and the names of its steps.
+func (m *machine) journaled() (journal.Record, string) {
+	last, err := journal.Read(m.Layout)
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	var names []string
+	for _, s := range last.Steps {
+		names = append(names, s.Name)
+	}
+	return last, strings.Join(names, " ")
+}
+
+// A machine with the keys needs neither a token nor an agent at the rendezvous.
+func TestRejoinMeetsNobody(t *testing.T) {
+	t.Parallel()
+	ms, voted := withKeys(t), journal.StepVote+":"+steps.Done
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if err := atomicfile.MkdirWrite(ms[0].Layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(time.Hour))), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ms[0].run(ctx, membership.Request{Without: []string{m2, m3}}, voted); err != nil {
+		t.Fatal(err)
+	}
+	err := hosttest.Interrupt(voted, func(hook func(step, state string)) error {
+		_, err := Rejoin(ctx, ms[1].config(converge.Config{Journaled: hook}))
+		return err
+	})
+	first, err1 := etcddata.ReadIntent(ms[0].Layout.State())
+	joined, err2 := etcddata.ReadGeneration(ms[1].Layout.State())
+	if err := errors.Join(err, err1, err2); err != nil || joined.ClusterID != first.ClusterID {
+		t.Errorf("it is in the cluster %s, want %s; %v", joined.ClusterID, first.ClusterID, err)
+	}
+	for _, m := range ms[:2] {
+		if _, got := m.journaled(); got != "preflight config meet secrets files units intent etcd vote" {
+			t.Errorf("%s took the steps %s", m.Name, got)
+		}
+	}
+}
+
+func TestInstallStartsNothing(t *testing.T) {
+	m := withKeys(t)[0]
+	if err := Install(t.Context(), m.config(converge.Config{})); err != nil {
+		t.Fatal(err)
+	}
+	installed, _ := m.Rendered()
+	if !slices.Contains(installed, converge.Target) || len(m.Running()) > 0 {
+		t.Errorf("installed: %v; running: %v", installed, m.Running())
+	}
+	if last, names := m.journaled(); names != "preflight config units" || last.InterruptedAt() != "" || len(last.Restart) > 0 {
+		t.Errorf("the journal: %+v", last)
+	}
+}
