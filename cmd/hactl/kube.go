@@ -74,7 +74,7 @@ func kubeGet(c *cli.Context, e *env) error {
 	if c.Bool("kubelet") {
 		return kubeGetKubelet(c, e, store)
 	}
-	o, err := m.Complete(binaries.Order{Version: c.Args().First(), From: c.String("from"), To: c.String("to")})
+	o, err := m.Complete(binaries.Request{Version: c.Args().First(), From: c.String("from"), To: c.String("to")})
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func kubeGet(c *cli.Context, e *env) error {
 }
 
 func kubeGetKubelet(c *cli.Context, e *env, store *binaries.Store) error {
-	o := binaries.Order{Version: c.Args().First(), From: c.String("from")}
+	o := binaries.Request{Version: c.Args().First(), From: c.String("from")}
 	if o.Version == "" || c.IsSet("to") {
 		return exitcode.Errorf(exitcode.Usage, "--kubelet needs a version, and does not go with --to").WithHint("hactl kube get --kubelet VERSION")
 	}

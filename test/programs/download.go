@@ -10,9 +10,9 @@ import (
 )
 
 // release returns the order for the official release of set.
-func (s *Store) release(set Set) (binaries.Order, error) {
+func (s *Store) release(set Set) (binaries.Request, error) {
 	from := s.cfg.Getenv("HACTL_KUBE_RELEASE_URL")
-	o := binaries.Order{Version: set.Version, From: from}
+	o := binaries.Request{Version: set.Version, From: from}
 	if o.Check() != nil || !o.Remote() {
 		return o, exitcode.Errorf(exitcode.Usage, "HACTL_KUBE_RELEASE_URL=%s: want an https address", binaries.Redacted(from)).
 			WithHint("unset it for the official release")

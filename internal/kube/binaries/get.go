@@ -51,8 +51,8 @@ func New(cfg Config) *Store {
 	return &Store{cfg, progress.Printer{W: cfg.Stderr, Name: cfg.Name, Terminal: cfg.Terminal}}
 }
 
-// Order says which binaries Get installs, from where, and to which directory.
-type Order struct {
+// Request says which binaries Get installs, from where, and to which directory.
+type Request struct {
 	// Version is a version of Kubernetes, such as v1.36.3. Empty: that of kube-apiserver in From.
 	Version string
 	// From is a directory, an archive, or the https address of a mirror. The default is the official release.
@@ -65,78 +65,78 @@ type Order struct {
 
 var wholeVersion = regexp.MustCompile(`^v\d+\.\d+\.\d+(?:[-+][0-9A-Za-z.+-]+)?$`)
 
-// Check validates an order, and sets its defaults.
-func (o *Order) Check() error {
-	if o.Version != "" && !strings.HasPrefix(o.Version, "v") {
-		o.Version = "v" + o.Version
+// Check validates a request, and sets its defaults.
+func (req *Request) Check() error {
+	if req.Version != "" && !strings.HasPrefix(req.Version, "v") {
+		req.Version = "v" + req.Version
 	}
-	if o.Version != "" && !wholeVersion.MatchString(o.Version) {
-		return exitcode.Errorf(exitcode.Usage, "version %q: want a full version, such as v1.36.3", strings.TrimPrefix(o.Version, "v"))
+	if req.Version != "" && !wholeVersion.MatchString(req.Version) {
+		return exitcode.Errorf(exitcode.Usage, "version %q: want a full version, such as v1.36.3", strings.TrimPrefix(req.Version, "v"))
 	}
-	o.From = cmp.Or(o.From, officialRelease)
-	if o.Remote() {
-		if !secure(o.From) {
-			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(o.From)).
+	req.From = cmp.Or(req.From, officialRelease)
+	if req.Remote() {
+		if !secure(req.From) {
+			return exitcode.Errorf(exitcode.Usage, "%s: want an https address, because the checksums come from the same place", Redacted(req.From)).
 				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a directory")
 		}
-		if strings.HasSuffix(o.From, ".tar.gz") {
-			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(o.From), officialRelease).WithHint("download it, and use --from FILE")
+		if strings.HasSuffix(req.From, ".tar.gz") {
+			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(req.From), officialRelease).WithHint("download it, and use --from FILE")
 		}
-		if o.Version == "" {
-			return exitcode.Errorf(exitcode.Usage, "which version from %s?", Redacted(o.From))
+		if req.Version == "" {
+			return exitcode.Errorf(exitcode.Usage, "which version from %s?", Redacted(req.From))
 		}
-		o.From = strings.TrimRight(o.From, "/")
+		req.From = strings.TrimRight(req.From, "/")
 	}
 	return nil
 }
 
 // Remote reports whether the binaries are downloaded.
-func (o *Order) Remote() bool { return strings.Contains(o.From, "://") }
+func (req *Request) Remote() bool { return strings.Contains(req.From, "://") }
 
 // Get installs the binaries, and returns their version. It first verifies their checksums and
-// runs them. Running binaries are not affected. If it returns an error, the binaries in o.To are
+// runs them. Running binaries are not affected. If it returns an error, the binaries in req.To are
 // unchanged.
-func (s *Store) Get(ctx context.Context, o Order) (version string, err error) {
-	if err := o.Check(); err != nil {
+func (s *Store) Get(ctx context.Context, req Request) (version string, err error) {
+	if err := req.Check(); err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(o.To, 0o755); err != nil {
+	if err := os.MkdirAll(req.To, 0o755); err != nil {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another directory with --to")
 	}
-	unlock, err := alone(o.To)
+	unlock, err := alone(req.To)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	if err := mounts.RemoveMatching(o.To, ".new-[0-9]*"); err != nil {
+	if err := mounts.RemoveMatching(req.To, ".new-[0-9]*"); err != nil {
 		return "", fmt.Errorf("remove stale temporary files: %w", err)
 	}
-	tmp, err := os.MkdirTemp(o.To, ".new-")
+	tmp, err := os.MkdirTemp(req.To, ".new-")
 	if err != nil {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run it as root, or use another directory with --to")
 	}
 	defer os.RemoveAll(tmp)
-	if err := s.gather(ctx, o, tmp); err != nil {
+	if err := s.gather(ctx, req, tmp); err != nil {
 		return "", err
 	}
-	if o.Version == "" {
+	if req.Version == "" {
 		first := Component(masterPrograms[0])
-		if o.Version, err = first.version(ctx, filepath.Join(tmp, first.Name)); err != nil {
-			return "", fmt.Errorf("%s: %w", first.Name, notHere(err, o.To))
+		if req.Version, err = first.version(ctx, filepath.Join(tmp, first.Name)); err != nil {
+			return "", fmt.Errorf("%s: %w", first.Name, notHere(err, req.To))
 		}
 	}
 	for _, name := range masterPrograms {
-		if err := Component(name).Check(ctx, filepath.Join(tmp, name), o.Version); err != nil {
-			return "", fmt.Errorf("%s: %w", name, notHere(err, o.To))
+		if err := Component(name).Check(ctx, filepath.Join(tmp, name), req.Version); err != nil {
+			return "", fmt.Errorf("%s: %w", name, notHere(err, req.To))
 		}
 	}
-	return o.Version, o.install(tmp, o.Version)
+	return req.Version, req.install(tmp, req.Version)
 }
 
 // install moves the verified binaries of a version from tmp to their place.
-func (o Order) install(tmp, version string) error {
-	to := o.To
-	if o.ByVersion {
+func (req Request) install(tmp, version string) error {
+	to := req.To
+	if req.ByVersion {
 		if !wholeVersion.MatchString(version) {
 			return exitcode.Errorf(exitcode.Failed, "the binaries report %q, which is not a version of Kubernetes", version)
 		}
@@ -158,23 +158,23 @@ func (o Order) install(tmp, version string) error {
 }
 
 // gather fills dir with the binaries.
-func (s *Store) gather(ctx context.Context, o Order, dir string) error {
-	if !o.Remote() {
-		isArchive, err := isFile(o.From)
+func (s *Store) gather(ctx context.Context, req Request, dir string) error {
+	if !req.Remote() {
+		isArchive, err := isFile(req.From)
 		if err != nil {
 			return err
 		}
 		if isArchive {
-			s.out.Say("unpacking %s", o.From)
-			return unpack(ctx, o.From, dir)
+			s.out.Say("unpacking %s", req.From)
+			return unpack(ctx, req.From, dir)
 		}
-		return s.copyFrom(ctx, o.From, o.Version, dir)
+		return s.copyFrom(ctx, req.From, req.Version, dir)
 	}
-	err := s.Download(ctx, Order{Version: o.Version, From: o.From, To: dir}, masterPrograms)
+	err := s.Download(ctx, Request{Version: req.Version, From: req.From, To: dir}, masterPrograms)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return exitcode.Errorf(exitcode.Failed, "%w", err).
-			WithHint("check whether %s has %s for %s/%s, or use a directory or a mirror with --from", Redacted(o.From), o.Version, runtime.GOOS, s.cfg.Arch)
+			WithHint("check whether %s has %s for %s/%s, or use a directory or a mirror with --from", Redacted(req.From), req.Version, runtime.GOOS, s.cfg.Arch)
 	case err != nil:
 		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a directory or a mirror; nothing was installed")
 	}

@@ -37,7 +37,7 @@ func TestGetDownloads(t *testing.T) {
 	srv := fileServer(t, release("v1.2.3", script("Kubernetes v1.2.3")))
 	s, out := newStore(t, Config{Name: "hactl", HTTP: srv.Client()})
 	to := filepath.Join(t.TempDir(), "opt", "kube")
-	version, err := s.Get(t.Context(), Order{Version: "1.2.3", From: srv.URL + "/", To: to})
+	version, err := s.Get(t.Context(), Request{Version: "1.2.3", From: srv.URL + "/", To: to})
 	if err != nil || version != "v1.2.3" {
 		t.Fatalf("got %q, %v", version, err)
 	}
@@ -68,7 +68,7 @@ func TestGetCopies(t *testing.T) {
 		write(t, filepath.Join(dir, "kubectl.sha256"), sum256(program)+"  kubectl\n", 0o644)
 		s, out := newStore(t, Config{})
 		to := t.TempDir()
-		version, err := s.Get(t.Context(), Order{Version: "v1.2.3", From: from, To: to})
+		version, err := s.Get(t.Context(), Request{Version: "v1.2.3", From: from, To: to})
 		if err != nil || version != "v1.2.3" {
 			t.Errorf("%s: got %q, %v", place, version, err)
 			continue
@@ -85,56 +85,56 @@ func TestGetCopies(t *testing.T) {
 func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 	good := script("Kubernetes v1.2.3")
 	for name, tc := range map[string]struct {
-		order func(t *testing.T) (Order, Config)
+		order func(t *testing.T) (Request, Config)
 		want  string
 		code  int
 	}{
-		"checksum": {func(t *testing.T) (Order, Config) {
+		"checksum": {func(t *testing.T) (Request, Config) {
 			files := release("v1.2.3", good)
 			files["/v1.2.3/bin/"+runtime.GOOS+"/"+runtime.GOARCH+"/kubectl.sha512"] = text(sum512("other"))
 			srv := fileServer(t, files)
-			return Order{Version: "v1.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
+			return Request{Version: "v1.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
 		}, "the release says", exitcode.Failed},
-		"no such version": {func(t *testing.T) (Order, Config) {
+		"no such version": {func(t *testing.T) (Request, Config) {
 			srv := fileServer(t, release("v1.2.3", good))
-			return Order{Version: "v9.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
+			return Request{Version: "v9.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
 		}, "404", exitcode.Failed},
-		"another version inside": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "v1.2.3", From: directory(t, t.TempDir(), script("Kubernetes v1.2.4"))}, Config{}
+		"another version inside": {func(t *testing.T) (Request, Config) {
+			return Request{Version: "v1.2.3", From: directory(t, t.TempDir(), script("Kubernetes v1.2.4"))}, Config{}
 		}, `kube-apiserver: says "Kubernetes v1.2.4", want v1.2.3`, exitcode.Failed},
-		"versions mixed": {func(t *testing.T) (Order, Config) {
+		"versions mixed": {func(t *testing.T) (Request, Config) {
 			dir := directory(t, t.TempDir(), good)
 			write(t, filepath.Join(dir, "kubectl"), script("Client Version: v1.2.4"), 0o755)
-			return Order{From: dir}, Config{}
+			return Request{From: dir}, Config{}
 		}, `kubectl: says "Client Version: v1.2.4", want v1.2.3`, exitcode.Failed},
-		"one missing": {func(t *testing.T) (Order, Config) {
+		"one missing": {func(t *testing.T) (Request, Config) {
 			dir := directory(t, t.TempDir(), good)
 			if err := os.Remove(filepath.Join(dir, "kubectl")); err != nil {
 				t.Fatal(err)
 			}
-			return Order{From: dir}, Config{}
+			return Request{From: dir}, Config{}
 		}, "copy kubectl: ", exitcode.Failed},
-		"wrong checksum beside it": {func(t *testing.T) (Order, Config) {
+		"wrong checksum beside it": {func(t *testing.T) (Request, Config) {
 			dir := directory(t, t.TempDir(), good)
 			write(t, filepath.Join(dir, "kubectl.sha512"), sum512("other"), 0o644)
-			return Order{From: dir}, Config{}
+			return Request{From: dir}, Config{}
 		}, "its checksum file says", exitcode.Failed},
-		"an empty folder": {func(t *testing.T) (Order, Config) {
-			return Order{From: t.TempDir()}, Config{}
+		"an empty folder": {func(t *testing.T) (Request, Config) {
+			return Request{From: t.TempDir()}, Config{}
 		}, "no kube-apiserver in ", exitcode.Usage},
-		"no program": {func(t *testing.T) (Order, Config) {
-			return Order{From: directory(t, t.TempDir(), "\x7fELF of another machine")}, Config{}
+		"no program": {func(t *testing.T) (Request, Config) {
+			return Request{From: directory(t, t.TempDir(), "\x7fELF of another machine")}, Config{}
 		}, "kube-apiserver: --version: ", exitcode.Failed},
-		"http": {func(t *testing.T) (Order, Config) {
+		"http": {func(t *testing.T) (Request, Config) {
 			srv := httptest.NewServer(http.NotFoundHandler())
 			t.Cleanup(srv.Close)
-			return Order{Version: "v1.2.3", From: srv.URL}, Config{}
+			return Request{Version: "v1.2.3", From: srv.URL}, Config{}
 		}, "want an https address", exitcode.Usage},
-		"half a version": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "1.36", From: directory(t, t.TempDir(), good)}, Config{}
+		"half a version": {func(t *testing.T) (Request, Config) {
+			return Request{Version: "1.36", From: directory(t, t.TempDir(), good)}, Config{}
 		}, "want a full version, such as v1.36.3", exitcode.Usage},
-		"a path for a version": {func(t *testing.T) (Order, Config) {
-			return Order{Version: "v1.2.3/../../x", From: directory(t, t.TempDir(), good)}, Config{}
+		"a path for a version": {func(t *testing.T) (Request, Config) {
+			return Request{Version: "v1.2.3/../../x", From: directory(t, t.TempDir(), good)}, Config{}
 		}, "want a full version", exitcode.Usage},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -162,11 +162,11 @@ func TestOnlyOneGetAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ := newStore(t, Config{})
-	if _, err := s.Get(t.Context(), Order{From: from, To: to}); exitcode.Of(err) != exitcode.Refused {
+	if _, err := s.Get(t.Context(), Request{From: from, To: to}); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("beside another one: %v", err)
 	}
 	unlock()
-	if version, err := s.Get(t.Context(), Order{From: from, To: to}); err != nil || version != "v1.2.3" {
+	if version, err := s.Get(t.Context(), Request{From: from, To: to}); err != nil || version != "v1.2.3" {
 		t.Errorf("got %q, %v", version, err)
 	}
 	only(t, to)

@@ -93,10 +93,10 @@ func removeKubelet(dir string) {
 	}
 }
 
-// GetKubelet stores the kubelet of o.Version, unless the machine has it, and returns its path. o must be checked, and
-// o.To is ignored. The binary is verified as by Get. It does not change the choice.
-func (s *Store) GetKubelet(ctx context.Context, k Kubelets, o Order) (path string, err error) {
-	if path := k.Find(ctx, o.Version); path != "" {
+// GetKubelet stores the kubelet of req.Version, unless the machine has it, and returns its path. req must be checked, and
+// req.To is ignored. The binary is verified as by Get. It does not change the choice.
+func (s *Store) GetKubelet(ctx context.Context, k Kubelets, req Request) (path string, err error) {
+	if path := k.Find(ctx, req.Version); path != "" {
 		return path, nil
 	}
 	if err := os.MkdirAll(k.Dir, 0o755); err != nil {
@@ -107,22 +107,22 @@ func (s *Store) GetKubelet(ctx context.Context, k Kubelets, o Order) (path strin
 		return "", err
 	}
 	defer unlock()
-	o.To, path = filepath.Join(k.Dir, incoming), k.stored(o.Version)
-	removeKubelet(o.To) // a command may have been killed
-	if err := os.Mkdir(o.To, 0o755); err != nil {
+	req.To, path = filepath.Join(k.Dir, incoming), k.stored(req.Version)
+	removeKubelet(req.To) // a command may have been killed
+	if err := os.Mkdir(req.To, 0o755); err != nil {
 		return "", err
 	}
-	defer removeKubelet(o.To)
-	if o.Remote() {
-		err = s.Download(ctx, o, []string{kubelet})
+	defer removeKubelet(req.To)
+	if req.Remote() {
+		err = s.Download(ctx, req, []string{kubelet})
 	} else {
-		err = s.copyKubelet(o)
+		err = s.copyKubelet(req)
 	}
 	if err != nil {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a directory or a mirror; nothing was installed")
 	}
-	got := filepath.Join(o.To, kubelet)
-	if err := Component(kubelet).Check(ctx, got, o.Version); errors.Is(err, fs.ErrPermission) {
+	got := filepath.Join(req.To, kubelet)
+	if err := Component(kubelet).Check(ctx, got, req.Version); errors.Is(err, fs.ErrPermission) {
 		return "", fmt.Errorf("kubelet: %w: is the file system of %s mounted noexec?", err, k.Dir)
 	} else if err != nil {
 		return "", fmt.Errorf("kubelet: %w", err)
@@ -135,17 +135,17 @@ func (s *Store) GetKubelet(ctx context.Context, k Kubelets, o Order) (path strin
 }
 
 // copyKubelet takes it from a directory, an unpacked archive, or the copy of a mirror.
-func (s *Store) copyKubelet(o Order) error {
-	for _, below := range []string{"", "kubernetes/node/bin", "kubernetes/server/bin", filepath.Join(o.Version, "bin", runtime.GOOS, s.cfg.Arch)} {
-		from := filepath.Join(o.From, below, kubelet)
+func (s *Store) copyKubelet(req Request) error {
+	for _, below := range []string{"", "kubernetes/node/bin", "kubernetes/server/bin", filepath.Join(req.Version, "bin", runtime.GOOS, s.cfg.Arch)} {
+		from := filepath.Join(req.From, below, kubelet)
 		if _, err := os.Stat(from); err != nil {
 			continue
 		}
-		how, err := copyChecked(from, filepath.Join(o.To, kubelet))
+		how, err := copyChecked(from, filepath.Join(req.To, kubelet))
 		if err == nil {
 			s.out.Say("kubelet: copied from %s, %s", filepath.Dir(from), how)
 		}
 		return err
 	}
-	return fmt.Errorf("%s is not a directory with a kubelet; an archive must be unpacked first", Redacted(o.From))
+	return fmt.Errorf("%s is not a directory with a kubelet; an archive must be unpacked first", Redacted(req.From))
 }

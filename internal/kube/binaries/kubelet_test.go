@@ -24,7 +24,7 @@ func TestGetKubelet(t *testing.T) {
 	get := func(version, program, summed string) (string, error) {
 		srv := fileServer(t, map[string]http.HandlerFunc{address: text(program), address + ".sha512": text(sum512(summed))})
 		s, _ := newStore(t, Config{HTTP: srv.Client()})
-		return s.GetKubelet(t.Context(), k, Order{Version: version, From: srv.URL})
+		return s.GetKubelet(t.Context(), k, Request{Version: version, From: srv.URL})
 	}
 	for want, c := range map[string][3]string{
 		"the release says": {"v1.37.4", right, other},
@@ -64,7 +64,7 @@ func TestChooseKeepsTheKubeletBefore(t *testing.T) {
 	} {
 		from := t.TempDir()
 		write(t, filepath.Join(from, "kubernetes/node/bin/kubelet"), script("Kubernetes "+step.version), 0o755)
-		path, err := s.GetKubelet(t.Context(), k, Order{Version: step.version, From: from})
+		path, err := s.GetKubelet(t.Context(), k, Request{Version: step.version, From: from})
 		if err == nil {
 			err = k.Choose(path)
 		}

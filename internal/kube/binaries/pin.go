@@ -52,7 +52,7 @@ func (b Bin) Source(ctx context.Context, version string) string {
 // Take makes b.Dir link to the binaries of version in source, which Source has returned.
 func (b Bin) Take(ctx context.Context, version, source string) error {
 	if source != Kept(b.Dir, version) {
-		if _, err := New(Config{}).Get(ctx, Order{Version: version, From: source, To: Kept(b.Dir, version)}); err != nil {
+		if _, err := New(Config{}).Get(ctx, Request{Version: version, From: source, To: Kept(b.Dir, version)}); err != nil {
 			return err
 		}
 	}

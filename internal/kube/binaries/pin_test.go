@@ -43,10 +43,10 @@ func TestPinnedBinariesKeepTheirVersion(t *testing.T) {
 		only(t, Kept(b.Dir, current))
 		binaries(t, b.Packaged, newer)
 		s, _ := newStore(t, Config{})
-		if _, err := s.Get(t.Context(), Order{From: b.Packaged, To: b.Dir, ByVersion: true}); err != nil {
+		if _, err := s.Get(t.Context(), Request{From: b.Packaged, To: b.Dir, ByVersion: true}); err != nil {
 			t.Error(err)
 		}
-		if _, err := s.Get(t.Context(), Order{From: b.Packaged, To: Kept(b.Dir, current)}); err == nil || !strings.Contains(err.Error(), "has the running version") {
+		if _, err := s.Get(t.Context(), Request{From: b.Packaged, To: Kept(b.Dir, current)}); err == nil || !strings.Contains(err.Error(), "has the running version") {
 			t.Errorf("another version into the running one's directory: %v", err)
 		}
 		if f := Look(t.Context(), b.Dir); f.Version() != current {

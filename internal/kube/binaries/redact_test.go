@@ -36,7 +36,7 @@ func TestCredentialsAreNotPrinted(t *testing.T) {
 		"https://me:a@s3cret@HOST", "https://me:s3cret@HOST/missing",
 	} {
 		s, out := newStore(t, Config{HTTP: srv.Client()})
-		_, err := s.Get(t.Context(), Order{Version: "v1.2.3", From: strings.Replace(from, "HOST", host, 1), To: t.TempDir()})
+		_, err := s.Get(t.Context(), Request{Version: "v1.2.3", From: strings.Replace(from, "HOST", host, 1), To: t.TempDir()})
 		exitcode.Print(out, "hactl", err)
 		if said := out.String(); err == nil || strings.Contains(said, "s3cret") || !strings.Contains(said, host) {
 			t.Errorf("%s: %s", from, said)

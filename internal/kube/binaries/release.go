@@ -40,19 +40,19 @@ func secure(address string) bool {
 	return !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") || u.User == nil && !strings.Contains(u.Host, ":")
 }
 
-// Download puts the named binaries of a release into o.To, and verifies their checksums. o must be
+// Download puts the named binaries of a release into req.To, and verifies their checksums. req must be
 // remote, and checked. Unlike Get, it neither runs them nor cleans up after an error.
-func (s *Store) Download(ctx context.Context, o Order, names []string) error {
-	s.out.Say("downloading Kubernetes %s from %s: %s", o.Version, Redacted(o.From), strings.Join(names, ", "))
+func (s *Store) Download(ctx context.Context, req Request, names []string) error {
+	s.out.Say("downloading Kubernetes %s from %s: %s", req.Version, Redacted(req.From), strings.Join(names, ", "))
 	for i, name := range names {
-		address := strings.Join([]string{o.From, o.Version, "bin", runtime.GOOS, s.cfg.Arch, name}, "/")
+		address := strings.Join([]string{req.From, req.Version, "bin", runtime.GOOS, s.cfg.Arch, name}, "/")
 		task := s.out.Start()
 		what := fmt.Sprintf("%s (%d of %d)", name, i+1, len(names))
-		if err := s.fetchVerified(ctx, address, filepath.Join(o.To, name), func(n int64) {
+		if err := s.fetchVerified(ctx, address, filepath.Join(req.To, name), func(n int64) {
 			task.Update("%s: %d MB downloaded", what, n>>20)
 		}); err != nil {
 			task.Abort()
-			return fmt.Errorf("download %s %s: %w", name, o.Version, err)
+			return fmt.Errorf("download %s %s: %w", name, req.Version, err)
 		}
 		task.Done("%s: downloaded, checksum verified", what)
 	}

@@ -81,7 +81,7 @@ func TestDownload(t *testing.T) {
 			srv := fileServer(t, files)
 			s, out := newStore(t, Config{HTTP: srv.Client()})
 			dir := t.TempDir()
-			err := s.Download(t.Context(), Order{Version: "v0.1.2", From: srv.URL + "/base", To: dir}, []string{"first", "second"})
+			err := s.Download(t.Context(), Request{Version: "v0.1.2", From: srv.URL + "/base", To: dir}, []string{"first", "second"})
 			if c.want != "" {
 				if err == nil || !strings.Contains(err.Error(), c.want) {
 					t.Fatalf("got %v, want %q", err, c.want)
@@ -107,7 +107,7 @@ func TestDownloadStaysOnTLS(t *testing.T) {
 	srv := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusFound))
 	defer srv.Close()
 	s, _ := newStore(t, Config{HTTP: srv.Client()})
-	if _, err := s.Get(t.Context(), Order{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "which is not https") {
+	if _, err := s.Get(t.Context(), Request{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "which is not https") {
 		t.Errorf("redirected: %v", err)
 	}
 }
@@ -120,7 +120,7 @@ func TestDownloadEndsWithTheContext(t *testing.T) {
 	}))
 	defer srv.Close()
 	s, _ := newStore(t, Config{HTTP: srv.Client()})
-	if _, err := s.Get(ctx, Order{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); !errors.Is(err, context.Canceled) {
+	if _, err := s.Get(ctx, Request{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -36,7 +36,7 @@ func Open(l layout.Layout, getenv func(string) string) (Machine, error) {
 
 // Complete fills in the version and the directory that the user left out, and checks the order. On a
 // master or spare, the binaries go beside those in use instead of replacing them.
-func (m Machine) Complete(o binaries.Order) (_ binaries.Order, err error) {
+func (m Machine) Complete(o binaries.Request) (_ binaries.Request, err error) {
 	kube, l := m.Cluster.Kubernetes, m.layout
 	if o.Version == "" && (o.From == "" || o.Remote()) {
 		o.Version = kube.Version

@@ -41,7 +41,7 @@ func refuseOwnKubelet() error {
 // GetKubelet stores the kubelet of a checked order, unless the machine has it, and returns its path. A node keeps
 // its kubelet until Join is told the version, because it should be drained first. Any other machine chooses the new
 // one at once.
-func GetKubelet(ctx context.Context, l layout.Layout, store *binaries.Store, o binaries.Order) (path string, chosen bool, err error) {
+func GetKubelet(ctx context.Context, l layout.Layout, store *binaries.Store, o binaries.Request) (path string, chosen bool, err error) {
 	here, err := Here(l)
 	if err = cmp.Or(err, refuseOwnKubelet()); err != nil {
 		return "", false, err

@@ -29,7 +29,7 @@ func TestANodeChangesItsKubeletOnlyWhenItIsTold(t *testing.T) {
 	w.data[joining.KeyVersion] = "v1.37.5"
 	w.kubeletIn(filepath.Dir(l.Under(layout.PackagedKubelet)), "v1.37.3")
 	get := func(version string) error {
-		_, _, err := GetKubelet(t.Context(), l, binaries.New(binaries.Config{}), binaries.Order{Version: version, From: w.kubeletIn(t.TempDir(), version)})
+		_, _, err := GetKubelet(t.Context(), l, binaries.New(binaries.Config{}), binaries.Request{Version: version, From: w.kubeletIn(t.TempDir(), version)})
 		return err
 	}
 	join := func(version string, code int, runs string, restarts bool) {

@@ -32,7 +32,7 @@ func NewKubeStore(dir string, others Peers, progress io.Writer) KubeStore {
 func (l KubeStore) Keep(ctx context.Context, version, from string) (map[string]string, error) {
 	kept := binaries.Kept(l.Dir, version)
 	if from != kept {
-		if _, err := l.Store.Get(ctx, binaries.Order{From: from, To: kept}); err != nil {
+		if _, err := l.Store.Get(ctx, binaries.Request{From: from, To: kept}); err != nil {
 			return nil, err
 		}
 	}
@@ -71,7 +71,7 @@ func (l KubeStore) Gather(ctx context.Context, version string, sums map[string]s
 // take copies the binaries in a directory to their place, if they are complete, run, and have that
 // version.
 func (l KubeStore) take(ctx context.Context, from, version string) error {
-	_, err := l.Store.Get(ctx, binaries.Order{Version: version, From: from, To: binaries.Kept(l.Dir, version)})
+	_, err := l.Store.Get(ctx, binaries.Request{Version: version, From: from, To: binaries.Kept(l.Dir, version)})
 	return err
 }
 
