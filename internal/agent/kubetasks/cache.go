@@ -13,6 +13,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -33,8 +34,8 @@ const (
 	cacheEvery = 10 * time.Second
 	// cacheLag is how far a cache may be behind. etcd tells it the revision every five seconds.
 	cacheLag = 2 * time.Minute
-	// cachePath lists nothing, from the cache, and so returns the cache's revision. Leases are not audited.
-	cachePath = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0&fieldSelector=metadata.name%3Dhactl-probe"
+	// cacheQuery lists nothing, from the cache, and so returns the cache's revision. Leases are not audited.
+	cacheQuery = "resourceVersion=0&fieldSelector=metadata.name%3Dhactl-probe"
 )
 
 // cacheJudge compares the revisions of an API server's cache with etcd's.
@@ -107,15 +108,11 @@ func (c *CacheCheck) revisions(ctx context.Context) (cached, stored int64, err e
 	if err := c.connect(); err != nil {
 		return 0, 0, err
 	}
-	var list struct {
-		Metadata struct {
-			ResourceVersion string `json:"resourceVersion"`
-		} `json:"metadata"`
-	}
-	if err := c.api.Do(ctx, http.MethodGet, cachePath, nil, &list); err != nil {
+	var list metav1.List
+	if err := c.api.Do(ctx, http.MethodGet, apiclient.Leases.System().With(cacheQuery), nil, &list); err != nil {
 		return 0, 0, err
 	}
-	cached, unreadable := strconv.ParseInt(list.Metadata.ResourceVersion, 10, 64)
+	cached, unreadable := strconv.ParseInt(list.ResourceVersion, 10, 64)
 	resp, err := c.Member.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
 	if err := errors.Join(unreadable, err); err != nil {
 		return 0, 0, err
