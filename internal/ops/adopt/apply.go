@@ -24,6 +24,8 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -31,7 +33,7 @@ import (
 
 // Apply hands this master over to hactl in its turn, and returns when all masters have been. cfg.File is the
 // configuration from Plan.
-func Apply(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
+func Apply(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		prepare := []steps.Step{
 			{Name: stepCheck, Do: s.check},
@@ -70,7 +72,7 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if s.cfg.File == "" {
 		s.cfg.File = s.layout.ConfigFile()
 	}
-	given, err := bootstrap.LoadConfig(s.cfg.File, s.layout)
+	given, err := local.LoadConfig(s.cfg.File, s.layout)
 	if err != nil {
 		return "", err
 	}
@@ -246,14 +248,14 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 	if err := pod.withdraw(); err != nil {
 		return "", err
 	}
-	if !s.active(ctx, bootstrap.Socket) {
+	if !s.active(ctx, converge.Socket) {
 		err := s.until(ctx, func(ctx context.Context) error {
 			for listens(ctx, address) {
 				if !sleep.For(ctx, 20*time.Millisecond) {
 					return errors.New("the kubelet has yet to stop kube-apiserver")
 				}
 			}
-			return s.cfg.Host.Start(ctx, bootstrap.Socket)
+			return s.cfg.Host.Start(ctx, converge.Socket)
 		})
 		if err != nil {
 			return "", err

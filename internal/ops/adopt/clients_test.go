@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -77,7 +77,7 @@ func TestATurnLastsUntilTheAPIAnswersWhereItDid(t *testing.T) {
 // The next master's turn begins in the step "others".
 func TestClientsAreTriedBeforeTheNextTurn(t *testing.T) {
 	for _, at := range []stage{turning, adopted} {
-		cfg := bootstrap.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+		cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 		b := before{Master: "m1", Stage: at, Config: "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}"}
 		if err := b.write(cfg.Layout); err != nil {
 			t.Fatal(err)

@@ -14,14 +14,14 @@ import (
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/rotate"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Commit gives up the way back, for all masters, lets podmaster alone elect on this one, and returns when
 // the Secrets are encrypted.
-func Commit(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
+func Commit(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		switch {
 		case s.before == nil && exists(s.layout.Adopted()):

@@ -19,8 +19,9 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/jointoken"
+	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/rotate"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/pki"
@@ -184,10 +185,10 @@ func TestANewerEtcdEndsTheWayBack(t *testing.T) {
 }
 
 func TestMastersAndVersionsStayDuringAnAdoption(t *testing.T) {
-	cfg := bootstrap.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 	put(t, cfg.Layout.AdoptionFile(), "{}")
-	_, reset := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: cfg})
-	_, leave := bootstrap.Leave(t.Context(), cfg)
+	_, reset := retire.ResetMaster(t.Context(), cfg, false)
+	_, leave := retire.LeaveMaster(t.Context(), cfg)
 	for name, err := range map[string]error{"reset": reset, "leave": leave, "upgrade": control.Apply(t.Context(), control.Options{Layout: cfg.Layout})} {
 		if exitcode.Of(err) != exitcode.Refused {
 			t.Errorf("%s: %v", name, err)
@@ -212,9 +213,9 @@ func TestNoJoinTokenIsMadeBeforeTheCommit(t *testing.T) {
 }
 
 func TestResetSparesAMasterThatKubeadmHasBack(t *testing.T) {
-	cfg := bootstrap.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 	put(t, filepath.Join(manifestDir(cfg.Layout), "kube-apiserver.yaml"), "{}")
-	if _, err := bootstrap.Reset(t.Context(), bootstrap.ResetConfig{Config: cfg}); exitcode.Of(err) != exitcode.Refused {
+	if _, err := retire.ResetMaster(t.Context(), cfg, false); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
 	}
 }

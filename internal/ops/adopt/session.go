@@ -30,7 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
@@ -55,7 +55,7 @@ type Result struct {
 // session is one command on one master.
 type session struct {
 	*steps.Runner
-	cfg     bootstrap.Config
+	cfg     converge.Config
 	layout  layout.Layout
 	before  *before // nil: no adoption is under way here
 	cluster *config.Cluster
@@ -64,7 +64,7 @@ type session struct {
 }
 
 // run runs the steps that choose returns, while no other adoption command runs on this machine.
-func run(ctx context.Context, cfg bootstrap.Config, choose func(*session) ([]steps.Step, error)) (*Result, error) {
+func run(ctx context.Context, cfg converge.Config, choose func(*session) ([]steps.Step, error)) (*Result, error) {
 	s := &session{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg, layout: cfg.Layout}
 	s.cfg.Checks, s.cfg.Node, s.cfg.AllowEven, s.cfg.Journaled = nil, nil, true, nil // the plan has checked, and the kubelet stays kubeadm's
 	if err := os.MkdirAll(s.layout.Run(), 0o755); err != nil {
@@ -192,7 +192,7 @@ func (s *session) note(to stage) error {
 }
 
 // inner returns the configuration for bootstrap's steps, whose lines have their own clock and are indented.
-func (s *session) inner() bootstrap.Config {
+func (s *session) inner() converge.Config {
 	cfg := s.cfg
 	cfg.Name, cfg.Progress = s.self.Name, indented{cmp.Or(cfg.Progress, io.Discard)}
 	return cfg
@@ -295,7 +295,7 @@ func (s *session) startBridge(ctx context.Context) (string, error) {
 		c.APIServer.ExtraArgs["bind-address"] = "0.0.0.0" // both families; see diversions
 	}
 	maps.Copy(c.APIServer.ExtraArgs, s.cluster.APIServer.ExtraArgs)
-	p, err := bootstrap.Plan(&c, s.self.Name, s.layout, master.Binaries{Hactl: s.cfg.Hactl, Podmaster: s.cfg.Podmaster, KubeBin: c.Kubernetes.BinDir})
+	p, err := converge.Plan(&c, s.self.Name, s.layout, master.Binaries{Hactl: s.cfg.Hactl, Podmaster: s.cfg.Podmaster, KubeBin: c.Kubernetes.BinDir})
 	if err != nil {
 		return "", err
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/divert"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
-	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
@@ -34,7 +34,7 @@ import (
 
 // Undo gives this master back to kubeadm in its turn, from wherever Apply has come to, and returns when all
 // masters have been.
-func Undo(ctx context.Context, cfg bootstrap.Config) (*Result, error) {
+func Undo(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		begin := steps.Step{Name: "turn", Do: s.turnBack}
 		turn := []steps.Step{
@@ -171,7 +171,7 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 	if err := divert.Set(diverted); err != nil {
 		s.Say("requests to this master may fail while its API server starts: %v", err)
 	}
-	if err := units.StopInstalled(ctx, s.cfg.Host, bootstrap.Socket, master.Balancer); err != nil {
+	if err := units.StopInstalled(ctx, s.cfg.Host, converge.Socket, master.Balancer); err != nil {
 		return "", err
 	}
 	if err := s.before.restore(s.before.Pods[plan.APIServer].File); err != nil {
@@ -229,11 +229,11 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), bootstrap.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
+	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), converge.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
 		return "", err
 	}
 	now, _ := config.Load(s.layout) // nil if it cannot be read
-	if err := s.before.removeAdded(s.layout, slices.Concat(bootstrap.BackupDirs(s.layout, s.cluster), bootstrap.BackupDirs(s.layout, now))...); err != nil {
+	if err := s.before.removeAdded(s.layout, slices.Concat(converge.BackupDirs(s.layout, s.cluster), converge.BackupDirs(s.layout, now))...); err != nil {
 		return "", err
 	}
 	if err := s.reach(ctx, clean); err != nil {
