@@ -331,7 +331,9 @@ func (m *machine) supervise() {
 			if err != nil {
 				return
 			}
-			m.state.Store(string(text[:n]))
+			if _, state, ok := strings.Cut(string(text[:n]), "STATUS="); ok { // as systemd, it keeps the last one
+				m.state.Store(state)
+			}
 		}
 	}()
 }
