@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
@@ -47,7 +48,7 @@ func (d *dir) Put(ctx context.Context, name string, r io.ReaderAt, size int64) (
 		_ = f.Close()
 		_ = os.Remove(f.Name()) // no effect after the file was renamed
 	}()
-	if _, err := io.Copy(atomicfile.NewPacedWriter(f), &contextReader{ctx, io.NewSectionReader(r, 0, size)}); err != nil {
+	if _, err := io.Copy(atomicfile.NewPacedWriter(f), bounded.Reader(ctx, io.NewSectionReader(r, 0, size))); err != nil {
 		return d.explain(err)
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
@@ -144,17 +145,4 @@ func (d *dir) Delete(_ context.Context, name string) error {
 		return nil
 	}
 	return d.explain(err)
-}
-
-// contextReader reads until ctx ends.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (p *contextReader) Read(b []byte) (int, error) {
-	if err := context.Cause(p.ctx); err != nil {
-		return 0, err
-	}
-	return p.r.Read(b)
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/hactl/hactl/internal/base/bounded"
 )
 
 // upload sends each request with Content-MD5, without which a bucket with Object Lock refuses it.
@@ -34,7 +36,7 @@ func (b *bucket) upload(ctx context.Context, key string, r io.ReaderAt, size int
 			at := int64(i) * b.partSize
 			n := min(b.partSize, size-at)
 			sum := md5.New()
-			if _, err := io.Copy(sum, &contextReader{sending, io.NewSectionReader(r, at, n)}); err != nil {
+			if _, err := io.Copy(sum, bounded.Reader(sending, io.NewSectionReader(r, at, n))); err != nil {
 				return err
 			}
 			part, err := core.PutObjectPart(sending, b.name, key, id, i+1, io.NewSectionReader(r, at, n), n,

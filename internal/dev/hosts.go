@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
@@ -205,7 +206,7 @@ func renewCertificates(l layout.Layout, log *slog.Logger) {
 
 // Down stops every host. With purge it also deletes the directory.
 func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error {
-	if !exists(infoFile(dir)) {
+	if !ondisk.Exists(infoFile(dir)) {
 		_, err := Open(dir)
 		return err
 	}
@@ -241,7 +242,7 @@ func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error
 // DryDown reports what Down would do, and changes nothing.
 func DryDown(ctx context.Context, dir string, purge bool, progress io.Writer) error {
 	f, err := Open(dir)
-	if err != nil && (!purge || !exists(infoFile(dir))) {
+	if err != nil && (!purge || !ondisk.Exists(infoFile(dir))) {
 		return err
 	}
 	if f != nil {
@@ -267,7 +268,7 @@ func stopUnknown(ctx context.Context, dir string, progress io.Writer) error {
 	f := &Directory{Dir: dir}
 	var hosts []string
 	for _, e := range entries {
-		if e.IsDir() && exists(f.Layout(e.Name()).SupervisorSocket()) {
+		if e.IsDir() && ondisk.Exists(f.Layout(e.Name()).SupervisorSocket()) {
 			hosts = append(hosts, e.Name())
 		}
 	}
@@ -318,7 +319,7 @@ func (f *Directory) Start(ctx context.Context, host, hactl string) error {
 	if up {
 		return exitcode.Errorf(exitcode.Failed, "%s is running already", host).WithHint("%s", Command(f.Dir, "status"))
 	}
-	if l := f.Layout(host); !exists(l.UnitsFile()) {
+	if l := f.Layout(host); !ondisk.Exists(l.UnitsFile()) {
 		return exitcode.Errorf(exitcode.Failed, "%s has lost its files in %s", host, l.Root).WithHint("%s", Command(f.Dir, "up"))
 	}
 	if err := f.checkPorts([]string{host}); err != nil || f.DryRun {
@@ -332,7 +333,7 @@ func (f *Directory) Start(ctx context.Context, host, hactl string) error {
 func (f *Directory) Wake(ctx context.Context, hactl string, progress io.Writer) error {
 	stopped, err := f.which(ctx, f.Hosts(), false)
 	for _, host := range stopped {
-		if l := f.Layout(host); !exists(l.UnitsFile()) {
+		if l := f.Layout(host); !ondisk.Exists(l.UnitsFile()) {
 			fmt.Fprintf(progress, "%s: has lost its files in %s, and stays off until the next %s\n", host, l.Root, Command(f.Dir, "up"))
 			continue
 		}

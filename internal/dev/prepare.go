@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -116,7 +117,7 @@ func (f *Directory) writeCommon(cfg Config) error {
 			return err
 		}
 		// A host that has its files keeps its drop-in as the user left it, even if that is deleted.
-		if dropIn != nil && (cfg.DropIn != "" || !exists(l.ConfigFile())) {
+		if dropIn != nil && (cfg.DropIn != "" || !ondisk.Exists(l.ConfigFile())) {
 			if err := keep(filepath.Join(l.ConfigDropIns(), dropInFile), dropIn, 0o644); err != nil {
 				return err
 			}
@@ -288,7 +289,7 @@ func (f *Directory) forgetHalfFounding() error {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err != nil || in.Action != etcddata.Create || in.State != etcddata.Pending || len(in.Peers) == 1 || exists(l.EtcdData()) {
+		if err != nil || in.Action != etcddata.Create || in.State != etcddata.Pending || len(in.Peers) == 1 || ondisk.Exists(l.EtcdData()) {
 			return err
 		}
 		files = append(files, etcddata.IntentFile(l.State()))
@@ -318,7 +319,7 @@ func (f *Directory) prepareEndpoint(ctx context.Context, p master.Binaries) erro
 		return err
 	}
 	if to, err := os.Readlink(link); err != nil || to != ca {
-		if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ondisk.Remove(link); err != nil {
 			return err
 		}
 		if err := os.Symlink(ca, link); err != nil {

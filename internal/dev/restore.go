@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -93,7 +94,7 @@ func (f *Directory) takeBack() string {
 // neverRan reports whether no master has ever been an etcd member: there are no data to lose.
 func (f *Directory) neverRan() bool {
 	return !slices.ContainsFunc(f.MasterNames(), func(name string) bool {
-		return f.hasIntent(name) || exists(f.Layout(name).EtcdData())
+		return f.hasIntent(name) || ondisk.Exists(f.Layout(name).EtcdData())
 	})
 }
 

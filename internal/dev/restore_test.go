@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -71,14 +72,14 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "new")
 	for _, backup := range []string{"b1", "b2"} {
-		if err := up(dir, backup, nothing); !errors.Is(err, cut) || exists(dir) {
-			t.Errorf("%s: %v; the folder exists: %v", backup, err, exists(dir))
+		if err := up(dir, backup, nothing); !errors.Is(err, cut) || ondisk.Exists(dir) {
+			t.Errorf("%s: %v; the folder exists: %v", backup, err, ondisk.Exists(dir))
 		}
 	}
 
 	found := t.TempDir()
-	if err := up(found, "b1", nothing); !errors.Is(err, cut) || !exists(found) {
-		t.Errorf("into an empty folder: %v; the folder exists: %v", err, exists(found))
+	if err := up(found, "b1", nothing); !errors.Is(err, cut) || !ondisk.Exists(found) {
+		t.Errorf("into an empty folder: %v; the folder exists: %v", err, ondisk.Exists(found))
 	}
 	var coded *exitcode.Error
 	if err := up(found, "b2", nothing); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "down --purge") {
@@ -87,8 +88,8 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 
 	if err := up(dir, "b1", func(member etcdconf.Config) error {
 		return etcddata.WriteIntent(member.StateDir, member.DataDir, etcddata.NewIntent("dev", "m1", []etcddata.Peer{{Name: "m1", URL: member.PeerURL}}))
-	}); !errors.Is(err, cut) || !exists(dir) {
-		t.Errorf("with a master that is a member: %v; the folder exists: %v", err, exists(dir))
+	}); !errors.Is(err, cut) || !ondisk.Exists(dir) {
+		t.Errorf("with a master that is a member: %v; the folder exists: %v", err, ondisk.Exists(dir))
 	}
 	if err := up(dir, "b2", nothing); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "hactl restore --root") {
 		t.Errorf("another backup after that: %v, want a hint to restore that cluster", err)

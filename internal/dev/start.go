@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
@@ -115,7 +116,7 @@ func (f *Directory) bootstrapConfig(name string, cfg Config) converge.Config {
 // boot starts a host's supervisor with all of its units. The endpoint's balancer first waits for
 // the CA, which a new cluster has yet to create.
 func (f *Directory) boot(ctx context.Context, host string, cfg Config) error {
-	for host == EndpointHost && !exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
+	for host == EndpointHost && !ondisk.Exists(filepath.Join(f.Layout(host).PKI(), "ca.crt")) {
 		if !sleep.For(ctx, 100*time.Millisecond) {
 			return context.Cause(ctx)
 		}

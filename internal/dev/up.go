@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -47,9 +49,7 @@ type Config struct {
 // everything serves, and returns the last report. If it fails or ctx ends, it stops what it has
 // started.
 func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err error) {
-	if cfg.Progress == nil {
-		cfg.Progress = io.Discard
-	}
+	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
 	cfg.Progress = &lockedWriter{w: cfg.Progress}
 	cfg.Timeout = max(cfg.Timeout, 0)
 	if err := cfg.Programs.Find(ctx); err != nil {
@@ -190,7 +190,7 @@ func (cfg Config) wanted() (want Info, isNew bool, err error) {
 		}
 	}
 	want = Info{Format: format, Kube: cfg.Programs.KubeVersion, Masters: cfg.Masters, Network: cfg.Network, FrontDoor: cfg.FrontDoor, Restored: cfg.Restore.info()}
-	if exists(infoFile(cfg.Dir)) {
+	if ondisk.Exists(infoFile(cfg.Dir)) {
 		return want, false, nil
 	}
 	f := &Directory{Dir: cfg.Dir, Info: want.withDefaults()}
@@ -211,7 +211,7 @@ func openSame(cfg Config, want Info) (*Directory, error) {
 
 // openOrCreate returns the directory, locked.
 func openOrCreate(cfg Config) (_ *Directory, _ func(), err error) {
-	created := !exists(cfg.Dir)
+	created := !ondisk.Exists(cfg.Dir)
 	want, isNew, err := cfg.wanted()
 	if err != nil {
 		return nil, nil, err
@@ -233,7 +233,7 @@ func openOrCreate(cfg Config) (_ *Directory, _ func(), err error) {
 			unlock()
 		}
 	}()
-	if isNew && !exists(infoFile(cfg.Dir)) { // no other command was faster
+	if isNew && !ondisk.Exists(infoFile(cfg.Dir)) { // no other command was faster
 		f := &Directory{Dir: cfg.Dir, Info: want, created: created}
 		return f, unlock, f.save()
 	}
@@ -247,15 +247,9 @@ func openOrCreate(cfg Config) (_ *Directory, _ func(), err error) {
 
 // withDefaults sets the defaults for a new directory.
 func (i Info) withDefaults() Info {
-	if i.Masters == 0 {
-		i.Masters = 3
-	}
-	if i.Network == "" {
-		i.Network = "127.0.1.0"
-	}
-	if i.FrontDoor == "" {
-		i.FrontDoor = "127.0.0.1:6443"
-	}
+	i.Masters = cmp.Or(i.Masters, 3)
+	i.Network = cmp.Or(i.Network, "127.0.1.0")
+	i.FrontDoor = cmp.Or(i.FrontDoor, "127.0.0.1:6443")
 	return i
 }
 
@@ -372,9 +366,4 @@ func (f *Directory) startStopped(ctx context.Context, undo *started, progress io
 		}
 	}
 	return nil
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

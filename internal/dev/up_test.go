@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/master"
 )
 
@@ -36,7 +37,7 @@ func TestARefusedUpDoesNotBlockOtherCommands(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), ln.Addr().String()+" is taken by process") {
 		t.Fatalf("err = %v, want one that names the port", err)
 	}
-	if exists(dir) {
+	if ondisk.Exists(dir) {
 		t.Errorf("the refused up made %s", dir)
 	}
 }

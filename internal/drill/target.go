@@ -273,13 +273,9 @@ func (t *Target) Run(ctx context.Context) error {
 
 // read returns the request whose failure has not ended; nil: there is none.
 func (t *Target) read() (*Request, error) {
-	text, err := os.ReadFile(t.File)
+	o, err := jsonfile.Read[Request](t.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	}
-	var o Request
-	if err == nil {
-		err = json.Unmarshal(text, &o)
 	}
 	return &o, err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -42,9 +43,9 @@ func withOwnFiles(l, machine layout.Layout, argv []string) []string {
 			own, other, ending = key, cert, ".key"
 		}
 		placeholder := value(other)
-		if here := machine.Under(strings.TrimPrefix(placeholder, l.Root)); exists(here) {
+		if here := machine.Under(strings.TrimPrefix(placeholder, l.Root)); ondisk.Exists(here) {
 			set(other, here)
-		} else if exists(value(own)) {
+		} else if ondisk.Exists(value(own)) {
 			set(own, strings.TrimSuffix(placeholder, filepath.Ext(placeholder))+ending)
 		}
 	}
@@ -74,7 +75,7 @@ func toCome(l, machine layout.Layout, file string) bool {
 	name, below := strings.CutPrefix(file, machine.PKI()+"/")
 	if !below {
 		inside := strings.HasPrefix(file, machine.Kubernetes()+"/")
-		return inside && exists(l.Under(strings.TrimPrefix(file, machine.Root))) // WriteFiles creates it
+		return inside && ondisk.Exists(l.Under(strings.TrimPrefix(file, machine.Root))) // WriteFiles creates it
 	}
 	if name == pki.SignerFile || slices.Contains(pki.SharedFiles(), name) {
 		return true
@@ -83,9 +84,4 @@ func toCome(l, machine layout.Layout, file string) bool {
 		leaf, key := strings.CutSuffix(s.Path, ".key")
 		return key && filepath.Base(leaf) != "sa" && (file == s.Path || file == leaf+".crt")
 	})
-}
-
-func exists(file string) bool {
-	_, err := os.Stat(file)
-	return err == nil
 }

@@ -41,7 +41,7 @@ func (h host) ownFile(name string) string {
 
 // usersOwn reports whether extraArgs replaces a file of WriteFiles by one that exists at its very path.
 func (h host) usersOwn(name string) bool {
-	return sameFile(h.cluster.APIServer.ExtraArgs[flagOf[name]], h.ownFile(name)) && exists(h.ownFile(name))
+	return sameFile(h.cluster.APIServer.ExtraArgs[flagOf[name]], h.ownFile(name)) && ondisk.Exists(h.ownFile(name))
 }
 
 // sameFile reports whether a value from the configuration names path, directly or through links.
@@ -104,7 +104,7 @@ func (w written) write(l layout.Layout, path string, data []byte) (changed bool,
 func OwnFiles(l layout.Layout) (paths []string) {
 	w := readWritten(l)
 	for _, name := range []string{authenticationName, auditPolicyName, abacName, egressName, otherName + authenticationName, otherName + auditPolicyName, otherName + abacName, otherName + egressName} {
-		if path := filepath.Join(l.Kubernetes(), name); w.has(path) || !exists(path) {
+		if path := filepath.Join(l.Kubernetes(), name); w.has(path) || !ondisk.Exists(path) {
 			paths = append(paths, path)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/listen"
@@ -40,7 +41,7 @@ type Balancer struct {
 	names    map[string]*name // by host name
 	returned time.Time        // when a backend last returned; rebalancing follows
 	patient  time.Time        // until then no backend is judged early; see hang.go
-	strain   pool.Overload    // see overload.go
+	overload pool.Overload    // see overload.go
 	hurried  time.Time        // when lost packets last began to start the samplers; see network.go
 	called   time.Time        // when it last made a distress call
 	serving  bool             // at least one backend is usable
@@ -162,14 +163,12 @@ const maxReadyDelay = 10 * time.Second
 // waited for a restart finds a balancer without any. It does so after most at the latest, but
 // not if the balancer is told to stop first.
 func (b *Balancer) announce(ctx, life context.Context, most time.Duration) {
-	timer := time.NewTimer(most)
-	defer timer.Stop()
 	b.mu.Lock()
 	b.noteProbed() // there may be no backends
 	b.mu.Unlock()
 	select {
 	case <-b.allProbed:
-	case <-timer.C:
+	case <-time.After(most):
 	case <-ctx.Done():
 		return
 	case <-life.Done():
@@ -181,10 +180,7 @@ func (b *Balancer) announce(ctx, life context.Context, most time.Duration) {
 // Reload makes the balancer read the source's list again and look up host names now. It does
 // not wait.
 func (b *Balancer) Reload() {
-	select {
-	case b.reload <- struct{}{}:
-	default:
-	}
+	latest.Wake(b.reload)
 }
 
 // Ready returns nil if at least one backend is ready.
@@ -194,11 +190,8 @@ func (b *Balancer) Ready() error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := time.Now()
-	for _, m := range b.members {
-		if m.usable(now) {
-			return nil
-		}
+	if b.anyUsable(time.Now()) {
+		return nil
 	}
 	if n := len(b.unresolved()); n > 0 {
 		return fmt.Errorf("none of %d backends is ready, %d in the list cannot be looked up", len(b.members), n)
@@ -218,14 +211,7 @@ func (b *Balancer) Alive() error {
 // woken up since the last ping, and the control loop is alive.
 func (b *Balancer) pingWatchdog(ctx context.Context) error {
 	last := make([]uint64, len(b.engine.Beats()))
-	tick := time.NewTicker(max(b.cfg.Watchdog/3, time.Millisecond))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range sleep.Ticks(ctx, max(b.cfg.Watchdog/3, time.Millisecond)) {
 		if b.handedOver.Load() {
 			return nil
 		}
@@ -239,6 +225,7 @@ func (b *Balancer) pingWatchdog(ctx context.Context) error {
 			b.cfg.Notify("WATCHDOG=1")
 		}
 	}
+	return nil
 }
 
 // detach returns a file descriptor of f's socket, and closes f.

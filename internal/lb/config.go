@@ -55,7 +55,7 @@ type Config struct {
 	Algorithm pool.Algorithm // default least-conn
 	Zone      string         // the own zone, for local-first
 	// Generation returns the only generation of the cluster to serve, as the backends' certificates
-	// name it. It is called each second. Nil, or without known: see pool.Allegiance.
+	// name it. It is called each second. Nil, or without known: see pool.GenerationChoice.
 	Generation func() (id string, known bool)
 	// Master says that the backend called Name runs on this machine. If the balancer reaches no other
 	// one, it tells the balancers that follow it; see distress.go.

@@ -73,7 +73,7 @@ func (b *Balancer) observe(m *member, r probe.Result, now time.Time) {
 		b.callIfCutOff(r.Took, now)
 	}
 	b.learn(m, r, now)
-	b.noteStrain(m, r, now)
+	b.noteOverload(m, r, now)
 	b.count(m, r, now)
 	b.noteLoss(m, r, now)
 }
@@ -140,7 +140,7 @@ func (b *Balancer) noteProbed() {
 // shift load to the others, and then close their connections.
 func (b *Balancer) returns(m *member, from pool.State, restarted bool, now time.Time) {
 	m.distrustedAt, m.distrustedUntil = time.Time{}, time.Time{} // it is probably another process now
-	if from == pool.Starting && now.Sub(b.started) < 5*time.Second || from != pool.Starting && !restarted && b.strain.Overloaded(now) {
+	if from == pool.Starting && now.Sub(b.started) < 5*time.Second || from != pool.Starting && !restarted && b.overload.Overloaded(now) {
 		return
 	}
 	m.returned, b.returned = now, now

@@ -26,23 +26,23 @@ const longOutage = 3 * time.Second
 // leaves no good answer that could be a sign of it, and the backends recover from it one after the other.
 func (b *Balancer) noteOutage(now time.Time) {
 	if b.serving && !b.turned.IsZero() && now.Sub(b.turned) >= longOutage {
-		b.strain.Assume(now)
+		b.overload.Assume(now)
 	}
 	b.turned = now
 }
 
-// noteStrain looks for signs of overload in a result that has not been counted yet: a good answer
+// noteOverload looks for signs of overload in a result that has not been counted yet: a good answer
 // that was slow, or that follows bad ones of the same process.
-func (b *Balancer) noteStrain(m *member, r probe.Result, now time.Time) {
+func (b *Balancer) noteOverload(m *member, r probe.Result, now time.Time) {
 	if r.Answer != pool.OK {
 		return
 	}
 	switch {
 	case m.gone:
 	case m.wasCut:
-		b.strain.Assume(now)
+		b.overload.Assume(now)
 	case m.failures > 0, r.Took > b.cfg.Check.Timeout/4 && !r.Lost:
-		b.strain.Sign(now)
+		b.overload.Sign(now)
 	}
 	m.wasCut = false
 }
@@ -54,12 +54,12 @@ func (b *Balancer) spares(m *member, now time.Time) bool {
 		most = sparedStuck
 	}
 	hung := min(now.Sub(m.hangsSince()), now.Sub(b.turned)) // while there was an alternative
-	return b.strain.Overloaded(now) && b.reaches(m, now) && hung < most
+	return b.overload.Overloaded(now) && b.reaches(m, now) && hung < most
 }
 
 // mayBeQuiet returns how long a backend that answers no new connection may send nothing on the old ones.
 func (b *Balancer) mayBeQuiet(now time.Time) time.Duration {
-	if b.strain.Overloaded(now) {
+	if b.overload.Overloaded(now) {
 		return sparedSilent
 	}
 	return b.cfg.Check.Timeout / 2
@@ -68,7 +68,7 @@ func (b *Balancer) mayBeQuiet(now time.Time) time.Duration {
 // noteCut records that m's connections were reset because it seemed to hang.
 func (b *Balancer) noteCut(m *member, now time.Time) {
 	if m.wasCut = b.reaches(m, now); m.wasCut {
-		b.strain.Assume(now)
+		b.overload.Assume(now)
 	}
 }
 

@@ -130,7 +130,7 @@ func (b *Balancer) Status() Status {
 	}
 	s.ListErr, s.Unresolved = b.listErr, b.unresolved()
 	now := time.Now()
-	s.Overloaded = b.strain.Overloaded(now)
+	s.Overloaded = b.overload.Overloaded(now)
 	for _, m := range b.members {
 		s.Backends = append(s.Backends, m.status(now))
 	}

@@ -67,7 +67,7 @@ func (b *Balancer) ownMember() *member {
 // noteHome updates b.home. Under overload there is none: it would have more than its share. The caller holds mu.
 func (b *Balancer) noteHome(now time.Time) {
 	var home *dataplane.Target
-	if m := b.ownMember(); m != nil && m.usable(now) && !b.strain.Overloaded(now) {
+	if m := b.ownMember(); m != nil && m.usable(now) && !b.overload.Overloaded(now) {
 		home = m.target
 	}
 	b.home.Store(home)

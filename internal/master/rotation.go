@@ -30,7 +30,7 @@ func EncryptionFiles(text []byte) rotation.Files {
 }
 
 // BeginPKI returns the first order for a rotation of files in the directory of keys.
-func BeginPKI(s pki.Stages) rotation.Order {
+func BeginPKI(s pki.Stages) rotation.Spec {
 	files := func(in map[string][]byte) rotation.Files {
 		out := rotation.Files{}
 		for name, data := range in {
@@ -43,7 +43,7 @@ func BeginPKI(s pki.Stages) rotation.Order {
 
 // Install updates this machine's shared files as the order says, and returns those that it wrote.
 // It returns rotation.ErrEdited if a file was changed by hand.
-func Install(l layout.Layout, o rotation.Order) (wrote []string, err error) {
+func Install(l layout.Layout, o rotation.Spec) (wrote []string, err error) {
 	for name := range o.Files {
 		if !slices.Contains(secretFiles(), name) {
 			return nil, fmt.Errorf("%.100q is not a file that all masters share", name)

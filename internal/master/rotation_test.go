@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
-func change(t *testing.T, now []byte) rotation.Order {
+func change(t *testing.T, now []byte) rotation.Spec {
 	t.Helper()
 	known, used, alone, err := kube.ChangeEncryption(now, "")
 	if err != nil {

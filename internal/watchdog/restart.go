@@ -26,7 +26,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 	now := time.Now()
 	w.mu.Lock()
 	if err != nil {
-		w.busy, t.askAgain = "", now.Add(askPause)
+		w.busy, t.retryAt = "", now.Add(askPause)
 		w.announce(t, Action{Hold, Refused, err.Error()}, now)
 		w.mu.Unlock()
 		return

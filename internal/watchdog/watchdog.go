@@ -133,7 +133,7 @@ type target struct {
 	lastErr   string    // of the last probe that failed
 	cause     string    // the error that explains the present action; empty: none
 	restarted time.Time // end of the last restart; earlier observations do not count
-	askAgain  time.Time // after a refused permit: do not ask again before this
+	retryAt   time.Time // after a refused permit: do not ask again before this
 }
 
 // New returns all errors in cfg at once. It starts nothing.
@@ -434,7 +434,7 @@ func (w *Watchdog) judge(t *target, began time.Time, o Observation, blind error)
 	w.metrics.failures.WithLabelValues(t.Unit).Set(float64(max(t.history.Fails, t.history.Stops)))
 	a := w.decide(w.cfg.Policy, t.history, o.At)
 	switch {
-	case a.Kind == Restart && o.At.Before(t.askAgain):
+	case a.Kind == Restart && o.At.Before(t.retryAt):
 		return false // the permit was just refused
 	case a.Kind == Restart && w.busy != "":
 		w.announce(t, Action{Hold, Busy, w.busy}, o.At)

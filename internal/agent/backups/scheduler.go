@@ -198,9 +198,5 @@ func (b *Scheduler) args(command string, more ...string) []string {
 }
 
 func (b *Scheduler) recordResult(action string, began time.Time, err error) {
-	e := event.Event{Source: sourceBackup, Unit: "backup", Action: action, Reason: "due", Result: "ok", Took: time.Since(began).Seconds()}
-	if err != nil {
-		e.Result = err.Error()
-	}
-	b.Record(e)
+	b.Record(event.Event{Source: sourceBackup, Unit: "backup", Action: action, Reason: "due", Result: event.ResultOf(err), Took: time.Since(began).Seconds()})
 }

@@ -99,8 +99,8 @@ func (c *Certificates) Check(context.Context) error {
 		return nil
 	}
 	text := "certificates that are due cannot be issued: " + c.err.Error()
-	if coded := (*exitcode.Error)(nil); errors.As(c.err, &coded) && coded.Hint != "" {
-		text += "; " + coded.Hint // whoever reads it cannot ask for more
+	if hint := exitcode.HintOf(c.err); hint != "" {
+		text += "; " + hint // whoever reads it cannot ask for more
 	}
 	return errors.New(text)
 }

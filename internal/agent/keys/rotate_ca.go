@@ -20,7 +20,7 @@ var errRestartAgent = errors.New("hactl-agent starts again")
 
 // applyEtcdCA returns an error while a process of this master uses older CAs of etcd than the file
 // has, or a certificate of the old CA.
-func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Order) error {
+func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Spec) error {
 	const file = "etcd/ca.crt"
 	if err := r.renewCertificates(ctx); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (r *Rotations) checkStartedAfter(file string) error {
 
 // applyFrontProxyCA is applyEtcdCA for the CA that authenticates our API servers to extension API
 // servers.
-func (r *Rotations) applyFrontProxyCA(ctx context.Context, _ rotation.Order) error {
+func (r *Rotations) applyFrontProxyCA(ctx context.Context, _ rotation.Spec) error {
 	const file = "front-proxy-ca.crt"
 	if err := r.renewCertificates(ctx); err != nil {
 		return err

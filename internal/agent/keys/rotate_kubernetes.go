@@ -21,7 +21,7 @@ import (
 // applyKubernetesCA returns an error while a process of this master uses other Kubernetes CAs than
 // its files have. It also makes the CAs for pods and nodes be published: the controller manager
 // publishes the former when it starts, and this agent the latter.
-func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Order) error {
+func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Spec) error {
 	const file = "ca.crt"
 	if o.Stage == rotation.Serve {
 		r.Certificates.issueWith(r.Certificates.show)

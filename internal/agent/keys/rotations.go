@@ -40,7 +40,7 @@ type Rotations struct {
 	Manager      units.Manager
 	IsSpare      bool // a spare has no API server
 	Etcd         *clientv3.Client
-	Key          []byte // the gossip key, which protects the orders in etcd
+	Key          []byte // the gossip key, which protects the specs in etcd
 	Certificates *Certificates
 	Probes       *probe.Probes
 	Safety       *restart.Probes             // decides whether the cluster can do without a unit
@@ -63,7 +63,7 @@ func (r *Rotations) Parts() []supervise.Part {
 	}
 }
 
-func (r *Rotations) part(what string, apply func(context.Context, rotation.Order) error) supervise.Part {
+func (r *Rotations) part(what string, apply func(context.Context, rotation.Spec) error) supervise.Part {
 	return supervise.Part{Name: "rotate-" + what, Run: func(ctx context.Context) error {
 		store, err := rotation.NewStore(r.Etcd, r.Key, r.Cluster.Name, what)
 		if err != nil {
@@ -71,7 +71,7 @@ func (r *Rotations) part(what string, apply func(context.Context, rotation.Order
 		}
 		ctx, end := context.WithCancelCause(ctx)
 		defer end(nil)
-		store.Follow(ctx, r.Self.Name, func(ctx context.Context, o rotation.Order) error {
+		store.Follow(ctx, r.Self.Name, func(ctx context.Context, o rotation.Spec) error {
 			r.orders.add(what, o)
 			err := r.install(ctx, what, o)
 			if err == nil {
@@ -92,8 +92,8 @@ func (r *Rotations) Notices() []status.WatchNotice {
 	return r.orders.unfinished(r.Self.Name, time.Now())
 }
 
-// install updates the shared files according to the order.
-func (r *Rotations) install(ctx context.Context, what string, o rotation.Order) error {
+// install updates the shared files according to the spec.
+func (r *Rotations) install(ctx context.Context, what string, o rotation.Spec) error {
 	if what == master.KubernetesRotation {
 		if err := r.checkSigner(ctx); err != nil {
 			return err
@@ -109,8 +109,8 @@ func (r *Rotations) install(ctx context.Context, what string, o rotation.Order) 
 }
 
 // applyEncryption returns an error while this master's API server does not encrypt Secrets with
-// the order's key.
-func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Order) error {
+// the spec's key.
+func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Spec) error {
 	if r.IsSpare {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Order) error
 
 // applyTokens returns an error while a process uses other keys for service accounts' tokens than
 // the files have. The controller manager signs the tokens that are stored in Secrets.
-func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Order) error {
+func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Spec) error {
 	if err := r.restartOutdated(ctx, []string{"sa.key", "sa.pub"}, master.APIServer); err != nil {
 		return err
 	}
@@ -137,17 +137,17 @@ func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Order) error {
 // accounts' key takes a day anyway.
 const forgotten = 26 * time.Hour
 
-// orders are the last orders, by what they rotate.
+// orders are the last specs, by what they rotate.
 type orders struct {
 	mu   sync.Mutex
-	last map[string]rotation.Order
+	last map[string]rotation.Spec
 }
 
-func (l *orders) add(what string, o rotation.Order) {
+func (l *orders) add(what string, o rotation.Spec) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last == nil {
-		l.last = map[string]rotation.Order{}
+		l.last = map[string]rotation.Spec{}
 	}
 	l.last[what] = o
 }

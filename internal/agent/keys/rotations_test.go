@@ -13,20 +13,20 @@ func TestUnfinishedRotations(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
 		name string
-		rotation.Order
+		rotation.Spec
 		told int
 	}{
-		{"begun yesterday", rotation.Order{Stage: rotation.Issue, By: "m1", At: now.Add(-25 * time.Hour)}, 0},
-		{"begun two days ago", rotation.Order{Stage: rotation.Issue, By: "m1", At: now.Add(-48 * time.Hour)}, 1},
-		{"pausing for two days", rotation.Order{Stage: rotation.Trust, By: "m1", At: now.Add(-48 * time.Hour), Pause: 48 * time.Hour}, 0},
-		{"on another master", rotation.Order{Stage: rotation.Issue, By: "m2", At: now.Add(-48 * time.Hour)}, 0},
-		{"done", rotation.Order{Stage: rotation.Done, By: "m1", At: now.Add(-48 * time.Hour)}, 0},
+		{"begun yesterday", rotation.Spec{Stage: rotation.Issue, By: "m1", At: now.Add(-25 * time.Hour)}, 0},
+		{"begun two days ago", rotation.Spec{Stage: rotation.Issue, By: "m1", At: now.Add(-48 * time.Hour)}, 1},
+		{"pausing for two days", rotation.Spec{Stage: rotation.Trust, By: "m1", At: now.Add(-48 * time.Hour), Pause: 48 * time.Hour}, 0},
+		{"on another master", rotation.Spec{Stage: rotation.Issue, By: "m2", At: now.Add(-48 * time.Hour)}, 0},
+		{"done", rotation.Spec{Stage: rotation.Done, By: "m1", At: now.Add(-48 * time.Hour)}, 0},
 	} {
 		var l orders
 		if got := l.unfinished("m1", now); len(got) != 0 {
 			t.Errorf("%s: before there was one: %v", c.name, got)
 		}
-		l.add("secrets", c.Order)
+		l.add("secrets", c.Spec)
 		if got := l.unfinished("m1", now); len(got) != c.told {
 			t.Errorf("%s: %v", c.name, got)
 		}

@@ -2,13 +2,11 @@ package logship
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/jsonfile"
@@ -85,15 +83,11 @@ func (s *Shipper) round(ctx context.Context, at map[string]string) (behind bool,
 
 // load returns the saved positions, by source.
 func (s *Shipper) load() map[string]string {
-	var at map[string]string
-	text, err := os.ReadFile(s.Positions)
-	if err == nil {
-		err = json.Unmarshal(text, &at)
-	}
+	at, err := jsonfile.Read[map[string]string](s.Positions)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.Logger.Warn("the positions in the logs are lost; recent lines are sent again", "err", err)
 	}
-	if err != nil || at == nil {
+	if at == nil {
 		return map[string]string{}
 	}
 	return at

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
-	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -129,7 +128,7 @@ func (o *Outsider) stopRunning(ctx context.Context, known collect.Outside) {
 		}
 	}
 	// Save first: units that are stopped must be started again, whatever happens.
-	if text, err := json.Marshal(known); err != nil || atomicfile.Write(collect.OutsideFile(o.Layout), text, 0o600) != nil {
+	if jsonfile.Compact.Write(collect.OutsideFile(o.Layout), known) != nil {
 		return
 	}
 	for _, unit := range running {

@@ -59,15 +59,11 @@ func held(a watchdog.Action) bool {
 // decided turns a watchdog decision into an event.
 func decided(d watchdog.Decision) event.Event {
 	e := event.Event{
-		Time: d.At, Source: sourceWatchdog, Unit: d.Unit, Action: string(d.Action.Kind), Reason: string(d.Action.Reason), Detail: d.Action.Detail,
+		Time: d.At, Source: sourceWatchdog, Unit: cmp.Or(d.Unit, "*"), Action: string(d.Action.Kind), Reason: string(d.Action.Reason), Detail: d.Action.Detail,
 	}
-	e.Unit = cmp.Or(e.Unit, "*")
 	switch {
 	case d.Done:
-		e.Took, e.Result = d.Took.Seconds(), "ok"
-		if d.Error != "" {
-			e.Result = d.Error
-		}
+		e.Took, e.Result = d.Took.Seconds(), cmp.Or(d.Error, "ok")
 	case d.Action.Kind == watchdog.Restart:
 		e.Result = "begun"
 		fallthrough

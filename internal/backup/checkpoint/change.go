@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -39,9 +38,8 @@ func changeFile(l layout.Layout) string { return filepath.Join(l.State(), layout
 
 // Pending returns the unfinished change; false: there is none.
 func Pending(l layout.Layout) (Change, bool) {
-	var c Change
-	text, err := os.ReadFile(changeFile(l))
-	return c, err == nil && json.Unmarshal(text, &c) == nil
+	c, err := jsonfile.Read[Change](changeFile(l))
+	return c, err == nil
 }
 
 // Begin copies the files that belong to the etcd cluster current, in which this machine is (empty:

@@ -1,7 +1,10 @@
 // Package bounded calls functions that may hang, such as those that use a file system of another machine.
 package bounded
 
-import "context"
+import (
+	"context"
+	"io"
+)
 
 // Call calls f, and stops waiting for it when ctx ends. f then goes on in the background, and its result is
 // dropped.
@@ -22,4 +25,19 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 		var none T
 		return none, context.Cause(ctx)
 	}
+}
+
+// Reader returns a reader that fails with ctx's cause once ctx has ended. It does not interrupt a read.
+func Reader(ctx context.Context, r io.Reader) io.Reader { return reader{ctx, r} }
+
+type reader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (r reader) Read(p []byte) (int, error) {
+	if err := context.Cause(r.ctx); err != nil {
+		return 0, err
+	}
+	return r.r.Read(p)
 }

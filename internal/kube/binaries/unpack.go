@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
 )
@@ -109,7 +110,7 @@ func extract(ctx context.Context, in *bufio.Reader, dir string) (err error) {
 			return fmt.Errorf("it is not a .tar.gz: %w", err)
 		}
 	}
-	plain = cancelable{ctx, plain}
+	plain = bounded.Reader(ctx, plain)
 	missing := Names()
 	for files := tar.NewReader(plain); ; {
 		file, err := files.Next()
@@ -160,17 +161,4 @@ func extractFile(path string, from io.Reader, size int64) error {
 	}
 	_, err = io.Copy(atomicfile.NewPacedWriter(f), content)
 	return errors.Join(err, f.Close())
-}
-
-// cancelable is a reader that fails once its context has ended.
-type cancelable struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (c cancelable) Read(p []byte) (int, error) {
-	if c.ctx.Err() != nil {
-		return 0, context.Cause(c.ctx)
-	}
-	return c.r.Read(p)
 }

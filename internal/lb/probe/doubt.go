@@ -14,16 +14,16 @@ import (
 const (
 	// minFollowUpDelay is more than TCP needs to send a lost packet again, which is 200ms.
 	minFollowUpDelay = 250 * time.Millisecond
-	// patientFactor is greater than slowFactor, because the first slow answers of a machine that
+	// followUpFactor is greater than slowFactor, because the first slow answers of a machine that
 	// is getting busy should not look like a hang.
-	patientFactor = 8
-	doubtSteps    = 5 // in half of the patience
+	followUpFactor = 8
+	doubtSteps     = 5 // in half of the patience
 )
 
 // patience returns how long a backend may be silent before Hangs is called, if its slowest
 // recent answer took that long; 0: Timeout is not longer.
 func patience(timeout, slowest time.Duration) time.Duration {
-	if p := max(minFollowUpDelay, timeout/4, patientFactor*slowest); p < timeout {
+	if p := max(minFollowUpDelay, timeout/4, followUpFactor*slowest); p < timeout {
 		return p
 	}
 	return 0

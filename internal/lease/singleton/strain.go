@@ -12,12 +12,12 @@ import (
 
 // The machine is too slow for the lease if the work was killed strainKills times within strainWindow
 // while the machine was overloaded. The status line then says so for strainShown after the last kill,
-// and no lease becomes a short one for strainLasts.
+// and no lease becomes a short one for strainTTL.
 const (
 	strainKills  = 3
 	strainWindow = time.Hour
 	strainShown  = 15 * time.Minute
-	strainLasts  = 25 * time.Hour
+	strainTTL    = 25 * time.Hour
 )
 
 // Strain remembers that the work was killed on an overloaded machine. It keeps that in a file, because
@@ -77,7 +77,7 @@ func (s *Strain) save() {
 }
 
 // Slow reports whether short leases should be avoided; see lease.Config.Slow.
-func (s *Strain) Slow() bool { return s.within(strainLasts) }
+func (s *Strain) Slow() bool { return s.within(strainTTL) }
 
 // within reports whether the machine was found too slow within d.
 func (s *Strain) within(d time.Duration) bool {

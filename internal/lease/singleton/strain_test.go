@@ -46,7 +46,7 @@ func TestStrainOutlivesPodmaster(t *testing.T) {
 		if clock.now += strainShown; s.Slow() != c.slow || s.within(strainShown) {
 			t.Errorf("%s, later: slow: %v, shown: %v", name, s.Slow(), s.within(strainShown))
 		}
-		if clock.now += strainLasts; s.Slow() {
+		if clock.now += strainTTL; s.Slow() {
 			t.Errorf("%s: slow for ever", name)
 		}
 	}

@@ -25,11 +25,11 @@ import (
 
 // checkClients refuses the firewalls and network policies that are known to be in the way.
 func checkClients(ctx context.Context, l layout.Layout, p *plan.Plan) {
-	blocked := make([][]preflight.Way, len(p.Cluster.Masters))
+	blocked := make([][]preflight.BlockedPort, len(p.Cluster.Masters))
 	var all sync.WaitGroup
 	for i, m := range p.Cluster.Masters {
 		if m.Name != p.Master {
-			all.Go(func() { blocked[i] = preflight.ClosedWays(ctx, p.Cluster, m) })
+			all.Go(func() { blocked[i] = preflight.BlockedPorts(ctx, p.Cluster, m) })
 		}
 	}
 	all.Wait()

@@ -56,15 +56,9 @@ type Master struct {
 
 // New returns the machine that cfg describes. It reads and changes nothing.
 func New(cfg Config) *Master {
-	if cfg.Progress == nil {
-		cfg.Progress = io.Discard
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
-	if cfg.File == "" {
-		cfg.File = cfg.Layout.ConfigFile()
-	}
+	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
+	cfg.File = cmp.Or(cfg.File, cfg.Layout.ConfigFile())
 	m := &Master{Config: cfg, Runner: steps.NewRunner(cfg.Progress, cfg.Journaled)}
 	m.CloseRendezvous, m.Companions, m.takeTurn = func() {}, func() []string { return nil }, m.turn
 	return m

@@ -24,8 +24,7 @@ const announceQuietly = 20 * time.Second
 // whyNotAnnounced says why the cluster has not learned this master's new address.
 func whyNotAnnounced(err error) string {
 	text := "waiting: the other members still expect this one at its old address"
-	var refused *etcdadmin.RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok {
 		return fmt.Sprintf("%s, and refuse the new one: %s; %s", text, refused.Why, refused.Safe)
 	}
 	return text + ", and no quorum responds; if all masters got new addresses at the same time, give one its old address back until the others have changed"

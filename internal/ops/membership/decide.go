@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -117,10 +118,7 @@ func oneBackup(s Situation) (Next, bool) {
 }
 
 func orNone(backup string) string {
-	if backup == "" {
-		return "no backup"
-	}
-	return backup
+	return cmp.Or(backup, "no backup")
 }
 
 // decideSecrets decides for a machine without the cluster's secrets.

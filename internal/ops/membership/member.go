@@ -179,8 +179,7 @@ func why(err error) string {
 // waitError is the error of a wait for etcd that ended with ctx: etcd's refusal, if that was the
 // reason, or else a timeout.
 func waitError(ctx context.Context, err error) error {
-	var refused *etcdadmin.RefusedError
-	if errors.As(err, &refused) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
 	}
 	return converge.TimedOut(ctx, err.Error(), "hactl status on a running master")

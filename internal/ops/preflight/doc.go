@@ -15,7 +15,7 @@
 //   - This installation's own files and ports are not reported as problems, so that it can run on
 //     a running master.
 //
-// This package does not find the other masters. The caller passes them as Peers, and ClosedWays
+// This package does not find the other masters. The caller passes them as Peers, and BlockedPorts
 // reports which of their ports a firewall blocks. Flows lists the ports that package probe tries before
 // anything is installed.
 package preflight

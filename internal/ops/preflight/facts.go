@@ -40,8 +40,8 @@ type Facts struct {
 	VIPs          []VIP
 
 	Peers          []Peer
-	Closed         []Way // ports of Peers that cannot be reached from here
-	Unsynchronised bool  // the kernel's clock is not synchronized with a time server
+	Closed         []BlockedPort // ports of Peers that cannot be reached from here
+	Unsynchronised bool          // the kernel's clock is not synchronized with a time server
 	ClockErr       error
 
 	Fsync   Fsync

@@ -215,7 +215,7 @@ var faults = []fault{
 	{"very few files", func(f *Facts) { f.OpenFiles = 1024 }, CheckFiles, Error, "1024 files", "nr_open"},
 	{"files not known", func(f *Facts) { f.OpenFilesErr = errors.New("denied") }, CheckFiles, Warning, "denied", "root"},
 	{"a firewall", func(f *Facts) {
-		f.Closed = []Way{{"m2", "10.245.1.12:2380", "no answer"}}
+		f.Closed = []BlockedPort{{"m2", "10.245.1.12:2380", "no answer"}}
 	}, CheckFirewall, Error, "m1 cannot reach 10.245.1.12:2380/tcp (no answer): a firewall?", "on m2: hactl preflight --firewall"},
 	{"a second ahead", func(f *Facts) { f.Peers[0].Skew = 1100 * time.Millisecond }, CheckSkew, Warning, "the clock of master m2 is 1.1s ahead of this machine's", "timedatectl"},
 	{"an hour behind", func(f *Facts) { f.Peers[0].Skew = -time.Hour }, CheckSkew, Error, "the clock of master m2 is 1h0m0s behind this machine's", "timedatectl"},

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -40,9 +41,7 @@ func Units(ctx context.Context, o UnitsOptions) (files []units.File, who string,
 	on := systemd.ThisMachine(o.SystemdVersion)
 	l, listen := o.Layout, o.Listen
 	if o.Worker {
-		if listen == "" {
-			listen = fmt.Sprintf(":%d", cluster.FrontDoor.Port)
-		}
+		listen = cmp.Or(listen, fmt.Sprintf(":%d", cluster.FrontDoor.Port))
 		who = "a worker"
 		files, err = converge.RenderWorker(cluster, l, p, listen, on)
 	} else {

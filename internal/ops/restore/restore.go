@@ -173,9 +173,7 @@ type session struct {
 }
 
 func newSession(o Options) session {
-	if o.Machine.Progress == nil {
-		o.Machine.Progress = io.Discard
-	}
+	o.Machine.Progress = cmp.Or(o.Machine.Progress, io.Discard)
 	o.StartHint = cmp.Or(o.StartHint, "systemctl start hactl.target")
 	o.StopHint = cmp.Or(o.StopHint, "stop it there first; if the cluster was restored there, use hactl join here instead")
 	return session{o, o.Machine.Layout}

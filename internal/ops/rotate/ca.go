@@ -71,14 +71,14 @@ func CA(ctx context.Context, opts Options) (Report, error) {
 	return key{
 		what: name, pause: pause, plan: ca.plan, done: "only certificates of the new CA are accepted",
 		oneCall: name != master.KubernetesRotation,
-		begin: func(r *session) (rotation.Order, error) {
+		begin: func(r *session) (rotation.Spec, error) {
 			store, err := r.pki()
 			if err != nil {
-				return rotation.Order{}, err
+				return rotation.Spec{}, err
 			}
 			stages, err := store.ChangeCA(ca.file)
 			if err != nil {
-				return rotation.Order{}, pki.WithHint(err)
+				return rotation.Spec{}, pki.WithHint(err)
 			}
 			o := master.BeginPKI(stages)
 			if name == master.KubernetesRotation {
@@ -87,7 +87,7 @@ func CA(ctx context.Context, opts Options) (Report, error) {
 			o.Pause, o.Overlap = defaultPause(opts.Timeout), true
 			return o, nil
 		},
-		renew: func(ctx context.Context, r *session, o rotation.Order) (string, error) {
+		renew: func(ctx context.Context, r *session, o rotation.Spec) (string, error) {
 			if name != master.KubernetesRotation {
 				return "", nil // each master has confirmed that the new CA issued its certificates
 			}

@@ -49,8 +49,8 @@ type Report struct {
 type key struct {
 	what  string // the rotation's name in etcd
 	plan  string // what will happen, and what users have to do
-	begin func(*session) (rotation.Order, error)
-	renew func(context.Context, *session, rotation.Order) (left string, err error)
+	begin func(*session) (rotation.Spec, error)
+	renew func(context.Context, *session, rotation.Spec) (left string, err error)
 	done  string
 	pause *time.Duration // see rotation.Rotation
 	// oneCall says that exit code 0 means a finished rotation, so a pause beyond the timeout is an error.
@@ -104,7 +104,7 @@ func (k key) propose(ctx context.Context, r *session) (bool, error) {
 
 // order returns the order of the rotation in progress, or else the first of a new one. It writes nothing,
 // and refuses while a master is unavailable.
-func (k key) order(ctx context.Context, r *session) (o rotation.Order, resumed bool, err error) {
+func (k key) order(ctx context.Context, r *session) (o rotation.Spec, resumed bool, err error) {
 	last, err := r.store.Get(ctx)
 	if err != nil {
 		return o, false, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status%s; then the same command again", r.Layout.RootFlag())
@@ -131,8 +131,8 @@ func (k key) move(ctx context.Context, r *session) error {
 	say := func(text string) { fmt.Fprintf(r.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text) }
 	err = rotation.Rotation{
 		Store: r.store, Masters: r.participants, By: r.self, Say: say, Pause: k.pause,
-		Begin: func() (rotation.Order, error) { return o, nil },
-		Renew: func(ctx context.Context, o rotation.Order) (string, error) { return k.renew(ctx, r, o) },
+		Begin: func() (rotation.Spec, error) { return o, nil },
+		Renew: func(ctx context.Context, o rotation.Spec) (string, error) { return k.renew(ctx, r, o) },
 	}.Run(ctx)
 	return k.outcome(err, say)
 }

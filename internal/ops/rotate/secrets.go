@@ -33,7 +33,7 @@ func Secrets(ctx context.Context, opts Options) (Report, error) {
 	return key{
 		what: master.EncryptionRotation, plan: secretsPlan, done: "every Secret is encrypted with the new key alone",
 		begin: beginEncryption,
-		renew: func(ctx context.Context, r *session, o rotation.Order) (string, error) {
+		renew: func(ctx context.Context, r *session, o rotation.Spec) (string, error) {
 			if clean == 0 {
 				var err error
 				if written.API, written.URL, err = r.api(); err != nil {
@@ -57,7 +57,7 @@ func Secrets(ctx context.Context, opts Options) (Report, error) {
 }
 
 // encryptAll rewrites the Secrets that are not encrypted as the order wants.
-func encryptAll(ctx context.Context, s *rewrite.Secrets, o rotation.Order) (int64, error) {
+func encryptAll(ctx context.Context, s *rewrite.Secrets, o rotation.Spec) (int64, error) {
 	for _, text := range o.Files {
 		as, err := kube.EncryptedAs(text)
 		if err != nil {
@@ -69,32 +69,32 @@ func encryptAll(ctx context.Context, s *rewrite.Secrets, o rotation.Order) (int6
 }
 
 // beginEncryption makes the new key, or uses that of the plugin that listens at Options.KMS.
-func beginEncryption(r *session) (rotation.Order, error) {
+func beginEncryption(r *session) (rotation.Spec, error) {
 	if kms := r.KMS; kms != "" {
 		path, unix := strings.CutPrefix(kms, "unix://")
 		if fi, err := os.Stat(path); !unix || err != nil || fi.Mode()&os.ModeSocket == 0 {
-			return rotation.Order{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
+			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
 		}
 		if systemd.SELinux("") && systemd.HiddenBySELinux(path) {
-			return rotation.Order{}, exitcode.Errorf(exitcode.Usage, "--kms %s: under SELinux, the API server does not see this part of /run", kms).WithHint("let the plugin listen elsewhere, and use --kms unix:///var/lib/kms/kms.sock")
+			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: under SELinux, the API server does not see this part of /run", kms).WithHint("let the plugin listen elsewhere, and use --kms unix:///var/lib/kms/kms.sock")
 		}
 	}
 	if r.cluster.Kubernetes.Served().Minor() < kube.ReportsEncryption {
-		return rotation.Order{}, exitcode.Errorf(exitcode.Refused, "API servers before v1.%d do not report which key they use, and these are %s",
+		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "API servers before v1.%d do not report which key they use, and these are %s",
 			kube.ReportsEncryption, r.cluster.Kubernetes.Served().Version).WithHint("upgrade Kubernetes first: hactl upgrade plan --from DIR%s", r.Layout.RootFlag())
 	}
 	if file := r.cluster.APIServer.ExtraArgs["encryption-provider-config"]; file != "" {
-		return rotation.Order{}, exitcode.Errorf(exitcode.Refused, "the API servers use your own encryption file, %s", file).
+		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "the API servers use your own encryption file, %s", file).
 			WithHint("change the key in it on every master: https://kubernetes.io/docs/tasks/administer-cluster/encrypt-data/#rotating-a-decryption-key")
 	}
 	file := kube.EncryptionFile(r.Layout)
 	now, err := os.ReadFile(file)
 	if err != nil {
-		return rotation.Order{}, pki.WithHint(err)
+		return rotation.Spec{}, pki.WithHint(err)
 	}
 	known, used, alone, err := kube.ChangeEncryption(now, r.KMS)
 	if err != nil {
-		return rotation.Order{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).WithHint("hactl only changes a file that it made itself")
+		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).WithHint("hactl only changes a file that it made itself")
 	}
 	return rotation.Begin(master.EncryptionFiles(now), master.EncryptionFiles(known), master.EncryptionFiles(used), master.EncryptionFiles(alone)), nil
 }

@@ -35,18 +35,18 @@ func ServiceAccounts(ctx context.Context, opts Options) (Report, error) {
 	return key{
 		pause: opts.Pause,
 		what:  master.TokenRotation, plan: tokensPlan, done: "only tokens of the new key are accepted",
-		begin: func(r *session) (rotation.Order, error) {
+		begin: func(r *session) (rotation.Spec, error) {
 			store, err := r.pki()
 			if err != nil {
-				return rotation.Order{}, err
+				return rotation.Spec{}, err
 			}
 			stages, err := store.ChangeServiceAccounts()
 			if err != nil {
-				return rotation.Order{}, pki.WithHint(err)
+				return rotation.Spec{}, pki.WithHint(err)
 			}
 			return master.BeginPKI(stages), nil
 		},
-		renew: func(ctx context.Context, r *session, o rotation.Order) (string, error) {
+		renew: func(ctx context.Context, r *session, o rotation.Spec) (string, error) {
 			if opts.AtOnce {
 				return "", nil
 			}

@@ -53,7 +53,7 @@ func open(o Options, what string) (*session, error) {
 }
 
 // connect connects to etcd, whose servers may already have certificates from the CAs in o.
-func (r *session) connect(o *rotation.Order) error {
+func (r *session) connect(o *rotation.Spec) error {
 	key, err := connect.GossipKey(r.Layout)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -159,9 +160,7 @@ type run struct {
 }
 
 func newRun(cfg Config) (*run, error) {
-	if cfg.Progress == nil {
-		cfg.Progress = io.Discard
-	}
+	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
 	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg}
 	var err error
 	r.record, err = Read(cfg.Layout)

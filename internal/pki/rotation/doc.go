@@ -17,7 +17,7 @@
 //   - The next step is a pure function of what the masters have confirmed (next).
 //   - The command may be killed at any moment. Run it again, on any master, to continue. It then
 //     asks all masters to confirm the stage once more, since etcd's data may come from a backup.
-//   - An agent replaces a file only if its content belongs to the rotation (Order.Install). A file
+//   - An agent replaces a file only if its content belongs to the rotation (Spec.Install). A file
 //     that somebody changed by hand is kept, and reported.
 //   - The files are encrypted in etcd, and so in its snapshots.
 //

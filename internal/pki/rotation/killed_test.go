@@ -110,13 +110,13 @@ func TestAnAgentIsKilledAtEachStep(t *testing.T) {
 		agent.Go(func() {
 			p := &process{killAt: killAt}
 			wasKilled = p.run(client, func(own *clientv3.Client) {
-				c.storeOf(own).Follow(ctx, "m2", func(_ context.Context, o Order) error {
+				c.storeOf(own).Follow(ctx, "m2", func(_ context.Context, o Spec) error {
 					p.step()
 					defer p.step()
 					return c.install("m2", o)
 				})
 			})
-			c.store().Follow(ctx, "m2", func(_ context.Context, o Order) error { return c.install("m2", o) })
+			c.store().Follow(ctx, "m2", func(_ context.Context, o Spec) error { return c.install("m2", o) })
 		})
 		said, err := c.rotate(t.Context())
 		stop()

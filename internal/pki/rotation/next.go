@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// Report is what a master's agent writes to etcd about an order.
+// Report is what a master's agent writes to etcd about a spec.
 type Report struct {
 	Master string `json:"master"`
-	Round  string `json:"round"`         // Order.Round
+	Round  string `json:"round"`         // Spec.Round
 	Done   bool   `json:"done"`          // the master's files and programs have reached the stage
 	Why    string `json:"why,omitempty"` // if not Done: the reason
 }
 
 // state is everything that the next step depends on.
 type state struct {
-	order   Order
+	order   Spec
 	masters []string
 	reports []Report
-	renewed bool // nothing needs the old key any more; found out after the order was confirmed
+	renewed bool // nothing needs the old key any more; found out after the spec was confirmed
 	now     time.Time
 }
 
@@ -27,7 +27,7 @@ type action int
 
 const (
 	awaitMasters action = iota // that have not confirmed the stage
-	awaitOthers                // that learn the new key during Order.Pause
+	awaitOthers                // that learn the new key during Spec.Pause
 	renew                      // replace what was made with the old key
 	advance                    // to the next stage
 	finish
@@ -56,7 +56,7 @@ func next(s state) step {
 	return step{do: advance}
 }
 
-// unconfirmed lists the masters that have not confirmed the order.
+// unconfirmed lists the masters that have not confirmed the spec.
 func unconfirmed(s state) []string {
 	var missing []string
 	for _, m := range s.masters {

@@ -17,7 +17,7 @@ var steps = []struct {
 	renewed bool
 	want    action
 	masters []string      // to wait for
-	pause   time.Duration // Order.Pause; the masters have accepted the new key for an hour
+	pause   time.Duration // Spec.Pause; the masters have accepted the new key for an hour
 }{
 	{name: "no master has reported", stage: Trust, want: awaitMasters, masters: []string{"m1", "m2"}},
 	{name: "one master has not reported", stage: Trust, reports: []Report{{"m1", "now", true, ""}}, want: awaitMasters, masters: []string{"m2"}},
@@ -40,7 +40,7 @@ var both = []Report{{"m1", "now", true, ""}, {"m2", "now", true, ""}}
 func TestNext(t *testing.T) {
 	for _, c := range steps {
 		now := time.Now()
-		got := next(state{Order{Stage: c.stage, Round: "now", Pause: c.pause, Used: now.Add(-time.Hour)}, []string{"m1", "m2"}, c.reports, c.renewed, now})
+		got := next(state{Spec{Stage: c.stage, Round: "now", Pause: c.pause, Used: now.Add(-time.Hour)}, []string{"m1", "m2"}, c.reports, c.renewed, now})
 		if got.do != c.want || !slices.Equal(got.masters, c.masters) {
 			t.Errorf("%s: %+v, want %v %v", c.name, got, c.want, c.masters)
 		}
@@ -51,7 +51,7 @@ func TestNext(t *testing.T) {
 // new stage at a different, random time.
 type model struct {
 	*rand.Rand
-	order   Order
+	order   Spec
 	masters map[string]*machine
 	data    []string // the key with which each item was written
 	renewed bool
@@ -201,7 +201,7 @@ func TestOrderInstalls(t *testing.T) {
 	knows.Past = sums(o.Past, keys("mine"))
 	for _, c := range []struct {
 		name, have string // "": there is no file
-		order      Order
+		order      Spec
 		wrote      int
 		err        error
 	}{
@@ -226,7 +226,7 @@ func TestOrderInstalls(t *testing.T) {
 	}
 }
 
-// Once the old key is no longer accepted, the order does not contain it either.
+// Once the old key is no longer accepted, the spec does not contain it either.
 func TestTheOldKeyIsForgotten(t *testing.T) {
 	o := Begin(before, trust, issue, alone)
 	for _, want := range []Stage{Trust, Issue, Alone, Done, Done} {

@@ -18,8 +18,8 @@ func TestOverlapPausesBeforeAndAfterIssue(t *testing.T) {
 	first.Pause, first.Overlap = time.Hour, true
 	r := Rotation{
 		Store: c.store(), Masters: func() ([]string, error) { return c.names, nil }, Say: func(string) {}, retryEvery: 5 * time.Millisecond,
-		Begin: func() (Order, error) { return first, nil },
-		Renew: func(context.Context, Order) (string, error) { return "", nil },
+		Begin: func() (Spec, error) { return first, nil },
+		Renew: func(context.Context, Spec) (string, error) { return "", nil },
 	}
 	for _, stage := range []Stage{Trust, Issue} {
 		err := r.Run(ctx)

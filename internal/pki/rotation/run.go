@@ -17,12 +17,12 @@ type Rotation struct {
 	Masters func() ([]string, error)
 	By      string // the name of this master
 	// Begin returns the first order of a new rotation.
-	Begin func() (Order, error)
-	// Pause changes Order.Pause; nil: it stays as it is.
+	Begin func() (Spec, error)
+	// Pause changes Spec.Pause; nil: it stays as it is.
 	Pause *time.Duration
 	// Renew replaces what still depends on the old key, and returns what is left. It is called
 	// again until nothing is left, or until it returns a PostponedError.
-	Renew func(context.Context, Order) (left string, err error)
+	Renew func(context.Context, Spec) (left string, err error)
 	// Say reports progress: each stage, and what Run is waiting for.
 	Say func(string)
 
@@ -86,7 +86,7 @@ func (r Rotation) Run(ctx context.Context) error {
 }
 
 // step returns the next step, or the obstacle that prevents one now.
-func (r *Rotation) step(ctx context.Context, o Order, revision int64, renewed bool) (_ step, obstacle string) {
+func (r *Rotation) step(ctx context.Context, o Spec, revision int64, renewed bool) (_ step, obstacle string) {
 	masters, err := r.Masters()
 	if err != nil {
 		return step{}, err.Error()
@@ -111,17 +111,17 @@ func (r *Rotation) step(ctx context.Context, o Order, revision int64, renewed bo
 
 // open writes the first order of this run to etcd, that of an interrupted rotation or a new one,
 // and returns it.
-func (r *Rotation) open(ctx context.Context) (Order, int64, error) {
+func (r *Rotation) open(ctx context.Context) (Spec, int64, error) {
 	last, err := r.Store.order.Get(ctx)
 	if err != nil {
-		return Order{}, 0, err
+		return Spec{}, 0, err
 	}
-	var o Order
+	var o Spec
 	if last.Value != nil && last.Value.Stage != Done {
 		o = last.Value.reopened(last.Cluster)
 		r.say(fmt.Sprintf("continuing the rotation that %s was running at %s", last.Value.By, last.Value.At.Format(time.RFC3339)))
 	} else if o, err = r.Begin(); err != nil {
-		return Order{}, 0, err
+		return Spec{}, 0, err
 	}
 	o.Cluster = last.Cluster
 	if r.Pause != nil {
@@ -131,9 +131,9 @@ func (r *Rotation) open(ctx context.Context) (Order, int64, error) {
 	return o, revision, err
 }
 
-// put replaces the order that has the revision old, and returns the new revision. It tries until
+// put replaces the spec that has the revision old, and returns the new revision. It tries until
 // ctx ends.
-func (r *Rotation) put(ctx context.Context, o *Order, old int64) (int64, error) {
+func (r *Rotation) put(ctx context.Context, o *Spec, old int64) (int64, error) {
 	o.At, o.By = time.Now().UTC(), r.By
 	for {
 		revision, err := r.Store.put(ctx, *o, old)
@@ -190,7 +190,7 @@ var pauseText = map[Stage]string{
 }
 
 // waitingFor describes which masters have not confirmed o, grouped by reason.
-func waitingFor(o Order, masters []string, reports []Report) string {
+func waitingFor(o Spec, masters []string, reports []Report) string {
 	var groups []string // at first only the reasons, in the order of the masters
 	byReason := map[string][]string{}
 	for _, m := range masters {

@@ -64,11 +64,11 @@ func (c *cluster) agent(name string) {
 	store := c.store()
 	ctx, stop := context.WithCancel(context.Background())
 	var done sync.WaitGroup
-	done.Go(func() { store.Follow(ctx, name, func(_ context.Context, o Order) error { return c.install(name, o) }) })
+	done.Go(func() { store.Follow(ctx, name, func(_ context.Context, o Spec) error { return c.install(name, o) }) })
 	c.t.Cleanup(func() { stop(); done.Wait() })
 }
 
-func (c *cluster) install(name string, o Order) error {
+func (c *cluster) install(name string, o Spec) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stuck == name {
@@ -96,8 +96,8 @@ func (c *cluster) rotateIn(ctx context.Context, store *Store, left ...string) ([
 	c.say()
 	err := Rotation{
 		Store: store, Masters: func() ([]string, error) { return c.names, nil }, By: c.names[0], retryEvery: 5 * time.Millisecond,
-		Begin: func() (Order, error) { return Begin(before, trust, issue, alone), nil },
-		Renew: func(context.Context, Order) (string, error) {
+		Begin: func() (Spec, error) { return Begin(before, trust, issue, alone), nil },
+		Renew: func(context.Context, Spec) (string, error) {
 			if len(left) == 0 {
 				return "", nil
 			}
@@ -155,7 +155,7 @@ func TestRun(t *testing.T) {
 		at += i
 	}
 	all, err := c.client.Get(t.Context(), "/", clientv3.WithPrefix())
-	if err != nil || len(all.Kvs) != 4 { // the order and three reports
+	if err != nil || len(all.Kvs) != 4 { // the spec and three reports
 		t.Fatalf("%d keys, %v", len(all.Kvs), err)
 	}
 	for _, kv := range all.Kvs {

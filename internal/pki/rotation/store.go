@@ -21,22 +21,22 @@ const prefix = layout.KeyRotations
 // requestTimeout limits each request to etcd.
 const requestTimeout = 5 * time.Second
 
-// ErrTakenOver is returned, wrapped, if another command has changed the order since it was read.
+// ErrTakenOver is returned, wrapped, if another command has changed the spec since it was read.
 var ErrTakenOver = errors.New("another command has taken over this rotation")
 
 // Store keeps the order of one rotation, and the masters' reports, in etcd.
 type Store struct {
 	client     *clientv3.Client
-	order      etcdrecord.Key[*Order]
+	order      etcdrecord.Key[*Spec]
 	reportsKey string // a prefix
 }
 
 // NewStore returns the Store for what is rotated, such as "secrets". The gossip key (32 bytes)
-// encrypts the orders. The caller closes the client.
+// encrypts the specs. The caller closes the client.
 func NewStore(client *clientv3.Client, gossipKey []byte, cluster, what string) (*Store, error) {
 	key := prefix + what + "/"
 	s, err := pki.NewSealer(gossipKey, "rotation of cluster "+cluster, key)
-	order := etcdrecord.Key[*Order]{
+	order := etcdrecord.Key[*Spec]{
 		KV: client, Name: key + "order", What: "the rotation", Timeout: requestTimeout, Encode: sealer{s}.seal, Decode: sealer{s}.open,
 	}
 	return &Store{client, order, key + "masters/"}, err
@@ -44,7 +44,7 @@ func NewStore(client *clientv3.Client, gossipKey []byte, cluster, what string) (
 
 type sealer struct{ *pki.Sealer }
 
-func (s sealer) seal(o *Order) ([]byte, error) {
+func (s sealer) seal(o *Spec) ([]byte, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
@@ -52,8 +52,8 @@ func (s sealer) seal(o *Order) ([]byte, error) {
 	return s.Seal(text)
 }
 
-func (s sealer) open(value []byte) (*Order, error) {
-	o := &Order{}
+func (s sealer) open(value []byte) (*Spec, error) {
+	o := &Spec{}
 	text, err := s.Open(value)
 	if err == nil {
 		err = errors.Join(json.Unmarshal(text, o), o.check())
@@ -64,15 +64,15 @@ func (s sealer) open(value []byte) (*Order, error) {
 	return o, nil
 }
 
-// Get returns the last order, or nil if there never was one.
-func (s *Store) Get(ctx context.Context) (*Order, error) {
+// Get returns the last spec, or nil if there never was one.
+func (s *Store) Get(ctx context.Context) (*Spec, error) {
 	e, err := s.order.Get(ctx)
 	return e.Value, err
 }
 
-// put replaces the order that has the revision old (0: there is none), and returns the new
-// revision. It returns ErrTakenOver if the order has another revision.
-func (s *Store) put(ctx context.Context, o Order, old int64) (int64, error) {
+// put replaces the spec that has the revision old (0: there is none), and returns the new
+// revision. It returns ErrTakenOver if the spec has another revision.
+func (s *Store) put(ctx context.Context, o Spec, old int64) (int64, error) {
 	revision, err := s.order.PutIf(ctx, s.order.At(old), &o)
 	if errors.Is(err, etcdrecord.ErrChanged) {
 		return 0, ErrTakenOver
@@ -101,15 +101,15 @@ func (s *Store) report(ctx context.Context, r Report) error {
 	return etcdrecord.Key[Report]{KV: s.client, Name: s.reportsKey + r.Master, What: "the report", Timeout: requestTimeout}.Put(ctx, r)
 }
 
-// retryAfter is how long Follow waits after an error before it reads the order again.
+// retryAfter is how long Follow waits after an error before it reads the spec again.
 const retryAfter = 5 * time.Second
 
-// Follow calls apply for each order, until ctx ends, and reports the result to the command. If
+// Follow calls apply for each spec, until ctx ends, and reports the result to the command. If
 // apply returns an error, Follow calls it again every few seconds; after a success, only for the
-// next order.
-func (s *Store) Follow(ctx context.Context, master string, apply func(context.Context, Order) error) {
+// next spec.
+func (s *Store) Follow(ctx context.Context, master string, apply func(context.Context, Spec) error) {
 	var last Report
-	s.order.Follow(ctx, s.client, backoff.Backoff{Base: retryAfter, Max: retryAfter, Jitter: -1}, func(o *Order, err error) (again bool) {
+	s.order.Follow(ctx, s.client, backoff.Backoff{Base: retryAfter, Max: retryAfter, Jitter: -1}, func(o *Spec, err error) (again bool) {
 		if err != nil || last.Done && last.Round == o.Round {
 			return err != nil
 		}

@@ -1,10 +1,9 @@
 package collect
 
 import (
-	"encoding/json"
-	"os"
 	"path/filepath"
 
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -19,9 +18,6 @@ func OutsideFile(l layout.Layout) string { return filepath.Join(l.State(), layou
 
 // ReadOutside returns the record. A machine without one is a member, or does not know.
 func ReadOutside(l layout.Layout) Outside {
-	var o Outside
-	if text, err := os.ReadFile(OutsideFile(l)); err == nil {
-		_ = json.Unmarshal(text, &o) // treat a damaged record as missing: the agent will write it again
-	}
+	o, _ := jsonfile.Read[Outside](OutsideFile(l)) // treat a damaged record as missing: the agent will write it again
 	return o
 }

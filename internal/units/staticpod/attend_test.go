@@ -41,7 +41,7 @@ func TestALeaseIsGivenUpIfThePodDoesNotStart(t *testing.T) {
 	}
 }
 
-func TestTheProgramDiesEvenIfItsStandInCannot(t *testing.T) {
+func TestTheProgramDiesEvenIfItsWrapperCannot(t *testing.T) {
 	for _, lose := range []bool{true, false} {
 		w := newWorld(t)
 		w.wrapper(Config{}) // it stays

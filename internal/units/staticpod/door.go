@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
@@ -134,15 +135,12 @@ func (d *door) admit(e entry) (*program, error) {
 
 // peer returns the process at the other end. The kernel translates its PID into our namespace.
 func peer(c *net.UnixConn) (*os.Process, error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
 	pid := 0
-	err = raw.Control(func(fd uintptr) {
-		if cred, err := linux.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, linux.SO_PEERCRED); err == nil {
+	err := localnet.Control(c, func(fd int) error {
+		if cred, err := linux.GetsockoptUcred(fd, syscall.SOL_SOCKET, linux.SO_PEERCRED); err == nil {
 			pid = int(cred.Pid)
 		}
+		return nil
 	})
 	if err != nil || pid <= 0 {
 		return nil, errors.Join(errors.New("its process is not visible here"), err)

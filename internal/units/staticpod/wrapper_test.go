@@ -198,7 +198,7 @@ func TestStopWaitsForTheProgram(t *testing.T) {
 	}
 }
 
-func TestTheProgramDiesWithItsStandIn(t *testing.T) {
+func TestTheProgramDiesWithItsWrapper(t *testing.T) {
 	w := newWorld(t)
 	wrapper := w.start(w.pod.Wrapper())
 	argv := w.command()
@@ -217,7 +217,7 @@ func TestTheProgramDiesWithItsStandIn(t *testing.T) {
 	}
 }
 
-func TestAStandInThatEndsBeforeTheProgramStarts(t *testing.T) {
+func TestAWrapperThatEndsBeforeTheProgramStarts(t *testing.T) {
 	var pipe [2]int
 	if err := errors.Join(syscall.Pipe(pipe[:]), syscall.Close(pipe[1])); err != nil {
 		t.Fatal(err)

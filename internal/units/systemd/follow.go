@@ -10,6 +10,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
 
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -72,10 +73,7 @@ func (b *Bound) Watch(ctx context.Context, changed chan<- struct{}) error {
 	}
 	defer conn.Close()
 	for {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		latest.Wake(changed)
 		select {
 		case <-ctx.Done():
 			return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -172,7 +173,7 @@ func (m *Manager) Remove(ctx context.Context, names ...string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := os.Remove(filepath.Join(UnitDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ondisk.Remove(filepath.Join(UnitDir, name)); err != nil {
 			return err
 		}
 	}

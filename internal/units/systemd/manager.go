@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,9 +51,7 @@ type Manager struct {
 
 // New returns a Manager, which connects with the first call.
 func New(cfg Config) (*Manager, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = logging.Discard()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	m := &Manager{units: cfg.Units, others: cfg.Others, log: cfg.Logger, last: map[string]string{}}
 	for _, u := range cfg.Units {
 		if !unitName.MatchString(u) {
@@ -182,9 +181,7 @@ func (m *Manager) state(ctx context.Context, conn *dbus.Conn, unit string) (unit
 	s := stateOf(unit, props)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.LastExit == "" {
-		s.LastExit = m.last[unit]
-	}
+	s.LastExit = cmp.Or(s.LastExit, m.last[unit])
 	if load, _ := props["LoadState"].(string); load == "not-found" {
 		s.Status = "not installed"
 		return s, fmt.Errorf("%s: %w", unit, units.ErrNoUnit)

@@ -12,8 +12,6 @@ import (
 	"go.etcd.io/etcd/server/v3/lease"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -93,7 +91,7 @@ func deleted(r *etcdserverpb.DeleteRangeRequest) wire.KeyRange {
 // keys. server returns nil until the member has started.
 func New(cfg etcdconf.Config, server func() *etcdserver.EtcdServer) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		client := clientName(ctx)
+		client := wire.ClientName(ctx)
 		if cfg.Kubernetes.MayWrite(client) {
 			return handler(ctx, req)
 		}
@@ -123,18 +121,4 @@ func leaseKeys(ctx context.Context, s *etcdserver.EtcdServer, id int64) ([][]byt
 		return nil, status.Errorf(codes.Unavailable, "hactl: lease %x: %v", id, err)
 	}
 	return resp.Keys, nil
-}
-
-// clientName returns the common name in the certificate of a call's client, which is also what
-// etcd's authentication uses; "" without TLS.
-func clientName(ctx context.Context) string {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return ""
-	}
-	info, ok := p.AuthInfo.(credentials.TLSInfo)
-	if !ok || len(info.State.VerifiedChains) == 0 {
-		return ""
-	}
-	return info.State.VerifiedChains[0][0].Subject.CommonName
 }

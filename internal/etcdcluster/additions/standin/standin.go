@@ -22,12 +22,12 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/backstop"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // Config configures a StandIn. All fields but TLS and Logger are required.
@@ -193,17 +193,8 @@ func (a *absence) pass(_ any, ss grpc.ServerStream) error {
 		return relay.ErrNotSent
 	}
 	defer to.calls.Done()
-	if name := clientName(ctx); name != to.client {
+	if name := wire.ClientName(ctx); name != to.client {
 		return status.Errorf(codes.PermissionDenied, "hactl: this port is only for the master's API server, CN=%s, and this client has CN=%s", to.client, name)
 	}
 	return relay.StreamRaw(relay.Context(ctx), ss, to.conn, method)
-}
-
-func clientName(ctx context.Context) string {
-	if p, ok := peer.FromContext(ctx); ok {
-		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.VerifiedChains) > 0 {
-			return info.State.VerifiedChains[0][0].Subject.CommonName
-		}
-	}
-	return ""
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/activation"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/config"
@@ -43,7 +43,7 @@ func Master(ctx context.Context, c *config.Cluster, self config.Master, l layout
 		return fmt.Errorf("listen for the API server: %w", err)
 	}
 	defer apiServer.Close()
-	nodes, err := (&net.ListenConfig{Control: freeBind}).Listen(ctx, "tcp", c.TunnelAddress(self))
+	nodes, err := (&net.ListenConfig{Control: localnet.BeforeBind(freeBind)}).Listen(ctx, "tcp", c.TunnelAddress(self))
 	if err != nil {
 		return fmt.Errorf("listen for nodes: %w", err)
 	}
@@ -69,10 +69,8 @@ func others(c *config.Cluster, self config.Master, l layout.Layout) (addresses [
 	if now, err := config.Load(l); err == nil {
 		c = now
 	}
-	for _, m := range c.Masters {
-		if m.Name != self.Name {
-			addresses = append(addresses, c.TunnelAddress(m))
-		}
+	for _, m := range c.OtherMasters(self.Name) {
+		addresses = append(addresses, c.TunnelAddress(m))
 	}
 	return addresses
 }
@@ -114,11 +112,7 @@ func socket(path string) (*net.UnixListener, error) {
 }
 
 // freeBind lets the proxy start before the machine has its address.
-func freeBind(_, _ string, c syscall.RawConn) error {
-	var set error
-	err := c.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, linux.IP_FREEBIND, 1) })
-	return errors.Join(err, set)
-}
+func freeBind(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, linux.IP_FREEBIND, 1) }
 
 // notify tells the supervisor that the process is ready, and then that it is alive, for as long as
 // status returns.

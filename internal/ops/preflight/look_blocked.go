@@ -12,8 +12,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// Way is a port of another master that cannot be reached from here.
-type Way struct {
+// BlockedPort is a port of another master that cannot be reached from here.
+type BlockedPort struct {
 	Master  string
 	Address string // IP:PORT, of TCP
 	Why     string
@@ -23,10 +23,10 @@ type Way struct {
 // repeats a lost packet after one second and after two more.
 const portTimeout = 4 * time.Second
 
-// ClosedWays tries, concurrently, the ports on which other masters must reach m, and returns those
+// BlockedPorts tries, concurrently, the ports on which other masters must reach m, and returns those
 // from which no answer comes. The machine must be known to be on. It does not matter whether a
 // program listens there: a refusal is an answer.
-func ClosedWays(ctx context.Context, c *config.Cluster, m config.Master) []Way {
+func BlockedPorts(ctx context.Context, c *config.Cluster, m config.Master) []BlockedPort {
 	var ports []config.Port
 	for _, p := range c.Ports(m) {
 		if p.Address == m.Address {
@@ -50,10 +50,10 @@ func ClosedWays(ctx context.Context, c *config.Cluster, m config.Master) []Way {
 	if ctx.Err() != nil {
 		return nil // there was no time to wait for answers
 	}
-	var closed []Way
+	var closed []BlockedPort
 	for i, p := range ports {
 		if why[i] != "" {
-			closed = append(closed, Way{m.Name, p.String(), why[i]})
+			closed = append(closed, BlockedPort{m.Name, p.String(), why[i]})
 		}
 	}
 	return closed

@@ -30,10 +30,10 @@ var stages = []Stage{Trust, Issue, Serve, Alone, Done}
 // master's root.
 type Files map[string][]byte
 
-// Order tells every master which stage to reach, and which files to have there.
-type Order struct {
+// Spec tells every master which stage to reach, and which files to have there.
+type Spec struct {
 	Stage Stage `json:"stage"`
-	// Round identifies the order in the masters' reports. An order that must be confirmed again
+	// Round identifies the spec in the masters' reports. A spec that must be confirmed again
 	// gets a new one.
 	Round string  `json:"round"`
 	Files Files   `json:"files"`
@@ -50,43 +50,43 @@ type Order struct {
 	// Overlap repeats the Pause at Issue, so that others can replace what the old key has signed.
 	Overlap bool      `json:"overlap,omitzero"`
 	Cluster uint64    `json:"cluster"` // etcd's cluster ID, which changes when etcd is restored
-	At      time.Time `json:"at"`      // when the order was written, by the clock of By
+	At      time.Time `json:"at"`      // when the spec was written, by the clock of By
 	By      string    `json:"by"`      // the master on which the command ran
 }
 
 // pausing reports whether the rotation must wait for others, although all masters have confirmed o.
-func (o Order) pausing(now time.Time) bool {
+func (o Spec) pausing(now time.Time) bool {
 	return (o.Stage == Trust || o.Stage == Issue && o.Overlap) && o.Pause > 0 && (o.Used.IsZero() || now.Before(o.pauseEnd()))
 }
 
 // pauseEnd is valid once Used is set.
-func (o Order) pauseEnd() time.Time { return o.Used.Add(o.Pause) }
+func (o Spec) pauseEnd() time.Time { return o.Used.Add(o.Pause) }
 
 // Begin returns the first order of a rotation. now has the files that the masters have before it,
 // and the others those of each stage.
-func Begin(now, trust, issue, alone Files) Order {
-	return Order{Stage: Trust, Round: rand.Text(), Files: trust, Next: []Files{issue, alone}, Past: sums(nil, now)}
+func Begin(now, trust, issue, alone Files) Spec {
+	return Spec{Stage: Trust, Round: rand.Text(), Files: trust, Next: []Files{issue, alone}, Past: sums(nil, now)}
 }
 
-// WithServe adds the stage Serve to an order that Begin returned.
-func (o Order) WithServe() Order {
+// WithServe adds the stage Serve to a spec that Begin returned.
+func (o Spec) WithServe() Spec {
 	o.Next = []Files{o.Next[0], o.Next[0], o.Next[1]}
 	return o
 }
 
 // reopened returns o with a new Round, so that all masters must confirm it once more. cluster is
 // etcd's cluster ID.
-func (o Order) reopened(cluster uint64) Order {
+func (o Spec) reopened(cluster uint64) Spec {
 	if o.Round = rand.Text(); o.Cluster != cluster {
 		o.Used = time.Time{}
 	}
 	return o
 }
 
-// Advance returns the order for the next stage. Of the files that it replaces, it has only the
+// Advance returns the spec for the next stage. Of the files that it replaces, it has only the
 // sums.
-func (o Order) Advance() Order {
-	next := Order{
+func (o Spec) Advance() Spec {
+	next := Spec{
 		Stage: stages[min(slices.Index(stages, o.Stage)+1, len(stages)-1)],
 		Round: rand.Text(), Files: o.Files, Past: o.Past, Cluster: o.Cluster,
 	}
@@ -103,7 +103,7 @@ func (o Order) Advance() Order {
 }
 
 // check returns an error if o was written by a version of hactl that has other stages.
-func (o Order) check() error {
+func (o Spec) check() error {
 	if !slices.Contains(stages, o.Stage) {
 		return fmt.Errorf("it is at the stage %q, which this version of hactl does not know", o.Stage)
 	}
@@ -132,9 +132,9 @@ var ErrEdited = errors.New("it is not the file that the other masters have")
 
 // Install writes the files of o that differ from what read returns. If one of them was changed by
 // hand, it writes none, and returns ErrEdited.
-func (o Order) Install(read func(name string) ([]byte, error), write func(name string, data []byte) error) (wrote []string, err error) {
+func (o Spec) Install(read func(name string) ([]byte, error), write func(name string, data []byte) error) (wrote []string, err error) {
 	replaceable := o.Past
-	for _, files := range o.Next { // if etcd was restored, the master may be ahead of the order
+	for _, files := range o.Next { // if etcd was restored, the master may be ahead of the spec
 		replaceable = sums(replaceable, files)
 	}
 	var outdated []string

@@ -38,9 +38,9 @@ func TestBlocked(t *testing.T) {
 // Two machines in one network, one of which drops packets for etcd's peer port. Nobody listens on
 // its other ports, which is not a problem.
 func TestAFirewall(t *testing.T) {
-	var closed []Way
+	var closed []BlockedPort
 	inside(t, "firewall", &closed)
-	if want := []Way{{"m2", "10.9.9.2:2380", "no answer"}}; !slices.Equal(closed, want) {
+	if want := []BlockedPort{{"m2", "10.9.9.2:2380", "no answer"}}; !slices.Equal(closed, want) {
 		t.Errorf("got %v, want %v", closed, want)
 	}
 }
@@ -62,7 +62,7 @@ func insideFirewall() (any, error) {
 			return nil, err
 		}
 	}
-	return ClosedWays(context.Background(), config.Default(), config.Master{Name: "m2", Address: "10.9.9.2"}), nil
+	return BlockedPorts(context.Background(), config.Default(), config.Master{Name: "m2", Address: "10.9.9.2"}), nil
 }
 
 func TestFirewallRules(t *testing.T) {
