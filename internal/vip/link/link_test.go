@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -74,6 +75,21 @@ func TestChooseMutants(t *testing.T) {
 	} {
 		if misplaced(change) == "" {
 			t.Errorf("not caught: %s", name)
+		}
+	}
+}
+
+// Three masters start together. The two slower ones are still asking when the first takes the address.
+func TestTheFirstHolderSendsAtMostFourPacketsInASecond(t *testing.T) {
+	var sent []time.Duration
+	var now time.Duration
+	for _, wait := range listenTimes(netip.MustParseAddr("10.0.0.10")) {
+		sent, now = append(sent, now), now+wait
+	}
+	sent = append(sent, now, now, now, now) // two announcements, and two answers
+	for i, fifth := range sent[4:] {
+		if fifth-sent[i] < time.Second {
+			t.Errorf("five of these packets fall into one second: %v", sent)
 		}
 	}
 }

@@ -130,14 +130,21 @@ func (l Link) Owner(ctx context.Context) (owner net.HardwareAddr, err error) {
 		return nil, err
 	}
 	defer n.Close()
-	wait := Pause
-	if l.Address.Is4() {
-		wait /= 2
-	}
-	for i := 0; i < 3 && owner == nil && err == nil && ctx.Err() == nil; i++ {
-		owner, err = n.Ask(wait)
+	for _, wait := range listenTimes(l.Address) {
+		if owner == nil && err == nil && ctx.Err() == nil {
+			owner, err = n.Ask(wait)
+		}
 	}
 	return owner, errors.Join(err, ctx.Err())
+}
+
+// listenTimes returns how long Owner listens after each question. The last time is a whole Pause, because the
+// caller may then take the address, announce it, and have to answer the other candidates, all at once.
+func listenTimes(addr netip.Addr) []time.Duration {
+	if addr.Is4() {
+		return []time.Duration{Pause / 2, Pause / 2, Pause}
+	}
+	return []time.Duration{Pause, Pause, Pause}
 }
 
 // Stranger is like Owner, but returns nil for a machine that also has one of the known addresses.
