@@ -329,11 +329,11 @@ func (t *target) inDoubt() bool {
 	return !slices.Contains([]Reason{Healthy, NotRunning, Blind}, t.action.Reason)
 }
 
-// trouble reports whether the probe of t, the i-th target, has failed, or its process has ended. Without
-// the supervisor's answer, nothing counts.
+// trouble reports whether the probe of t, the i-th target, has failed, or its process has ended or is over a
+// limit. Without the supervisor's answer, nothing counts.
 func (f findings) trouble(i int, t *target) bool {
 	p := f.processes[t.Unit]
-	return f.blind == nil && (f.probes[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again)
+	return f.blind == nil && (f.probes[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again || t.history.Over != "")
 }
 
 // dependencies checks the named ones, and returns the error of each; empty: it is healthy.

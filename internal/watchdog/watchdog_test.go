@@ -206,6 +206,32 @@ func TestOnlyTheDependenciesOfAUnitInTroubleAreAsked(t *testing.T) {
 	})
 }
 
+// What silences the supervisor, such as overload, also makes requests pile up in a unit.
+func TestASickDependencyExcusesALeakAfterABlindSpell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, supervisor := &world{says: map[string]string{"a": "ok", "cpu": "ok"}}, &unreliable{}
+		dog, err := New(Config{
+			Supervisor: supervisor, Policy: Policy{Sample: time.Second, LeakHold: 2 * time.Second}, Dependencies: map[string]health.Check{"cpu": w.check("cpu")},
+			Targets: []Target{{
+				Unit: "a", Probe: w.check("a"), Needs: []string{"cpu"},
+				Limits: Limits{Goroutines: 1}, Goroutines: func(context.Context) (int, error) { return 2, nil },
+			}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dog.stopped = func(int) Reason { return "" }
+		dog.round(t.Context(), false)
+		<-time.After(2 * time.Second)
+		w.says["cpu"] = "error"
+		for _, supervisor.err = range []error{errBad, nil} { // the second round takes no sample
+			if len(dog.round(t.Context(), false)) > 0 {
+				t.Error("the unit is restarted although its dependency is sick")
+			}
+		}
+	})
+}
+
 func TestADecisionNamesItsOwnCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, supervisor := &world{says: map[string]string{}}, &unreliable{}
