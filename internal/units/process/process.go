@@ -129,7 +129,7 @@ func procAttr(cfg Config) (attr *os.ProcAttr, cleanup func(), err error) {
 	if cfg.Foreground {
 		if cfg.Stdin == nil {
 			cleanup()
-			return nil, nil, errors.New("foreground needs a terminal as stdin ")
+			return nil, nil, errors.New("foreground needs a terminal as stdin")
 		}
 		sys.Foreground, sys.Ctty = true, int(cfg.Stdin.Fd())
 	}
