@@ -26,6 +26,7 @@ func adoptCommand(e *env) *cli.Command {
 				Description: "It only reads. What users of the cluster would notice goes to standard error. Exit code 3: the cluster\n" +
 					"cannot be adopted as it is.\n\n    hactl adopt plan > cluster.yaml",
 				Flags:  []cli.Flag{jsonFlag("yaml"), rootFlag()},
+				Before: noArguments,
 				Action: func(c *cli.Context) error { return runAdoptPlan(c, e) },
 			},
 			adoptStep(e, adopt.Apply, "hactl runs this cluster. To keep it so: hactl adopt commit; to go back: hactl adopt undo", &cli.Command{
@@ -49,13 +50,6 @@ func adoptCommand(e *env) *cli.Command {
 }
 
 func runAdoptPlan(c *cli.Context, e *env) error {
-	if err := noArguments(c); err != nil {
-		return err
-	}
-	asJSON, err := wantsJSON(c, "yaml")
-	if err != nil {
-		return err
-	}
 	p, err := adopt.Plan(c.Context, layoutOf(c))
 	if err != nil {
 		return err
@@ -66,7 +60,7 @@ func runAdoptPlan(c *cli.Context, e *env) error {
 			return err
 		}
 	}
-	if asJSON {
+	if asJSON(c) {
 		err = writeJSON(e.stdout, struct {
 			plan.Plan
 			Config string `json:"config"`
@@ -92,14 +86,8 @@ func adoptStep(e *env, do func(context.Context, converge.Config) (*adopt.Result,
 		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
 		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
 		dryRunFlag(), yesFlag(), jsonFlag("table"), warningsFlag())
+	cmd.Before = noArguments
 	cmd.Action = func(c *cli.Context) error {
-		if err := noArguments(c); err != nil {
-			return err
-		}
-		asJSON, err := wantsJSON(c, "table")
-		if err != nil {
-			return err
-		}
 		cfg, closeSystemd, err := bootstrapConfig(c, e, layoutOf(c))
 		if err != nil {
 			return err
@@ -112,7 +100,7 @@ func adoptStep(e *env, do func(context.Context, converge.Config) (*adopt.Result,
 		switch {
 		case err != nil:
 			return err
-		case asJSON:
+		case asJSON(c):
 			return writeJSON(e.stdout, result)
 		case result.DryRun:
 			next = "dry run: nothing was changed"

@@ -80,20 +80,18 @@ func applyCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
+		Before: noArguments,
 		Action: func(c *cli.Context) error { return runApply(c, e) },
 	}
 }
 
 func runApply(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err = cmp.Or(err, noArguments(c)); err != nil {
-		return err
-	}
 	file, onMaster := cmp.Or(c.String("config"), "cluster.yaml"), etcddata.MayHaveIntent(e.machine.State()) && exists(e.machine.ConfigFile())
 	if onMaster && !c.IsSet("config") {
 		file = e.machine.ConfigFile()
 	}
-	if file, err = filepath.Abs(file); err != nil {
+	file, err := filepath.Abs(file)
+	if err != nil {
 		return err
 	}
 	if !exists(file) {
@@ -106,9 +104,6 @@ func runApply(c *cli.Context, e *env) error {
 	}
 	logsIn := slices.ContainsFunc(cluster.Machines(), func(m config.Machine) bool { return m.SSH != config.SSH{Host: m.Address} })
 	if onMaster && !logsIn && !slices.ContainsFunc(overSSH, c.IsSet) {
-		if !asJSON {
-			_ = c.Set("output", "table") // bootstrap's word for it
-		}
 		return runBootstrap(c, e, false)
 	}
 	if c.Bool("practice") {
@@ -134,7 +129,7 @@ func runApply(c *cli.Context, e *env) error {
 			return err
 		}
 	}
-	return applyOverSSH(c, e, cfg, file, asJSON)
+	return applyOverSSH(c, e, cfg, file)
 }
 
 func exists(path string) bool {
@@ -209,7 +204,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	return cfg, err
 }
 
-func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON bool) error {
+func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 	named := *cfg.Cluster
 	if named.IsPractice() { // neither its file nor its entries can be taken for the real cluster's
 		named.Name += "-practice"
@@ -236,7 +231,7 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string, asJSON 
 	if err == nil && !cfg.DryRun && r.Lead != "" {
 		err = keepAccess(c.Context, session, r, access)
 	}
-	if asJSON {
+	if asJSON(c) {
 		err = cmp.Or(err, writeJSON(e.stdout, r))
 	} else if err == nil {
 		printApplied(e, r)

@@ -38,17 +38,18 @@ func backupCommand(e *env) *cli.Command {
 				Description: "Without an argument the backup goes to the configured destinations, like scheduled ones, and old backups are\n" +
 					"removed there. FILE must not exist yet; - is stdout.",
 				Flags: flags(jsonFlag("table"), gentleFlag(), &cli.TimestampFlag{Name: "due", Layout: time.RFC3339, Hidden: true}, name, dryRunFlag()),
-				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client, asJSON bool) error {
+				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client) error {
 					saved, err := client.Save(ctx, backups.SaveOptions{To: c.Args().First(), Stdout: e.stdout, Due: c.Timestamp("due"), DryRun: c.Bool("dry-run")})
 					if saved == nil {
 						return err
 					}
-					return printSaved(e, saved, asJSON)
+					return printSaved(e, saved, asJSON(c))
 				}),
 			},
 			{
 				Name: "ls", Usage: "list the backups in the configured destinations, or in one", ArgsUsage: "[dir:///directory|s3://bucket/prefix]",
 				Description: "Works without etcd and without a key.", Flags: flags(jsonFlag("table")),
+				Before: oneOptionalArgument,
 				Action: func(c *cli.Context) error { return backupLs(c, e) },
 			},
 			{
@@ -61,6 +62,7 @@ func backupCommand(e *env) *cli.Command {
 					&cli.StringFlag{Name: "id", Usage: "the newest backup with this `ID`, which follows the cluster's name in a backup's name"},
 					&cli.StringFlag{Name: "scratch", TakesFile: true, EnvVars: []string{"HACTL_SCRATCH"}, Usage: "`DIR` for the test restore; default: hactl's own, next to etcd's data"},
 				),
+				Before: oneOptionalArgument,
 				Action: func(c *cli.Context) error { return backupVerify(c, e) },
 			},
 			{
@@ -69,31 +71,32 @@ func backupCommand(e *env) *cli.Command {
 					"    hactl backup config --identity recovery.key s3://backups/prod > cluster.yaml\n" +
 					"    hactl restore --identity recovery.key --config cluster.yaml s3://backups/prod",
 				Flags:  flags(identity),
+				Before: oneOptionalArgument,
 				Action: func(c *cli.Context) error { return printBackedUpConfig(c, e) },
 			},
 			{
 				Name: "copy", Usage: "fetch the newest backups from the other masters, if no share or bucket has them",
 				Description: "The agents do this after each backup, so that every master keeps the newest ones.",
 				Flags:       flags(jsonFlag("table"), name, dryRunFlag()),
-				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client, asJSON bool) error {
+				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client) error {
 					copied, err := client.Copy(ctx, c.Bool("dry-run"))
 					if copied == nil {
 						return err
 					}
-					return printCopied(e, copied, err, asJSON)
+					return printCopied(e, copied, err, asJSON(c))
 				}),
 			},
 			{
 				Name: "prune", Usage: "remove the backups that the configuration does not keep", Flags: flags(dryRunFlag(), yesFlag()),
 				Description: "The newest complete backup is never removed, nor are backups of other clusters.",
-				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client, _ bool) error {
+				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client) error {
 					return client.Prune(ctx, backups.PruneOptions{DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended)})
 				}),
 			},
 			{
 				Name: "key", Usage: "print the recovery key, which opens every backup", Flags: flags(),
 				Description: "Keep it somewhere other than the masters: without it, only etcd.backup.recipients can open the backups.",
-				Action: withBackups(e, func(ctx context.Context, _ *cli.Context, client *backups.Client, _ bool) error {
+				Action: withBackups(e, func(ctx context.Context, _ *cli.Context, client *backups.Client) error {
 					return client.PrintKey(ctx, e.stdout)
 				}),
 			},
@@ -114,23 +117,22 @@ func throttled(c *cli.Context) bool {
 	return gentle
 }
 
-// oneOptionalArgument refuses a second argument, and reads --output.
-func oneOptionalArgument(c *cli.Context) (asJSON bool, err error) {
+// oneOptionalArgument refuses a second argument.
+func oneOptionalArgument(c *cli.Context) error {
 	if c.NArg() > 1 {
-		return false, exitcode.Errorf(exitcode.Usage, "unexpected argument %q", c.Args().Get(1)).WithHint("%s --help", c.Command.HelpName)
+		return exitcode.Errorf(exitcode.Usage, "unexpected argument %q", c.Args().Get(1)).WithHint("%s --help", c.Command.HelpName)
 	}
-	return wantsJSON(c, "table")
+	return nil
 }
 
 // withBackups is the action of a command that needs the cluster. Only one with ArgsUsage takes an
 // argument.
-func withBackups(e *env, do func(ctx context.Context, c *cli.Context, client *backups.Client, asJSON bool) error) cli.ActionFunc {
+func withBackups(e *env, do func(ctx context.Context, c *cli.Context, client *backups.Client) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if err := noArguments(c); err != nil && c.Command.ArgsUsage == "" {
 			return err
 		}
-		asJSON, err := oneOptionalArgument(c)
-		if err != nil {
+		if err := oneOptionalArgument(c); err != nil {
 			return err
 		}
 		client, err := backups.Open(backups.Config{Layout: layoutOf(c), Master: nameOf(c, e), Throttle: throttled(c), Progress: e.stderr})
@@ -140,7 +142,7 @@ func withBackups(e *env, do func(ctx context.Context, c *cli.Context, client *ba
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 		defer cancel()
-		return etcdadmin.Explain(do(ctx, c, client, asJSON))
+		return etcdadmin.Explain(do(ctx, c, client))
 	}
 }
 

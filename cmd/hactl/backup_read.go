@@ -22,17 +22,13 @@ import (
 )
 
 func backupLs(c *cli.Context, e *env) error {
-	asJSON, err := oneOptionalArgument(c)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	list, err := backups.Finder{Layout: layoutOf(c)}.List(ctx, c.Args().First())
 	switch {
 	case list == nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return errors.Join(writeJSON(e.stdout, list), err)
 	case len(list.Backups) == 0 && err == nil:
 		fmt.Fprintln(e.stderr, noBackup(c, e, list.Searched))
@@ -80,10 +76,6 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 }
 
 func backupVerify(c *cli.Context, e *env) error {
-	asJSON, err := oneOptionalArgument(c)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	v, err := backups.Verify(ctx, backups.VerifyOptions{
@@ -95,7 +87,7 @@ func backupVerify(c *cli.Context, e *env) error {
 	switch {
 	case v == nil:
 		return err
-	case asJSON:
+	case asJSON(c):
 		return errors.Join(writeJSON(e.stdout, v), err)
 	}
 	m := v.Manifest
@@ -113,9 +105,6 @@ func backupVerify(c *cli.Context, e *env) error {
 
 // printBackedUpConfig prints the configuration with which a backup was made.
 func printBackedUpConfig(c *cli.Context, e *env) error {
-	if _, err := oneOptionalArgument(c); err != nil {
-		return err
-	}
 	from := c.Args().First()
 	if restore.IsSnapshot(from) {
 		return exitcode.Errorf(exitcode.Usage, "%s is an etcd snapshot, which contains no configuration", from).WithHint("hactl config print-defaults prints one to start from")

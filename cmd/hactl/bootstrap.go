@@ -105,10 +105,6 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	l := layoutOf(c)
 	if err := needsSystemd(c, "to run masters in directories: hactl dev up"); err != nil {
 		return err
@@ -147,7 +143,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	if err != nil {
 		return etcdadmin.Explain(err)
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, result)
 	}
 	return printBootstrap(e, result)

@@ -64,9 +64,6 @@ func checkOutput(c *cli.Context, human string) error {
 // asJSON reads jsonFlag.
 func asJSON(c *cli.Context) bool { return c.String("output") == "json" }
 
-// wantsJSON checks and reads jsonFlag(human).
-func wantsJSON(c *cli.Context, human string) (bool, error) { return asJSON(c), checkOutput(c, human) }
-
 func writeJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")

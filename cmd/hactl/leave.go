@@ -39,10 +39,6 @@ func runLeave(c *cli.Context, e *env) error {
 
 // runRetire runs leave or reset. farewell is what it says afterwards about a master.
 func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error), otherwise unattended, farewell func(*converge.Result) string) error {
-	asJSON, err := wantsJSON(c, "text")
-	if err != nil {
-		return err
-	}
 	l := layoutOf(c)
 	r, err := do(c.Context, retire.Options{
 		Layout: l, DryRun: c.Bool("dry-run"), Drain: c.Bool("drain"), Timeout: c.Duration("timeout"),
@@ -59,9 +55,9 @@ func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) 
 	switch {
 	case err != nil:
 		return err
-	case asJSON && r.Master != nil:
+	case asJSON(c) && r.Master != nil:
 		return writeJSON(e.stdout, r.Master)
-	case asJSON && r.Worker != nil:
+	case asJSON(c) && r.Worker != nil:
 		return writeJSON(e.stdout, r.Worker)
 	case r.Master != nil && !r.Master.DryRun:
 		fmt.Fprintln(e.stderr, farewell(r.Master))

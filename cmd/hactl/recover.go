@@ -73,10 +73,7 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
+	var err error
 	if cfg.Logger, err = logging.New(e.stderr, logging.Config{Level: slog.LevelError.String()}); err != nil {
 		return err
 	}
@@ -94,21 +91,21 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 		manager, err := localManager(l, cfg.Cluster)
 		return manager, func() { manager.Close() }, err
 	}
-	if !asJSON {
+	if !asJSON(c) {
 		o.Table = e.stdout
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	if merge {
 		report, err := recovery.Merge(ctx, o, c.String("keep"))
-		if report != nil && asJSON {
+		if report != nil && asJSON(c) {
 			return writeJSON(e.stdout, report)
 		}
 		return err
 	}
 	report, err := recovery.Recover(ctx, o)
 	switch {
-	case report != nil && asJSON:
+	case report != nil && asJSON(c):
 		return cmp.Or(err, writeJSON(e.stdout, report))
 	case report != nil && report.Recovered != nil:
 		printRecovered(e, cfg, report.Recovered)

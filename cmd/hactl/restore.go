@@ -37,6 +37,7 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo an unfinished restore, or one of the last 24 hours: stop the services, and put back etcd's data, the keys and the configuration"},
 			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `DIR`, with the keys and the configuration that belong to it"},
 			skipTestFlag(), yesFlag()),
+		Before: oneOptionalArgument,
 		Action: func(c *cli.Context) error { return runRestore(c, e) },
 	}
 }
@@ -63,10 +64,6 @@ func fallbackKubeDir(e *env) string {
 }
 
 func runRestore(c *cli.Context, e *env) error {
-	asJSON, err := oneOptionalArgument(c)
-	if err != nil {
-		return err
-	}
 	l, aside := layoutOf(c), c.String("put-back")
 	if c.Bool("undo") && (aside != "" || c.Args().Present()) {
 		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").WithHint("hactl restore --undo, or hactl restore --put-back DIR")
@@ -98,7 +95,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if result == nil {
 		return err
 	}
-	return printRestored(e, result, asJSON)
+	return printRestored(e, result, asJSON(c))
 }
 
 // printRestored prints the result. Its last lines say whether anything was restored, and what is left

@@ -46,10 +46,6 @@ func onlyWorkers(c *cli.Context) error {
 }
 
 func joinWorker(c *cli.Context, e *env) error {
-	asJSON, err := wantsJSON(c, "table")
-	if err != nil {
-		return err
-	}
 	for _, name := range []string{"in-place-of", "lost-for", "allow-even"} {
 		if c.IsSet(name) {
 			return exitcode.Errorf(exitcode.Usage, "--%s is for masters, and cannot be used with --worker", name).WithHint("hactl join --worker --help")
@@ -74,7 +70,7 @@ func joinWorker(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if asJSON(c) {
 		return writeJSON(e.stdout, result)
 	}
 	if result.DryRun {
@@ -146,11 +142,9 @@ func configFetchCommand(e *env) *cli.Command {
 			"that CA is being replaced, the kubelet gets certificates of the new one. The timer hactl-config.timer runs this every minute.\n" +
 			"If the nodes' settings in cluster.yaml have changed, it starts hactl-rejoin.service, which applies them.\n" +
 			"--dry-run lists the files that would change; it does not check the kubelet's certificates.",
-		Flags: []cli.Flag{rootFlag(), dryRunFlag()},
+		Flags:  []cli.Flag{rootFlag(), dryRunFlag()},
+		Before: noArguments,
 		Action: func(c *cli.Context) error {
-			if err := noArguments(c); err != nil {
-				return err
-			}
 			units, err := systemd.New(systemd.Config{})
 			if err != nil {
 				return err

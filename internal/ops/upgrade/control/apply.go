@@ -79,7 +79,7 @@ func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
 		return false, err
 	}
 	defer done()
-	p, err := s.planKubernetes(ctx, dir, plan.Wish{TwoSteps: s.TwoSteps})
+	p, err := s.planKubernetes(ctx, dir, plan.Request{TwoSteps: s.TwoSteps})
 	if err != nil {
 		return false, err
 	}

@@ -42,7 +42,7 @@ func (s *session) beginFinal(ctx context.Context) (p *plan.Plan, begun bool, err
 		}
 		return p, true, s.resume(ctx, now)
 	}
-	if p, err = s.planKubernetes(ctx, s.cluster.Kubernetes.BinDir, plan.Wish{Final: true}); err != nil {
+	if p, err = s.planKubernetes(ctx, s.cluster.Kubernetes.BinDir, plan.Request{Final: true}); err != nil {
 		return nil, false, err
 	}
 	if proceed, err := s.show(p); !proceed {

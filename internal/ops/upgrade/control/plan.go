@@ -43,7 +43,7 @@ func Plan(ctx context.Context, o Options) (*plan.Plan, error) {
 		return nil, err
 	}
 	defer done()
-	return s.planKubernetes(ctx, dir, plan.Wish{TwoSteps: s.TwoSteps})
+	return s.planKubernetes(ctx, dir, plan.Request{TwoSteps: s.TwoSteps})
 }
 
 // openBinaries returns the directory with Kubernetes' new binaries. An archive is unpacked into a
@@ -71,7 +71,7 @@ func (s *session) openBinaries(ctx context.Context) (dir string, done func(), er
 }
 
 // planKubernetes checks the upgrade to the binaries in dir.
-func (s *session) planKubernetes(ctx context.Context, dir string, wish plan.Wish) (*plan.Plan, error) {
+func (s *session) planKubernetes(ctx context.Context, dir string, request plan.Request) (*plan.Plan, error) {
 	if err := plan.CheckIgnore(s.Ignore); err != nil {
 		return nil, badIgnore(err, "plan")
 	}
@@ -80,7 +80,7 @@ func (s *session) planKubernetes(ctx context.Context, dir string, wish plan.Wish
 		return nil, err
 	}
 	facts, err := plan.Gather(ctx, plan.Config{
-		Cluster: s.cluster, Layout: s.Layout, Master: self.Name, From: dir, Report: s.report, Wish: wish,
+		Cluster: s.cluster, Layout: s.Layout, Master: self.Name, From: dir, Report: s.report, Request: request,
 		Agent: func(ctx context.Context, m config.Master) (*config.Emulation, error) {
 			return artifacts.AgentEmulation(ctx, s.Layout, s.cluster, m)
 		},

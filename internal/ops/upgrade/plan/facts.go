@@ -22,7 +22,7 @@ type Facts struct {
 	Refusals    []kube.Refusal
 	RefusalsErr error
 
-	Wish
+	Request
 
 	Hactl Hactl // only for an upgrade of hactl itself
 
@@ -35,8 +35,8 @@ type Facts struct {
 	Obstacle *apiclient.Obstacle
 }
 
-// Wish is the kind of upgrade that a user asks for.
-type Wish struct {
+// Request is the kind of upgrade that a user asks for.
+type Request struct {
 	TwoSteps bool // a new minor release is to emulate the old one
 	Final    bool // the second step: Programs are those in use
 }

@@ -31,14 +31,14 @@ type Config struct {
 	From    string        // the directory of the new binaries
 	Report  func(context.Context) (*status.Report, error)
 	// Agent returns a Server's Emulation and AgentErr.
-	Agent func(context.Context, config.Master) (*config.Emulation, error)
-	Wish  Wish
+	Agent   func(context.Context, config.Master) (*config.Emulation, error)
+	Request Request
 }
 
 // Gather collects the facts: first the report, whose probes would time out on a small machine under the
 // load of the rest, then all others at the same time.
 func Gather(ctx context.Context, cfg Config) (Facts, error) {
-	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Wish: cfg.Wish, Servers: make([]Server, len(cfg.Cluster.Masters))}
+	f := Facts{Cluster: cfg.Cluster, Time: time.Now(), Request: cfg.Request, Servers: make([]Server, len(cfg.Cluster.Masters))}
 	admin, err := pki.ReadKubeconfig(cfg.Layout.Kubeconfig("admin"))
 	if err != nil {
 		return f, err
