@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/images"
@@ -29,7 +27,6 @@ import (
 // or has never reached this master.
 
 const (
-	probePods    = "/api/v1/namespaces/kube-system/pods"
 	probeLabel   = "hactl.dev/adopt-probe"
 	maxProbed    = 32 // nodes
 	probeEvery   = time.Second
@@ -38,6 +35,20 @@ const (
 
 	newPort, oldPort = "new-port", "old-port" // the containers
 )
+
+// node has the few fields of a Node that the probes need.
+type node struct {
+	Metadata struct{ Name string }
+	Status   struct {
+		Conditions []condition
+		Images     []struct{ Names []string }
+	}
+}
+
+type condition struct {
+	Type   corev1.NodeConditionType
+	Status corev1.ConditionStatus
+}
 
 // tryNodes refuses if a node reaches this master at the API server's old port, but not at its new one.
 func (s *session) tryNodes(ctx context.Context) (string, error) {
@@ -58,7 +69,7 @@ func (s *session) tryNodes(ctx context.Context) (string, error) {
 }
 
 func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string, error) {
-	nodes, err := apiclient.List[corev1.Node](ctx, api, "/api/v1/nodes", url.Values{"labelSelector": {corev1.LabelOSStable + "=linux"}})
+	nodes, err := apiclient.List[node](ctx, api, apiclient.Nodes, url.Values{"labelSelector": {corev1.LabelOSStable + "=linux"}})
 	if err != nil {
 		return "", fmt.Errorf("list the nodes: %w", err)
 	}
@@ -69,13 +80,14 @@ func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string
 	address, probed := s.cluster.APIServerAddress(s.self), sample(nodes)
 	var unknown []string
 	waiting := map[string]int{} // how often each node has seemed blocked
-	for _, node := range probed {
-		if err := api.Do(ctx, http.MethodPost, probePods, s.probePod(node.Name, pauseImage(append([]corev1.Node{node}, nodes...))), nil); err != nil {
-			s.Say("no pod can be made on %s: %v", node.Name, err)
-			unknown = append(unknown, node.Name)
+	for _, n := range probed {
+		name := n.Metadata.Name
+		if err := api.Create(ctx, apiclient.Pods.System(), s.probePod(name, pauseImage(append([]node{n}, nodes...))), nil); err != nil {
+			s.Say("no pod can be made on %s: %v", name, err)
+			unknown = append(unknown, name)
 			continue
 		}
-		waiting[node.Name] = 0
+		waiting[name] = 0
 	}
 	if err := s.watchProbes(ctx, api, waiting); err != nil {
 		return "", err
@@ -93,7 +105,7 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 		if !sleep.For(ctx, probeEvery) {
 			return context.Cause(ctx)
 		}
-		pods, err := apiclient.List[corev1.Pod](ctx, api, probePods, s.probeSelector())
+		pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods.System(), s.probeSelector())
 		if err != nil {
 			s.SayWaiting("the pods that try the new port cannot be listed")
 			continue
@@ -134,11 +146,9 @@ func containerOf(pod corev1.Pod, name string) corev1.ContainerStatus {
 }
 
 // sample returns the ready nodes. Of too many it takes some at even distances, since the nodes of a pool have similar names.
-func sample(nodes []corev1.Node) (some []corev1.Node) {
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n corev1.Node) bool {
-		return !slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
-			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-		})
+func sample(nodes []node) (some []node) {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n node) bool {
+		return !slices.Contains(n.Status.Conditions, condition{corev1.NodeReady, corev1.ConditionTrue})
 	})
 	count := min(len(nodes), maxProbed)
 	for i := range count {
@@ -148,9 +158,9 @@ func sample(nodes []corev1.Node) (some []corev1.Node) {
 }
 
 // pauseImage returns the first one that a node reports. Each only reports its largest images.
-func pauseImage(nodes []corev1.Node) string {
-	for _, node := range nodes {
-		for _, image := range node.Status.Images {
+func pauseImage(nodes []node) string {
+	for _, n := range nodes {
+		for _, image := range n.Status.Images {
 			if at := slices.IndexFunc(image.Names, func(name string) bool { return strings.Contains(name, "/pause:") }); at >= 0 {
 				return image.Names[at]
 			}
@@ -168,7 +178,7 @@ func (s *session) probePod(node, image string) corev1.Pod {
 	}
 	no, grace, deadline := false, int64(1), int64(600)
 	return corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.probeOwner()}},
+		ObjectMeta: metav1.ObjectMeta{GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.self.Name}},
 		Spec: corev1.PodSpec{
 			NodeName: node, HostNetwork: true, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 			AutomountServiceAccountToken: &no, TerminationGracePeriodSeconds: &grace, ActiveDeadlineSeconds: &deadline,
@@ -177,18 +187,13 @@ func (s *session) probePod(node, image string) corev1.Pod {
 	}
 }
 
-// probeOwner is this master's number, since its name may be too long for a label.
-func (s *session) probeOwner() string {
-	return strconv.Itoa(slices.IndexFunc(s.cluster.Masters, func(m config.Master) bool { return m.Name == s.self.Name }))
-}
-
 func (s *session) probeSelector() url.Values {
-	return url.Values{"labelSelector": {probeLabel + "=" + s.probeOwner()}}
+	return url.Values{"labelSelector": {probeLabel + "=" + s.self.Name}}
 }
 
 // deleteProbes deletes this master's pods.
 func (s *session) deleteProbes(ctx context.Context, api *apiclient.Client) error {
-	if err := api.Do(ctx, http.MethodDelete, probePods+"?"+s.probeSelector().Encode(), nil, nil); err != nil {
+	if err := api.Do(ctx, http.MethodDelete, apiclient.Pods.System().With(s.probeSelector().Encode()), nil, nil); err != nil {
 		return fmt.Errorf("delete the pods that try the new port: %w", err)
 	}
 	return nil

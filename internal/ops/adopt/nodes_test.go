@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -36,6 +37,16 @@ func nodeNamed(name string) (n corev1.Node) {
 	return n
 }
 
+// listed returns what a list keeps of the nodes.
+func listed(t *testing.T, whole []corev1.Node) (nodes []node) {
+	t.Helper()
+	text, err := json.Marshal(whole)
+	if err := errors.Join(err, json.Unmarshal(text, &nodes)); err != nil {
+		t.Fatal(err)
+	}
+	return nodes
+}
+
 // kubelets is an API whose nodes behave as their names say.
 type kubelets struct {
 	names []string
@@ -57,7 +68,7 @@ func (k *kubelets) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		k.pods = append(k.pods, pod)
-	case r.URL.Query().Get("labelSelector") != probeLabel+"=0": // it would also mean the pods of others
+	case r.URL.Query().Get("labelSelector") != probeLabel+"=m1": // it would also mean the pods of others
 		w.WriteHeader(http.StatusBadRequest)
 	case r.Method == http.MethodDelete:
 		k.pods = nil
@@ -114,9 +125,9 @@ func TestEveryPoolOfALargeClusterIsTried(t *testing.T) {
 	for i := range 1000 {
 		nodes = append(nodes, nodeNamed(fmt.Sprint("pool", i/50)))
 	}
-	some, pools := sample(nodes), map[string]bool{}
+	some, pools := sample(listed(t, nodes)), map[string]bool{}
 	for _, n := range some {
-		pools[n.Name] = true
+		pools[n.Metadata.Name] = true
 	}
 	if len(some) != maxProbed || len(pools) != 20 {
 		t.Errorf("%d nodes of %d pools", len(some), len(pools))
@@ -127,7 +138,7 @@ func TestTheProbesNeedNoOtherRegistry(t *testing.T) {
 	const mirrored = "registry.example.test/k8s/pause:3.10"
 	nodes := make([]corev1.Node, 2)
 	nodes[1].Status.Images = []corev1.ContainerImage{{Names: []string{"registry.example.test/app:1"}}, {Names: []string{mirrored}}}
-	if got := pauseImage(nodes); got != mirrored {
+	if got := pauseImage(listed(t, nodes)); got != mirrored {
 		t.Error(got)
 	}
 }
