@@ -160,6 +160,20 @@ func TestDataOfAnotherUserIsRefused(t *testing.T) {
 	}
 }
 
+func TestAClosedDirectoryAboveTheDataIsRefused(t *testing.T) {
+	shared := t.TempDir()
+	disk := filepath.Join(shared, "disk")
+	if err := errors.Join(os.Mkdir(disk, 0o700), os.Chmod(disk, 0o711), os.Chmod(shared, 0o750)); err != nil {
+		t.Fatal(err)
+	}
+	var own, foreign plan.Plan
+	refuseClosed(&own, disk, os.Geteuid())
+	refuseClosed(&foreign, disk, os.Geteuid()+1)
+	if len(own.Refusals) > 0 || len(foreign.Refusals) == 0 || foreign.Refusals[0].Fix != "chmod o+x "+shared {
+		t.Errorf("its owner is told %v, and another user %v", own.Refusals, foreign.Refusals)
+	}
+}
+
 // The plan knows the masters, so a file with several frontends, or with none for the API, leaves it nothing to guess.
 func TestAnyFileOfHAProxyIsRead(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}

@@ -50,11 +50,7 @@ func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 			p.Refuse("mount etcd's disk elsewhere", "%s is in %s, which hactl's units cannot see", theirs, hidden)
 		}
 	}
-	for path := disk; path != filepath.Dir(path); path = filepath.Dir(path) {
-		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o001 == 0 {
-			refuseForeign(p, path, os.Geteuid())
-		}
-	}
+	refuseClosed(p, disk, os.Geteuid())
 	p.Disk = dir
 	p.Differs("etcd's data stays on its disk: %s becomes a link to %s, which must never be deleted.", l.State(), dir)
 	if disk == theirs {
@@ -68,6 +64,17 @@ func refuseForeign(p *plan.Plan, path string, uid int) {
 	var stat syscall.Stat_t
 	if syscall.Stat(path, &stat) == nil && int(stat.Uid) != uid {
 		p.Refuse("chown -R root "+path, "%s belongs to the user %d, so hactl's etcd could not use it", path, stat.Uid)
+	}
+}
+
+// refuseClosed refuses if that user cannot pass through dir, or a directory above it. These may have the files
+// of others, so the cure must not be a change of owners.
+func refuseClosed(p *plan.Plan, dir string, uid int) {
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		var stat syscall.Stat_t
+		if syscall.Stat(dir, &stat) == nil && int(stat.Uid) != uid && stat.Mode&0o001 == 0 {
+			p.Refuse("chmod o+x "+dir, "%s belongs to the user %d, and hactl's etcd could not pass through it", dir, stat.Uid)
+		}
 	}
 }
 
