@@ -44,6 +44,7 @@ func essence(c *config.Cluster) map[string]any {
 		"apiVersion": c.APIVersion, "masters": masters, "workers": len(c.Workers), "mastersAsNodes": c.MastersAsNodes, "addons": len(c.Addons.Enabled()),
 		"frontDoor": []any{door.Host, door.Port, door.Virtual, door.VIP}, "frontDoor.allAddresses": door.AllAddresses, "apiServer": server,
 		"kubernetes.version": k.Version, "kubernetes": []string{k.ServiceCIDR, k.ClusterCIDR, k.ClusterDomain, k.SchedulerStandby},
+		"proxy.apiServer": c.Proxy.APIServer,
 	}
 	for name, value := range c.APIServer.ExtraArgs {
 		e["apiServer.extraArgs."+name] = value

@@ -273,6 +273,7 @@ func TestDepartures(t *testing.T) {
 		"singletons.kube-controller-manager.extraArgs.leader-elect singletons.kube-scheduler.extraArgs.leader-elect": Make(f).Elections.Join,
 
 		"frontDoor.allAddresses": func(c *config.Cluster) { c.FrontDoor.AllAddresses = false },
+		"proxy.apiServer":        func(c *config.Cluster) { c.Proxy.APIServer = true },
 
 		"frontDoor.sans":     func(c *config.Cluster) { c.FrontDoor.SANs = nil },
 		"kubernetes.version": func(c *config.Cluster) { c.Kubernetes.Version = "v1.38.0" },
