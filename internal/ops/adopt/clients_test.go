@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -92,19 +93,52 @@ func TestClientsAreTriedBeforeTheNextTurn(t *testing.T) {
 	}
 }
 
+func TestNodesAreTriedBeforeTheFirstTurn(t *testing.T) {
+	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
+	cfg.File = cfg.Layout.ConfigFile()
+	put(t, cfg.File, "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}")
+	given, err := local.LoadConfig(cfg.File, cfg.Layout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := before{Master: "m1", Stage: untouched}
+	b.Elections.Join(given)
+	text, err := config.Marshal(given)
+	b.Config = string(text)
+	if err := errors.Join(err, b.write(cfg.Layout)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := Apply(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, step := range r.Steps {
+		names = append(names, step.Name)
+	}
+	if !strings.Contains(strings.Join(names, " "), "bridge nodes turn") {
+		t.Error(names)
+	}
+}
+
 func TestTheAddressesOfClients(t *testing.T) {
 	s := withKeys(t, kubeadms("192.0.2.1"))
-	local := []netip.Addr{loopback4, loopback6, netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("172.17.0.1")}
+	own := []netip.Addr{loopback4, loopback6, netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("172.17.0.1")}
 	for endpoint, want := range map[string]string{"api.example.test:8443": "api.example.test:8443", "2001:db8::9": "[2001:db8::9]:6443"} {
 		f := plan.Facts{Kubeadm: fmt.Sprintf("controlPlaneEndpoint: %q", endpoint), Names: []string{"2001:db8::1", "198.51.100.1"}}
 		all := []string{want, "10.96.0.1:443", "127.0.0.1:6443", "[::1]:6443", "[2001:db8::1]:6443", "192.0.2.1:6443"} // the last is admin.conf's
-		if got := clientAddresses(s.layout, s.cluster, f, local); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
+		if got := clientAddresses(s.layout, s.cluster, f, own); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
 			t.Errorf("got %v, want %v", got, all)
 		}
 	}
 }
 
 func TestPoliciesThatCannotBeReadAreNotTakenForNone(t *testing.T) {
+	alone := plan.Plan{Cluster: config.Default(), Master: "m1"}
+	alone.Cluster.Masters = []config.Master{{Name: "m1", Address: "127.0.0.1"}}
+	if checkClients(t.Context(), layout.Layout{Root: t.TempDir()}, &alone); !strings.Contains(fmt.Sprint(alone.Refusals), "cannot be read") {
+		t.Errorf("without admin.conf: %v", alone.Refusals)
+	}
 	for _, others := range []int{http.StatusNotFound, http.StatusForbidden} {
 		p := plan.Plan{Cluster: config.Default()}
 		err := checkPolicies(t.Context(), apiOf(func(w http.ResponseWriter, r *http.Request) {
