@@ -68,7 +68,7 @@ type Reason int
 const (
 	// Reconfigure applies the configuration. It disables an essential add-on if Confirm agrees.
 	Reconfigure Reason = iota
-	// Upgrade restarts the units with a new hactl. It asks nothing, and keeps the essential add-ons.
+	// Upgrade restarts the units with new programs. It asks nothing, and keeps the essential add-ons.
 	Upgrade
 	// Repair brings a control plane back, which no node may keep it from: the node's faults only warn, and
 	// Kubernetes' components first run under systemd.
@@ -82,9 +82,10 @@ func (m *Master) keepsAddons() bool { return m.Reason >= Upgrade }
 func (m *Master) repairs() bool     { return m.Reason >= Repair }
 
 // Run is a whole command that converges a machine which is a master already. It first waits for any
-// other command that changes this machine.
+// other command that changes this machine. Nobody is there to be asked, so it counts as an upgrade.
 func Run(ctx context.Context, cfg Config, goal Goal) error {
 	m := New(cfg)
+	m.Reason = Upgrade
 	if err := m.awaitJournal(ctx); err != nil {
 		return err
 	}

@@ -67,9 +67,9 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 	})
 }
 
-// A master that has left its cluster meanwhile is not started again.
-func TestNoRestartAfterLeave(t *testing.T) {
-	l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
+// installedMaster returns the files of m1, which is a member.
+func installedMaster(t *testing.T) layout.Layout {
+	l := layout.Layout{Root: t.TempDir()}
 	text, err := config.Marshal(testCluster())
 	if err != nil {
 		t.Fatal(err)
@@ -81,13 +81,35 @@ func TestNoRestartAfterLeave(t *testing.T) {
 	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
 		t.Fatal(err)
 	}
+	return l
+}
+
+// The installed file may disable an add-on whose removal the user has refused, or was never asked about.
+func TestARestartRemovesNoEssentialAddon(t *testing.T) {
+	var mayDisable []string
+	serve := func(m *Master) []steps.Step {
+		return []steps.Step{{Name: journal.StepServe, Do: func(context.Context) (string, error) {
+			err := m.confirmDisabling([]string{"dns"})
+			mayDisable = m.mayDisable
+			return "", err
+		}}}
+	}
+	err := Run(t.Context(), Config{Layout: installedMaster(t), Name: m1, AllowEven: true, Host: &runner{}}, serve)
+	if err != nil || len(mayDisable) > 0 {
+		t.Errorf("may disable %q: %v", mayDisable, err)
+	}
+}
+
+// A master that has left its cluster meanwhile is not started again.
+func TestNoRestartAfterLeave(t *testing.T) {
+	l, sd := installedMaster(t), &runner{}
 	if err := local.CheckMaster(l, testCluster()); err != nil {
 		t.Errorf("a master: %v", err)
 	}
 	if err := etcddata.MarkRemoved(l.State()); err != nil {
 		t.Fatal(err)
 	}
-	err = Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, Restarted("podmaster@a.service"))
+	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, Restarted("podmaster@a.service"))
 	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
 		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
 	}
