@@ -20,16 +20,15 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
@@ -111,22 +110,10 @@ func (s *session) alone() bool { return len(s.cluster.Masters) == 1 }
 
 // until calls try until it returns nil or a refusal, and prints why it waits.
 func (s *session) until(ctx context.Context, try func(context.Context) error) error {
-	for {
-		short, cancel := context.WithTimeout(ctx, attemptTime)
-		err := try(short)
-		cancel()
-		if err == nil || exitcode.Of(err) == exitcode.Refused {
-			return err
-		}
-		s.SayWaiting(err.Error())
-		if sleep.For(ctx, pause) {
-			continue
-		}
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return exitcode.Errorf(exitcode.TimedOut, "timed out: %w", err).WithHint("run the same command again to continue")
-		}
-		return context.Cause(ctx)
-	}
+	return steps.Wait{
+		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused },
+		Say: s.SayWaiting, Ended: steps.TimedOut("timed out", "run the same command again to continue"),
+	}.Retry(ctx, try)
 }
 
 // reach waits until the record lets this master be at a stage, and go on from there.
@@ -134,11 +121,7 @@ func (s *session) reach(ctx context.Context, to stage) error {
 	if s.alone() { // it needs nobody's consent, and must get by while its member is down
 		return nil
 	}
-	conf, err := master.EtcdTLS(s.layout)
-	if err != nil {
-		return err
-	}
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: s.cluster.EtcdClientURLs(), TLS: conf})
+	client, err := connect.Etcd(s.layout, s.cluster.EtcdClientURLs()...)
 	if err != nil {
 		return err
 	}
