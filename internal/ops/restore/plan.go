@@ -22,7 +22,8 @@ import (
 // keys and files change. It changes nothing.
 func (r *run) plan() (err error) {
 	if err := local.RefuseDuringAdoption(r.layout); err != nil { // kubeadm's member may run, or get the data back
-		return err
+		return exitcode.Errorf(exitcode.Refused, "%w", err).
+			WithHint("first hactl adopt commit, or hactl adopt undo. Both need etcd: if that is lost, restore on new machines")
 	}
 	if err := r.chooseConfig(); err != nil {
 		return err
