@@ -127,9 +127,10 @@ func (o Options) writeImages(ctx context.Context, dir string, names []string) er
 			files["control-plane.tar"] = append(files["control-plane.tar"], image)
 		case program == "pause" || o.Complete:
 			image := upstream[0]
-			if program == "kube-proxy" {
+			switch program {
+			case "kube-proxy":
 				image.Programs["/kube-proxy"] = source
-			} else if program == "coredns" {
+			case "coredns":
 				image.User = "" // the lab's program has no file capability for port 53
 			}
 			files["node.tar"] = append(files["node.tar"], image)
