@@ -464,22 +464,23 @@ func (s *story) intact(t *testing.T) {
 		t.Errorf("the application's containers are %s, and were %s", got, s.pods)
 	}
 	s.kubectl(t, "get", "secrets", "-o", "yaml")
-	s.readLogs(t)
+	s.logs(t, "deployment/app")
 	if s.Complete {
 		s.visited(t)
 	}
 }
 
-// readLogs asks a kubelet with a self-signed certificate. When an API server first notices that its client
+// logs asks a kubelet with a self-signed certificate. When an API server first notices that its client
 // certificate was renewed, it closes its connections to kubelets, including the new one. So each may fail once.
-func (s *story) readLogs(t *testing.T) {
-	_, err := s.tryKubectl(t, "logs", "deployment/app")
+func (s *story) logs(t *testing.T, pod string) string {
+	out, err := s.tryKubectl(t, "logs", pod)
 	for range s.Masters {
 		if err != nil && strings.Contains(err.Error(), "use of closed network connection") {
-			_, err = s.tryKubectl(t, "logs", "deployment/app")
+			out, err = s.tryKubectl(t, "logs", pod)
 		}
 	}
 	must(t, err)
+	return out
 }
 
 func (s *story) diagnosis() string {

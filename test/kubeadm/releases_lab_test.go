@@ -87,7 +87,7 @@ func (s *story) startVisitor(t *testing.T) {
 	s.kubectl(t, "wait", "pod/visitor", "--for=condition=Ready", "--timeout=2m")
 	s.reaches(t, appURL)
 	s.reaches(t, apiURL)
-	s.visits, s.addons = s.kubectl(t, "logs", "visitor"), s.addonContainers(t)
+	s.visits, s.addons = s.logs(t, "visitor"), s.addonContainers(t)
 }
 
 func (s *story) addonContainers(t *testing.T) string {
@@ -109,7 +109,7 @@ func (s *story) visited(t *testing.T) {
 	s.kubectl(t, "expose", "deployment/app", "--port=8080", "--name="+name)
 	s.reaches(t, "http://"+name+":8080/")
 	s.reaches(t, apiURL)
-	all := s.kubectl(t, "logs", "visitor")
+	all := s.logs(t, "visitor")
 	recent, same := strings.CutPrefix(all, s.visits)
 	if s.visits = all; !same {
 		t.Error("the visitor has restarted")
