@@ -2,7 +2,6 @@ package pki
 
 import (
 	"crypto/x509/pkix"
-	"slices"
 )
 
 // Names in the certificates that get their rights from RBAC.
@@ -25,12 +24,12 @@ func (s *Store) subject(want leaf) pkix.Name {
 }
 
 // canWait reports whether want can do without rights until the bindings exist. The certificate for
-// kubelets can, unless it has rights now. It should: an API server that finds a new one closes its
-// connections to kubelets, which would fail a new cluster's first kubectl logs.
+// kubelets can, unless a group gives it rights now, as with kubeadm before 1.36. It should: an API server
+// that finds a new one closes its connections to kubelets, which would fail a new cluster's first kubectl logs.
 func (s *Store) canWait(want leaf) bool {
 	if !s.rbac || want.subject.CommonName != KubeletClient {
 		return false
 	}
 	have, err := readCerts(s.file(want.name + ".crt"))
-	return err != nil || !slices.Contains(have[0].Subject.Organization, orgEverything)
+	return err != nil || len(have[0].Subject.Organization) == 0
 }

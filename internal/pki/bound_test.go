@@ -1,6 +1,10 @@
 package pki
 
-import "testing"
+import (
+	"crypto/x509/pkix"
+	"slices"
+	"testing"
+)
 
 // Clients whose permissions come from RBAC are in system:masters until the bindings are known to
 // work, and again when RBAC is no longer used.
@@ -36,6 +40,27 @@ func TestRightsComeFromTheBindings(t *testing.T) {
 		}
 		if changes, err := s.EnsureKubeconfigs(conf, server); err != nil || len(changes) > 0 {
 			t.Errorf("bound %v: once more: %v, %v", c.bound, changes, err)
+		}
+	}
+}
+
+// kubeadm before 1.36 gives its API servers their rights at the kubelets through a group, and binds no role
+// to their name. From 1.36 on it does the opposite.
+func TestAnAdoptedAPIServerKeepsItsRightsAtTheKubelets(t *testing.T) {
+	for _, c := range []struct{ kubeadms, want []string }{{[]string{"kubeadm:cluster-admins"}, []string{orgEverything}}, {nil, nil}} {
+		conf := t.TempDir()
+		s, _ := newStore(t, conf+"/pki")
+		mustEnsure(t, s, conf)
+		s.rbac = true
+		own := leaf{name: "apiserver-kubelet-client", ca: caKubernetes, usages: clientOnly, subject: pkix.Name{CommonName: KubeletClient, Organization: c.kubeadms}}
+		if _, err := s.ensureLeaf(own, true); err != nil {
+			t.Fatal(err)
+		}
+		mustEnsure(t, s, conf)
+		if certs, err := readCerts(s.file(own.name + ".crt")); err != nil {
+			t.Fatal(err)
+		} else if got := certs[0].Subject.Organization; !slices.Equal(got, c.want) {
+			t.Errorf("a certificate with the groups %q is replaced by one with %q, want %q", c.kubeadms, got, c.want)
 		}
 	}
 }
