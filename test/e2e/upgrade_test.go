@@ -229,10 +229,10 @@ func (c *cluster) metrics(t *testing.T) []string {
 	return compat.Metrics(pages.String(), "hactl_", "podmaster_")
 }
 
-// tableIsWhole checks that the tables in test/compat/FILES.md contain each file of a master, and
+// tableIsWhole checks that the tables in docs/reference/state-files.md contain each file of a master, and
 // each of hactl's keys in etcd.
 func (c *cluster) tableIsWhole(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(repo(t), "test/compat/FILES.md"))
+	doc, err := os.ReadFile(filepath.Join(repo(t), "docs/reference/state-files.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func (c *cluster) tableIsWhole(t *testing.T) {
 	}
 	look := func(what string) {
 		if !slices.ContainsFunc(known, func(k *regexp.Regexp) bool { return k.MatchString(what) }) {
-			t.Errorf("test/compat/FILES.md does not know %s", what)
+			t.Errorf("docs/reference/state-files.md does not know %s", what)
 		}
 	}
 	root := filepath.Join(c.Dir, "m1")
