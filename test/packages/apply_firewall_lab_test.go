@@ -51,7 +51,7 @@ func TestNoHarmBehindAFirewall(t *testing.T) {
 			s.must("desk", atDesk("cp cluster.yaml old.yaml\n"+s.listMasters("cluster.yaml", "m4", "m5")+"cp cluster.yaml both.yaml; sed -i -E '/name: m[12],/d' cluster.yaml"))
 			s.firewall("both.yaml", "m1", "m2", "m3", "m4", "m5")
 			s.write(s.named("m3"), "/run/count", []byte(`while sleep 1; do
-				hactl etcd member list >/run/members || continue
+				hactl etcd member list >/run/next && mv /run/next /run/members || continue
 				[ "$(awk 'NR > 1 && $2 != "-" && $3 != "learner" && !/is not a member/' /run/members | wc -l)" -ge 3 ] || cp /run/members /run/too-few
 			done`), 0o600)
 			s.must("m3", "systemd-run --unit count sh /run/count")
