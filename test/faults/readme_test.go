@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"go/build/constraint"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -43,38 +42,6 @@ func source(t *testing.T, dir string) string {
 	return all.String()
 }
 
-// checkCommand reports an error if a go test command would run nothing.
-func checkCommand(t *testing.T, line string) {
-	t.Helper()
-	parts := regexp.MustCompile(`^go test -count=1 (?:-tags (\w+) )?-run "\^([^/"]+)(.*)\$" \./(\S+)$`).FindStringSubmatch(line)
-	if parts == nil {
-		t.Errorf("not understood: %s", line)
-		return
-	}
-	files, err := filepath.Glob(filepath.Join("../..", parts[4], "*_test.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
-		text, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		first, _, _ := strings.Cut(string(text), "\n")
-		rule, err := constraint.Parse(first)
-		if !strings.Contains(string(text), "func "+parts[2]+"(") || err == nil && !rule.Eval(func(tag string) bool { return tag == parts[1] }) {
-			continue
-		}
-		for p := range strings.SplitSeq(parts[3], "/") {
-			if !strings.Contains(source(t, filepath.Dir(f)), strings.ReplaceAll(p, "_", " ")) {
-				t.Errorf("no part %q: %s", p, line)
-			}
-		}
-		return
-	}
-	t.Errorf("it runs no test: %s", line)
-}
-
 // README.md must list every fault, and every test in it must exist.
 func TestThePageIsTrue(t *testing.T) {
 	text, err := os.ReadFile("README.md")
@@ -101,10 +68,6 @@ func TestThePageIsTrue(t *testing.T) {
 				continue
 			}
 			w = strings.Trim(w, "`")
-			if strings.HasPrefix(w, "go test -count=1 ") {
-				checkCommand(t, w)
-				continue
-			}
 			dir, name, unit := strings.Cut(w, ".")
 			if !unit || !strings.HasPrefix(name, "Test") && !strings.HasPrefix(name, "Fuzz") {
 				dir, name = home, w

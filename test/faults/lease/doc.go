@@ -14,6 +14,6 @@
 //
 // With -tags lab, faults happen on booted systemd hosts (test/hosts; root): units, systemd's
 // watchdog, frozen hosts, power cuts, network cuts in one or both directions, slow and full disks,
-// and clocks that jump or differ by days. HACTL_FAULT_TABLE names a file for the rows of
-// RESULTS.md.
+// and clocks that jump or differ by days. HACTL_FAULT_TABLE names a file that gets a row of
+// results for each fault.
 package lease
