@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -76,35 +77,23 @@ func (c *cluster) holder(tb testing.TB, singleton string) string {
 // and TestBadDays cover whole masters.
 func (c *cluster) statusTells(t *testing.T) {
 	states := []struct {
-		name    string
-		do      [][]string
-		verdict string
-		code    int
-		reason  string // code of a reason
-		object  string // contained in its object
-		undo    [][]string
+		name            string
+		master, process string // what is frozen
+		verdict         string
+		code            int
+		reason          string // code of a reason about that master
 	}{
 		{name: "all is well", verdict: "healthy", code: 0},
-		{
-			name: "an API server is frozen", do: [][]string{{"pause", "m2", "kube-apiserver"}},
-			verdict: "degraded", code: 4, reason: "apiserver-not-ready", object: "m2",
-			undo: [][]string{{"resume", "m2", "kube-apiserver"}},
-		},
-		{
-			name: "a member is frozen", do: [][]string{{"pause", "m3", "etcd"}},
-			verdict: "degraded", code: 4, reason: "etcd-unreachable", object: "m3",
-			undo: [][]string{{"resume", "m3", "etcd"}},
-		},
-		{
-			name: "an agent is frozen", do: [][]string{{"pause", "m1", "agent"}},
-			verdict: "degraded", code: 4, reason: "agent-unreachable", object: "m1",
-			undo: [][]string{{"resume", "m1", "agent"}},
-		},
+		{"an API server is frozen", "m2", "kube-apiserver", "degraded", 4, "apiserver-not-ready"},
+		{"a member is frozen", "m3", "etcd", "degraded", 4, "etcd-unreachable"},
+		{"an agent is frozen", "m1", "agent", "degraded", 4, "agent-unreachable"},
 	}
 	for _, s := range states {
 		t.Run(s.name, func(t *testing.T) {
-			for _, args := range s.do {
-				c.must(t, append([]string{"dev"}, args...)...)
+			root := filepath.Join(c.Dir, s.master)
+			if s.master != "" {
+				c.must(t, "watchdog", "pause", "--root", root) // it might restart the process before status has looked
+				c.must(t, "dev", "pause", s.master, s.process)
 			}
 			began := time.Now()
 			testwait.For(t, "status to tell", 20*time.Second, func() error {
@@ -112,14 +101,15 @@ func (c *cluster) statusTells(t *testing.T) {
 				if rep.Verdict != s.verdict || r.code != s.code {
 					return fmt.Errorf("verdict %s, exit %d, want %s, %d: %+v", rep.Verdict, r.code, s.verdict, s.code, rep.Reasons)
 				}
-				if s.reason != "" && !rep.tells(s.reason, s.object) {
-					return fmt.Errorf("no reason %s about %s: %+v", s.reason, s.object, rep.Reasons)
+				if s.reason != "" && !rep.tells(s.reason, s.master) {
+					return fmt.Errorf("no reason %s about %s: %+v", s.reason, s.master, rep.Reasons)
 				}
 				return nil
 			})
 			t.Logf("told after %v", time.Since(began).Round(10*time.Millisecond))
-			for _, args := range s.undo {
-				c.must(t, append([]string{"dev"}, args...)...)
+			if s.master != "" {
+				c.must(t, "dev", "resume", s.master, s.process)
+				c.must(t, "watchdog", "resume", "--root", root)
 			}
 			c.waitHealthy(t)
 		})
