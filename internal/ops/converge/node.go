@@ -3,6 +3,7 @@ package converge
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -51,7 +52,7 @@ func (m *Master) prioritize(ctx context.Context) (err error) {
 	if !ok || m.Node == nil {
 		return nil
 	}
-	p := systemd.Priority{Heavy: !m.Cluster.StaticPods()} // static pods are in kubepods.slice
+	p := systemd.Priority{Cores: runtime.NumCPU()}
 	if p.Memory, err = m.Node.Reserved(m.Cluster); err != nil {
 		if m.repairs() {
 			return nil // Apply finds the same error

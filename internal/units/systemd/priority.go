@@ -17,21 +17,19 @@ import (
 type Priority struct {
 	Services []string // empty: none has priority
 	Memory   int64    // bytes of theirs that the kernel never reclaims
-	// Heavy says that they can use all CPU time, as an API server can. The kubelet and its runtime then
-	// get a share that they cannot take.
-	Heavy bool
+	Cores    int      // of the machine
 }
 
 const (
 	slice        = "hactl.slice"
 	priorityFile = "50-hactl-priority.conf"
-	// weight is ten times the default. The pods' CPU weight is about 40 for each core, and
-	// their I/O weight is 100.
-	weight = 1000
-	// nodeWeight is the CPU weight of what starts pods beside heavy services: system.slice has the kubelet and the
-	// runtime, and init.scope has systemd. A weight only counts among siblings, so one for the kubelet would not help.
-	nodeWeight = weight / 2
+	// maxWeight is ten times the default, which system.slice has, and the pods for I/O.
+	maxWeight = 1000
 )
+
+// cpuWeight grows with the cores, as the pods' does, which is about 40 for each. An API server can use up a
+// small machine. With more weight there, it would starve the kubelet, the runtime and the pod network.
+func (p Priority) cpuWeight() int { return min(100*max(p.Cores, 2), maxWeight) }
 
 // dropIns returns the files of p in dir, by path.
 func (p Priority) dropIns(dir string) map[string]string {
@@ -42,12 +40,8 @@ func (p Priority) dropIns(dir string) map[string]string {
 	}
 	if len(all) > 0 {
 		all[filepath.Join(dir, slice+".d", priorityFile)] = fmt.Sprintf(
-			"# %s\n\n[Unit]\nDescription=hactl: the control plane\n\n[Slice]\nCPUWeight=%d\nIOWeight=%[2]d\nMemoryMin=%d\n", rendered, weight, p.Memory)
-	}
-	if len(all) > 0 && p.Heavy {
-		for group, section := range map[string]string{"system.slice": "Slice", "init.scope": "Scope"} {
-			all[filepath.Join(dir, group+".d", priorityFile)] = fmt.Sprintf("# %s\n\n[%s]\nCPUWeight=%d\n", rendered, section, nodeWeight)
-		}
+			"# %s\n\n[Unit]\nDescription=hactl: the control plane\n\n[Slice]\nCPUWeight=%d\nIOWeight=%d\nMemoryMin=%d\n",
+			rendered, p.cpuWeight(), maxWeight, p.Memory)
 	}
 	return all
 }
@@ -72,7 +66,7 @@ func (p Priority) install(dir string, moves func(service string) error) (changed
 		if have, err := os.ReadFile(path); err == nil && wanted && string(have) == text {
 			continue
 		}
-		if unit := strings.TrimSuffix(filepath.Base(filepath.Dir(path)), ".d"); filepath.Ext(unit) == ".service" {
+		if unit := strings.TrimSuffix(filepath.Base(filepath.Dir(path)), ".d"); unit != slice {
 			if err := moves(unit); err != nil {
 				return changed, err
 			}

@@ -22,21 +22,16 @@ func TestPriority(t *testing.T) {
 	set(Priority{})
 	// A service whose restart cannot be recorded is not moved, so that the next run records it.
 	full := errors.New("no space left")
-	if _, err := (Priority{both, 1 << 30, false}).install(dir, func(string) error { return full }); !errors.Is(err, full) {
+	if _, err := (Priority{both, 1 << 30, 2}).install(dir, func(string) error { return full }); !errors.Is(err, full) {
 		t.Fatal(err)
 	}
-	set(Priority{both, 1 << 30, false}, both...)
-	if files, _ := filepath.Glob(filepath.Join(dir, "*", "*")); len(files) != 3 {
-		t.Errorf("light services need no other weights: %v", files)
-	}
-	set(Priority{both, 2 << 30, true}) // the slices change without a restart
-	for group, want := range map[string]string{"system.slice.d": "[Slice]\nCPUWeight=500\n", "init.scope.d": "[Scope]\nCPUWeight=500\n"} {
-		if text, _ := os.ReadFile(filepath.Join(dir, group, priorityFile)); !strings.HasSuffix(string(text), want) {
-			t.Errorf("%s:\n%s", group, text)
+	set(Priority{both, 1 << 30, 2}, both...)
+	for cores, weight := range map[int]string{1: "200", 2: "200", 4: "400", 64: "1000"} {
+		set(Priority{both, 2 << 30, cores}) // the slice changes without a restart
+		text, _ := os.ReadFile(filepath.Join(dir, "hactl.slice.d", priorityFile))
+		if !strings.HasSuffix(string(text), "CPUWeight="+weight+"\nIOWeight=1000\nMemoryMin=2147483648\n") {
+			t.Errorf("the slice with %d cores:\n%s", cores, text)
 		}
-	}
-	if text, _ := os.ReadFile(filepath.Join(dir, "hactl.slice.d", priorityFile)); !strings.HasSuffix(string(text), "CPUWeight=1000\nIOWeight=1000\nMemoryMin=2147483648\n") {
-		t.Errorf("the slice:\n%s", text)
 	}
 	own := filepath.Join(dir, both[0]+".d", "override.conf")
 	if err := os.WriteFile(own, nil, 0o644); err != nil {
