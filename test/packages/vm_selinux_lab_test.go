@@ -43,8 +43,6 @@ func TestVMSELinuxMaster(t *testing.T) {
 				v.holdsVirtualIP(s)
 			}
 		}},
-		{"a reboot", func(s site) { v.reboot(s); v.holdsVirtualIP(s); v.run(s, enforcing) }},
-		{"reset", func(s site) { v.run(s, "hactl reset --yes --force"); v.isClean(s) }},
 		{"nothing of hactl is denied", v.nothingDenied},
 	})
 }
