@@ -126,8 +126,8 @@ func (h *host) lose() {
 	}
 }
 
-// startHosts creates a cluster of n masters with their real certificates. Its backups go to the
-// given places.
+// startHosts creates a cluster of n masters with their real certificates, and waits until each has
+// its data on disk. The cluster's backups go to the given places.
 func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster) {
 	t.Helper()
 	c := config.Default()
@@ -168,6 +168,16 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { h.end(syscall.SIGKILL) })
+	}
+	for _, h := range hosts { // a majority accepts writes while the others have yet to make their files
+		cl := client(t, c, h)
+		testwait.For(t, h.name+" to serve", patience, func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			_, err := cl.Get(ctx, layout.KeyProbe)
+			return err
+		})
+		store(t, c, h)
 	}
 	return hosts, c
 }
