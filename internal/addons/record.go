@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 // Limits. An add-on is written in one request to etcd, which may have 1.5 MiB.
@@ -93,11 +95,15 @@ func (r Record) Same(other Record) bool { return r.Name == other.Name && r.revis
 
 // CheckName returns ErrInvalid, wrapped, unless an add-on may have that name.
 func CheckName(name string) error {
-	if len(validation.IsDNS1123Label(name)) > 0 {
+	if len(validation.IsDNS1123Label(name)) > 0 && name != config.AddonLoadBalancer {
 		return fmt.Errorf("%w: name %.80q: want at most 63 lower-case letters, digits and hyphens, with no hyphen first or last", ErrInvalid, name)
 	}
 	return nil
 }
+
+// SharedName reports whether a built-in add-on has a name that earlier releases left to users. It belongs to
+// whichever of the two is stored first.
+func SharedName(name string) bool { return name == config.AddonStorage || name == config.AddonIngress }
 
 // Check returns ErrInvalid, wrapped, for an unknown Policy or Prune.
 func (s Spec) Check() error {

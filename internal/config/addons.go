@@ -1,5 +1,11 @@
 package config
 
+import (
+	"cmp"
+	"path"
+	"strings"
+)
+
 // The names of the built-in add-ons, which are also their keys below addons.
 const (
 	AddonNetwork    = "network"
@@ -8,11 +14,15 @@ const (
 	AddonMetrics    = "metrics"
 	AddonLogging    = "logging"
 	AddonMonitoring = "monitoring"
+
+	AddonStorage      = "storage"
+	AddonLoadBalancer = "loadBalancer"
+	AddonIngress      = "ingress"
 )
 
 // AddonNames returns the names of the built-in add-ons, each after those that it needs.
 func AddonNames() []string {
-	return []string{AddonKubeProxy, AddonNetwork, AddonDNS, AddonMetrics, AddonLogging, AddonMonitoring}
+	return []string{AddonKubeProxy, AddonNetwork, AddonDNS, AddonMetrics, AddonStorage, AddonLoadBalancer, AddonIngress, AddonLogging, AddonMonitoring}
 }
 
 // Addons configures the built-in add-ons. One with settings of its own has a type that embeds
@@ -24,12 +34,37 @@ type Addons struct {
 	Metrics    Addon      `yaml:"metrics,omitdefault"`
 	Logging    Logging    `yaml:"logging,omitdefault"`
 	Monitoring Monitoring `yaml:"monitoring,omitdefault"`
+
+	Storage      LocalStorage    `yaml:"storage,omitdefault"`
+	LoadBalancer ServiceBalancer `yaml:"loadBalancer,omitdefault"`
+	Ingress      Ingress         `yaml:"ingress,omitdefault"`
 }
 
 // Addon is what every built-in add-on has.
 type Addon struct {
 	Enabled bool    `yaml:"enabled,omitdefault"`
 	Patches []Patch `yaml:"patches,omitdefault"` // applied in order
+}
+
+// LocalStorage configures the add-on that makes volumes of directories on the nodes.
+type LocalStorage struct {
+	Addon
+	Path string `yaml:"path,omitdefault"` // see Dir
+}
+
+// Dir returns the directory on each node in which new volumes are made.
+func (s LocalStorage) Dir() string { return path.Clean(cmp.Or(s.Path, "/opt/local-path-provisioner")) }
+
+func (k *checker) localStorage(s LocalStorage) {
+	const at = "addons.storage.path"
+	if dir := s.Dir(); !path.IsAbs(dir) || dir == "/" || !plainPath.MatchString(dir) {
+		k.bad(at, s.Path, "must be the absolute path of a directory below /, of letters, digits and - _ .")
+	}
+	for _, own := range []string{"/etc/hactl", "/opt/hactl", "/var/lib/hactl", "/var/lib/kubelet", "/var/lib/containerd", "/run", "/tmp"} {
+		if strings.HasPrefix(s.Dir()+"/", own+"/") {
+			k.bad(at, s.Path, "is in %s, which hactl reset or a reboot may empty: choose another directory", own)
+		}
+	}
 }
 
 // ByName returns the built-in add-on with the name; nil if there is none.
@@ -41,6 +76,10 @@ func (a *Addons) ByName(name string) *Addon {
 		AddonMetrics:    &a.Metrics,
 		AddonLogging:    &a.Logging.Addon,
 		AddonMonitoring: &a.Monitoring.Addon,
+
+		AddonStorage:      &a.Storage.Addon,
+		AddonLoadBalancer: {a.LoadBalancer.On(), a.LoadBalancer.Patches}, // a copy
+		AddonIngress:      &a.Ingress.Addon,
 	}[name]
 }
 

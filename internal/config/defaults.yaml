@@ -72,6 +72,18 @@ masters:
 #-       - target: {kind: Deployment, name: metrics-server}
 #-         patch: |
 #-           spec: {replicas: 1}
+#-   storage:                     # local-path-provisioner: volumes on the nodes' disks, as the default class
+#-     enabled: true
+#-     path: /opt/local-path-provisioner
+#-   loadBalancer:                # MetalLB: addresses for Services of the type LoadBalancer
+#-     enabled: true              # the default if there are addresses
+#-     addresses: [10.245.1.50-10.245.1.60]
+#-     bgp:                       # instead of ARP and neighbour discovery
+#-       asn: 64512
+#-       peers: [{address: 10.245.1.1, asn: 64513}]
+#-   ingress:                     # Traefik; without loadBalancer, on the nodes' ports 80 and 443
+#-     enabled: true
+#-     withoutGatewayAPI: false
 #-   logging:                     # into VictoriaLogs, with a storage as below; or into your server:
 #-     enabled: true
 #-     elasticsearch:             # or OpenSearch

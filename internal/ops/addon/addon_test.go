@@ -285,3 +285,33 @@ func TestEnablingTheNetworkSaysWhatNodesNeed(t *testing.T) {
 		}
 	}
 }
+
+func TestUsersKeepTheNamesThatWereTheirs(t *testing.T) {
+	c := newCluster(t)
+	c.answer = func() bool { return true }
+	own := Options{Name: config.AddonIngress}
+	for i, step := range []struct {
+		wish wish
+		text string
+	}{{enabled, web}, {enabled, web + "# again"}, {disabled, ""}, {enabled, ""}, {removed, ""}} {
+		_, err := c.do(step.wish, step.text, own)
+		if a, _ := c.store.Get(t.Context(), own.Name); err != nil || a.Generation == 0 || a.BuiltIn {
+			t.Fatalf("step %d: %+v, %v", i, a, err)
+		}
+	}
+	set, err := manifest.Read([]string{"-"}, strings.NewReader(web))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.store.Update(t.Context(), config.AddonStorage, set.Unstructured(), func(spec *addons.Spec) error {
+		spec.BuiltIn, spec.Enabled = true, true
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for w, text := range map[wish]string{enabled: web, removed: ""} {
+		if _, err := c.do(w, text, Options{Name: config.AddonStorage}); exitcode.Of(err) != exitcode.Usage {
+			t.Errorf("the built-in one was there first: %v", err)
+		}
+	}
+}

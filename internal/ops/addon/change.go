@@ -74,10 +74,8 @@ func (o Options) check(w wish) error {
 		return usage("%w", err).WithHint("the add-on's name comes first: hactl addon apply NAME %s", plain.Word(o.Name))
 	case err != nil:
 		return usage("%w", err)
-	case isBuiltIn(o.Name) && len(o.Paths) > 0:
-		return usage("%s is the name of a built-in add-on", o.Name).WithHint("another name; or change it with addons.%s.patches in cluster.yaml", o.Name)
-	case isBuiltIn(o.Name) && w == removed:
-		return usage("%s is built in, and cannot be removed", o.Name).WithHint("hactl addon disable %s%s", o.Name, o.Layout.RootFlag())
+	case isBuiltIn(o.Name) && !addons.SharedName(o.Name) && (len(o.Paths) > 0 || w == removed):
+		return o.notForBuiltIn(w)
 	case o.Namespace != "" && len(validation.IsDNS1123Label(o.Namespace)) > 0:
 		return usage("--namespace %q: want at most 63 lower-case letters, digits and hyphens", o.Namespace)
 	case o.CreateNamespace && o.Namespace == "":
@@ -92,6 +90,14 @@ func (o Options) check(w wish) error {
 	return nil
 }
 
+// notForBuiltIn is the error for removing a built-in add-on, or giving it files.
+func (o Options) notForBuiltIn(w wish) error {
+	if w == removed {
+		return exitcode.Errorf(exitcode.Usage, "%s is built in, and cannot be removed", o.Name).WithHint("hactl addon disable %s%s", o.Name, o.Layout.RootFlag())
+	}
+	return exitcode.Errorf(exitcode.Usage, "%s is the name of a built-in add-on", o.Name).WithHint("another name; or change it with addons.%s.patches in cluster.yaml", o.Name)
+}
+
 // edit changes a Spec as the options and the wish say.
 func (o Options) edit(w wish, spec *addons.Spec) {
 	spec.Enabled, spec.Removed = w == enabled, w == removed
@@ -102,14 +108,22 @@ func (o Options) edit(w wish, spec *addons.Spec) {
 // change reviews, confirms, stores and waits. files is nil if the add-on keeps its objects.
 func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Result, error) {
 	before, err := s.get(ctx)
+	if s.builtIn = isBuiltIn(s.Name); addons.SharedName(s.Name) {
+		if before.Generation == 0 || before.Err != nil { // the command says whose it is
+			before.BuiltIn = files == nil && w != removed
+		}
+		s.builtIn = before.BuiltIn
+	}
 	switch {
 	case err != nil:
 		return nil, err
+	case s.builtIn && (files != nil || w == removed):
+		return nil, s.notForBuiltIn(w)
 	case errors.Is(before.Err, addons.ErrNewer):
 		return nil, before.Err
 	case files == nil && !known(before):
 		return nil, s.unknown()
-	case isBuiltIn(s.Name) && s.builtIns == nil:
+	case s.builtIn && s.builtIns == nil:
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").WithHint("the same command on a master")
 	}
 	s.warnOfNodes(w)
@@ -148,7 +162,7 @@ func (s *session) write(ctx context.Context, reviewed addons.Addon, confirmed ad
 		*spec = confirmed
 		return nil
 	}
-	if isBuiltIn(s.Name) {
+	if s.builtIn {
 		return s.builtIns.Override(ctx, s.Name, confirmed.Enabled, edit)
 	}
 	var objects []*unstructured.Unstructured

@@ -44,7 +44,7 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 	case files != nil:
 		objects, r.Warnings = files.Unstructured(), files.Warnings
 	case !spec.Wanted():
-	case isBuiltIn(s.Name):
+	case s.builtIn:
 		if objects, err = s.builtIns.Render(ctx, s.Name); err == nil {
 			err = s.checkBalancers(ctx, objects)
 		}
@@ -137,6 +137,10 @@ var withoutIt = map[string]string{
 	config.AddonMetrics:    "kubectl top and autoscaling by CPU or memory will stop working.",
 	config.AddonLogging:    "Logs will no longer be collected.",
 	config.AddonMonitoring: "Metrics will no longer be collected, and no alert will fire.",
+
+	config.AddonStorage:      "Volumes and their data stay. New claims will be pending, and the directories of deleted ones will not be removed.",
+	config.AddonLoadBalancer: "Services of the type LoadBalancer will no longer be reachable at their addresses.",
+	config.AddonIngress:      "Ingresses and Gateways stay, but nothing will serve them.",
 }
 
 // listed is how many objects a question names. It names all that hold data, and names them first.
@@ -171,7 +175,7 @@ func (s *session) question(before addons.Addon, spec addons.Spec, changes []Chan
 	if len(data) > 0 {
 		lines = append(lines, "Everything in a namespace or volume is deleted with it, and so are all objects of a CRD's kind.")
 	}
-	if lack := withoutIt[s.Name]; lack != "" && !spec.Wanted() {
+	if lack := withoutIt[s.Name]; lack != "" && before.BuiltIn && !spec.Wanted() {
 		lines = append(lines, lack)
 	}
 	verb := "Apply"

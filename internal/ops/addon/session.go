@@ -58,6 +58,8 @@ type store interface {
 type session struct {
 	Options
 	store store
+	// builtIn says that the add-on which change acts on is not a user's of the same name.
+	builtIn bool
 	// prepared says that cluster.yaml enables the network, so that nodes get what it needs.
 	prepared bool
 	builtIns *settings.Settings // nil: this machine is no master
