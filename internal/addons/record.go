@@ -61,6 +61,8 @@ type Spec struct {
 	Enabled bool   `json:"enabled"`           // false: its objects are pruned, and its record stays
 	Removed bool   `json:"removed,omitempty"` // its objects are pruned, and then its record is deleted
 	Policy  Policy `json:"policy"`
+	// FromFile says that hactl apply has stored the objects, from an entry in cluster.yaml, and may prune the add-on.
+	FromFile bool `json:"fromFile,omitempty"`
 	// Outdated says why a built-in add-on could not be rendered again, and keeps its earlier objects.
 	Outdated string `json:"outdated,omitempty"`
 

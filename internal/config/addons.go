@@ -38,6 +38,9 @@ type Addons struct {
 	Storage      LocalStorage    `yaml:"storage,omitdefault"`
 	LoadBalancer ServiceBalancer `yaml:"loadBalancer,omitdefault"`
 	Ingress      Ingress         `yaml:"ingress,omitdefault"`
+
+	// Own are the user's add-ons, in the order of the file. No file that hactl writes has them.
+	Own []OwnAddon `yaml:"-"`
 }
 
 // Addon is what every built-in add-on has.

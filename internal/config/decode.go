@@ -107,6 +107,9 @@ func (d *decoder) syntax(err error) {
 		}
 		msg = m[2]
 	}
+	if strings.HasPrefix(msg, "unknown anchor") || msg == "did not find expected alphabetic or numeric character" {
+		msg = `a value that begins with * or & needs quotes, as in "*.example.com"`
+	}
 	d.faults = append(d.faults, &FieldError{At: at, Err: fmt.Errorf("not YAML: %s", msg)})
 }
 
@@ -180,8 +183,13 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 	d.pairs(n, path, func(key, val *yaml.Node, sub string) {
 		i, known := index[key.Value]
 		if !known {
+			if addons, ok := v.Addr().Interface().(*Addons); ok && d.ownAddon(key, val, addons, names, sub) {
+				return
+			}
 			msg := "unknown field"
-			if near := nearest(key.Value, names); near != "" {
+			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "chart") {
+				msg = name + " is built in: give your own add-on another name"
+			} else if near := nearest(key.Value, names); near != "" {
 				msg += "; did you mean " + near + "?"
 			} else {
 				msg += "; known here: " + strings.Join(names, ", ")
@@ -339,6 +347,8 @@ func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	switch {
 	case want == "a text" && strings.HasSuffix(path, "].patch"):
 		want += " (write patch: | and the patch on the lines below)"
+	case want == "a text" && strings.HasSuffix(path, ".values"):
+		want += " (the path of a file with the values)"
 	case want == "a text" && strings.HasSuffix(path, "CIDR"):
 		want += " (two ranges have a comma between them)"
 	case want == "a text" && strings.Contains(path, ".taints["):

@@ -61,6 +61,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.supervisor(c)
 	k.logins(c)
 	k.addons(c)
+	k.ownAddons(c.Addons.Own)
 	k.images(c.Images)
 	k.proxy(c.Proxy)
 	k.frontDoor(c.FrontDoor)

@@ -190,6 +190,7 @@ func (k *checker) virtual(c *Cluster) {
 	case !c.FrontDoor.Virtual:
 	case host == "":
 		k.bad(field, true, "which address moves among the masters? Write it into frontDoor.host")
+	case !isHost(host): // frontDoor has reported it
 	case err != nil:
 		k.bad(field, true, "an address moves among the masters, not a name: write it into frontDoor.host, and %s into frontDoor.sans", host)
 	case a.IsLoopback():

@@ -1,0 +1,73 @@
+package config
+
+import (
+	"bytes"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestOwnAddonsKeepTheirOrderAndStayAtTheDesk(t *testing.T) {
+	c, err := merged(t,
+		newFormat+"addons:\n  shop: {files: [./shop]}\n  dns: {replicas: 3}\n  old: {files: [a]}\n  db: {chart: ./pg, values: a.yaml}\n  metric: {files: [m]}\n",
+		"addons: {db: {values: b.yaml, namespace: db}, old: }")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []OwnAddon{{Name: "shop", Files: []string{"./shop"}}, {Name: "db", Chart: "./pg", Values: "b.yaml", Namespace: "db"}, {Name: "metric", Files: []string{"m"}}}
+	if !reflect.DeepEqual(c.Addons.Own, want) {
+		t.Errorf("got %+v", c.Addons.Own)
+	}
+	bare, err := merged(t, newFormat+"addons: {dns: {replicas: 3}}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, write := range []func(*Cluster) ([]byte, error){Marshal, BriefWithVersion} {
+		with, err := write(c)
+		if without, _ := write(bare); err != nil || !bytes.Equal(with, without) {
+			t.Errorf("a machine would get\n%s\n%v", with, err)
+		}
+	}
+}
+
+func TestMistakesAmongAddons(t *testing.T) {
+	for entry, want := range map[string]string{
+		"dsn: {replicas: 3}":                     "addons.dsn: unknown field; did you mean dns?",
+		"metric: {enabled: false}":               "addons.metric: unknown field; did you mean metrics?",
+		"flannel: {enabled: false}":              "addons.flannel: unknown field; built in are network, ",
+		"dns: {replica: 3}":                      "addons.dns.replica: unknown field; did you mean replicas?",
+		"dns: {chart: ./coredns}":                "addons.dns.chart: dns is built in: give your own add-on another name",
+		"shop: ./shop":                           "write {files: [PATH]} or {chart: PATH}",
+		"shop:":                                  "write {files: [PATH]} or {chart: PATH}",
+		"shop: {file: [a]}":                      "addons.shop.file: unknown field; did you mean files?",
+		"shop: {files: a}":                       `addons.shop.files: "a": must be a list`,
+		"shop: {files: ['']}":                    "addons.shop.files: has an empty path",
+		"shop: {files: []}":                      "addons.shop: an add-on of your own needs files or a chart",
+		"Shop: {files: [a]}":                     "must be a DNS label",
+		"shop: {files: [a], chart: b}":           "not both",
+		"shop: {files: [a], values: b}":          "only a chart has values",
+		"shop: {files: [a], version: 1}":         "only a chart has a version",
+		"shop: {files: [a], namespace: -n}":      "addons.shop.namespace",
+		"db: {chart: 'oci://example.com/db'}":    "addons.db.version: missing",
+		"db: {chart: a, values: {replicas: 2}}":  "addons.db.values: must be a text (the path of a file with the values)",
+		"db: {chart: a}\n  db: {files: [twice]}": "given twice",
+	} {
+		if _, err := merged(t, newFormat+"addons:\n  "+entry+"\n"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %s", entry, err, want)
+		}
+	}
+}
+
+func TestOneMistakeGetsOneClearFault(t *testing.T) {
+	for text, want := range map[string]string{
+		"frontDoor: {host: '10.0.0.10:6443', virtual: true}": "leave the port out",
+		"frontDoor:\n  sans:\n    - *.example.com":           `needs quotes, as in "*.example.com"`,
+		"frontDoor: {sans: [*]}":                             "needs quotes",
+		"frontDoor: {sans: [*example]}":                      "needs quotes",
+	} {
+		_, err := merged(t, newFormat+text+"\n")
+		if faults := FieldErrors(err); len(faults) != 1 || !strings.Contains(faults[0].Error(), want) {
+			t.Errorf("%s: %v; want only %s", text, err, want)
+		}
+	}
+}
