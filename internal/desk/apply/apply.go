@@ -132,6 +132,7 @@ func (r *run) look(ctx context.Context, listed []config.Machine) error {
 		return nil
 	}
 	var wg sync.WaitGroup
+	r.input.Claims = r.localClaims(ctx)
 	wg.Go(func() { r.input.Status = r.status(ctx) })
 	var upgrades control.Report
 	if out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json"); json.Unmarshal(out, &upgrades) == nil { // etcd may be what is to be repaired

@@ -32,6 +32,8 @@ type Settings struct {
 	// Service is where pods reach the API, and Pods are their ranges, if the node's balancer is to serve them.
 	Service netip.AddrPort `json:"service,omitzero"`
 	Pods    []netip.Prefix `json:"pods,omitempty"`
+	// Volumes is addons.storage.path.
+	Volumes string `json:"volumes,omitempty"`
 	// These are as in images. Only the paths of files are published, never their content.
 	Mirrors         map[string][]string `json:"mirrors,omitempty"`
 	NoFallback      bool                `json:"noFallback,omitempty"`
@@ -76,6 +78,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 		Mirrors: c.Images.Mirrors, NoFallback: c.Images.NoFallback, Proxy: c.ProxyConfig(),
 		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
+	s.Volumes = c.Addons.Storage.Path
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })
 	if ip, err := k.ServiceIP(); err == nil && c.PodAccess() == config.PodsBalancer {

@@ -41,6 +41,7 @@ func (s *session) begin(ctx context.Context) (*Result, error) {
 	if err := s.refuse(f); err != nil {
 		return &s.result, err
 	}
+	s.warnOfVolumes(ctx, f)
 	if s.DryRun {
 		s.planBegin(f)
 		return &s.result, nil

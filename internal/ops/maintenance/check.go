@@ -40,6 +40,7 @@ func (s *session) check(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.warnOfVolumes(ctx, f)
 	var why []string
 	if own, begun := f.roster.Of(s.Machine); begun && own.State != status.ReadyToGo {
 		why = append(why, "its maintenance is in the state "+own.State)

@@ -49,6 +49,10 @@ var stories = map[string]func(*world){
 			w.Errorf("repeated: %+v", r)
 		}
 	},
+	"a local volume is named before anything is evicted": func(w *world) {
+		w.fails(exitcode.Failed, "canceled")(w.do(begin, w1, "default/data-db are on w1 and cannot move"))
+		w.want(untouched)
+	},
 	"looking changes nothing": func(w *world) {
 		w.must(check, w1)
 		w.must(check, m1)

@@ -101,6 +101,9 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == "/api/v1/nodes":
 		send(map[string]any{"items": w.nodes})
+	case r.URL.Path == "/api/v1/persistentvolumes":
+		fmt.Fprint(rw, `{"items": [{"status": {"phase": "Bound"}, "spec": {"claimRef": {"namespace": "default", "name": "data-db"}, "nodeAffinity": {"required":
+			{"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["w1"]}]}]}}}}]}`)
 	case r.URL.Path == "/api/v1/pods":
 		send(map[string]any{"items": w.pods[strings.TrimPrefix(r.URL.Query().Get("fieldSelector"), "spec.nodeName=")]})
 	case r.URL.Path == "/api/v1/namespaces/default/pods":

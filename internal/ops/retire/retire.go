@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/config/layout"
@@ -52,7 +53,7 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 		if err := o.checkMaster(ctx, here, LeaveMaster); err != nil {
 			return Result{}, err
 		}
-		r, err := o.onNode(ctx, worker.Leave, "Remove this machine from its cluster? Its pods are stopped, and its node is deleted.")
+		r, err := o.onNode(ctx, here, worker.Leave, "Remove this machine from its cluster? Its pods are stopped, and its node is deleted.")
 		if err != nil || r == nil || !here.Master {
 			return Result{Worker: r}, err
 		}
@@ -71,13 +72,13 @@ func Reset(ctx context.Context, o Options) (Result, error) {
 		return Result{}, err
 	}
 	if here != nil {
-		if yes, err := o.ask(fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster)); err != nil || !yes {
+		if yes, err := o.ask(here, fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster)); err != nil || !yes {
 			return Result{}, err
 		}
 		if err := o.checkMaster(ctx, here, reset); err != nil {
 			return Result{}, err
 		}
-		if r, err := o.onNode(ctx, worker.Reset, ""); err != nil || !here.Master {
+		if r, err := o.onNode(ctx, here, worker.Reset, ""); err != nil || !here.Master {
 			return Result{Worker: r}, err
 		}
 	}
@@ -85,11 +86,11 @@ func Reset(ctx context.Context, o Options) (Result, error) {
 }
 
 // ask reports whether the user agrees. A dry run and an empty question need no consent.
-func (o Options) ask(question string) (bool, error) {
+func (o Options) ask(node *worker.Record, question string) (bool, error) {
 	if o.DryRun || question == "" {
 		return true, nil
 	}
-	return o.Confirm(question)
+	return o.Confirm(strings.TrimSpace(volumeWarning(o.Layout, node) + " " + question))
 }
 
 // checkMaster returns the error with which do would refuse, if the node is also a master.
@@ -105,14 +106,17 @@ func (o Options) checkMaster(ctx context.Context, node *worker.Record, do master
 }
 
 // onNode asks the question and calls do. The result is nil if the user declines.
-func (o Options) onNode(ctx context.Context, do nodeStep, question string) (*worker.Result, error) {
+func (o Options) onNode(ctx context.Context, node *worker.Record, do nodeStep, question string) (*worker.Result, error) {
 	cfg, release, err := o.Node()
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	if yes, err := o.ask(question); err != nil || !yes {
+	if yes, err := o.ask(node, question); err != nil || !yes {
 		return nil, err
+	}
+	if warning := volumeWarning(o.Layout, node); warning != "" { // with --yes, nobody has seen the question
+		fmt.Fprintln(cfg.Progress, "warning:", warning)
 	}
 	cfg.DryRun, cfg.Drain = o.DryRun, o.Drain
 	ctx, cancel := o.withTimeout(ctx)

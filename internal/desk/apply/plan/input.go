@@ -15,6 +15,8 @@ type Input struct {
 	Upgrade  *upgrade.Record // the last one; nil: none is known
 	// AwaitsFinalize means that hactl upgrade finalize is the next command.
 	AwaitsFinalize bool
+	// Claims are those whose volumes are on a Departed machine's disk, by its name. They are only sought with Prune.
+	Claims map[string][]string
 	// Sightings are only sought before a cluster is created or restored.
 	Sightings []Sighting
 }

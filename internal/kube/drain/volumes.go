@@ -1,0 +1,42 @@
+package drain
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+// Volumes lists all persistent volumes. A node's own credentials do not permit that.
+func Volumes(ctx context.Context, api *apiclient.Client) ([]Volume, error) {
+	return apiclient.List[Volume](ctx, api, "/api/v1/persistentvolumes", nil)
+}
+
+// Volume has the fields of a PersistentVolume that matter here.
+type Volume struct {
+	Spec struct {
+		ClaimRef     *struct{ Namespace, Name string }
+		NodeAffinity struct{ Required corev1.NodeSelector }
+	}
+	Status struct{ Phase corev1.PersistentVolumePhase }
+}
+
+// ClaimsOn returns the claims, as NAMESPACE/NAME, whose volumes only that node can reach.
+func ClaimsOn(volumes []Volume, node string) (claims []string) {
+	only := func(r corev1.NodeSelectorRequirement) bool {
+		return (r.Key == corev1.LabelHostname || r.Key == "metadata.name") && r.Operator == corev1.NodeSelectorOpIn && slices.Equal(r.Values, []string{node})
+	}
+	elsewhere := func(t corev1.NodeSelectorTerm) bool {
+		return !slices.ContainsFunc(slices.Concat(t.MatchExpressions, t.MatchFields), only)
+	}
+	for _, v := range volumes {
+		terms, claim := v.Spec.NodeAffinity.Required.NodeSelectorTerms, v.Spec.ClaimRef
+		if v.Status.Phase == corev1.VolumeBound && claim != nil && len(terms) > 0 && !slices.ContainsFunc(terms, elsewhere) {
+			claims = append(claims, claim.Namespace+"/"+claim.Name)
+		}
+	}
+	slices.Sort(claims)
+	return claims
+}
