@@ -123,6 +123,13 @@ func nodeRules(c *config.Cluster, masters, nodes source) rules {
 	head := "\n# Run this on every node, and again when one is added; it admits only the machines that cluster.yaml names.\n" +
 		"# It opens the kubelet and VXLAN, and passes the pods' traffic. NodePorts are open to everybody: they are\n" +
 		"# translated to pods' addresses before the firewall sees them.\n"
+	if c.Addons.LoadBalancer.On() {
+		nodes.tcp, nodes.udp = append(slices.Clip(nodes.tcp), config.SpeakerPort), append(nodes.udp, config.SpeakerPort)
+		head += fmt.Sprintf("# MetalLB's speakers need %d. The Services' addresses are open to everybody, like NodePorts.\n", config.SpeakerPort)
+	}
+	if c.Addons.IngressOnNodes() {
+		head += "# The ingress' ports 80 and 443 are open to everybody, like NodePorts.\n"
+	}
 	return rules{head: head, sources: []source{masters, nodes}, pods: pods}
 }
 

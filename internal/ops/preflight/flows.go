@@ -41,6 +41,10 @@ func Flows(c *config.Cluster, from, to config.Machine) (flows []Flow) {
 	if from.Master && !c.Tunnels() && !ownEgress || isNode(from) && c.Addons.Metrics.Enabled {
 		add("tcp", targets[0], kubeletPort)
 	}
+	if isNode(from) && c.Addons.LoadBalancer.On() {
+		add("tcp", targets[0], config.SpeakerPort)
+		add("udp", targets[0], config.SpeakerPort)
+	}
 	if isNode(from) && usesVXLAN(c) {
 		for _, target := range targets {
 			add("udp", target, vxlanPort)
