@@ -32,7 +32,7 @@ const marker = ".hactl-backups"
 func (d *dir) String() string { return d.url }
 
 // Put implements Target.
-func (d *dir) Put(ctx context.Context, name string, r io.ReaderAt, size int64) (err error) {
+func (d *dir) Put(ctx context.Context, name string, r io.ReaderAt, size int64) error {
 	if err := d.prepare(); err != nil {
 		return err
 	}
@@ -40,6 +40,11 @@ func (d *dir) Put(ctx context.Context, name string, r io.ReaderAt, size int64) (
 	if err := d.checkRoom(size); err != nil {
 		return err
 	}
+	return d.write(ctx, name, r, size)
+}
+
+// write creates a file that only appears once it is complete.
+func (d *dir) write(ctx context.Context, name string, r io.ReaderAt, size int64) error {
 	f, err := os.CreateTemp(d.path, "."+name+".tmp-*") // 0600
 	if err != nil {
 		return d.explain(err)

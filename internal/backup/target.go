@@ -27,6 +27,8 @@ type Target interface {
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	// Delete removes a backup; a missing one is not an error.
 	Delete(ctx context.Context, name string) error
+	// Folder returns a folder in it, which need not exist yet.
+	Folder(name string) Folder
 }
 
 // Options are settings that are not part of a URL.

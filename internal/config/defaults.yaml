@@ -182,6 +182,7 @@ etcd:
     every: 1h
     keep: 48
     to: ["dir:///var/backups/hactl"] # dir:///directory or s3://bucket/prefix; []: no backups
+    #- continuous: true           # also store every change within seconds, for a restore to any moment; default: false
     #- hourly: 0                  # also keep the last one of each of that many hours, days, weeks
     #- daily: 14
     #- weekly: 8

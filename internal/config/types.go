@@ -228,6 +228,8 @@ type Backup struct {
 	Every time.Duration `yaml:"every"` // default 1h
 	Keep  int           `yaml:"keep"`  // the number of newest ones to keep; default 48
 	To    []string      `yaml:"to"`    // URLs; default dir:///var/backups/hactl
+	// Continuous also stores every change between two backups, within seconds.
+	Continuous bool `yaml:"continuous,omitempty"`
 	// Hourly, Daily and Weekly additionally keep the newest backup of that many hours, days and
 	// weeks; default 0.
 	Hourly int `yaml:"hourly,omitempty"`

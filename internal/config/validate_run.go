@@ -65,6 +65,9 @@ func (k *checker) singletonCommand(at string, s Singleton) {
 
 // backupMore checks the further settings of backups.
 func (k *checker) backupMore(b Backup) {
+	if b.Continuous && len(b.To) == 0 {
+		k.bad("etcd.backup.continuous", true, "needs a destination: set etcd.backup.to")
+	}
 	for _, f := range []struct {
 		field string
 		n     int

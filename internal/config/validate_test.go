@@ -190,6 +190,7 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.Etcd.ReplaceAfter = -time.Hour }, "etcd.replaceAfter", "-1h", "at least 5m"},
 		{func(c *Cluster) { c.Etcd.ReplaceAfter, c.Etcd.Backup.To = time.Hour, nil }, "etcd.replaceAfter", "1h", "set etcd.backup.to"},
 		{func(c *Cluster) { c.Etcd.ReplaceAfter, c.Etcd.Backup.Rehearse = time.Hour, RehearseNever }, "etcd.replaceAfter", "1h", "etcd.backup.rehearse must not be never"},
+		{func(c *Cluster) { c.Etcd.Backup.Continuous, c.Etcd.Backup.To = true, nil }, "etcd.backup.continuous", "true", "set etcd.backup.to"},
 		{func(c *Cluster) { c.Etcd.Backup.Rehearse = "often" }, "etcd.backup.rehearse", "often", "never"},
 		{func(c *Cluster) { c.Etcd.Backup.Rehearse = "0s" }, "etcd.backup.rehearse", "0s", "at least 1h"},
 		{func(c *Cluster) { c.Etcd.Backup.Rehearse = "5m" }, "etcd.backup.rehearse", "5m", "at least 1h"},

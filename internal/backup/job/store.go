@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/bounded"
@@ -82,7 +83,7 @@ func List(ctx context.Context, t backup.Target) ([]backup.Entry, error) {
 }
 
 // Prune removes the owner's backups that need not be kept from t, and returns their names. In a
-// dry run it only returns them.
+// dry run it only returns them. It also removes the changes that are no longer needed.
 func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.Owner, dryRun bool) ([]string, error) {
 	all, err := List(ctx, t)
 	if err != nil {
@@ -99,8 +100,19 @@ func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.O
 		}
 		gone = append(gone, e.Name)
 	}
-	return gone, nil
+	if dryRun {
+		return gone, nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, pruneChainFor, fmt.Errorf("%s: old changes could not be removed within %v", t, pruneChainFor))
+	defer cancel()
+	_, err = bounded.Call(ctx, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, chain.Retention{Keep: b.Keep, Every: b.Every}.Prune(ctx, t, all, owner)
+	})
+	return gone, err
 }
+
+// pruneChainFor is enough for a day of pieces in a distant bucket. The next prune continues.
+const pruneChainFor = 10 * time.Minute
 
 // record records the result in the ledger.
 func (j *Job) record(ctx context.Context, began time.Time, r Result, err error) error {

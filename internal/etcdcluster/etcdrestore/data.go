@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver"
@@ -37,8 +38,8 @@ import (
 )
 
 // makeData writes the data of a new cluster's only member to dir, as they are after the first
-// entry, with the contents of database.
-func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
+// entry, with the contents of src.
+func (p *Prepared) makeData(dir string, src Source) error {
 	lg := etcdlog.New(p.cfg, etcdlog.Hooks{})
 	urls, err := types.NewURLsMap(p.intent.InitialCluster())
 	if err != nil {
@@ -55,7 +56,7 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 		return err
 	}
 	file := filepath.Join(snapDir, "db")
-	if err := receiveDatabase(file, database, trial); err != nil {
+	if err := receiveDatabase(file, src.Database, src.Trial); err != nil {
 		return err
 	}
 	if err := checkIntegrity(file); err != nil {
@@ -68,6 +69,12 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 	if p.AuthDisabled, err = checkSettings(file); err != nil {
 		return err
 	}
+	if src.Changes != nil {
+		if err := p.advance(file, *src.Changes); err != nil {
+			return err
+		}
+		was.Revision = src.Changes.To
+	}
 	p.Revision, p.Raised = was.Revision, raised(was.Revision, time.Now())
 	p.generation.ClusterID = p.ClusterID
 	p.generation.Ancestors = append(p.generation.Ancestors, was.Clusters()...)
@@ -78,6 +85,14 @@ func (p *Prepared) makeData(dir string, database io.Reader, trial bool) error {
 		return err
 	}
 	return beginLog(lg, walDir, snapDir, cluster, self)
+}
+
+// advance applies changes to the database, which must fit the quota afterwards, too.
+func (p *Prepared) advance(file string, c Changes) error {
+	if _, err := advance(file, c); err != nil {
+		return err
+	}
+	return etcddata.ViewDatabase(file, func(tx *bolt.Tx) error { return checkQuota(tx.Size(), p.cfg) })
 }
 
 // receiveDatabase writes database to a new file and syncs it. A test restore must not slow down a member

@@ -45,6 +45,7 @@ type Source struct {
 	// those. If reading fails, so does the restore.
 	Database io.Reader
 	Size     int64          // of Database; 0: unknown
+	Changes  *Changes       // applied to Database; nil: none
 	Trial    bool           // it will be discarded, and must not disturb a restore that is under way
 	Cause    etcddata.Cause // Restoring or Recovering
 	From     string         // the name of the backup, or of the master with the data
@@ -99,16 +100,23 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	if err := checkQuotaAndSpace(src.Size, cfg); err != nil {
 		return p, err
 	}
-	return p, p.makeData(filepath.Join(p.staging, etcddata.MemberDir), src.Database, src.Trial)
+	return p, p.makeData(filepath.Join(p.staging, etcddata.MemberDir), src)
 }
 
 // checkQuotaAndSpace returns a refusal if cfg's member cannot have a database of size bytes.
 func checkQuotaAndSpace(size int64, cfg etcdconf.Config) error {
+	if err := checkQuota(size, cfg); err != nil {
+		return err
+	}
+	return etcddata.CheckSpaceForMember(size, cfg.DataDir)
+}
+
+func checkQuota(size int64, cfg etcdconf.Config) error {
 	if size > cfg.Quota {
 		return exitcode.Errorf(exitcode.Refused, "the database has %d MiB, and etcd.quota allows %d: every write would be refused", size>>20, cfg.Quota>>20).
 			WithHint("a larger etcd.quota in cluster.yaml, the same on every master")
 	}
-	return etcddata.CheckSpaceForMember(size, cfg.DataDir)
+	return nil
 }
 
 // Discard removes what Prepare made. After Begin it does nothing.

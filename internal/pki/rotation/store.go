@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -62,6 +64,20 @@ func (s sealer) open(value []byte) (*Spec, error) {
 		return nil, fmt.Errorf("the rotation in etcd: %w", err)
 	}
 	return o, nil
+}
+
+// IsOrder reports whether etcd's key has a rotation's Spec.
+func IsOrder(key string) bool {
+	return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, "/order")
+}
+
+// OpenOrder decodes the value of such a key, without etcd.
+func OpenOrder(gossipKey []byte, cluster, key string, value []byte) (*Spec, error) {
+	s, err := NewStore(nil, gossipKey, cluster, path.Base(path.Dir(key)))
+	if err != nil {
+		return nil, err
+	}
+	return s.order.Decode(value)
 }
 
 // Get returns the last spec, or nil if there never was one.

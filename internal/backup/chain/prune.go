@@ -1,0 +1,95 @@
+package chain
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/base/bounded"
+)
+
+// Retention says how far back a chain reaches: to the oldest of the newest Keep full backups, which are made
+// Every so often. Older backups stay restorable, but only as they are.
+type Retention struct {
+	Keep  int
+	Every time.Duration
+}
+
+// week is how long a chain stays for a backup that is wanted, and after the cluster was restored.
+const week = 7 * 24 * time.Hour
+
+// deleteWait is how long the removal of one piece may take.
+const deleteWait = time.Minute
+
+// Prune removes the owner's pieces in t that none of the backups in all needs.
+func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entry, o backup.Owner) error {
+	own := wholeOf(all, o.ID)
+	if len(own) == 0 {
+		return nil
+	}
+	if err := removeBefore(ctx, FolderOf(t, o.ID), r.oldest(own, o.Wanted)); err != nil {
+		return err
+	}
+	for _, id := range o.Earlier {
+		// The cluster that had the id may still run, as after a practice restore.
+		theirs, long := wholeOf(all, id), own[0].Made.Add(-max(week, r.span()))
+		if len(theirs) == 0 || theirs[0].Made.After(long) {
+			continue
+		}
+		f := FolderOf(t, id)
+		since, err := List(ctx, f, theirs[0].Revision)
+		if err == nil && !slices.ContainsFunc(since, func(n Name) bool { return n.Time.After(long) }) {
+			err = removeBefore(ctx, f, math.MaxInt64)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r Retention) span() time.Duration {
+	return time.Duration(min(float64(r.Keep)*float64(r.Every), math.MaxInt64/2))
+}
+
+// oldest returns the revision of the oldest backup from which the chain must lead to the present. own has the
+// newest first. A master's own directory may only have a few of the backups, so their age counts, too.
+func (r Retention) oldest(own []backup.Entry, wanted []string) (revision int64) {
+	for i, e := range own {
+		age := own[0].Made.Sub(e.Made)
+		if i == 0 || i < r.Keep && age <= r.span() || slices.Contains(wanted, e.Name) && age <= week {
+			revision = e.Revision
+		}
+	}
+	return revision
+}
+
+func wholeOf(all []backup.Entry, id string) []backup.Entry {
+	return slices.DeleteFunc(slices.Clone(all), func(e backup.Entry) bool { return e.ID != id || !e.Whole })
+}
+
+// removeBefore removes the pieces that end before the revision.
+func removeBefore(ctx context.Context, f backup.Folder, revision int64) error {
+	g, removing := errgroup.WithContext(ctx)
+	g.SetLimit(ahead)
+	err := f.Names(ctx, "", func(text string) bool {
+		n, ours := parseName(text)
+		if ours && n.Last < revision {
+			g.Go(func() error {
+				ctx, cancel := context.WithTimeout(removing, deleteWait)
+				defer cancel()
+				_, err := bounded.Call(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, f.Delete(ctx, text) })
+				return err
+			})
+		}
+		return removing.Err() == nil && (!ours || n.Last < revision)
+	})
+	if failed := g.Wait(); failed != nil {
+		return failed
+	}
+	return err
+}
