@@ -52,6 +52,11 @@ masters:
 # listed, else schedulable.
 #- mastersAsNodes: tainted
 
+# What the masters do when a node falls silent: off, traffic (its pods leave their Services),
+# evict (Deployments' pods are replaced, too) or fence (and StatefulSets', once they have stopped).
+#- nodeFailover: fence
+#- fenceHook: [/usr/local/bin/power-off] # for nodes without a watchdog device
+
 # systemd, or kubelet: kube-apiserver, kube-scheduler and kube-controller-manager are
 # static pods. Masters must then be nodes.
 #- supervisor: systemd

@@ -179,6 +179,9 @@ func (c *Cluster) ownPorts(m Master) []Port {
 		add(x, c.APIServer.Egress.Port, "nodes' tunnels", "apiServer.egress.port")
 		add(local, EgressMetricsPort, "the egress proxy's metrics", "")
 	}
+	if c.Failover() == FailoverFence {
+		add(x, MasterWitnessPort, "nodes' heartbeats", "")
+	}
 	for i, s := range c.Singletons {
 		add(local, PodmasterMetricsPort+i, "podmaster@"+s.Name, fmt.Sprintf("singletons[%d]", i))
 	}

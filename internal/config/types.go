@@ -26,6 +26,9 @@ type Cluster struct {
 	// MastersAsNodes defaults to none with V1Alpha1. With V1 it defaults to tainted if there are
 	// Workers, else to schedulable.
 	MastersAsNodes MasterNodes `yaml:"mastersAsNodes,omitdefault"`
+	NodeFailover   string      `yaml:"nodeFailover,omitempty"` // empty: as Cluster.Failover says
+	// FenceHook is a command that turns a silent node's power off.
+	FenceHook []string `yaml:"fenceHook,omitempty"`
 	// Supervisor is what runs Kubernetes' components on the masters: SupervisorSystemd (the default) or SupervisorKubelet.
 	Supervisor   string       `yaml:"supervisor,omitdefault"`
 	Addons       Addons       `yaml:"addons,omitdefault"`

@@ -59,6 +59,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.masters(c)
 	k.nodes(c)
 	k.supervisor(c)
+	k.failover(c)
 	k.logins(c)
 	k.addons(c)
 	k.ownAddons(c.Addons.Own)

@@ -16,6 +16,7 @@ const (
 	KubernetesName       = "kubernetes.json" // the version that this master runs, and the one that it emulates
 	MachineIDName        = "machine"
 	KubeFilesName        = "kube-files.json" // the Kubernetes files that hactl wrote
+	FencePromisedName    = "fence-promised"  // the kubelet waits for the fencer
 
 	WatchdogName      = "watchdog.json"
 	RestartsAloneName = "restarts-alone.json" // restarts made while etcd was unreachable

@@ -8,7 +8,7 @@ func StateEntries() []string {
 	var l Layout
 	files := []string{
 		BootstrapJournalName, CommandLockName, WorkerJournalName, RecoverJournalName, RestoreChangeName, UpgradeLockName,
-		NetworksName, RebootName, KubernetesName, MachineIDName, KubeFilesName,
+		NetworksName, RebootName, KubernetesName, MachineIDName, KubeFilesName, FencePromisedName,
 		WatchdogName, RestartsAloneName, DrillName, DrillsName, TakingPlaceName, OutsideName, LogPositionsName,
 		EtcdLockName, EtcdIntentName, EtcdAbsencesName, EtcdDiscardName, EtcdDivergedName, EtcdExchangedName, EtcdFaultName,
 		EtcdGenerationName, EtcdGenerationNextName, EtcdGrowthName, EtcdOutdatedName, EtcdRejoinName, EtcdStartingName,
