@@ -13,7 +13,8 @@ import (
 	"github.com/hactl/hactl/test/images"
 )
 
-const patchedAddons = `addons:
+const patchedAddons = `nodeFailover: traffic
+addons:
   dns:
     servers: "corp.test:53 {\n  hosts {\n    192.0.2.1 intranet.corp.test\n  }\n}"
   metrics:
@@ -43,14 +44,14 @@ func TestBuiltinAddons(t *testing.T) {
 	}
 }
 
-// spread waits until CoreDNS and metrics-server each have one ready pod on every given node, and no other.
+// spread waits until every given node, and no other, has a ready metrics-server and two CoreDNS: the Deployment's and its own.
 func (s site) spread(nodes ...string) {
 	s.t.Helper()
-	for _, app := range []string{"kube-dns", "metrics-server"} {
+	for app, each := range map[string]int{"kube-dns": 2, "metrics-server": 1} {
 		s.until(fmt.Sprint(app, " on ", nodes), func() error {
 			out, err := s.Kubectl(s.t.Context(), "get", "-n", "kube-system", "endpointslices", "-l", "kubernetes.io/service-name="+app,
 				"-o", "jsonpath={.items[*].endpoints[?(@.conditions.ready==true)].nodeName}")
-			if err == nil && !slices.Equal(slices.Sorted(strings.FieldsSeq(out)), nodes) {
+			if err == nil && !slices.Equal(slices.Sorted(strings.FieldsSeq(out)), slices.Sorted(slices.Values(slices.Repeat(nodes, each)))) {
 				err = errors.New("it is on: " + out)
 			}
 			return err

@@ -44,11 +44,22 @@ func Render(name string, c *config.Cluster) ([]*unstructured.Unstructured, error
 		return nil, err
 	}
 	var faults []error
-	for i, p := range c.Addons.ByName(name).Patches {
-		if field, err := patch(objects, p); err != nil {
-			faults = append(faults, &config.FieldError{Path: fmt.Sprintf("addons.%s.patches[%d].%s", name, i, field), Err: err})
+	patchAll := func(ofNodeDNS bool) {
+		for i, p := range c.Addons.ByName(name).Patches {
+			if (p.Target == nodeDNS) != ofNodeDNS {
+				continue
+			}
+			if field, err := patch(objects, p); err != nil {
+				faults = append(faults, &config.FieldError{Path: fmt.Sprintf("addons.%s.patches[%d].%s", name, i, field), Err: err})
+			}
 		}
 	}
+	before := slices.Clone(objects)
+	patchAll(false)
+	if objects, err = completeNodeDNS(before, objects); err != nil {
+		return nil, err
+	}
+	patchAll(true)
 	if len(faults) > 0 {
 		return nil, errors.Join(faults...)
 	}

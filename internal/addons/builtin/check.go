@@ -53,6 +53,12 @@ func (f *findings) addon(c *config.Cluster, name string) {
 	var corefile string
 	var ownImage bool
 	for i, o := range objects {
+		if i == indexOf(objects, nodeDNS) { // its pod was examined in the Deployment
+			if len(f.faults) == 0 {
+				f.object(c, name, before[i], o, objects)
+			}
+			continue
+		}
 		if !reflect.DeepEqual(o, before[i]) {
 			f.object(c, name, before[i], o, objects)
 		}
@@ -65,6 +71,9 @@ func (f *findings) addon(c *config.Cluster, name string) {
 	}
 	if name == config.AddonDNS {
 		f.dns(c, corefile, ownImage)
+		if why := whyNotOnEveryNode(objects[indexOf(objects, dnsServers)]); why != "" && wantsNodeDNS(c) {
+			f.warn("addons.dns.patches", "with %s, CoreDNS cannot run on every node, so lookups can fail for some seconds when a node is lost", why)
+		}
 	}
 	if len(c.Addons.ByName(name).Patches) > 0 {
 		f.overridden(c, name, before, objects)

@@ -14,6 +14,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
@@ -26,9 +27,7 @@ import (
 // patch applies p to its target among objects. If that fails, it changes nothing, and also returns
 // the field of p that is at fault.
 func patch(objects []*unstructured.Unstructured, p config.Patch) (field string, err error) {
-	i := slices.IndexFunc(objects, func(o *unstructured.Unstructured) bool {
-		return o.GetKind() == p.Target.Kind && o.GetName() == p.Target.Name
-	})
+	i := indexOf(objects, p.Target)
 	if i < 0 {
 		var all []string
 		for _, o := range objects {
@@ -159,7 +158,7 @@ func checkContainers(o *unstructured.Unstructured) error {
 // fields it has; nil for kinds whose types hactl does not link.
 func typeOf(o *unstructured.Unstructured) runtime.Object {
 	scheme := runtime.NewScheme()
-	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme)
+	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme, schedulingv1.AddToScheme)
 	if err := groups.AddToScheme(scheme); err != nil {
 		return nil
 	}

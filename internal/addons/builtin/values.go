@@ -39,6 +39,7 @@ func dns(c *config.Cluster) (any, error) {
 		"Address":  address,
 		"Replicas": cmp.Or(c.Addons.DNS.Replicas, 2),
 		"Corefile": corefile(c.Kubernetes.ClusterDomain, c.Addons.DNS),
+		"OnNodes":  wantsNodeDNS(c),
 	}, nil
 }
 

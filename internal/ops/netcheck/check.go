@@ -27,6 +27,7 @@ const (
 	podsService = "kube-dns-pods.kube-system" // headless, so it has an address of each family for each DNS pod
 	policies    = "kube-network-policies"
 	checksums   = "ethtool -K flannel.1 tx-checksum-ip-generic off"
+	maxPeers    = 3 // every node may run DNS, and each that does not answer costs two time-outs
 )
 
 // check makes one attempt. It goes from the simplest path to the longest, so the first one that fails
@@ -43,7 +44,7 @@ func check(ctx context.Context, v view) (note string, f *fault) {
 		peers = v.servers
 	}
 	var peer server
-	for _, peer = range peers { // one is enough: the other's node may just have died
+	for _, peer = range peers[:min(len(peers), maxPeers)] { // one is enough: the other's node may just have died
 		if f = direct(ctx, v, peer); f == nil {
 			break
 		}

@@ -21,6 +21,9 @@ metadata:
   labels: {k8s-app: kube-dns, kubernetes.io/cluster-service: "true", kubernetes.io/name: CoreDNS}
 spec:
   clusterIP: {{json .Address}}
+  {{- if .OnNodes}}
+  trafficDistribution: PreferSameNode # a node without a ready CoreDNS asks the others
+  {{- end}}
   selector: {k8s-app: kube-dns}
   ports:
     - {name: dns, port: 53, protocol: UDP, targetPort: 53}
@@ -44,7 +47,12 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: coredns, namespace: kube-system}
 spec:
-  selector: {matchLabels: {k8s-app: kube-dns}}
+  selector:
+    matchLabels: {k8s-app: kube-dns}
+    {{- if .OnNodes}}
+    # A budget with maxUnavailable allows no eviction at all if it selects a DaemonSet's pod.
+    matchExpressions: [{key: hactl.dev/dns, operator: DoesNotExist}]
+    {{- end}}
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
 ---
@@ -98,3 +106,29 @@ spec:
             - {name: config, mountPath: /etc/coredns, readOnly: true}
       volumes:
         - {name: config, configMap: {name: coredns}}
+{{- if .OnNodes}}
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata: {name: hactl-node-dns}
+value: 1000000000
+preemptionPolicy: Never
+description: A full node asks the other nodes' CoreDNS, instead of evicting a pod for its own.
+---
+# The rest of its pod is the Deployment's, after the patches: see completeNodeDNS. It must be the last object.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: coredns-node
+  namespace: kube-system
+  labels: {k8s-app: kube-dns}
+spec:
+  selector: {matchLabels: {hactl.dev/dns: node}}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 10%}}
+  template:
+    metadata:
+      labels: {hactl.dev/dns: node}
+    spec:
+      priorityClassName: hactl-node-dns
+      tolerations: [{operator: Exists}]
+{{- end}}
