@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -17,32 +18,32 @@ type goal struct {
 const asHAProxy = -1
 
 func goals() []goal {
-	nodeWaits := metric{"longest wait on a node, s", func(s sample) figure { return s.Clients[onNode].longest() }, seconds, resolution}
+	nodeWaits := metric{"longest wait on a node", func(s sample) figure { return s.Clients[onNode].longest() }, duration, resolution}
 	return []goal{
-		{powerCut, metric{"a pod's failed new connections", func(s sample) figure { return s.Clients[inPod].FailedReads }, count, 1}, 0},
-		{powerCut, metric{"a pod's informer, s", func(s sample) figure { return s.Clients[inPod].Informer }, seconds, resolution}, 1},
-		{powerCut, metric{"another master has the virtual IP, s", func(s sample) figure { return s.Address.Taken }, seconds, resolution}, 0.7},
-		{powerCut, metric{"a person's pause, s", func(s sample) figure { return s.Clients[person].Pause }, seconds, resolution}, 0.7},
-		{plannedMove, metric{"a person's failed requests", func(s sample) figure { return s.Clients[person].Failed }, count, 1}, 0},
-		{partition, metric{"two masters have the virtual IP until, s", func(s sample) figure { return s.Address.Shared }, seconds, resolution}, 2},
+		{powerCut, metric{"a pod's failed new connections", func(s sample) figure { return s.Clients[inPod].FailedReads }, number, 1}, 0},
+		{powerCut, metric{"longest silence of a pod's watch", func(s sample) figure { return s.Clients[inPod].Informer }, duration, resolution}, 1},
+		{powerCut, metric{"until another master has the virtual IP", func(s sample) figure { return s.Address.Taken }, duration, resolution}, 0.7},
+		{powerCut, metric{"a person's pause", func(s sample) figure { return s.Clients[person].Pause }, duration, resolution}, 0.7},
+		{plannedMove, metric{"a person's failed requests", func(s sample) figure { return s.Clients[person].Failed }, number, 1}, 0},
+		{partition, metric{"until only one master has the virtual IP", func(s sample) figure { return s.Address.Shared }, duration, resolution}, 2},
 		{partition, nodeWaits, 1},
-		{balancersDie, metric{"a node's pause, s", func(s sample) figure { return s.Clients[onNode].Pause }, seconds, resolution}, 0.2},
-		{lateLoss, metric{"after 5 s: " + nodeWaits.name, nodeWaits.of, seconds, resolution}, 1},
-		{mastersStarved, metric{"all failed requests", sample.failed, count, 1}, asHAProxy},
+		{balancersDie, metric{"a node's pause", func(s sample) figure { return s.Clients[onNode].Pause }, duration, resolution}, 0.2},
+		{lateLoss, metric{"after 5 s: " + nodeWaits.name, nodeWaits.of, duration, resolution}, 1},
+		{mastersStarved, metric{"all failed requests", sample.failed, number, 1}, asHAProxy},
 	}
 }
 
 // goalTable returns each goal with the stacks' medians, and in how many repeats hactl met it.
 func goalTable(all samples) string {
-	t := tableHead("failure", "figure", "goal", "hactl / stock / tuned", "hactl met it")
+	t := tableHead(comparing([]string{"failure", "median of", "goal"}, "goal met in")...)
 	for _, g := range goals() {
 		own := g.sorted(all.of(ours, g.failure))
 		if len(own) == 0 {
 			continue
 		}
-		most, limit := g.most, fmt.Sprint("≤ ", g.most)
+		most, limit := g.most, "at most "+g.text(figure{Value: g.most})
 		if most == asHAProxy {
-			most, limit = math.Inf(1), "≤ both"
+			most, limit = math.Inf(1), "no more than the others"
 			for _, stack := range []string{guide, tuned} {
 				if theirs := g.sorted(all.of(stack, g.failure)); len(theirs) > 0 {
 					most = min(most, median(theirs).Value)
@@ -55,12 +56,12 @@ func goalTable(all samples) string {
 				met++
 			}
 		}
-		times := fmt.Sprintf("%d of %d", met, len(own))
+		times := fmt.Sprintf("%d of %d repeats", met, len(own))
 		if 2*met <= len(own) {
-			times = "**missed**: " + times
+			times = "**" + times + ": missed**"
 		}
-		cell, _ := g.cell(all, g.failure)
-		t += tableLine(5, strings.Replace(g.failure, lateLoss, packetLoss, 1), g.name, limit, cell, times)
+		cells, _ := g.cells(all, g.failure)
+		t += tableLine(slices.Concat([]string{strings.Replace(g.failure, lateLoss, packetLoss, 1), g.name, limit}, cells, []string{times})...)
 	}
 	return t
 }

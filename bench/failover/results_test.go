@@ -60,12 +60,14 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 	)
 	for table, wants := range map[string][]string{
 		summary(all): {
-			"Recorded at `abc`", "| 0.06 / 0.30 / n/a |  |\n", "| 0.70 / ≥8.00 + / 0.30 **−** |  |\n",
+			"Recorded at `abc`", "| person | pause | 0.06 s | 0.30 s | not measured |  |\n",
+			"| person | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
 			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
 		},
 		wholeTable(all): {
-			"| person | 0.06 / 0.30 / n/a |", "| person | 0.70 / ≥8.00 + / 0.30 **−** | 0.00 / 0.00 = / 0.00 = | 0.00 / 0.00 = / 0.00 = | 0 / 0 = / 0 = |",
-			"| person | hactl | 20 | 0.70 / 0.78 / 0.79 | 0.00 / 0.00 / 0.00 |", "| new pod | stock | 1 | 17 / 17 / 17 |  |  |  |",
+			"| person | pause | 0.06 s | 0.30 s | not measured |", "|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |",
+			"| person | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
+			"| new pod | wait | not measured | not measured | 17 s | 17 s | not measured | not measured | 0, 1, 0 |",
 		},
 	} {
 		for _, want := range wants {
@@ -113,8 +115,8 @@ func TestGoals(t *testing.T) {
 		failing(ours, 0, 5, 9), failing(guide, 2, 3, 50), failing(tuned, 90),
 	))
 	for _, want := range []string{
-		"| a person's pause, s | ≤ 0.7 | ≥0.60 / n/a / n/a | 3 of 5 |",
-		"| all failed requests | ≤ both | 6 / 4 = / 91 = | **missed**: 1 of 3 |",
+		"| a person's pause | at most 0.70 s | at least 0.60 s | not measured | not measured |  | 3 of 5 repeats |",
+		"| all failed requests | no more than the others | 6 | 4 | 91 | not clearly different from either | **1 of 3 repeats: missed** |",
 	} {
 		if !strings.Contains(table, want) {
 			t.Errorf("%q is not in\n%s", want, table)
@@ -134,7 +136,7 @@ func runOf(repeats int) (all samples) {
 
 func TestAShortRunHasVerdicts(t *testing.T) {
 	for repeats := fewestRepeats; repeats <= usualRepeats; repeats++ {
-		if cell, verdicts := metricsOf(person)[0].cell(runOf(repeats), schedulerDies); verdicts[guide] != win {
+		if cell, verdicts := metricsOf(person)[0].cells(runOf(repeats), schedulerDies); verdicts[guide] != win {
 			t.Errorf("%d rounds: %s", repeats, cell)
 		}
 	}

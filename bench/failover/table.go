@@ -26,13 +26,15 @@ func (all samples) rows(failure string) (rows []row) {
 	return rows
 }
 
-// tableLine returns a line of a table with so many columns.
-func tableLine(columns int, cells ...string) string {
-	return "| " + strings.Join(append(cells, make([]string, columns-len(cells))...), " | ") + " |\n"
-}
+func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
 func tableHead(names ...string) string {
-	return tableLine(len(names), names...) + "|" + strings.Repeat("---|", len(names)) + "\n"
+	return tableLine(names...) + "|" + strings.Repeat("---|", len(names)) + "\n"
+}
+
+// comparing returns the names of the columns of metric.cells, between others.
+func comparing(before []string, after ...string) []string {
+	return slices.Concat(before, stacks(), []string{"hactl is"}, after)
 }
 
 // measured returns the names of the failures that have samples.
@@ -47,84 +49,71 @@ func (all samples) measured() (names []string) {
 	})
 }
 
-// The figures of a client, as in metricsOf.
-var figures = []string{"pause, s", "slowest request, s", "informer, s", "failed requests"}
-
-// medianTable returns every median with its verdicts.
-func medianTable(all samples) string {
-	head := append([]string{"failure", "client"}, figures...)
-	t := "Medians: hactl / stock / tuned. Against the figure before the mark, hactl wins (+), ties (=) or loses (**−**).\n\n" + tableHead(head...)
+// each calls f for every figure that was measured. names has the failure, the client and the figure, of which
+// the first two are empty unless they differ from the call before. With firstOnly, a client has only one figure.
+func (all samples) each(firstOnly bool, f func(names []string, failure string, m metric)) {
 	for _, name := range all.measured() {
 		failure := name
 		for _, r := range all.rows(name) {
-			cells := []string{failure, r.name}
-			for _, m := range r.metrics {
-				cell, _ := m.cell(all, name)
-				cells = append(cells, cell)
+			if firstOnly {
+				r.metrics = r.metrics[:1]
 			}
-			t += tableLine(len(head), cells...)
-			failure = ""
+			for _, m := range r.metrics {
+				f([]string{failure, r.name, m.name}, name, m)
+				failure, r.name = "", ""
+			}
 		}
 	}
+}
+
+// medianTable returns medians with their verdicts.
+func medianTable(all samples, firstOnly bool) string {
+	t := tableHead(comparing([]string{"failure", "client", "median of"})...)
+	all.each(firstOnly, func(names []string, failure string, m metric) {
+		cells, _ := m.cells(all, failure)
+		t += tableLine(append(names, cells...)...)
+	})
 	return t
 }
 
 // wholeTable returns the tables for bench/failover/README.md.
 func wholeTable(all samples) string {
-	head := append([]string{"failure", "client", "stack", "times"}, figures...)
-	t := medianTable(all) + "\nMedian / 90th percentile / worst.\n\n" + tableHead(head...)
-	for _, name := range all.measured() {
-		failure := name
-		for _, r := range all.rows(name) {
-			client := r.name
-			for _, stack := range stacks() {
-				some := all.of(stack, name)
-				if len(some) == 0 {
-					continue
-				}
-				cells := []string{failure, client, stack, fmt.Sprint(len(some))}
-				for _, m := range r.metrics {
-					got := m.sorted(some)
-					cells = append(cells, m.text(median(got))+" / "+m.text(got[len(got)*9/10])+" / "+m.text(got[len(got)-1]))
-				}
-				t += tableLine(len(head), cells...)
-				failure, client = "", ""
+	head := []string{"failure", "client", "figure"}
+	for _, stack := range stacks() {
+		head = append(head, stack+": 90th percentile", stack+": worst")
+	}
+	t := medianTable(all, false) + "\n" + tableHead(append(head, "repeats of each")...)
+	all.each(false, func(cells []string, failure string, m metric) {
+		var repeats []string
+		for _, stack := range stacks() {
+			got := m.sorted(all.of(stack, failure))
+			if repeats = append(repeats, fmt.Sprint(len(got))); len(got) == 0 {
+				cells = append(cells, notMeasured, notMeasured)
+			} else {
+				cells = append(cells, m.text(got[len(got)*9/10]), m.text(got[len(got)-1]))
 			}
 		}
-	}
+		t += tableLine(append(cells, strings.Join(repeats, ", "))...)
+	})
 	return t
 }
-
-// The marks behind another stack's figure.
-var marks = map[verdict]string{win: " +", tie: " =", loss: " **−**"}
 
 // summary returns the section for docs/benchmarks.md: the goals, each client's pause with its verdicts, and
 // how many wins, ties and losses there are in all figures.
 func summary(all samples) string {
-	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\nCells are medians: hactl / stock / tuned. Against the figure before the mark, hactl wins (+), ties (=) or "+
-		"loses (**−**).\n≥: not over when the measurement ended.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
-	head := slices.Concat(figures[:1], kinds(), []string{"new pod"})
-	t += goalTable(all) + "\n" + tableHead(head...)
+	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
+	t += goalTable(all) + "\n" + medianTable(all, true)
 	tally := map[string]map[verdict]int{guide: {}, tuned: {}}
-	for _, name := range all.measured() {
-		cells := []string{name}
-		for _, r := range all.rows(name) {
-			for i, m := range r.metrics {
-				cell, verdicts := m.cell(all, name)
-				for stack, v := range verdicts {
-					tally[stack][v]++
-				}
-				if i == 0 {
-					cells = append(cells, cell)
-				}
-			}
+	all.each(false, func(_ []string, failure string, m metric) {
+		_, verdicts := m.cells(all, failure)
+		for stack, v := range verdicts {
+			tally[stack][v]++
 		}
-		t += tableLine(len(head), cells...)
-	}
+	})
 	t += "\n" + tableHead("in all figures, hactl against", "wins", "ties", "losses")
 	for _, stack := range []string{guide, tuned} {
 		n := tally[stack]
-		t += tableLine(4, stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))
+		t += tableLine(stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))
 	}
 	return t + mishaps(all)
 }
@@ -143,22 +132,37 @@ func mishaps(all samples) string {
 	return "\nThese went wrong, and the results' file says how: " + strings.Join(texts, "; ") + ".\n"
 }
 
-// cell returns the three stacks' medians, and the verdicts by the other stack. The control has none.
-func (m metric) cell(all samples, failure string) (string, map[string]verdict) {
-	var texts []string
+const notMeasured = "not measured"
+
+// cells returns the three stacks' medians and a cell with the verdicts, and these by the other stack. The control has none.
+func (m metric) cells(all samples, failure string) (cells []string, verdicts map[string]verdict) {
 	verdicts, own := map[string]verdict{}, all.of(ours, failure)
 	for _, stack := range stacks() {
-		text := "n/a"
+		text := notMeasured
 		if some := all.of(stack, failure); len(some) > 0 {
 			text = m.text(median(m.sorted(some)))
 			if stack != ours && len(own) > 0 && failure != control {
 				verdicts[stack] = m.compare(own, some)
-				text += marks[verdicts[stack]]
 			}
 		}
-		texts = append(texts, text)
+		cells = append(cells, text)
 	}
-	return strings.Join(texts, " / "), verdicts
+	return append(cells, inWords(verdicts)), verdicts
+}
+
+// inWords ends a sentence that begins with "hactl is".
+func inWords(verdicts map[string]verdict) string {
+	forms := map[verdict]string{win: "better than %s", tie: "not clearly different from %s", loss: "**worse than %s**"}
+	if len(verdicts) == 2 && verdicts[guide] == verdicts[tuned] {
+		return fmt.Sprintf(forms[verdicts[guide]], map[verdict]string{win: "both", tie: "either", loss: "both"}[verdicts[guide]])
+	}
+	var parts []string
+	for _, stack := range stacks() {
+		if v, compared := verdicts[stack]; compared {
+			parts = append(parts, fmt.Sprintf(forms[v], stack))
+		}
+	}
+	return strings.Join(parts, "; ")
 }
 
 // The table in a page is between these lines.

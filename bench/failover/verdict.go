@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 )
 
 // metric is one figure of each sample. Less is better.
@@ -21,15 +22,15 @@ const resolution = 0.1
 // metricsOf returns the metrics of a kind of client.
 func metricsOf(kind string) []metric {
 	return []metric{
-		{"pause", func(s sample) figure { return s.Clients[kind].Pause }, seconds, resolution},
-		{"slowest request", func(s sample) figure { return s.Clients[kind].Slowest }, seconds, resolution},
-		{"informer", func(s sample) figure { return s.Clients[kind].Informer }, seconds, resolution},
-		{"failed requests", func(s sample) figure { return s.Clients[kind].Failed }, count, 1},
+		{"pause", func(s sample) figure { return s.Clients[kind].Pause }, duration, resolution},
+		{"slowest request", func(s sample) figure { return s.Clients[kind].Slowest }, duration, resolution},
+		{"longest silence of a watch", func(s sample) figure { return s.Clients[kind].Informer }, duration, resolution},
+		{"failed requests", func(s sample) figure { return s.Clients[kind].Failed }, number, 1},
 	}
 }
 
 func newPod() metric {
-	return metric{"wait", func(s sample) figure { return s.NewPod }, seconds, resolution}
+	return metric{"wait", func(s sample) figure { return s.NewPod }, duration, resolution}
 }
 
 func seconds(f figure) string {
@@ -40,6 +41,10 @@ func seconds(f figure) string {
 }
 
 func count(f figure) string { return f.sign() + fmt.Sprintf("%.0f", f.Value) }
+
+// duration and number are seconds and count in words, for tables.
+func duration(f figure) string { return strings.Replace(seconds(f), "≥", "at least ", 1) + " s" }
+func number(f figure) string   { return strings.Replace(count(f), "≥", "at least ", 1) }
 
 func (f figure) sign() string {
 	if f.Open {
