@@ -152,7 +152,7 @@ journey: ## hactl apply on systemd hosts, an application, a network policy, a we
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
-	@for set in peers kwok node cni addons collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
+	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
 .PHONY: vm

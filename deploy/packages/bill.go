@@ -170,6 +170,13 @@ func (b *build) copyright(ctx context.Context, dir, name string, programs []stri
 	for _, w := range words {
 		fmt.Fprintf(&text, "%s\n%s\n\n%s\n", strings.Repeat("=", 80), strings.Join(w.modules, "\n"), w.text)
 	}
+	if name == "hactl" {
+		notice, err := os.ReadFile(filepath.Join(b.root, "internal", "addons", "builtin", "crds", "NOTICE"))
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(&text, "%s\n%s", strings.Repeat("=", 80), notice)
+	}
 	return write(filepath.Join(dir, "copyright", name), text.Bytes())
 }
 

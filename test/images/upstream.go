@@ -38,6 +38,9 @@ func Upstream(names ...string) ([]Image, error) {
 			image, ok = telemetry()[repository]
 		}
 		if !ok {
+			image, ok = optional()[repository]
+		}
+		if !ok {
 			return nil, fmt.Errorf("the lab cannot make the image %s", name)
 		}
 		image.Name = name

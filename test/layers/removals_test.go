@@ -21,6 +21,7 @@ var reviewed = []string{
 	`internal/desk/apply/scripts/workspace.sh: rm -rf "$dir"`,                             // from mktemp
 	`internal/desk/relay/job.go: rm -rf "$d"`,                                             // from mktemp
 	`internal/desk/relay/files.go: rm", "-rf", "--", dir)`,                                // from mktemp
+	`internal/addons/builtin/manifests/storage.yaml: rm -rf "$VOL_DIR"`,                   // upstream's script for a volume whose claim was deleted
 	`deploy/packages/install.sh: rm -rf "$trial"`,                                         // from mktemp
 	`deploy/packages/files/hactl.postrm: rm -r /var/lib/hactl /etc/hactl /etc/kubernetes`, // only printed
 }

@@ -68,3 +68,16 @@ func (q *xtQueue) target() expr.Any {
 	return &expr.Target{Name: "NFQUEUE", Rev: 3, Info: &info}
 }
 `
+
+// Optional is the set of programs in the lab's images of the add-ons storage and loadBalancer. Like Addons, it
+// shares its compiled packages with Kube.
+func Optional(root string) (Set, error) {
+	const metallb = "go.universe.tf/metallb"
+	module := filepath.Join(root, "test", "images", "optional")
+	version, err := required(module, metallb)
+	return Set{Name: "optional", Module: module, Version: version, Tags: "notest,grpcnotrace", Programs: []Program{
+		{Name: "controller", Package: metallb + "/controller"},
+		{Name: "speaker", Package: metallb + "/speaker"},
+		{Name: "local-path-provisioner", Package: "github.com/rancher/local-path-provisioner"},
+	}}, err
+}

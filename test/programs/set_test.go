@@ -24,6 +24,7 @@ func TestTheRepositorysSets(t *testing.T) {
 		{Between, "kube-apiserver kube-scheduler kube-controller-manager kubectl"},
 		{BetweenNode, "kubelet"},
 		{Addons, "kube-proxy flanneld netpol coredns metrics-server"},
+		{Optional, "controller speaker local-path-provisioner"},
 		{KWOK, "kwok kwok-stages informer"},
 		{Peers, "etcd etcdctl etcdutl"},
 		{S3, "versitygw"},

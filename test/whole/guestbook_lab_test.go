@@ -79,14 +79,7 @@ func (g guestbook) cutPower(node string, flows func() map[string]netip.Addr) {
 // newGuestbook imports the application's images on the nodes, and gives the first master its manifests.
 func newGuestbook(s site, nodes ...string) guestbook {
 	ctx, archive := s.t.Context(), filepath.Join(s.t.TempDir(), "guestbook.tar")
-	var versions []images.Image
-	for _, v := range []string{"1", "2"} {
-		versions = append(versions, images.Image{
-			Name: "example.com/guestbook:" + v, Programs: map[string]images.Source{"/guestbook": images.Own("examples/guestbook")},
-			Entrypoint: []string{"/guestbook"}, Env: []string{"VERSION=" + v}, User: "65532",
-		})
-	}
-	built, err := images.Build(ctx, versions...)
+	built, err := images.Build(ctx, images.Guestbook("1"), images.Guestbook("2"))
 	s.ok(err)
 	s.ok(images.WriteArchive(archive, built...))
 	for _, name := range nodes {

@@ -1,7 +1,7 @@
 // Command kubebin makes sure that a set of programs exists, and prints the directory that contains
 // it.
 //
-//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|conformance|kubeadm|oldetcd|kwok|peers|containerd|s3]
+//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|optional|conformance|kubeadm|oldetcd|kwok|peers|containerd|s3]
 package main
 
 import (
@@ -35,7 +35,7 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
 the oldest tested release), between and betweennode (the release before), addons,
-collector and victorialogs (the programs in the lab's images), conformance
+optional, collector and victorialogs (those in the lab's images), conformance
 (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and oldetcd (stock
 etcd), containerd (version 2) or s3 (an S3 server). It is built from source once
 and kept in the cache.
@@ -123,6 +123,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.CNI(root)
 	case "addons":
 		return programs.Addons(root)
+	case "optional":
+		return programs.Optional(root)
 	case "collector":
 		return programs.Collector(root)
 	case "victorialogs":
@@ -142,6 +144,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, collector, victorialogs, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, optional, collector, victorialogs, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
 	}
 }

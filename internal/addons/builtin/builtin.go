@@ -29,6 +29,10 @@ var values = map[string]func(*config.Cluster) (any, error){
 	config.AddonMetrics:    metrics,
 	config.AddonLogging:    logging,
 	config.AddonMonitoring: prometheus,
+
+	config.AddonStorage:      storage,
+	config.AddonLoadBalancer: loadBalancer,
+	config.AddonIngress:      ingress,
 }
 
 // Names returns the names of the built-in add-ons, each after those that it needs.
@@ -79,7 +83,11 @@ func Images(c *config.Cluster, names ...string) ([]string, error) {
 			if err != nil {
 				return nil, err
 			}
-			for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+			helper, err := helperOf(o)
+			if err != nil {
+				return nil, err
+			}
+			for _, container := range slices.Concat(pod.InitContainers, pod.Containers, helper.Containers) {
 				images = append(images, container.Image)
 			}
 		}
@@ -98,7 +106,7 @@ func unpatched(name string, c *config.Cluster) ([]*unstructured.Unstructured, er
 		return nil, err
 	}
 	t, err := template.New(name+".yaml").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON}).
-		ParseFS(manifests, "manifests/common.yaml", "manifests/telemetry.yaml", "manifests/"+name+".yaml")
+		ParseFS(manifests, "manifests/common.yaml", "manifests/telemetry.yaml", "manifests/optional.yaml", "manifests/"+name+".yaml")
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +118,8 @@ func unpatched(name string, c *config.Cluster) ([]*unstructured.Unstructured, er
 	if err != nil {
 		return nil, fmt.Errorf("manifest of %s: %w", name, err)
 	}
-	return objects, nil
+	defined, err := definitions(name, c)
+	return append(objects, defined...), err
 }
 
 // toJSON returns v as one line, which is also YAML.

@@ -84,7 +84,7 @@ func TestEveryAddonRendersValidObjects(t *testing.T) {
 				if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(o.DeepCopy().Object, typed, true); err != nil {
 					t.Errorf("%s: %v", id, err)
 				}
-			} else if o.GetKind() != "APIService" {
+			} else if !slices.Contains([]string{"APIService", "CustomResourceDefinition", "GatewayClass", "Gateway"}, o.GetKind()) {
 				t.Errorf("%s: its patches would not be checked", id)
 			}
 			for _, container := range podIn(t, o).Containers {

@@ -9,12 +9,14 @@ import (
 
 	goyaml "go.yaml.in/yaml/v3"
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
@@ -31,7 +33,9 @@ func patch(objects []*unstructured.Unstructured, p config.Patch) (field string, 
 	if i < 0 {
 		var all []string
 		for _, o := range objects {
-			all = append(all, o.GetKind()+"/"+o.GetName())
+			if o.GetKind() != "CustomResourceDefinition" { // there are dozens
+				all = append(all, o.GetKind()+"/"+o.GetName())
+			}
 		}
 		return "target", fmt.Errorf("the add-on has no %q; it has %s", p.Target.Kind+"/"+p.Target.Name, strings.Join(all, ", "))
 	}
@@ -158,7 +162,8 @@ func checkContainers(o *unstructured.Unstructured) error {
 // fields it has; nil for kinds whose types hactl does not link.
 func typeOf(o *unstructured.Unstructured) runtime.Object {
 	scheme := runtime.NewScheme()
-	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme, schedulingv1.AddToScheme)
+	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme, schedulingv1.AddToScheme,
+		admissionv1.AddToScheme, storagev1.AddToScheme)
 	if err := groups.AddToScheme(scheme); err != nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -75,7 +77,27 @@ func upstreams(kubernetes string) []upstream {
 		map[string]string{"-right list endpoints": "it reads EndpointSlices", "-right watch endpoints": "it reads EndpointSlices"},
 	}, {
 		config.AddonMetrics, "Deployment/metrics-server", "sigs.k8s.io/metrics-server", "manifests/base/[adrs]*.yaml", nil,
+	}, {
+		config.AddonStorage, "Deployment/local-path-provisioner", "github.com/rancher/local-path-provisioner", "deploy/local-path-storage.yaml",
+		map[string]string{
+			"-arg --debug":                      "it is not being debugged",
+			"+no privilege escalation":          "it needs none",
+			"+priority system-cluster-critical": "without it, no pod with a new claim starts",
+		},
+	}, {
+		config.AddonLoadBalancer, "Deployment/controller", "go.universe.tf/metallb", metallbManifest, metallb("system-cluster-critical"),
+	}, {
+		config.AddonLoadBalancer, "DaemonSet/speaker", "go.universe.tf/metallb", metallbManifest, metallb("system-node-critical"),
 	}}
+}
+
+func metallb(priority string) map[string]string {
+	return map[string]string{
+		"-first --port=9120":                    "nothing scrapes its metrics, and it lacks the rights to check who asks for them",
+		"+first --port=0":                       "nothing scrapes its metrics",
+		"-right use podsecuritypolicies.policy": "Kubernetes no longer has them",
+		"+priority " + priority:                 "Services depend on it",
+	}
 }
 
 // The lab's images are not upstream's, so it cannot show that our manifests fit those.
@@ -172,7 +194,7 @@ func traits(t *testing.T, objects []*unstructured.Unstructured, workload *unstru
 		for _, m := range c.VolumeMounts {
 			add(true, "mount", filepath.Clean(m.MountPath))
 		}
-		s := c.SecurityContext
+		s := cmp.Or(c.SecurityContext, &corev1.SecurityContext{})
 		add(s.Privileged != nil && *s.Privileged, "privileged")
 		add(s.AllowPrivilegeEscalation != nil && !*s.AllowPrivilegeEscalation, "no privilege escalation")
 		if s.Capabilities != nil {
@@ -183,7 +205,8 @@ func traits(t *testing.T, objects []*unstructured.Unstructured, workload *unstru
 	}
 	for _, o := range objects {
 		var binding rbacv1.RoleBinding
-		if !strings.HasSuffix(o.GetKind(), "RoleBinding") || runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &binding) != nil || binding.Subjects[0].Name != pod.ServiceAccountName {
+		if !strings.HasSuffix(o.GetKind(), "RoleBinding") || runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &binding) != nil ||
+			!slices.ContainsFunc(binding.Subjects, func(s rbacv1.Subject) bool { return s.Name == pod.ServiceAccountName }) {
 			continue
 		}
 		i := slices.IndexFunc(objects, func(o *unstructured.Unstructured) bool {
@@ -196,11 +219,16 @@ func traits(t *testing.T, objects []*unstructured.Unstructured, workload *unstru
 		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(objects[i].Object, &role); err != nil {
 			t.Fatal(err)
 		}
-		for _, rule := range role.Rules {
-			for _, resource := range rule.Resources {
-				for _, verb := range rule.Verbs {
-					add(true, "right", verb, strings.TrimSuffix(resource+"."+rule.APIGroups[0], "."))
-				}
+		all = append(all, rights(role)...)
+	}
+	return all
+}
+
+func rights(role rbacv1.ClusterRole) (all []string) {
+	for _, rule := range role.Rules {
+		for _, resource := range rule.Resources {
+			for _, verb := range rule.Verbs {
+				all = append(all, "right "+verb+" "+strings.TrimSuffix(resource+"."+rule.APIGroups[len(rule.APIGroups)-1], "."))
 			}
 		}
 	}

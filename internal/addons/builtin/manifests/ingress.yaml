@@ -1,0 +1,174 @@
+{{/* It follows docs/content/reference/dynamic-configuration/kubernetes-*.yml of github.com/traefik/traefik. */}}
+{{template "hostNamespace" "traefik"}}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: traefik, namespace: traefik}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: "hactl:traefik"}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "hactl:traefik"}
+subjects: [{kind: ServiceAccount, name: traefik, namespace: traefik}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: "hactl:traefik"}
+rules:
+  - {apiGroups: [""], resources: [services, secrets, nodes, configmaps], verbs: [get, list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses], verbs: [get, list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses/status], verbs: [update]}
+  - apiGroups: [traefik.io]
+    resources: [ingressroutes, ingressroutetcps, ingressrouteudps, middlewares, middlewaretcps, serverstransports, serverstransporttcps, tlsoptions, tlsstores, traefikservices]
+    verbs: [get, list, watch]
+  {{- if .Gateway}}
+  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [backendtlspolicies, gatewayclasses, gateways, grpcroutes, httproutes, referencegrants, tcproutes, tlsroutes]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [backendtlspolicies/status, gatewayclasses/status, gateways/status, grpcroutes/status, httproutes/status, referencegrants/status, tcproutes/status, tlsroutes/status]
+    verbs: [update]
+  {{- end}}
+---
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata:
+  name: traefik
+  annotations: {ingressclass.kubernetes.io/is-default-class: "true"}
+spec: {controller: traefik.io/ingress-controller}
+{{- if .Gateway}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {name: traefik}
+spec: {controllerName: traefik.io/gateway-controller}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: traefik, namespace: traefik}
+spec:
+  gatewayClassName: traefik
+  listeners:
+    - {name: web, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}
+{{- end}}
+---
+# A request that could not be sent goes to another pod. So a lost node costs a second, while Kubernetes still counts on it.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: traefik, namespace: traefik}
+data:
+  dynamic.yaml: |
+    http:
+      middlewares:
+        retry: {retry: {attempts: 3}}
+{{- if not .OnNodes}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: traefik, namespace: traefik}
+spec:
+  type: LoadBalancer
+  ipFamilyPolicy: PreferDualStack
+  externalTrafficPolicy: Local # keeps the clients' addresses, and sends nothing to the pod on a lost node
+  selector: {k8s-app: traefik}
+  ports:
+    - {name: web, port: 80, protocol: TCP, targetPort: web}
+    - {name: websecure, port: 443, protocol: TCP, targetPort: websecure}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: traefik, namespace: traefik}
+spec:
+  selector: {matchLabels: {k8s-app: traefik}}
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+{{- end}}
+---
+apiVersion: apps/v1
+kind: {{if .OnNodes}}DaemonSet{{else}}Deployment{{end}}
+metadata: {name: traefik, namespace: traefik}
+spec:
+  {{- if not .OnNodes}}
+  replicas: 2
+  {{template "rollout"}}
+  {{- end}}
+  selector: {matchLabels: {k8s-app: traefik}}
+  template:
+    metadata:
+      labels: {k8s-app: traefik}
+    spec:
+      priorityClassName: system-cluster-critical
+      nodeSelector: {kubernetes.io/os: linux}
+      {{- if not .OnNodes}}
+      # As the template spread, but not on tainted masters: their label keeps MetalLB from announcing there.
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector: {matchLabels: {k8s-app: traefik}}
+          matchLabelKeys: [pod-template-hash]
+          maxSkew: 1
+          minDomains: 2
+          nodeTaintsPolicy: Honor
+          whenUnsatisfiable: DoNotSchedule
+      tolerations:
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 15}
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 15}
+      {{- end}}
+      serviceAccountName: traefik
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+        # It listens on 80 and 443 itself, because a Gateway's listeners must name the ports of its entry points.
+        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]
+      containers:
+        - name: traefik
+          image: docker.io/library/traefik:v3.7.13
+          args:
+            - --entryPoints.web.address=:80
+            - --entryPoints.web.http.middlewares=retry@file
+            - --entryPoints.web.transport.lifeCycle.requestAcceptGraceTimeout=10s
+            - --entryPoints.websecure.address=:443
+            - --entryPoints.websecure.http.middlewares=retry@file
+            - --entryPoints.websecure.transport.lifeCycle.requestAcceptGraceTimeout=10s
+            - --entryPoints.websecure.http.tls
+            - --serversTransport.forwardingTimeouts.dialTimeout=1s
+            - --global.checkNewVersion=false
+            - --ping
+            - --providers.file.directory=/etc/traefik/dynamic
+            - --providers.file.watch=false
+            - --providers.kubernetescrd
+            - --providers.kubernetesingress
+            {{- if not .OnNodes}}
+            - --providers.kubernetesingress.ingressEndpoint.publishedService=traefik/traefik
+            {{- end}}
+            {{- if .Gateway}}
+            - --providers.kubernetesgateway
+            {{- if not .OnNodes}}
+            - --providers.kubernetesgateway.statusAddress.service.namespace=traefik
+            - --providers.kubernetesgateway.statusAddress.service.name=traefik
+            {{- end}}
+            {{- end}}
+          ports:
+            - {name: web, containerPort: 80, protocol: TCP{{if .OnNodes}}, hostPort: 80{{end}}}
+            - {name: websecure, containerPort: 443, protocol: TCP{{if .OnNodes}}, hostPort: 443{{end}}}
+          readinessProbe:
+            httpGet: {path: /ping, port: 8080}
+            periodSeconds: 2
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet: {path: /ping, port: 8080}
+            initialDelaySeconds: 60
+            timeoutSeconds: 5
+            failureThreshold: 5
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+          {{template "confined"}}
+          volumeMounts:
+            - {name: dynamic, mountPath: /etc/traefik/dynamic, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: dynamic, configMap: {name: traefik}}
+        - {name: tmp, emptyDir: {}}
