@@ -40,7 +40,7 @@ func commandGroups(e *env) []group {
 			addonCommand(e), upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
 			maintenanceCommand(e), rebootCommand(e), leaveCommand(e), resetCommand(e),
 		}},
-		{"Recover", []*cli.Command{recoverCommand(e), restoreCommand(e)}},
+		{"Recover", []*cli.Command{undeleteCommand(e), recoverCommand(e), restoreCommand(e)}},
 		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptionsAt(c, e) })}},
 		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e), egressCommand(e), vipCommand(e)}},
 	}

@@ -74,6 +74,7 @@ func backupCommand(e *env) *cli.Command {
 				Before: oneOptionalArgument,
 				Action: func(c *cli.Context) error { return printBackedUpConfig(c, e) },
 			},
+			backupHistoryCommand(e), backupGetCommand(e),
 			{
 				Name: "copy", Usage: "fetch the newest backups from the other masters, if no share or bucket has them",
 				Description: "The agents do this after each backup, so that every master keeps the newest ones.",

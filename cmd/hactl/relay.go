@@ -23,7 +23,7 @@ import (
 
 var (
 	// relayed are the commands, with their subcommands, that run on a master when they are typed on the administrator's machine.
-	relayed = []string{"addon", "backup", "dashboard", "drill", "events", "logs", "maintenance", "status", "upgrade"}
+	relayed = []string{"addon", "backup", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade"}
 	// notRelayed are those among them that agents run, or that need no cluster.
 	notRelayed = []string{"backup copy", "drill list", "upgrade work"}
 )
@@ -118,6 +118,10 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 		return nil, nil
 	case isList:
 		values = c.StringSlice(name)
+	case (name == "at" || name == "from") && slices.Contains([]string{"undelete", "backup get", "backup history"}, command):
+		if values[0], err = pastFlagForMaster(c, name); err != nil {
+			return nil, err
+		}
 	case name == "at": // in this machine's time zone
 		at, err := drill.Moment(c.String(name), time.Now())
 		if err != nil {

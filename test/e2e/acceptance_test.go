@@ -36,6 +36,7 @@ func TestOneMaster(t *testing.T) {
 	t.Run("ABAC", func(t *testing.T) { acceptance.RunABAC(t, c.acceptance(t)) })
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
 	t.Run("hactl addon", c.addonCommands)
+	t.Run("hactl undelete", c.undelete)
 	t.Run("etcd's own tools", func(t *testing.T) { c.servesStockEtcdTools(t) }) // last: it stops the master
 }
 

@@ -61,6 +61,15 @@ type Test struct {
 
 // New returns a Test. It refuses an encryption file that is missing or invalid.
 func New(cfg Config) (*Test, error) {
+	keys, err := keyringOf(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Test{cfg: cfg, keys: keys, data: newContents(cfg.Cluster)}, nil
+}
+
+// keyringOf returns the keys in the encryption file that the cluster's API servers use.
+func keyringOf(cfg Config) (*keyring, error) {
 	file, own := cfg.Cluster.APIServer.ExtraArgs["encryption-provider-config"]
 	text, ok := master.Archived(cfg.Secrets).Read(kube.EncryptionFile(layout.Layout{}))
 	switch {
@@ -77,7 +86,7 @@ func New(cfg Config) (*Test, error) {
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%s: %w", cmp.Or(file, "the encryption file"), err).WithHint("%s", keyHint(file))
 	}
-	return &Test{cfg: cfg, keys: keys, data: newContents(cfg.Cluster)}, nil
+	return keys, nil
 }
 
 // keyHint says how to provide the right key. file is the one in extraArgs; empty: none.

@@ -1,0 +1,145 @@
+package undelete
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hactl/hactl/internal/backup/chain"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/stored"
+	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/past"
+)
+
+// Options say what to bring back, and from where.
+type Options struct {
+	past.Config
+	Target    stored.Selector
+	Namespace string            // as typed; empty: none was
+	At        *chain.Moment     // nil: just before the target's last deletion began
+	Without   []stored.Selector // objects to leave out
+	// Wait is how long to wait for a deletion to end, and for each object that is refused for a passing reason.
+	Wait time.Duration
+	// Confirm gets the plan before anything is written; false ends the run without an error.
+	Confirm func(*Plan) (bool, error)
+}
+
+// Plan is what `undelete -o json` prints: a contract, see docs/reference/json.md.
+type Plan struct {
+	Object   string     `json:"object"`
+	AsOf     past.Point `json:"asOf"`
+	Steps    []*Step    `json:"steps"`
+	Warnings []string   `json:"warnings,omitempty"`
+	Changed  bool       `json:"changed"`
+}
+
+// Count returns the number of steps with one of the actions.
+func (p *Plan) Count(actions ...Action) (n int) {
+	for _, step := range p.Steps {
+		if slices.Contains(actions, step.Action) {
+			n++
+		}
+	}
+	return n
+}
+
+// Run brings the target back on this master's cluster. Once there is a Plan, it returns that, also with an error.
+func Run(ctx context.Context, o Options) (*Plan, error) {
+	archive, err := past.Open(ctx, o.Config)
+	if err != nil {
+		return nil, err
+	}
+	defer archive.Close()
+	s := &session{Options: o}
+	if s.api, err = connect.API(o.Layout); err != nil {
+		return nil, err
+	}
+	defer s.api.Close()
+	if o.At != nil {
+		s.found, err = archive.At(ctx, o.Target, o.Namespace, *o.At)
+	} else {
+		s.found, err = archive.BeforeDeletion(ctx, o.Target, o.Namespace)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.run(ctx)
+}
+
+func (s *session) say(format string, args ...any) {
+	fmt.Fprintln(s.Progress, plain.Text(fmt.Sprintf(format, args...)))
+}
+
+func (s *session) run(ctx context.Context) (*Plan, error) {
+	if err := s.checkCluster(ctx); err != nil {
+		return nil, err
+	}
+	steps, err := s.planAfterDeletion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if target := s.steps[s.found.Target.Key]; target.Action == Lost {
+		return nil, exitcode.Errorf(exitcode.Failed, "%s cannot come back: %s", target.Object, target.Note).WithHint("docs/undelete.md says what to do instead")
+	}
+	p := &Plan{Object: s.found.Target.String(), AsOf: s.found.Point, Steps: steps, Warnings: s.warnings(steps)}
+	if yes, err := s.Confirm(p); err != nil || !yes {
+		return p, err
+	}
+	p.Changed = p.Count(Create, Update) > 0
+	return p, s.write(ctx, steps)
+}
+
+// checkCluster refuses the past of another cluster. kube-system cannot be deleted, and a restore keeps its UID.
+func (s *session) checkCluster(ctx context.Context) error {
+	live, err := s.get(ctx, apiclient.Namespaces, "kube-system")
+	if err != nil {
+		return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
+	}
+	if old := s.found.State[stored.Namespace("kube-system")]; old == nil || live == nil || old.UID != live.GetUID() {
+		return exitcode.Errorf(exitcode.Refused, "%s is a backup of another cluster: its namespace kube-system is not this cluster's", s.found.Source).
+			WithHint("hactl backup ls lists this cluster's backups; hactl backup get --from BACKUP prints an object of any")
+	}
+	return nil
+}
+
+// planAfterDeletion waits until nothing in the plan is still being deleted. Kubernetes cannot call a deletion off.
+func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
+	for told, began := "", time.Now(); ; {
+		steps, err := s.plan(ctx)
+		ending, ok := errors.AsType[endingError](err)
+		if !ok {
+			return steps, err
+		}
+		if told != err.Error() && s.Wait > 0 {
+			told = err.Error()
+			s.say("waiting: %s", told)
+		}
+		if time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
+			describe := plain.Word(ending.Object.String())
+			if ending.Namespace != "" {
+				describe += " -n " + plain.Word(ending.Namespace)
+			}
+			return nil, exitcode.Errorf(exitcode.Refused, "%w, and cannot come back before it is gone", err).
+				WithHint("kubectl describe %s shows what it waits for; then the same command again", describe)
+		}
+	}
+}
+
+func (s *session) warnings(steps []*Step) (all []string) {
+	if s.found.Stale {
+		all = append(all, "no backup has the deletion itself, so what changed after "+s.found.When()+" does not come back")
+	}
+	if s.found.Earlier > 0 {
+		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too", s.found.Earlier, s.found.EarlierRevision))
+	}
+	if slices.ContainsFunc(steps, func(step *Step) bool { _, custom := step.old.Definition(); return custom && step.Action == Create }) {
+		all = append(all, "custom resources come back without their status, so an operator may repeat what it has done for them")
+	}
+	return all
+}

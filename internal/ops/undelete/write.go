@@ -1,0 +1,234 @@
+package undelete
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/stored"
+)
+
+// unfinished is the annotation of an object that was created, and has yet to get its owners and field managers back.
+const unfinished = "hactl.dev/undeleting"
+
+// write carries out the steps, and stops at the first that fails.
+func (s *session) write(ctx context.Context, steps []*Step) error {
+	for _, pass := range []func(context.Context, *Step) error{s.create, s.finish} {
+		for _, step := range steps {
+			if !step.Writes() || step.Done {
+				continue
+			}
+			if err := s.insist(ctx, step.Object, func() error { return pass(ctx, step) }); err != nil {
+				return exitcode.Errorf(exitcode.Failed, "%s %s: %w", step.Action, step.Object, err).
+					WithHint("the same command again, which continues here; --without %s leaves this object out", plain.Word(step.Object))
+			}
+		}
+	}
+	return nil
+}
+
+// errChanged is returned for a volume that has changed since the plan. Only a new plan can tell whether it is still free.
+var errChanged = errors.New("it has changed since the plan was made")
+
+// settling matches the refusals of an API server or a controller that has not yet noticed an earlier step.
+var settling = regexp.MustCompile(`status unknown for quota|because it is being terminated|error looking up service account|definition is terminating`)
+
+// passing reports whether waiting may end an error: for a definition to be served, or for a webhook's pods to start.
+func passing(err error) bool {
+	if o := apiclient.ObstacleOf(err); o != nil {
+		return o.Broken || settling.MatchString(err.Error())
+	}
+	if answer, ok := errors.AsType[*apiclient.Error](err); ok {
+		return answer.Code >= http.StatusInternalServerError || settling.MatchString(answer.Message) ||
+			apiclient.Is(err, http.StatusNotFound, http.StatusConflict, http.StatusTooManyRequests)
+	}
+	return !errors.Is(err, errChanged)
+}
+
+// askEvery is the pause before a request is repeated, and tellAfter the number of attempts after which the user is told.
+const askEvery, tellAfter = 250 * time.Millisecond, 8
+
+// insist repeats try while it fails for a passing reason, for at most s.Wait.
+func (s *session) insist(ctx context.Context, what string, try func() error) error {
+	for n, began := 1, time.Now(); ; n++ {
+		err := try()
+		if err == nil || !passing(err) || time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
+			return err
+		}
+		if n == tellAfter {
+			s.say("waiting for %s: %v", what, err)
+		}
+	}
+}
+
+// applied reports whether somebody manages fields by server-side apply. A create would give those to hactl, and
+// that manager's next change would be a conflict.
+func applied(o *unstructured.Unstructured) bool {
+	return slices.ContainsFunc(o.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Operation == metav1.ManagedFieldsOperationApply })
+}
+
+// create creates an object without its owners, which may not exist yet.
+func (s *session) create(ctx context.Context, step *Step) error {
+	if step.patch != nil {
+		err := s.api.Patch(ctx, step.in, step.old.Name, step.patch)
+		if apiclient.Is(err, http.StatusConflict, http.StatusNotFound) {
+			return errChanged
+		}
+		step.Done = err == nil
+		return err
+	}
+	o, _, err := step.old.Content()
+	if err != nil {
+		return err
+	}
+	if step.Action == Update {
+		return s.completeAccount(ctx, step, o)
+	}
+	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o)
+	if _, err := s.resourceOf(step.old, o); err != nil {
+		return err
+	}
+	renew(step.old.Key, o, step.old == s.found.Target)
+	if step.volume != nil {
+		_ = unstructured.SetNestedField(o.Object, *step.volume, "spec", "volumeName") // a claim has a spec
+	}
+	if more {
+		_ = unstructured.SetNestedField(o.Object, "true", "metadata", "annotations", unfinished) // it has metadata
+	}
+	var notes []string
+	for {
+		err = s.api.Create(ctx, step.in, o, nil)
+		note := yield(step.old.Key, o, err)
+		if note == "" {
+			break
+		}
+		notes = append(notes, note)
+	}
+	if apiclient.Is(err, http.StatusConflict) { // a controller was quicker, or an answer was lost; or a quota was busy
+		if live, gerr := s.get(ctx, step.in, step.old.Name); gerr != nil || live == nil {
+			return err
+		}
+		err, notes = s.completeAccount(ctx, step, old), nil
+		if step.old.Type() != "serviceaccounts" {
+			notes = []string{"it was created meanwhile, and stays as it is"}
+		}
+	}
+	if err == nil && len(notes) > 0 {
+		step.note("%s", strings.Join(notes, "; "))
+		s.say("%s: %s", step.Object, strings.Join(notes, "; "))
+	}
+	step.Done = err == nil && !more
+	return err
+}
+
+var takenPort = regexp.MustCompile(`spec\.ports\[(\d+)\]\.nodePort`)
+
+// yield removes from a Service the address or the port that err says is taken, and says which; empty: none.
+func yield(k stored.Key, o *unstructured.Unstructured, err error) string {
+	if err == nil || k.Type() != "services" {
+		return ""
+	}
+	spec, _ := o.Object["spec"].(map[string]any)
+	drop := func(from map[string]any, field, what string) string {
+		value, had := from[field]
+		if delete(from, field); !had {
+			return ""
+		}
+		return fmt.Sprintf("its %s %v is taken, so it gets another", what, value)
+	}
+	if m := takenPort.FindStringSubmatch(err.Error()); m != nil && apiclient.Is(err, http.StatusUnprocessableEntity) {
+		if i, _ := strconv.Atoi(m[1]); i < len(stored.Items(spec, "ports")) {
+			return drop(stored.Items(spec, "ports")[i], "nodePort", "node port")
+		}
+	}
+	switch {
+	case strings.Contains(err.Error(), "failed to allocate IP"):
+		delete(spec, "clusterIPs")
+		return drop(spec, "clusterIP", "cluster IP")
+	case strings.Contains(err.Error(), "failed to allocate requested HealthCheck NodePort"):
+		return drop(spec, "healthCheckNodePort", "health check port")
+	}
+	return ""
+}
+
+// completeAccount gives a default ServiceAccount the settings of the old one, if it has none.
+func (s *session) completeAccount(ctx context.Context, step *Step, old *unstructured.Unstructured) error {
+	live, err := s.get(ctx, step.in, step.old.Name)
+	if live == nil || !lacksSettings(step.old.Key, old, live) {
+		return err
+	}
+	patch := accountSettings(old)
+	_ = unstructured.SetNestedField(patch, live.GetResourceVersion(), "metadata", "resourceVersion") // metadata is a map
+	return s.api.Patch(ctx, step.in, step.old.Name, patch)
+}
+
+// finish gives an object that create has marked its owners, by their new UIDs, and its field managers.
+func (s *session) finish(ctx context.Context, step *Step) error {
+	live, err := s.get(ctx, step.in, step.old.Name)
+	if live == nil || live.GetAnnotations()[unfinished] == "" {
+		step.Done = err == nil
+		return err
+	}
+	old, _, err := step.old.Content()
+	if err != nil {
+		return err
+	}
+	metadata := map[string]any{"resourceVersion": live.GetResourceVersion(), "annotations": map[string]any{unfinished: nil}}
+	if applied(old) {
+		metadata["managedFields"] = old.GetManagedFields()
+	}
+	if len(live.GetOwnerReferences()) == 0 { // or else an operator has adopted it
+		if metadata["ownerReferences"], err = s.presentOwners(ctx, step); err != nil {
+			return err
+		}
+	}
+	err = s.api.Patch(ctx, step.in, step.old.Name, map[string]any{"metadata": metadata})
+	step.Done = err == nil
+	return err
+}
+
+// presentOwners returns references to those of an object's old owners that exist.
+func (s *session) presentOwners(ctx context.Context, step *Step) (refs []metav1.OwnerReference, err error) {
+	for _, ref := range step.old.Owners {
+		live, err := s.present(ctx, ref)
+		if err != nil {
+			return nil, err
+		}
+		if live == nil || live.GetDeletionTimestamp() != nil {
+			s.say("%s has no owner now, since its %s %s is gone", step.Object, ref.Kind, ref.Name)
+			continue
+		}
+		ref.UID = live.GetUID()
+		refs = append(refs, ref)
+	}
+	return refs, nil
+}
+
+// present returns the object that now has the name of an old owner; nil: there is none.
+func (s *session) present(ctx context.Context, ref metav1.OwnerReference) (*unstructured.Unstructured, error) {
+	owner := s.byUID[ref.UID]
+	if owner == nil {
+		return nil, nil
+	}
+	if step := s.steps[owner.Key]; step != nil && step.in != "" {
+		return s.get(ctx, step.in, owner.Name)
+	}
+	named := &unstructured.Unstructured{Object: map[string]any{"apiVersion": ref.APIVersion, "kind": ref.Kind}}
+	if in, err := s.resourceOf(owner, named); err == nil {
+		return s.get(ctx, in, owner.Name)
+	}
+	return nil, nil
+}
