@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,6 +78,9 @@ func (f Fault) Of(singleton string) (Fault, bool) {
 // can tell how soon.
 func (f Fault) BreaksBalancer() bool { return f.part.name == balancer && f.Action != Stop }
 
+// HitsMachine reports whether f is a failure of a whole machine, which the pods on it notice, too.
+func (f Fault) HitsMachine() bool { return f.part.unit == machine.unit }
+
 // Faults lists all failures, by part.
 func Faults() []Fault {
 	var all []Fault
@@ -141,7 +145,7 @@ func Judge(r *status.Report, f Fault, on, here string) (string, error) {
 		return "", err
 	case on == "":
 		return can[len(can)-1], nil
-	case f.part.unit == machine.unit && on == here:
+	case f.HitsMachine() && on == here:
 		return "", fmt.Errorf("this command runs on %s and could not report the result; run it on another master", on)
 	case !slices.Contains(can, on):
 		return "", fmt.Errorf("%s is not on %s, but on %s", f.part.what, on, strings.Join(can, ", "))
@@ -163,6 +167,9 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 			return nil, fmt.Errorf("not now: %s", reason.Text)
 		}
 	}
+	if f.HitsMachine() && !r.Failover.Calm() { // one more could be more than the masters act on
+		return nil, errors.New("not now: a node is silent")
+	}
 	if n := len(serving(r)); n < 3 {
 		return nil, fmt.Errorf("%d master(s) serve, but a drill needs at least 3, so that the others can continue", n)
 	}
@@ -170,7 +177,7 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 		return nil, err // all members are healthy, so the answer is the same for each
 	}
 	can := f.part.on(r)
-	if f.part.unit == machine.unit {
+	if f.HitsMachine() {
 		can = slices.DeleteFunc(can, func(m string) bool { return m == here })
 	}
 	if len(can) == 0 {

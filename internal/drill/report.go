@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -71,6 +72,12 @@ func (r *Report) Write(w io.Writer) error {
 	for _, c := range r.Clients {
 		if c.Why != "" {
 			fmt.Fprintf(&failures, "%s: the first request that failed: %s\n", c.Client, plain.Text(c.Why))
+		}
+	}
+	for _, e := range r.Events {
+		node, ofNode := strings.CutPrefix(e.Unit, "node/")
+		if words := cmp.Or(status.StageWords(e.Action), map[string]string{"back": "back"}[e.Action]); ofNode && words != "" {
+			fmt.Fprintf(&failures, "after %s: node %s is %s\n", seconds(e.Time.Sub(r.Harmed).Seconds()), plain.Text(node), words)
 		}
 	}
 	_, err := fmt.Fprintf(w, "\n%s%s\n%s\n", &failures, r.Writes, r.Verdict())

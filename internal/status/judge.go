@@ -60,6 +60,7 @@ func Judge(r *Report) {
 	j.maintenance()
 	j.backups()
 	j.unknown()
+	j.nodes()
 	j.addons() // last: they hide nothing about the control plane
 
 	slices.SortStableFunc(j.reasons, func(a, b Reason) int { return cmp.Compare(weight(b.Level), weight(a.Level)) })

@@ -324,6 +324,8 @@ var rules = []struct {
 		Addon{Name: "a", State: "failed", BuiltIn: true}, Addon{Name: "b", State: "degraded"},
 		Addon{Name: "c", State: "pending", Since: now.Add(-time.Hour)}, Addon{Name: "d", State: "removing", Since: now.Add(-time.Hour)},
 	), Healthy, []string{"addon-failed addon:a", "addon-degraded addon:b", "addon-stuck addon:c", "addon-stuck addon:d"}},
+	{"nodes that are heard, or never were", 3, func(r *Report) { r.Failover = &Failover{Level: "fence", Nodes: 5, Limit: 2, Unwatched: 1} }, Healthy, nil},
+	{"lost nodes block nothing", 3, withLostNodes, Healthy, []string{"nodes-held nodes", "node-given-up nodes:fence", "node-silent nodes:traffic", "node-unfenced nodes"}},
 	{"add-ons without a quorum", 3, func(r *Report) { withAddons(Addon{Name: "a", State: "failed"})(r); r.Etcd.Quorum = No }, Down, []string{"etcd-no-quorum etcd"}},
 	{"nobody has the key", 3, saved(func(b *Backups) { b.KeyKept = false }), Healthy, []string{"backup-key backup"}},
 	{"backups on own disks", 3, saved(func(b *Backups) { b.Destinations = b.Destinations[:1] }), Healthy, []string{"backup-own-disks backup"}},

@@ -24,6 +24,7 @@ var states = []struct {
 	formats string // in addition to the table
 }{
 	{"healthy", 3, func(*Report) {}, "wide json yaml"},
+	{"nodes", 3, withLostNodes, ""},
 	{"single", 1, func(*Report) {}, ""},
 	{"master-lost", 3, func(r *Report) { loseMaster(r, 1) }, "wide json"},
 	{"leader-lost", 3, func(r *Report) { loseMaster(r, 0) }, ""},

@@ -52,6 +52,8 @@ type Report struct {
 	Backups *Backups `json:"backups,omitempty"`
 	// Addons are those that are not disabled.
 	Addons []Addon `json:"addons,omitempty"`
+	// Failover is nil if nodeFailover is off, the cluster has no nodes, or no agent answered.
+	Failover *Failover `json:"nodeFailover,omitempty"`
 	// Maintenance lists the machines that are in maintenance.
 	Maintenance []Maintenance `json:"maintenance,omitempty"`
 	// Dev is true for a `hactl dev` cluster, and DevDir is its directory unless that is the default
@@ -268,6 +270,7 @@ type Node struct {
 	Outside      string        `json:"outside,omitempty"` // see Master
 	OwnEtcd      *OwnEtcd      `json:"ownEtcd,omitempty"`
 	Cache        *Cache        `json:"apiServerCache,omitempty"` // see Master
+	Failover     *Failover     `json:"nodeFailover,omitempty"`   // see Report
 	// Errors says why sections are missing, by section ("processes", "balancer", "certificates",
 	// "gossip", "watchdog").
 	Errors map[string]string `json:"errors,omitempty"`

@@ -15,6 +15,13 @@ func (r *Report) Since(x Reason) time.Time {
 			earlier(a.Since)
 		}
 	}
+	if r.Failover != nil {
+		for _, n := range r.Failover.Silent {
+			if x.Object == "nodes:"+n.Stage {
+				earlier(n.Since)
+			}
+		}
+	}
 	for i := range r.Masters {
 		m := &r.Masters[i]
 		if m.Watchdog != nil {

@@ -129,6 +129,30 @@ groups:
           summary: "{{ $labels.cluster }}: a change of add-on {{ $labels.addon }} has not taken effect"
           description: "No agent applies it, or a finalizer holds one of its objects. hactl addon ls {{ $labels.addon }}"
 
+      - alert: HactlNodesHeld
+        expr: max by (cluster) (hactl_nodes_held{job="hactl"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $value }} nodes are silent, which is too many for hactl to act"
+          description: "The machines are down, or the masters are cut off from them. Only Kubernetes' own timers move their pods. hactl status"
+
+      - alert: HactlNodeSilent
+        expr: max by (cluster) (hactl_nodes_marked{job="hactl"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the masters do not hear {{ $value }} of the nodes"
+          description: "hactl status names them, and says what has become of their pods"
+
+      - alert: HactlNodeUnprotected
+        expr: min by (cluster) (hactl_nodes_unwatched{job="hactl"}) > 0 or min by (cluster) (hactl_nodes_unfenced{job="hactl"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: pods would not leave {{ $value }} of the nodes as nodeFailover asks"
+          description: "The masters have never heard such a node on port 10250, or it has no fence. hactl status"
+
       - alert: HactlServicesUnreachable
         expr: hactl_services_unreachable{job="hactl"} > 0
         for: 3m

@@ -87,7 +87,10 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 			}
 			return err
 		},
-		Well: func(ctx context.Context) bool { return d.report(ctx).ControlPlaneHealthy() },
+		Well: func(ctx context.Context) bool {
+			now := d.report(ctx)
+			return now.ControlPlaneHealthy() && (!f.HitsMachine() || now.Failover.Calm())
+		},
 	}.Do(ctx, r)
 	if !r.Harmed.IsZero() {
 		d.conclude(ctx, r, clients, err)

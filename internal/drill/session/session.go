@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/status"
@@ -103,6 +104,9 @@ func (d session) plan(now *status.Report) (plan string, err error) {
 	}
 	if err != nil {
 		return "", d.refuse(err)
+	}
+	if f := now.Failover; f != nil && f.Level != config.FailoverTraffic.String() && (d.Fault == nil || d.Fault.HitsMachine()) {
+		plan += " If the master is a node, its pods may be replaced on other nodes."
 	}
 	if !d.Begins.IsZero() {
 		plan += " It begins at " + d.Begins.Format(momentLayout) + "."

@@ -169,6 +169,9 @@ func fill(r *status.Report, i int, m config.Master, t masterFacts) {
 		master.Processes, master.Certificates = n.Processes, n.Certificates
 		master.Peers, master.Watchdog, master.Rendezvous, master.Outside = n.Peers, n.Watchdog, n.Rendezvous, n.Outside
 		master.OwnEtcd, master.Blocked, master.Cache = n.OwnEtcd, n.Blocked, n.Cache
+		if n.Failover != nil && (r.Failover == nil || m.Name == r.Etcd.Leader) { // the leader's agent acts
+			r.Failover = n.Failover
+		}
 		if n.Balancer != nil {
 			r.Balancers[i].Backends, r.Balancers[i].Connections = n.Balancer.Backends, n.Balancer.Connections
 		}

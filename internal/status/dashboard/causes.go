@@ -48,6 +48,8 @@ func meaning(r *status.Report) string {
 		return "The Kubernetes API works, but users will notice this:"
 	case !r.ControlPlaneHealthy():
 		return "Kubernetes works for its users. Fix this before something else fails:"
+	case !r.Failover.Calm():
+		return "The control plane works, but not every node does:"
 	case has(status.CodeAddonFailed, status.CodeAddonDegraded):
 		return "The control plane works, but an add-on does not:"
 	case has(status.CodeBackupBroken, status.CodeBackupKey, status.CodeBackupOwnDisks):

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
 )
 
 const (
@@ -35,6 +37,18 @@ func (l nodeList) renewed(ctx context.Context, r *status.Report, ask func(contex
 	return nodeList{all: all, asked: time.Now()}
 }
 
+// nodeEvent is inWords for what nodeFailover does to a node.
+func nodeEvent(e event.Event) (text, sign string, tone status.Tone) {
+	name := "node " + strings.TrimPrefix(e.Unit, "node/")
+	switch words := status.StageWords(e.Action); {
+	case words != "":
+		return name + " is " + words, "⊘", status.ToneBad
+	case e.Action == "back":
+		return name + " is back", "●", status.ToneGood
+	}
+	return name + ": " + e.Reason, "△", status.ToneOdd
+}
+
 // nodesView is the section on the nodes.
 type nodesView struct {
 	Ready, All int
@@ -43,12 +57,21 @@ type nodesView struct {
 	Why        string            // why they are not known now
 }
 
-// view returns nil for a cluster without nodes.
-func (l nodeList) view() *nodesView {
+// view returns nil for a cluster without nodes. A node that is silent for f, which may be nil, is not ready,
+// although Kubernetes still says so.
+func (l nodeList) view(f *status.Failover) *nodesView {
 	if len(l.all) == 0 && l.why == "" {
 		return nil
 	}
-	rows := slices.SortedFunc(slices.Values(l.all), func(a, b status.KubeNode) int {
+	rows := slices.Clone(l.all)
+	if f != nil {
+		for _, silent := range f.Silent {
+			if i := slices.IndexFunc(rows, func(n status.KubeNode) bool { return n.Name == silent.Name }); i >= 0 {
+				rows[i].State = status.StageWords(silent.Stage)
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b status.KubeNode) int {
 		return cmp.Or(grave(b.Tone())-grave(a.Tone()), cmp.Compare(a.Name, b.Name))
 	})
 	v := &nodesView{All: len(rows), Rows: rows[:min(len(rows), nodeRows)], More: max(0, len(rows)-nodeRows), Why: l.why}

@@ -54,3 +54,21 @@ func TestNodesAreShown(t *testing.T) {
 		after(fresh, "2 of 2 ready")
 	})
 }
+
+func TestASilentNodeIsNotReady(t *testing.T) {
+	d, r := hostile(t), report(t, "healthy")
+	r.Failover = &status.Failover{Level: "fence", Nodes: 3, Silent: []status.SilentNode{{Name: "w2", Stage: "fence"}}}
+	status.Judge(r)
+	d.latest = snapshot{report: r, nodes: nodeList{all: workers(3)}}
+	_, text := get(t, d, "localhost", "/")
+	for _, want := range []string{"not every node does", "2 of 3 ready", `<table><tr><td><b>w2</b></td><td class="bad">given up`} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	for action, want := range map[string]string{"traffic": "node w2 is silent, and out of Services", "back": "node w2 is back", "warn": "node w2: no fence"} {
+		if got, _, _ := inWords(event.Event{Source: "agent", Unit: "node/w2", Action: action, Reason: "no fence"}, 0); got != want {
+			t.Errorf("%s: %q, want %q", action, got, want)
+		}
+	}
+}

@@ -408,6 +408,8 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 		if e.By != "" {
 			text += ", by " + e.By
 		}
+	case e.Source == "agent" && strings.HasPrefix(e.Unit, "node/"):
+		return nodeEvent(e)
 	case e.Source == "addons":
 		return addonEvent(e)
 	case e.Source == "upgrade":

@@ -66,7 +66,7 @@ type cellView struct {
 func draw(l snapshot, spanName string) view {
 	r := l.report
 	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
-	v.Address, v.Nodes = address(r), l.nodes.view()
+	v.Address, v.Nodes = address(r), l.nodes.view(r.Failover)
 	open := ongoing(l.events)
 	for _, c := range status.Causes(r.Reasons) {
 		v.Causes = append(v.Causes, viewCause(r, c, open))

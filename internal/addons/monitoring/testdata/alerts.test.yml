@@ -162,6 +162,34 @@ tests:
           - {labels: '{alertname="HactlAddonStuck",addon="shop"}', value: 1}
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 25m}
 
+  - name: a node reboots, then one stays away, and then too many are silent
+    interval: 1m
+    input_series:
+      - {series: 'hactl_nodes_marked{job="hactl",cluster="c",master="m1"}', values: '1x3 0x2 1x12 0x5'}
+      - {series: 'hactl_nodes_held{job="hactl",cluster="c",master="m1"}', values: '0x14 3x3 0x6'}
+      - {series: 'hactl_nodes_held{job="hactl",cluster="c",master="m2"}', values: '0x25'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 13m, exp_samples: [{labels: '{alertname="HactlNodeSilent"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing",severity="critical"})', eval_time: 17m, exp_samples: [{labels: '{alertname="HactlNodesHeld"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 22m}
+
+  - name: nodes that no master or only one has never heard, and a node without a fence
+    interval: 1m
+    input_series:
+      - {series: 'hactl_nodes_unwatched{job="hactl",cluster="closed",master="m1"}', values: '1x19 0x5'}
+      - {series: 'hactl_nodes_unwatched{job="hactl",cluster="fine",master="m1"}', values: '1x25'}
+      - {series: 'hactl_nodes_unwatched{job="hactl",cluster="fine",master="m2"}', values: '0x25'}
+      - {series: 'hactl_nodes_unfenced{job="hactl",cluster="bare",master="m1"}', values: '2x19 0x5'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m}
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="HactlNodeUnprotected",cluster="closed"}', value: 1}
+          - {labels: '{alertname="HactlNodeUnprotected",cluster="bare"}', value: 1}
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 22m}
+
   - name: a master loses its way to Services, and an aggregated API goes down
     interval: 1m
     input_series:
