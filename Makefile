@@ -131,6 +131,10 @@ alerts: build kube ## a real Prometheus sees each alert fire for its fault, and 
 	@deploy/vagrant/lxc/packages prometheus
 	$(GO) test -tags e2e,alerts -count=1 -timeout 40m -run '^Test(Alerts|FullOfHistory|DamageIsRepaired)$$' ./test/e2e
 
+.PHONY: charts
+charts: build kube ## add-ons in cluster.yaml, with a real helm and a dev cluster (a minute; micromamba); HACTL_CILIUM_CHART=DIR also tries that recipe
+	$(GO) test -tags e2e -count=1 -run '^TestAddonsOfTheFile$$' ./internal/desk/apply
+
 .PHONY: fuzz
 fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
 	@failed=; \

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -65,6 +66,11 @@ func addonCommand(e *env) *cli.Command {
 				Flags:  changes(),
 				Action: addonAction(e, addon.Remove),
 			},
+			{
+				Name: "sync", Hidden: true, Usage: "answer a request of hactl apply, which is JSON on stdin", ArgsUsage: "ADDON",
+				Flags:  []cli.Flag{rootFlag(), &cli.StringFlag{Name: "reason", Usage: "`TEXT` for the event"}},
+				Action: func(c *cli.Context) error { return addonSync(c, e) },
+			},
 		},
 	}
 }
@@ -118,6 +124,23 @@ func addonLs(c *cli.Context, e *env) error {
 	return printAddons(e.stdout, l.Addons)
 }
 
+func addonSync(c *cli.Context, e *env) error {
+	q, began := addon.Request{Name: c.Args().First()}, time.Now()
+	if err := json.NewDecoder(e.stdin).Decode(&q); err != nil {
+		return exitcode.Errorf(exitcode.Usage, "read the request: %w", err)
+	}
+	reply, err := addon.Sync(c.Context, layoutOf(c), q, e.stderr)
+	if q.Step == addon.Store && q.Remove {
+		record(c, e, "addon rm", began, err)
+	} else if q.Step == addon.Store {
+		record(c, e, "addon apply", began, err)
+	}
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(e.stdout).Encode(reply)
+}
+
 func addonAction(e *env, do func(context.Context, addon.Options) (*addon.Result, error)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if err := addonArguments(c); err != nil {
@@ -128,7 +151,7 @@ func addonAction(e *env, do func(context.Context, addon.Options) (*addon.Result,
 			Namespace: c.String("namespace"), CreateNamespace: c.Bool("create-namespace"),
 			Policy: addons.Policy(c.String("policy")), Prune: addons.Prune(c.String("prune")), Adopt: c.Bool("adopt"), Recreate: c.Bool("recreate"),
 			DryRun: c.Bool("dry-run"), NoWait: c.Bool("no-wait"), Timeout: c.Duration("timeout"),
-			Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
+			Confirm: confirmer(c, e, refuseUnattended), Caution: confirmer(c, e, proceedUnattended), Progress: e.stderr,
 		})
 		isDiff := c.Command.Name == "diff"
 		switch {

@@ -20,6 +20,8 @@ func printAddons(out io.Writer, all []addon.Info) error {
 		source, ready := "user", "-"
 		if a.BuiltIn {
 			source = "built-in"
+		} else if a.FromFile {
+			source = "cluster.yaml"
 		}
 		if a.Enabled && a.State != addons.Pending {
 			ready = fmt.Sprintf("%d/%d", a.Ready, a.Objects)

@@ -27,7 +27,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
 
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
@@ -48,7 +48,7 @@ func applyCommand(e *env) *cli.Command {
 			"before it changes one, and writes a kubeconfig. If it is interrupted, run it again. See docs/apply.md\n" +
 			"On a master, without an ssh section, --ssh, --packages or the like, it is hactl bootstrap, for that master alone.\n\n" +
 			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, a worker was skipped, or the cluster is down;\n" +
-			"5 a master does not answer.\n\n" +
+			"5 a master does not answer; 6 an add-on is not ready in time.\n\n" +
 			"    hactl apply -f cluster.yaml --packages dist\n" +
 			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key",
 		Flags: slices.Concat([]cli.Flag{
@@ -60,7 +60,9 @@ func applyCommand(e *env) *cli.Command {
 			yes("again", "with --restore: also if the cluster already comes from that backup"),
 			yes("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
-			yes("prune", "remove the machines that the file no longer has"),
+			yes("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
+			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, or an add-on from hactl addon apply (repeatable)"},
+			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes (repeatable)"},
 			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
 			yes("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
 			&cli.StringFlag{Name: "kube-release-url", EnvVars: []string{"HACTL_KUBE_RELEASE_URL"}, Usage: "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"},
@@ -76,7 +78,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("allow-even", "accept an even number of masters"),
 			text("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
 			yes("ssh", "on a master: act on all machines, although the file has no ssh section"),
-			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap or join may take on a machine"},
+			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap or join may take on a machine; if it is set, also an add-on, which otherwise has 10m"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
@@ -95,7 +97,7 @@ func runApply(c *cli.Context, e *env) error {
 		return err
 	}
 	if !exists(file) {
-		return exitcode.Errorf(exitcode.Usage, "%s does not exist", file).WithHint("hactl apply -f FILE; docs/apply.md has an example")
+		return exitcode.Errorf(exitcode.Usage, "%s does not exist", file).WithHint("hactl apply -f FILE; or hactl config init ADDRESS…, which writes one")
 	}
 	source := contexts.Context{File: file}
 	cluster, err := source.Cluster()
@@ -119,6 +121,11 @@ func runApply(c *cli.Context, e *env) error {
 	if cfg.Files, err = apply.ReadNamedFiles(cluster, filepath.Dir(file)); err != nil {
 		return err
 	}
+	if !c.IsSet("restore") { // the backup has them, and the files may be lost
+		if cfg.Addons, err = readAddons(c, cluster, filepath.Dir(file)); err != nil {
+			return err
+		}
+	}
 	if c.IsSet("restore") {
 		dir, err := os.MkdirTemp("", "hactl-restore-")
 		if err != nil {
@@ -130,6 +137,24 @@ func runApply(c *cli.Context, e *env) error {
 		}
 	}
 	return applyOverSSH(c, e, cfg, file)
+}
+
+// addonTimeout leaves time for an add-on's images to be pulled.
+const addonTimeout = 10 * time.Minute
+
+func readAddons(c *cli.Context, cluster *config.Cluster, dir string) (apply.Addons, error) {
+	for _, flag := range []string{"take-over", "recreate"} {
+		for _, name := range c.StringSlice(flag) {
+			if !slices.ContainsFunc(cluster.Addons.Own, func(a config.OwnAddon) bool { return a.Name == name }) {
+				return apply.Addons{}, exitcode.Errorf(exitcode.Usage, "--%s %s: the file has no add-on of your own with that name", flag, plain.Word(name))
+			}
+		}
+	}
+	all, err := apply.ReadAddons(cluster, dir)
+	if all.TakeOver, all.Recreate, all.Timeout = c.StringSlice("take-over"), c.StringSlice("recreate"), addonTimeout; c.IsSet("timeout") {
+		all.Timeout = c.Duration("timeout")
+	}
+	return all, err
 }
 
 func exists(path string) bool {
@@ -194,7 +219,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		Caution: confirmer(c, e, proceedUnattended),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Join: pass("timeout"), Restore: pass("again"),
-			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"),
+			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"), Addon: pass("reason"),
 			ReleaseURL: c.String("kube-release-url"),
 		},
 	}
@@ -228,13 +253,15 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 	defer session.Close()
 	cfg.Host = func(m config.Machine) apply.Host { return session.Host(m) }
 	r, err := apply.Run(c.Context, cfg)
-	if err == nil && !cfg.DryRun && r.Lead != "" {
-		err = keepAccess(c.Context, session, r, access)
+	if r.MachinesDone && !cfg.DryRun && r.Lead != "" { // also if an add-on has failed, so that the user can look into it
+		err = cmp.Or(err, keepAccess(c.Context, session, r, access))
 	}
 	if asJSON(c) {
 		err = cmp.Or(err, writeJSON(e.stdout, r))
 	} else if err == nil {
 		printApplied(e, r)
+	} else if r.Kubeconfig != "" {
+		fmt.Fprintf(e.stdout, "export KUBECONFIG=%s\n", plain.Word(r.Kubeconfig))
 	}
 	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
 		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
@@ -270,7 +297,7 @@ func printApplied(e *env, r *apply.Result) {
 		fmt.Fprintln(e.stderr, "note:", note)
 	}
 	switch {
-	case len(r.Tasks) == 0:
+	case len(r.Tasks) == 0 && len(r.Addons) == 0:
 		fmt.Fprintf(e.stdout, "%s: nothing to do\n", r.Cluster)
 	case r.DryRun:
 		fmt.Fprintln(e.stdout, "dry run: nothing was changed")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -129,6 +130,9 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 		return err
 	}
 	defer closeSystemd()
+	if file, err := config.LoadFiles(cmp.Or(cfg.File, l.ConfigFile())); err == nil && len(file.Addons.Own) > 0 {
+		fmt.Fprintln(e.stderr, "warning: your own add-ons in the file are not applied: only hactl apply over SSH does that, on a master with --ssh")
+	}
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
 	reason := converge.Reconfigure
 	if rollout.StartedByUpgrade(e.getenv) {

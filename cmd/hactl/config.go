@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
@@ -19,8 +21,9 @@ import (
 func configCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "config",
-		Usage: "show and check the cluster's configuration",
+		Usage: "write, show and check the cluster's configuration",
 		Subcommands: []*cli.Command{
+			configInitCommand(e),
 			{
 				Name:   "print-defaults",
 				Usage:  "print a commented file with every field and its default",
@@ -109,6 +112,11 @@ func configValidate(c *cli.Context, e *env) error {
 	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: etcddata.MayHaveIntent(l.State())})
 	if err != nil {
 		return err
+	}
+	if v.Cluster != nil && len(files) > 0 { // only a warning, because this machine need not be the one that applies them
+		if _, err := apply.ReadAddons(v.Cluster, filepath.Dir(v.File)); err != nil {
+			v.Warnings = append(v.Warnings, &config.FieldError{At: v.File, Err: err})
+		}
 	}
 	if asJSON(c) {
 		if err := writeJSON(e.stdout, v.Report()); err != nil {

@@ -34,7 +34,7 @@ func TestTheDocsNameEveryField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range leaves(reflect.TypeFor[Cluster](), "") {
+	for _, path := range slices.Concat(leaves(reflect.TypeFor[Cluster](), ""), ownFields) {
 		common := addonField.ReplaceAllString(path, "addons.NAME.$1")
 		if _, login, ok := strings.Cut(common, "[].ssh."); ok { // described once
 			common = "ssh." + login
@@ -48,6 +48,9 @@ func TestTheDocsNameEveryField(t *testing.T) {
 var (
 	// addonField matches the fields that all add-ons have, which are described once.
 	addonField = regexp.MustCompile(`^addons\.[\w-]+\.(enabled$|patches)`)
+	// ownFields are those of users' add-ons, and ownExample matches the names that the manual gives to some.
+	ownFields  = leaves(reflect.TypeFor[OwnAddon](), "addons.OWN")
+	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium)\b`)
 	// namedField matches a span such as `etcd.quota` or `etcd.defrag: never`.
 	namedField = regexp.MustCompile("`((?:frontDoor|kubernetes|apiServer|etcd|loadBalancer|agent|watchdog|discovery|masters\\[]|singletons\\[])\\.[\\w.\\[\\]-]+)[`:]")
 	fileName   = regexp.MustCompile(`\.(io|json|lock|crt|key|sock|service|log|replaced-)$`)
@@ -70,8 +73,9 @@ func keys(value any, path string) (paths []string) {
 }
 
 func TestTheManualsFieldsExist(t *testing.T) {
-	fields := leaves(reflect.TypeFor[Cluster](), "")
+	fields := slices.Concat(leaves(reflect.TypeFor[Cluster](), ""), ownFields)
 	exists := func(name string) bool {
+		name = ownExample.ReplaceAllString(name, "addons.OWN")
 		name, _, _ = strings.Cut(strings.ReplaceAll(name, "[]", ""), "extraArgs.")
 		name, _, _ = strings.Cut(name, ".labels.")
 		name, _, _ = strings.Cut(name, ".mirrors.")

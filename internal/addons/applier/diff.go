@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,7 @@ type Change struct {
 	Reason string `json:"reason,omitempty"`
 
 	Claims []addons.Ref   `json:"-"` // those that it owns, and that are deleted with it
+	Strips bool           `json:"-"` // it is adopted, and loses the fields that the manifest lacks
 	Rival  string         `json:"-"` // the tool that also manages an object that is adopted
 	Needs  addons.Consent `json:"-"` // see Confirmed
 	spares bool           // it owns claims, and they stay
@@ -72,6 +74,27 @@ func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec a
 		}
 	}
 	return p.changes(ctx, items)
+}
+
+// Live returns the cluster's versions of the objects, as far as it has them, each with the namespace of its manifest.
+func (a *API) Live(ctx context.Context, objects []*unstructured.Unstructured) (all []*unstructured.Unstructured, err error) {
+	kube, err := a.client(ctx, func(*http.Request) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range objects {
+		ref := addons.RefOf(o)
+		ref.Namespace = cmp.Or(ref.Namespace, metav1.NamespaceDefault) // the client drops it where the kind has none
+		live, err := get(ctx, kube, ref, o.GroupVersionKind().Version)
+		if err != nil {
+			return nil, err
+		}
+		if live != nil {
+			live.SetNamespace(o.GetNamespace())
+			all = append(all, live)
+		}
+	}
+	return all, nil
 }
 
 func (p *pass) changes(ctx context.Context, items []*item) (changes []Change, err error) {
@@ -143,7 +166,7 @@ func (p *pass) preview(ctx context.Context, it *item, earlier []Change) Change {
 	case c.Action == Unchanged && c.Reason != "":
 		c.Action = Keep
 	case it.live != nil && ownerOf(it.live) == "":
-		c.Needs.Adopt, c.Rival = []types.UID{it.live.GetUID()}, rival(it.live)
+		c.Needs.Adopt, c.Rival, c.Strips = []types.UID{it.live.GetUID()}, rival(it.live), c.Action == Update && it.cleanup().FieldManagers != nil
 	}
 	return c
 }

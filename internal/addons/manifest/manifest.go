@@ -98,6 +98,20 @@ func Parse(name string, text []byte) ([]*unstructured.Unstructured, error) {
 	return set.Unstructured(), nil
 }
 
+// ParseAll is Read for texts that are at hand. They must have an object between them.
+func ParseAll(sources []Source) (*Set, error) {
+	var r reader
+	for _, s := range sources {
+		if !r.stopped {
+			r.text(s.Name, s.Text)
+		}
+	}
+	if len(sources) > 0 && len(r.set.Objects)+len(r.faults) == 0 {
+		r.fault(sources[0].Name, 0, "has no objects")
+	}
+	return r.result()
+}
+
 // reader collects the objects and faults of several texts under one set of limits.
 type reader struct {
 	set      Set

@@ -26,6 +26,7 @@ type Config struct {
 	Host     func(config.Machine) Host
 	Identity []byte // the key of Desired.Backup
 	Files    NamedFiles
+	Addons   Addons
 	DryRun   bool
 	Parallel int    // how many machines are worked on together; 0: DefaultParallel
 	By       string // the user, for others who find the machines locked
@@ -43,9 +44,9 @@ type Config struct {
 
 // Flags are passed to the commands on the machines.
 type Flags struct {
-	Preflight, Bootstrap, Join, Restore, Upgrade, Drain, Adopt []string
-	Ignore                                                     []string // the names of pre-upgrade checks
-	ReleaseURL                                                 string   // a mirror of Kubernetes' releases; empty: the official one
+	Preflight, Bootstrap, Join, Restore, Upgrade, Drain, Adopt, Addon []string
+	Ignore                                                            []string // the names of pre-upgrade checks
+	ReleaseURL                                                        string   // a mirror of Kubernetes' releases; empty: the official one
 }
 
 // DefaultParallel is the default of Config.Parallel.
@@ -97,20 +98,31 @@ func (r *run) apply(ctx context.Context) (err error) {
 	if r.plan, err = plan.Make(r.input); err != nil {
 		return err
 	}
+	if err := r.checkAddons(ctx); err != nil {
+		return err
+	}
 	r.result.planned(r.plan)
 	r.showSettings()
 	r.board.show(r.plan, r.DryRun)
 	r.result.see(r.input.Lead(), r.input.Status)
 	if r.DryRun {
-		defer r.board.live()()
+		stop := r.board.live()
 		err = r.prepare(ctx)
 		if r.board.prepared(err); err != nil {
 			r.result.Changed = false // the real run would be refused, too
 		}
+		stop()
 	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
 	} else if r.result.Health == status.Down {
 		r.result.see(r.leadName(), r.settle(ctx, r.input.Status))
+	}
+	if err != nil {
+		return err
+	}
+	r.result.MachinesDone = true
+	if err = r.applyAddons(ctx); err == nil && len(r.result.Addons) > 0 && !r.DryRun {
+		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
 	return err
 }

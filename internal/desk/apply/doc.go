@@ -1,14 +1,14 @@
 // Package apply makes machines what cluster.yaml says, by running hactl's own commands on them.
 //
-//	lock the masters ─▶ survey all ─▶ plan.Make ─▶ upload, and check all ─▶ the stages ─▶ status
-//	     lock.go          survey.go                    prepare.go             tasks.go
+//	lock the masters ─▶ survey all ─▶ plan.Make ─▶ upload, and check all ─▶ the stages ─▶ add-ons ─▶ status
+//	     lock.go          survey.go                    prepare.go             tasks.go     addons.go
 //
 // apply.go has that order, machine.go and scripts/ what runs on a machine, and inputs.go reads local files.
 // adopt.go has the tasks for a kubeadm cluster.
 //
 // Invariants:
 //
-//   - Until all machines have passed their checks, none gets more than uploads.
+//   - Until all machines have passed their checks, none gets more than uploads. By then, all charts are rendered.
 //   - Nothing is remembered between runs, and every task can be run again.
 //   - A run that loses the lock of a master stops, and its commands end before a lock that it can no longer renew.
 //   - Tokens and keys travel on standard input.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -19,6 +20,7 @@ type Result struct {
 	Changed    bool              `json:"changed"` // in a dry run: would be
 	Tasks      []Outcome         `json:"tasks"`
 	Settings   []plan.Change     `json:"settings"`
+	Addons     []addon.Result    `json:"addons,omitempty"` // those of the user that change
 	Skipped    map[string]string `json:"skipped"`
 	Errors     []Failure         `json:"errors"`
 	Notes      []string          `json:"notes"`
@@ -27,6 +29,8 @@ type Result struct {
 	Config     string            `json:"config,omitempty"` // cluster.yaml, from plan.AdoptPlan
 
 	Lead string `json:"-"` // a master that runs; empty: none is known
+	// MachinesDone says that only add-ons can be the cause of an error.
+	MachinesDone bool `json:"-"`
 
 	mu sync.Mutex
 }

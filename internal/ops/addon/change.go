@@ -123,18 +123,24 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 		return nil, before.Err
 	case files == nil && !known(before):
 		return nil, s.unknown()
+	case s.fromFile && known(before) && !before.FromFile && !s.Adopt:
+		return nil, NotFromFile(s.Name)
 	case s.builtIn && s.builtIns == nil:
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is none of the configuration's masters").WithHint("the same command on a master")
 	}
 	s.warnOfNodes(w)
 	spec := before.Spec
-	s.edit(w, &spec)
+	if s.edit(w, &spec); files != nil {
+		if spec.FromFile = s.fromFile; before.FromFile && !spec.FromFile {
+			s.say("warning: add-on %s comes from cluster.yaml; once it is changed here, hactl apply needs --take-over %[1]s", s.Name)
+		}
+	}
 	r, confirmed, err := s.review(ctx, before.Record, spec, files)
 	if err != nil || s.DryRun {
 		return r, err
 	}
-	if question := s.question(before, spec, r.Changes); question != "" {
-		if yes, err := s.Confirm(question); err != nil || !yes {
+	if question, confirm := s.ask(before, spec, r.Changes); question != "" {
+		if yes, err := confirm(question); err != nil || !yes {
 			return nil, err
 		}
 	}

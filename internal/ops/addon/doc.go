@@ -4,4 +4,6 @@
 //
 // Nothing is stored unless every object has passed the review, so a broken manifest changes nothing. Once it is
 // stored, the change no longer depends on the command: an interrupted wait loses nothing.
+//
+// sync.go takes the same steps for hactl apply, for an add-on in cluster.yaml.
 package addon

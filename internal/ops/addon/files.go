@@ -20,7 +20,11 @@ func (o Options) read(ctx context.Context) (*manifest.Set, error) {
 		return nil, nil
 	}
 	// Signals are caught, so they would not end a read from a terminal or a pipe.
-	set, err := bounded.Call(ctx, func(context.Context) (*manifest.Set, error) { return manifest.Read(o.Paths, o.Stdin) })
+	return o.complete(bounded.Call(ctx, func(context.Context) (*manifest.Set, error) { return manifest.Read(o.Paths, o.Stdin) }))
+}
+
+// complete gives the objects that were read their namespace, and checks that they can be stored.
+func (o Options) complete(set *manifest.Set, err error) (*manifest.Set, error) {
 	if faults, ok := errors.AsType[manifest.Faults](err); ok {
 		return nil, refuse(faults)
 	} else if err != nil {

@@ -18,6 +18,7 @@ type Listing struct {
 type Info struct {
 	Name       string          `json:"name"`
 	BuiltIn    bool            `json:"builtIn"`
+	FromFile   bool            `json:"fromFile,omitempty"` // hactl apply has stored it, from cluster.yaml
 	Enabled    bool            `json:"enabled"`
 	Policy     addons.Policy   `json:"policy"`
 	Generation int64           `json:"generation"`
@@ -35,7 +36,7 @@ type Info struct {
 func infoOf(a addons.Addon) Info {
 	s := a.Status
 	return Info{
-		Name: a.Name, BuiltIn: a.BuiltIn, Enabled: a.Wanted(), Policy: a.Policy, Generation: a.Generation, Changed: a.Changed, Objects: a.Objects,
+		Name: a.Name, BuiltIn: a.BuiltIn, FromFile: a.FromFile, Enabled: a.Wanted(), Policy: a.Policy, Generation: a.Generation, Changed: a.Changed, Objects: a.Objects,
 		Ready: s.Ready, State: s.State, Since: s.Since, Message: s.Message, Drifted: s.Drifted, Kept: s.Kept, Repairs: s.Repairs,
 	}
 }

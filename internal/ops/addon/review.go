@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Change is what happens to one object.
@@ -27,6 +28,8 @@ type Change struct {
 	Reason string         `json:"reason,omitempty"` // why it is kept, or could not be checked
 	Diff   string         `json:"diff,omitempty"`   // unified; the values of Secrets are masked
 	Claims []addons.Ref   `json:"claims,omitempty"` // those that it owns, and that are deleted with it
+
+	strips bool // it is adopted, and loses fields
 }
 
 // Writes reports whether the object is created, changed or deleted.
@@ -73,7 +76,7 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 		s.say("warning: %s is also managed by %s, which may change or delete it: make that tool forget it", changes[i].Ref, changes[i].Rival)
 	}
 	for _, c := range changes {
-		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason, Claims: c.Claims}
+		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason, Claims: c.Claims, strips: c.Strips}
 		if s.DryRun && change.Writes() {
 			change.Diff = unified(c.Before, c.After)
 		}
@@ -146,7 +149,32 @@ var withoutIt = map[string]string{
 // listed is how many objects a question names. It names all that hold data, and names them first.
 const listed = 20
 
-// question returns what the user must confirm; empty: nothing is deleted or forgotten.
+// ask returns what the user must confirm, and how; empty: nothing.
+func (s *session) ask(before addons.Addon, spec addons.Spec, changes []Change) (string, steps.Confirm) {
+	var adopted []string
+	for _, c := range changes {
+		if c.strips {
+			adopted = append(adopted, c.String())
+		}
+	}
+	list := func(title string, items []string) string {
+		if len(items) == 0 {
+			return ""
+		}
+		for _, item := range items {
+			title += "\n  " + plain.Text(item)
+		}
+		return title + "\n"
+	}
+	losses := list("These objects would lose the fields from kubectl, Helm or kubeadm that their manifests lack:", adopted) +
+		list("These fields would get newly generated values, and may lose a password that is in use:", s.regenerated)
+	if question := s.question(before, spec, changes); question != "" || losses == "" {
+		return losses + question, s.Confirm
+	}
+	return losses + "Apply add-on " + s.Name + "?", s.Caution
+}
+
+// question returns what the user must confirm about deletions; empty: nothing is deleted or forgotten.
 func (s *session) question(before addons.Addon, spec addons.Spec, changes []Change) string {
 	var data, others []string
 	for _, c := range changes {

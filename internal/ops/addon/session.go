@@ -41,7 +41,10 @@ type Options struct {
 	NoWait   bool
 	Timeout  time.Duration // for the review, and again for the wait
 	Confirm  steps.Confirm // called before a change that deletes something
+	Caution  steps.Confirm // called instead if it only removes fields; a script need not answer
 	Progress io.Writer
+
+	fromFile bool // the objects are those of an entry in cluster.yaml
 }
 
 // etcdTimeout is how long etcd may take to respond.
@@ -60,10 +63,13 @@ type session struct {
 	store store
 	// builtIn says that the add-on which change acts on is not a user's of the same name.
 	builtIn bool
+	// regenerated lists the fields in which the change may replace a value that a chart has generated.
+	regenerated []string
 	// prepared says that cluster.yaml enables the network, so that nodes get what it needs.
 	prepared bool
 	builtIns *settings.Settings // nil: this machine is no master
 	dryRun   func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error)
+	live     func(context.Context, []*unstructured.Unstructured) ([]*unstructured.Unstructured, error)
 
 	kubeadmsProxy func(context.Context, layout.Layout) (kubeconfig string, err error)
 }
@@ -98,6 +104,14 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 		}
 		defer api.Close()
 		return api.Diff(ctx, store, o.Name, spec, objects)
+	}
+	s.live = func(ctx context.Context, objects []*unstructured.Unstructured) ([]*unstructured.Unstructured, error) {
+		api, err := applier.Connect(o.Layout.Kubeconfig("super-admin"))
+		if err != nil {
+			return nil, pki.WithHint(err)
+		}
+		defer api.Close()
+		return api.Live(ctx, objects)
 	}
 	return f(s)
 }

@@ -68,9 +68,11 @@ type Stage struct {
 type Plan struct {
 	Stages []Stage
 	// Check is the configuration that masters are checked with before any upgrade.
-	Check   *config.Cluster
-	Skipped map[string]string // why a machine is left as it is
-	Notes   []string
+	Check *config.Cluster
+	// Kubernetes is the version that the API has afterwards.
+	Kubernetes string
+	Skipped    map[string]string // why a machine is left as it is
+	Notes      []string
 	// Question must be answered with yes first; empty: nothing is destroyed.
 	Question string
 	// Caution is a question for a user at a terminal. A script goes on.
@@ -142,6 +144,7 @@ func Make(w Input) (*Plan, error) {
 	if p.refuseFullDisks(); len(p.faults) > 0 {
 		return nil, p.err()
 	}
+	p.Kubernetes = p.served
 	return p.Plan, nil
 }
 

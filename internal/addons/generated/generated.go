@@ -1,0 +1,306 @@
+package generated
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+)
+
+// Input is what Keep needs.
+type Input struct {
+	// Renderings are the objects of one chart with the same values, several times. With three, chance no longer
+	// makes a generated character look fixed.
+	Renderings [][]*unstructured.Unstructured
+	Previous   []*unstructured.Unstructured // what the cluster has; of two versions of an object, the first counts
+	Passwords  []string                     // those in the chart's values, of which it may make salted hashes
+	Now        time.Time
+}
+
+// Report says which previous values Keep has not kept. It quotes none.
+type Report struct {
+	Replaced []string // the fields with a generated part that it cannot find in their previous text, which has changed
+	Renewed  bool     // the certificates
+}
+
+// A field is a text with generated parts.
+type field struct {
+	object *unstructured.Unstructured
+	path   string
+	lines  []line
+	gone   []string // lines of its previous text that it no longer has
+	write  func(string)
+}
+
+func (f *field) String() string {
+	return fmt.Sprintf("%s %s: %s", f.object.GetKind(), f.object.GetName(), f.path[1:])
+}
+
+// keeper is Keep in progress.
+type keeper struct {
+	Input
+	fields []*field
+	report Report
+}
+
+// Keep gives the generated values in the first rendering their previous values. It returns an error rather than
+// guess which of several values one had.
+func Keep(in Input) (Report, error) {
+	k := &keeper{Input: in}
+	for _, objects := range append(slices.Clone(in.Renderings), in.Previous) {
+		for _, o := range objects {
+			foldStringData(o)
+		}
+	}
+	first := in.Renderings[0]
+	if slices.ContainsFunc(in.Renderings, func(r []*unstructured.Unstructured) bool { return len(r) != len(first) }) {
+		return Report{}, errors.New("the chart has other objects each time it is rendered")
+	}
+	previous := make([]*unstructured.Unstructured, len(first))
+	for i, o := range first {
+		var versions []any
+		for _, other := range column(in.Renderings, i) {
+			versions = append(versions, other.Object)
+		}
+		var old any
+		if previous[i] = k.previous(column(in.Renderings, i)); previous[i] != nil {
+			old = previous[i].Object
+		}
+		k.walk(o, "", versions, old, nil)
+	}
+	if err := k.follow(); err != nil {
+		return Report{}, err
+	}
+	k.renewCertificates()
+	k.renewHashes()
+	k.write()
+	if !sameSettings(first, previous) {
+		k.renewChecksums()
+		k.write()
+	}
+	return k.report, nil
+}
+
+func (k *keeper) write() {
+	for _, f := range k.fields {
+		f.write(join(f.lines))
+	}
+}
+
+// foldStringData moves a Secret's stringData into its data, as the API server does.
+func foldStringData(o *unstructured.Unstructured) {
+	plain, _ := o.Object["stringData"].(map[string]any)
+	if o.GetKind() != "Secret" || plain == nil {
+		return
+	}
+	data, _ := o.Object["data"].(map[string]any)
+	if data == nil {
+		data = map[string]any{}
+	}
+	for key, value := range plain {
+		if text, ok := value.(string); ok {
+			data[key], o.Object["data"] = base64.StdEncoding.EncodeToString([]byte(text)), data
+			delete(plain, key)
+		}
+	}
+	if len(plain) == 0 {
+		delete(o.Object, "stringData")
+	}
+}
+
+// previous returns the earlier version of an object, whose name may be generated too; nil if it is new.
+func (k *keeper) previous(versions []*unstructured.Unstructured) *unstructured.Unstructured {
+	var names []string
+	for _, o := range versions {
+		names = append(names, o.GetName())
+	}
+	o, name := versions[0], compare(names)
+	for _, old := range k.Previous {
+		if old.GroupVersionKind().GroupKind() == o.GroupVersionKind().GroupKind() && namespace(old) == namespace(o) &&
+			(old.GetName() == names[0] || !alike(names) && len(recall(name, old.GetName())) == 0) {
+			return old
+		}
+	}
+	return nil
+}
+
+func namespace(o *unstructured.Unstructured) string { return cmp.Or(o.GetNamespace(), "default") }
+
+// walk collects the fields in which the versions of a value differ. set replaces the first version.
+func (k *keeper) walk(o *unstructured.Unstructured, path string, versions []any, old any, set func(any)) {
+	if !slices.ContainsFunc(versions, func(v any) bool { return !reflect.DeepEqual(v, versions[0]) }) {
+		return
+	}
+	if all, ok := each[map[string]any](versions); ok {
+		before, _ := old.(map[string]any)
+		for _, key := range slices.Sorted(maps.Keys(all[0])) {
+			var below []any
+			for _, m := range all {
+				below = append(below, m[key])
+			}
+			k.walk(o, path+"."+key, below, before[key], func(v any) { all[0][key] = v })
+		}
+	} else if all, ok := each[[]any](versions); ok && !slices.ContainsFunc(all, func(l []any) bool { return len(l) != len(all[0]) }) {
+		before, _ := old.([]any)
+		for i := range all[0] {
+			k.walk(o, path+"["+strconv.Itoa(i)+"]", column(all, i), counterpart(all, i, before), func(v any) { all[0][i] = v })
+		}
+	} else if all, ok := each[string](versions); ok {
+		before, _ := old.(string)
+		k.text(&field{object: o, path: path, write: func(text string) { set(text) }}, all, before)
+	} else if old != nil {
+		set(old)
+	}
+}
+
+func each[T any](values []any) (all []T, ok bool) {
+	for _, v := range values {
+		typed, ok := v.(T)
+		if !ok {
+			return nil, false
+		}
+		all = append(all, typed)
+	}
+	return all, true
+}
+
+// counterpart returns the previous version of item i of a list, to which items may have been added: the one with its
+// name, or else the most similar of those that the list no longer has.
+func counterpart(lists [][]any, i int, previous []any) any {
+	has := func(list []any, item any) bool {
+		return slices.ContainsFunc(list, func(other any) bool { return reflect.DeepEqual(item, other) })
+	}
+	name := func(item any) any { m, _ := item.(map[string]any); return m["name"] }
+	item, rank := lists[0][i], 0
+	if own, ok := name(item).(string); ok && own == name(lists[len(lists)-1][i]) {
+		if at := slices.IndexFunc(previous, func(old any) bool { return name(old) == own }); at >= 0 {
+			return previous[at]
+		}
+		return nil
+	}
+	texts, isText := each[string](column(lists, i))
+	fits := func(other any) bool {
+		text, _ := other.(string)
+		return !has(lists[len(lists)-1], other) && (!isText || text != "" && len(recall(compare(texts), text)) == 0)
+	}
+	for _, earlier := range lists[0][:i] {
+		if fits(earlier) {
+			rank++
+		}
+	}
+	left := slices.DeleteFunc(slices.Clone(previous), func(old any) bool { return !fits(old) })
+	switch {
+	case rank < len(left):
+		return left[rank]
+	case isText: // its fixed words have changed, so offer the lines of all that are gone
+		gone, _ := each[string](slices.DeleteFunc(slices.Clone(previous), func(old any) bool { return has(lists[0], old) }))
+		return strings.Join(append(gone, ""), "\n")
+	}
+	return nil
+}
+
+// text adds a field, and gives its parts the values that are plain from its previous text.
+func (k *keeper) text(f *field, renderings []string, previous string) {
+	inSecret := f.object.GetKind() == "Secret" && strings.HasPrefix(f.path, ".data.")
+	if plain, ok := decode(renderings); ok && (inSecret || pemBlock.MatchString(plain[0])) {
+		write := f.write
+		f.write = func(text string) { write(base64.StdEncoding.EncodeToString([]byte(text))) }
+		old, _ := base64.StdEncoding.DecodeString(previous)
+		renderings, previous = plain, string(old)
+	}
+	isWhole := strings.Contains(f.path, ".annotations.") || !utf8.ValidString(strings.Join(renderings, ""))
+	if f.lines = whole(renderings); !isWhole {
+		f.lines, isWhole = bare(compare(renderings), renderings)
+	}
+	if isWhole && !strings.HasSuffix(f.path, "]") {
+		f.lines[0].parts[0].value = previous
+	} else {
+		f.gone = recall(f.lines, previous)
+	}
+	k.fields = append(k.fields, f)
+}
+
+func decode(texts []string) (plain []string, ok bool) {
+	for _, text := range texts {
+		data, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return nil, false
+		}
+		plain = append(plain, string(data))
+	}
+	return plain, true
+}
+
+// follow finds values for the parts in new and changed lines: from other places that have the same part, and from
+// the lines that are gone.
+func (k *keeper) follow() error {
+	k.spread()
+	for _, f := range k.fields {
+		for _, l := range f.lines {
+			for i, p := range l.parts {
+				if p.value != "" || len(p.fresh) < minSize {
+					continue
+				}
+				if found := l.candidates(i, f.gone, join(f.lines)); len(found) > 1 {
+					return fmt.Errorf("%s has a generated value in a line that changes, and it is not clear which value it had: set it in the chart's values", f)
+				} else if len(found) == 1 {
+					p.value = found[0]
+					k.spread()
+				}
+			}
+		}
+	}
+	isNew := func(p *part) bool { return p.value == "" }
+	for _, f := range k.fields { // a part may have had another size
+		open := slices.DeleteFunc(slices.Clone(f.lines), func(l line) bool { return !slices.ContainsFunc(l.parts, isNew) })
+		for _, p := range (&field{lines: open}).parts() {
+			p.sameSize = false
+		}
+		f.gone = recall(open, strings.Join(f.gone, ""))
+	}
+	k.spread()
+	for _, f := range k.fields {
+		if len(f.gone) > 0 && slices.ContainsFunc(f.parts(), isNew) {
+			k.report.Replaced = append(k.report.Replaced, f.String())
+		}
+	}
+	return nil
+}
+
+// spread gives each part without a value that of another place with the same fresh text, also in base64.
+func (k *keeper) spread() {
+	known := map[string]string{}
+	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+	all := k.allParts()
+	for _, p := range all {
+		if p.value != "" && len(p.fresh) >= minSize {
+			known[p.fresh], known[encode(p.fresh)] = p.value, encode(p.value)
+		}
+	}
+	for _, p := range all {
+		p.value = cmp.Or(p.value, known[p.fresh])
+	}
+}
+
+func (k *keeper) allParts() (all []*part) {
+	for _, f := range k.fields {
+		all = append(all, f.parts()...)
+	}
+	return all
+}
+
+func (f *field) parts() (all []*part) {
+	for _, l := range f.lines {
+		all = append(all, l.parts...)
+	}
+	return all
+}

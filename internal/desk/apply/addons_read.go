@@ -1,0 +1,155 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/applier"
+	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/helm"
+	"github.com/hactl/hactl/internal/ops/addon"
+)
+
+// Addons are the user's add-ons in cluster.yaml.
+type Addons struct {
+	TakeOver, Recreate []string      // the names of those that may
+	Timeout            time.Duration // for each review, and each wait
+
+	own []*ownAddon
+}
+
+// ownAddon is one of them.
+type ownAddon struct {
+	addon.Request
+	chart     *helm.Release  // as it was last rendered; nil: the add-on has files
+	defines   []string       // the APIs of its CRDs
+	creations []addon.Change // what it does in a new cluster
+}
+
+// ReadAddons reads and checks the manifests of c's add-ons, and finds their charts. Relative paths begin at dir.
+func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
+	for _, entry := range c.Addons.Own {
+		o := &ownAddon{Request: addon.Request{Name: entry.Name, Namespace: entry.Namespace}}
+		if entry.Chart == "" {
+			err = o.readFiles(entry.Files, dir)
+		} else {
+			err = o.findChart(entry, dir)
+		}
+		if err != nil {
+			return all, fmt.Errorf("addons.%s: %w", entry.Name, err)
+		}
+		all.own = append(all.own, o)
+	}
+	return all, nil
+}
+
+func (o *ownAddon) readFiles(files []string, dir string) error {
+	paths := slices.Clone(files)
+	for i, path := range paths {
+		if !strings.Contains(path, "://") { // Read says that it fetches none
+			paths[i] = atDesk(path, dir)
+		}
+	}
+	set, err := manifest.Read(paths, nil)
+	if err != nil {
+		return exitcode.Errorf(exitcode.Usage, "the manifests are refused:\n%w", err).
+			WithHint("correct them; a relative path begins at %s, and a Helm chart needs chart: instead of files:", dir)
+	}
+	o.Renderings = [][]manifest.Source{set.Sources}
+	return o.check()
+}
+
+func (o *ownAddon) findChart(entry config.OwnAddon, dir string) error {
+	o.chart = &helm.Release{Name: entry.Name, Namespace: entry.Namespace, Chart: entry.Chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
+	if _, err := os.Stat(o.chart.Values); err != nil && entry.Values != "" {
+		return exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a file on this machine; a relative path begins at %s", dir)
+	}
+	path := atDesk(entry.Chart, dir)
+	switch _, err := os.Stat(path); {
+	case err == nil && entry.Version != "":
+		return exitcode.Errorf(exitcode.Usage, "version: %s is on this machine, and has its own", path).WithHint("leave version out")
+	case err == nil:
+		o.chart.Chart = path
+	case entry.Version == "":
+		return exitcode.Errorf(exitcode.Usage, "chart: %w", err).WithHint("a relative path begins at %s; a chart from a repository needs its version", dir)
+	}
+	o.Passwords = o.chart.Passwords()
+	return nil
+}
+
+// render renders all charts for a cluster with that version and those APIs.
+func (a Addons) render(ctx context.Context, version string, apis []string) error {
+	for _, o := range a.own {
+		if err := a.renderOne(ctx, o, version, apis); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// renderOne renders a chart, unless that would repeat its last rendering. The chart also sees the CRDs of the add-ons
+// before it, which the cluster may not have yet.
+func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis []string) (err error) {
+	if o.chart == nil {
+		return nil
+	}
+	release := *o.chart
+	release.Kubernetes, release.APIs = version, slices.Clone(apis)
+	for _, earlier := range a.own[:slices.Index(a.own, o)] {
+		release.APIs = append(release.APIs, earlier.defines...)
+	}
+	slices.Sort(release.APIs)
+	if release.APIs = slices.Compact(release.APIs); o.Renderings != nil && reflect.DeepEqual(release, *o.chart) {
+		return nil
+	}
+	if o.Renderings, err = release.Render(ctx); err == nil {
+		err = o.check()
+	}
+	if err != nil {
+		o.Renderings = nil
+		return fmt.Errorf("addons.%s: %w", o.Name, err)
+	}
+	*o.chart = release
+	return nil
+}
+
+// check reads the manifests as a master will.
+func (o *ownAddon) check() error {
+	sets, err := o.Objects()
+	if err != nil {
+		return err
+	}
+	o.defines, o.creations = nil, nil
+	for _, object := range sets[0].Unstructured() {
+		o.defines = append(o.defines, definedAPIs(object)...)
+		o.creations = append(o.creations, addon.Change{Ref: addons.RefOf(object), Action: applier.Create})
+	}
+	return nil
+}
+
+func definedAPIs(crd *unstructured.Unstructured) (apis []string) {
+	if crd.GetKind() != "CustomResourceDefinition" {
+		return nil
+	}
+	group, _, _ := unstructured.NestedString(crd.Object, "spec", "group")
+	kind, _, _ := unstructured.NestedString(crd.Object, "spec", "names", "kind")
+	versions, _, _ := unstructured.NestedFieldNoCopy(crd.Object, "spec", "versions")
+	list, _ := versions.([]any)
+	for _, item := range list {
+		if version, _ := item.(map[string]any); version["served"] == true {
+			api := fmt.Sprintf("%s/%v", group, version["name"])
+			apis = append(apis, api, api+"/"+kind)
+		}
+	}
+	return apis
+}

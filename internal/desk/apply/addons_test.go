@@ -1,0 +1,102 @@
+package apply
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
+)
+
+const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
+
+func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
+	for entry, want := range map[string]string{
+		"{files: [shop, shop/prices.yaml]}":    "<nil>",
+		"{chart: repo/db, version: 1.0.0}":     "<nil>",
+		"{files: [shoe]}":                      "testdata/addons/shoe: no such file",
+		"{files: [db]}":                        "must be rendered first",
+		"{files: [db/values.yaml]}":            "values.yaml:1: is not a Kubernetes object",
+		"{files: ['https://example.com/a']}":   "URLs are not fetched",
+		"{chart: repo/db}":                     "addons.a: chart: stat testdata/addons/repo/db",
+		"{chart: db, version: 1.0.0}":          "has its own",
+		"{chart: db, values: production.yaml}": "addons.a: values: stat testdata/addons/production.yaml",
+	} {
+		_, err := ReadAddons(clusterOf(t, oneMaster+"addons: {a: "+entry+"}"), "testdata/addons")
+		if !strings.Contains(fmt.Sprint(err), want) || err != nil && exitcode.Of(err) != exitcode.Usage {
+			t.Errorf("%s: %v; want %s", entry, err, want)
+		}
+	}
+}
+
+func TestAChartThatFailsStopsTheRunBeforeAnyChange(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard}
+	cfg.Host = func(config.Machine) Host {
+		return answers(func(c remote.Command) string {
+			switch {
+			case slices.Contains(c.Args, "survey"):
+				return "systemd\nhactl\nkubelet\nfree 9999999\nend\n"
+			case slices.Contains(c.Args, "lock"):
+				io.WriteString(c.Stdout, "locked\n")
+				io.Copy(io.Discard, c.Stdin)
+			case slices.Contains(c.Args, "put"), slices.Contains(c.Args, "bootstrap"):
+				t.Errorf("it has run %.80q", c.Args)
+			}
+			return ""
+		})
+	}
+	var err error
+	if cfg.Addons, err = ReadAddons(cfg.Cluster, "testdata/addons"); err == nil {
+		_, err = Run(t.Context(), cfg)
+	}
+	if fmt.Sprint(err) != "addons.db: a chart needs helm on this machine" {
+		t.Error(err)
+	}
+}
+
+func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*Config)
+		want string
+	}{
+		"ordinary": {func(*Config) {}, "review shop, store shop, wait shop"},
+		"prune":    {func(c *Config) { c.Prune = true }, "review shop, store shop, wait shop, review old, store old, wait old"},
+		"dry run":  {func(c *Config) { c.Prune, c.DryRun = true, true }, "review shop, review old"},
+		"declined": {func(c *Config) { c.Confirm = func(string) (bool, error) { return false, nil } }, "review shop"},
+		"restore":  {func(c *Config) { c.Prune, c.Backup = true, &plan.Backup{} }, ""},
+		"adoption": {func(c *Config) { c.Adopt = plan.AdoptApply }, ""},
+	} {
+		var steps []string
+		master := answers(func(c remote.Command) string {
+			if c.Stdin == nil {
+				return `{"addons": [{"name": "dns", "builtIn": true}, {"name": "by-hand"}, {"name": "old", "fromFile": true}, {"name": "shop", "fromFile": true}]}`
+			}
+			request, _ := io.ReadAll(c.Stdin)
+			steps = append(steps, strings.Split(string(request), `"`)[3]+" "+c.Args[len(c.Args)-1])
+			return `{"differs": true, "question": "Delete?"}`
+		})
+		cfg := Config{
+			Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {shop: {files: [shop]}}")}, Progress: io.Discard,
+			Host: func(config.Machine) Host { return master }, Confirm: func(string) (bool, error) { return true, nil },
+		}
+		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
+		c.edit(&cfg)
+		r := &run{
+			Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
+			input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{"m1": {Role: plan.Master}}},
+		}
+		r.add(cfg.Cluster.Machines())
+		if err := r.applyAddons(t.Context()); strings.Join(steps, ", ") != c.want || (err != nil) != (name == "declined") {
+			t.Errorf("%s: %q, %v; want %s", name, steps, err, c.want)
+		}
+		if notes := fmt.Sprint(r.result.Notes); strings.Contains(notes, "add-on old is no") != (name == "ordinary" || name == "restore") || strings.Contains(notes, "by-hand") {
+			t.Errorf("%s: %s", name, notes)
+		}
+	}
+}

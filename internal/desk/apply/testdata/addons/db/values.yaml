@@ -1,0 +1,3 @@
+host: first
+name: db.example.com
+adminPassword: changeme
