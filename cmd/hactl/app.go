@@ -48,7 +48,7 @@ func commandGroups(e *env) []group {
 
 func newApp(e *env) *cli.App {
 	groups := commandGroups(e)
-	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e), factsCommand(e)}
+	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e), factsCommand(e), fenceCommand(e)}
 	for _, g := range groups {
 		commands = append(commands, g.commands...)
 	}

@@ -15,7 +15,7 @@ import (
 // forThisMachine are the commands, with their subcommands, that never fall back to a dev cluster:
 // they set up or dismantle the machine on which they are typed, or a supervisor runs them.
 var forThisMachine = []string{
-	"adopt", "agent", "backup copy", "bootstrap", "config fetch", "config render-units", "config validate", "dev", "egress", "etcd run", "join", "kube",
+	"adopt", "agent", "backup copy", "bootstrap", "config fetch", "config render-units", "config validate", "dev", "egress", "etcd run", "fence", "join", "kube",
 	"lb pods", "lb run", "leave", "preflight", "recover", "reset", "restore", "token create", "upgrade apply", "upgrade finalize", "upgrade rollback", "upgrade work", "vip",
 }
 

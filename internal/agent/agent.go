@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
+	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
@@ -74,6 +75,7 @@ type Agent struct {
 	addons      *addons.Parts
 	troubles    *kubetasks.Troubles
 	nodes       *kubetasks.Nodes
+	failover    *nodefailover.Controller // nil: nodeFailover is off, or this machine is a spare
 	cache       *kubetasks.CacheCheck
 	telemetry   *telemetry.Telemetry
 	failures    *report.PartFailures

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/agent/member"
+	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/job"
@@ -85,6 +86,9 @@ func (a *Agent) handlers() map[string]http.Handler {
 	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.drills, a.drills
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })
 	all["GET "+support.Path] = report.Support{Cluster: c, Self: a.self, Layout: l, Logger: a.Logger}
+	if a.failover != nil {
+		all["GET "+nodefailover.Path] = a.failover
+	}
 	return all
 }
 

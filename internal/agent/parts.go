@@ -70,6 +70,12 @@ func (a *Agent) list() []supervise.Part {
 	add("maintenance", a.maintenance.Run)
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log}.Run)
 	add("nodes", a.nodes.Run)
+	if a.failover != nil {
+		add("node-failover", a.failover.Run)
+	}
+	if c.Failover() == config.FailoverFence {
+		add("witness", a.failover.Witness)
+	}
 	add("telemetry", a.telemetry.Run)
 	if c.PodAccess() != config.PodsStock {
 		add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.self, Layout: l, Balancer: a.balancer, Logger: log}.Run)

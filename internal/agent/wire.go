@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
+	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
@@ -87,11 +89,15 @@ func wire(s *shared) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	failover, err := s.newFailover()
+	if err != nil {
+		return nil, err
+	}
 	troubles, group := &kubetasks.Troubles{}, &supervise.Group{Logger: log}
 	nodes := &kubetasks.Nodes{Cluster: c, Layout: l, Member: s.etcd.Own(), Troubles: troubles, Record: record, Logger: log}
 	return &Agent{
 		shared: s, group: group, gossip: gossip, rendezvous: rendezvous, clocks: clocks, missing: missing, rejoiner: rejoiner,
-		upkeep: upkeep, maintenance: maintenance, watchdog: watchdog, addons: addons, troubles: troubles, nodes: nodes,
+		upkeep: upkeep, maintenance: maintenance, watchdog: watchdog, addons: addons, troubles: troubles, nodes: nodes, failover: failover,
 
 		loss:       s.newPacketLoss(gossip),
 		quarantine: s.newQuarantine(watchdog, rejoiner, permits),
@@ -105,6 +111,23 @@ func wire(s *shared) (*Agent, error) {
 		telemetry:  &telemetry.Telemetry{Cluster: c, Self: s.self, Layout: l, Journal: s.underSystemd, Addons: telemetry.AddonsIn(s.etcd.Own()), Logger: log},
 		failures:   report.NewPartFailures(group, record, s.registry),
 	}, nil
+}
+
+// newFailover returns nil if this machine takes no part in nodeFailover.
+func (s *shared) newFailover() (*nodefailover.Controller, error) {
+	if s.isSpare || s.Cluster.Failover() == config.FailoverOff {
+		return nil, nil
+	}
+	return nodefailover.New(nodefailover.Config{
+		Cluster: s.Cluster, Self: s.self, Layout: s.Layout, Record: s.events.Record, Logger: s.Logger,
+		Leads: func(ctx context.Context) bool { return etcdconn.Leads(ctx, s.etcd.Own()) },
+		Voters: func() []config.Master {
+			others := s.etcd.Cluster.Endpoints()
+			return slices.DeleteFunc(slices.Clone(s.Cluster.Masters), func(m config.Master) bool {
+				return m.Name != s.Name && !slices.Contains(others, m.EtcdClientURL())
+			})
+		},
+	}, s.registry)
 }
 
 func (s *shared) newRendezvous() (*peers.Rendezvous, error) {

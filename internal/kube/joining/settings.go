@@ -34,6 +34,8 @@ type Settings struct {
 	Pods    []netip.Prefix `json:"pods,omitempty"`
 	// Volumes is addons.storage.path.
 	Volumes string `json:"volumes,omitempty"`
+	// Fence says that nodeFailover is fence, so that nodes run a fencer.
+	Fence bool `json:"fence,omitempty"`
 	// These are as in images. Only the paths of files are published, never their content.
 	Mirrors         map[string][]string `json:"mirrors,omitempty"`
 	NoFallback      bool                `json:"noFallback,omitempty"`
@@ -69,7 +71,7 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
 	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" &&
-		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer {
+		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer && c.Failover() != config.FailoverFence {
 		return nil
 	}
 	s := &Settings{
@@ -79,6 +81,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
 	s.Volumes = c.Addons.Storage.Path
+	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })
 	if ip, err := k.ServiceIP(); err == nil && c.PodAccess() == config.PodsBalancer {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/failover/fencer"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -33,10 +34,16 @@ func together(names []string, do func(name string) error) error {
 	return all.Wait()
 }
 
+// stoppable lists hactl's units except the node's fencer. Without an API, that would stop pods when it ends.
+func (m *Master) stoppable() ([]string, error) {
+	names, err := m.Host.Rendered()
+	return slices.DeleteFunc(names, func(name string) bool { return name == fencer.Unit }), err
+}
+
 // StopAll stops every unit of hactl. The socket goes first, since it would start its service
 // again.
 func (m *Master) StopAll(ctx context.Context) (string, error) {
-	names, err := m.Host.Rendered()
+	names, err := m.stoppable()
 	if err != nil {
 		return "", err
 	}
@@ -60,7 +67,7 @@ func stopRank(name string) int {
 
 // Disable keeps the units from starting at the next boot.
 func (m *Master) Disable(ctx context.Context) (string, error) {
-	names, err := m.Host.Rendered()
+	names, err := m.stoppable()
 	if err != nil || len(names) == 0 {
 		return "", err
 	}

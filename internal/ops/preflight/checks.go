@@ -193,7 +193,7 @@ func CheckIgnore(ignore []string) error {
 	for _, c := range checks {
 		known = append(known, c.name)
 	}
-	known = append(known, CheckKubelet, CheckForwarding, CheckRuntime, CheckPlugins, CheckKubeProxy, CheckModules, CheckResolver, CheckPackages)
+	known = append(known, CheckKubelet, CheckForwarding, CheckRuntime, CheckPlugins, CheckKubeProxy, CheckModules, CheckResolver, CheckFencing, CheckPackages)
 	known[slices.Index(known, portPrefix)] = portPrefix + "NUMBER"
 	ports := func(name string) bool { return portName.MatchString(name) }
 	return finding.CheckIgnore(slices.DeleteFunc(slices.Clone(ignore), ports), known)

@@ -87,6 +87,9 @@ func masterRules(c *config.Cluster, masters, nodes source) rules {
 	if c.Tunnels() {
 		nodes.tcp = append(nodes.tcp, c.APIServer.Egress.Port)
 	}
+	if c.Failover() == config.FailoverFence {
+		nodes.tcp = append(nodes.tcp, config.MasterWitnessPort)
+	}
 	if c.Addons.Monitoring.Enabled { // Prometheus may run on any node
 		nodes.tcp = append(nodes.tcp, c.Agent.Port)
 	}
@@ -116,6 +119,9 @@ func nodeRules(c *config.Cluster, masters, nodes source) rules {
 		return rules{}
 	}
 	nodes.tcp, nodes.udp = []int{kubeletPort}, []int{vxlanPort}
+	if c.Failover() == config.FailoverFence {
+		nodes.tcp = append(nodes.tcp, config.NodeWitnessPort)
+	}
 	if !c.MastersAreNodes() {
 		masters.tcp = nodes.tcp
 	}

@@ -24,7 +24,7 @@ func Flows(c *config.Cluster, from, to config.Machine) (flows []Flow) {
 		}
 	}
 	if m, ok := c.MasterByName(to.Name); ok {
-		forNodes := []int{c.FrontDoor.Port, c.APIServer.Port, c.APIServer.Egress.Port}
+		forNodes := []int{c.FrontDoor.Port, c.APIServer.Port, c.APIServer.Egress.Port, config.MasterWitnessPort}
 		for _, p := range c.Ports(m) {
 			if p.Address == m.Address && (from.Master || slices.Contains(forNodes, p.Port)) {
 				for _, network := range networks(p) {
@@ -44,6 +44,9 @@ func Flows(c *config.Cluster, from, to config.Machine) (flows []Flow) {
 	if isNode(from) && c.Addons.LoadBalancer.On() {
 		add("tcp", targets[0], config.SpeakerPort)
 		add("udp", targets[0], config.SpeakerPort)
+	}
+	if c.Failover() == config.FailoverFence {
+		add("tcp", targets[0], config.NodeWitnessPort)
 	}
 	if isNode(from) && usesVXLAN(c) {
 		for _, target := range targets {

@@ -44,6 +44,8 @@ type WorkerConfig struct {
 	NFTables bool
 	// Network says that the pod network is known to be the built-in one.
 	Network bool
+	// Fence says that nodeFailover is known to be fence.
+	Fence bool
 	// AsksLater leaves out the checks of ForAddons, which the caller runs once it has asked the cluster.
 	AsksLater bool
 	// Cluster is the configuration; nil: it is not known. Addresses are those that it gives this node.
@@ -92,6 +94,7 @@ type worker struct {
 	bootSwap     []bootSwap
 	disks        []disk
 	resolver     resolver
+	watchdogs    int
 }
 
 // lookWorker gathers the facts that are in files.
@@ -99,7 +102,7 @@ func lookWorker(cfg WorkerConfig) worker {
 	root := files(cfg.Layout.Root)
 	return worker{
 		cfg: cfg, distribution: root.distribution(), container: root.container(), modules: lookModules(root, cfg.neededModules()),
-		cgroups: lookCgroups(root), bootSwap: lookBootSwap(root), disks: lookDisks(root), resolver: lookResolver(root, cfg),
+		cgroups: lookCgroups(root), bootSwap: lookBootSwap(root), disks: lookDisks(root), resolver: lookResolver(root, cfg), watchdogs: lookWatchdogs(root),
 	}
 }
 
@@ -179,6 +182,9 @@ func (w worker) checks() []check {
 
 func (w worker) addonChecks() []check {
 	all := []check{{CheckModules, nil, w.judgeModules}, {CheckResolver, nil, w.judgeResolver}}
+	if w.cfg.Fence {
+		all = append(all, check{CheckFencing, nil, w.judgeFencing})
+	}
 	if w.cfg.NFTables {
 		all = append(all, check{CheckKubeProxy, nil, judgeKubeProxy})
 	}

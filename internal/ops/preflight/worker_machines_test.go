@@ -122,6 +122,8 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 		"DNS forwards":       {files: []tree{loopback}, change: func(w *worker, _ *Facts) { w.cfg.Cluster.Addons.DNS.Forward = []string{"10.0.0.1"} }},
 		"another file":       {files: []tree{loopback, {"/etc/pods.conf": "nameserver 10.0.0.1"}}, settings: "resolvConf: /etc/pods.conf"},
 		"an unknown cluster": {files: []tree{loopback}, change: func(w *worker, _ *Facts) { w.cfg.Cluster = nil }, found: "warning Resolver"},
+		"no watchdog":        {change: func(w *worker, _ *Facts) { w.cfg.Fence = true }, found: "warning Fencing", says: "softdog"},
+		"a watchdog":         {files: []tree{{"/dev/watchdog0": ""}}, change: func(w *worker, _ *Facts) { w.cfg.Fence = true }},
 		"no name server":     {files: []tree{{"/etc/resolv.conf": ""}}, found: "warning Resolver"},
 
 		"a public address":     {change: func(w *worker, _ *Facts) { w.cfg.Addresses = []string{"203.0.113.7"} }, found: "error Address", says: "address: 10.0.0.21, ssh: {host: 203.0.113.7}"},

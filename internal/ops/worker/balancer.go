@@ -137,6 +137,9 @@ func (r *run) follow(ctx context.Context) error {
 	if err := r.servePods(ctx); err != nil {
 		return err
 	}
+	if err := r.keepFencer(ctx); err != nil {
+		return err
+	}
 	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
 		return err
 	}

@@ -176,6 +176,9 @@ func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
 // stopBalancer stops the remaining units, except a master's balancer.
 func (r *run) stopBalancer(ctx context.Context) (string, error) {
 	r.record.Left, r.record.Checked = true, false
+	if err := r.removeFencer(ctx); err != nil { // it needs the balancer
+		return "", err
+	}
 	names := []string{follower + ".timer", follower + ".service"}
 	if !r.record.Master {
 		names = append(names, balancerName+".socket", balancerName+".service")

@@ -70,7 +70,7 @@ func (r *run) checks() (preflight.WorkerConfig, error) {
 		Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),
 	}
 	if r.settings != nil {
-		c.NFTables, c.Network = r.settings.NFTables, r.settings.Network
+		c.NFTables, c.Network, c.Fence = r.settings.NFTables, r.settings.Network, r.settings.Fence
 	}
 	if file := resolvConf(l); file != "" {
 		machine["resolvConf"] = file

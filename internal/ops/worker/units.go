@@ -53,16 +53,21 @@ func podsFault(ctx context.Context, r Record, all Units) string {
 
 // keepUnit installs and starts a unit, or restarts it if it is out of date.
 func (r *run) keepUnit(ctx context.Context, u units.Unit) error {
-	host, name := r.cfg.Host, u.Name+".service"
-	files, err := host.Render(ctx, units.Plan{Layout: r.cfg.Layout, Services: []units.Service{{Fingerprint: version.String(), Unit: u}}})
+	files, err := r.cfg.Host.Render(ctx, units.Plan{Layout: r.cfg.Layout, Services: []units.Service{{Fingerprint: version.String(), Unit: u}}})
 	if err != nil {
 		return err
 	}
-	outdated, err := host.Outdated(units.ByName(files))
+	return r.keepFiles(ctx, u.Name+".service", units.ByName(files))
+}
+
+// keepFiles is keepUnit for a unit that is already rendered.
+func (r *run) keepFiles(ctx context.Context, name string, files map[string][]byte) error {
+	host := r.cfg.Host
+	outdated, err := host.Outdated(files)
 	if err != nil {
 		return err
 	}
-	if err := host.Install(ctx, units.ByName(files)); err != nil {
+	if err := host.Install(ctx, files); err != nil {
 		return err
 	}
 	if err := host.Enable(ctx, name); err != nil {

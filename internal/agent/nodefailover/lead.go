@@ -1,0 +1,104 @@
+package nodefailover
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// For a while after this master's hearing has changed, passes and steps follow each other quickly.
+const (
+	quickFor   = 30 * time.Second
+	quickEvery = 200 * time.Millisecond
+	slowEvery  = 5 * time.Second
+)
+
+// leader is what only counts while this master's member leads.
+type leader struct {
+	*Controller
+	colleagues map[string]*colleague
+	incidents  map[string]*incident
+	holding    bool
+	tasks      sync.WaitGroup
+}
+
+func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
+	l := &leader{Controller: c, colleagues: map[string]*colleague{}, incidents: map[string]*incident{}}
+	var quickUntil time.Time
+	for ctx.Err() == nil {
+		pause := slowEvery
+		if time.Now().Before(quickUntil) {
+			pause = quickEvery
+		}
+		select {
+		case <-ctx.Done():
+		case <-wake:
+			quickUntil = time.Now().Add(quickFor)
+		case <-time.After(pause):
+		}
+		l.pass(ctx, l.verdicts(ctx))
+	}
+	l.tasks.Wait()
+	l.pass(ctx, nil)
+	for _, o := range l.colleagues {
+		o.close()
+	}
+}
+
+// verdicts returns none unless this master leads.
+func (l *leader) verdicts(ctx context.Context) map[string]failover.Verdict {
+	var marked []string
+	l.mu.Lock()
+	nodes := len(l.nodes)
+	for name, n := range l.nodes {
+		if n.marked {
+			marked = append(marked, name)
+		}
+	}
+	l.mu.Unlock()
+	if nodes == 0 || !l.Leads(ctx) {
+		return nil
+	}
+	voters := l.Voters()
+	return failover.Tally(l.hearings(ctx, voters), len(voters), nodes, marked)
+}
+
+// pass begins a step for each node that is due one. A slow step holds up no other node.
+func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict) {
+	for name, in := range l.incidents {
+		if _, open := verdicts[name]; !open && in.TryLock() {
+			in.hangUp()
+			delete(l.incidents, name)
+		}
+	}
+	held := 0
+	for name, v := range verdicts {
+		if v.Held && !v.Heard {
+			held++
+		}
+		if !v.Heard && (v.Held || !v.Silent) {
+			continue
+		}
+		if l.incidents[name] == nil {
+			l.incidents[name] = &incident{Controller: l.Controller, name: name, began: l.now()}
+		}
+		if in := l.incidents[name]; in.TryLock() {
+			l.tasks.Go(func() {
+				defer in.Unlock()
+				in.attend(ctx, v, func(node string) bool { return verdicts[node].Silent })
+			})
+		}
+	}
+	l.held.Set(float64(held))
+	if held > 0 && !l.holding {
+		l.Record(event.Event{
+			Source: "agent", Unit: "nodes", Action: "hold", Reason: "more than a third of the nodes are silent",
+			Detail: fmt.Sprintf("%d nodes; Kubernetes' own timers apply to them", held),
+		})
+	}
+	l.holding = held > 0
+}

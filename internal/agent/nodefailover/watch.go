@@ -1,0 +1,214 @@
+package nodefailover
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/failover/probe"
+	"github.com/hactl/hactl/internal/failover/witness"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/status/event"
+)
+
+// relistEvery is how often the watch begins again, with the certificates that the master has by then.
+const relistEvery = 10 * time.Minute
+
+// Config is what a Controller needs.
+type Config struct {
+	Cluster *config.Cluster
+	Self    config.Master
+	Layout  layout.Layout
+	Voters  func() []config.Master     // the masters that are members of etcd
+	Leads   func(context.Context) bool // this one's member is the leader
+	Record  func(event.Event)
+	Logger  *slog.Logger
+}
+
+// Controller is the agent's part.
+type Controller struct {
+	Config
+	prober    *probe.Prober
+	witnesses *witness.Client
+	connect   func() (*apiclient.Client, error)
+	kept      func(ctx context.Context, node string, p failover.Promise) bool
+	now       func() time.Time
+
+	held  prometheus.Gauge
+	moves *prometheus.CounterVec
+
+	mu       sync.Mutex
+	nodes    map[string]node
+	complete bool          // they have been listed
+	ring     failover.Ring // nil: it must be made again
+}
+
+// node is what is kept of a Node.
+type node struct {
+	address string // its IP address
+	marked  bool
+	fencer  bool // it runs one
+}
+
+// New returns a Controller, and registers its metrics.
+func New(cfg Config, registry prometheus.Registerer) (*Controller, error) {
+	trust, err := witness.OfMaster(cfg.Layout)
+	if err != nil {
+		return nil, err
+	}
+	c := &Controller{
+		Config: cfg, witnesses: &witness.Client{Trust: trust}, now: time.Now, nodes: map[string]node{},
+		prober:  &probe.Prober{TLS: trust.Expecting, Dial: (&net.Dialer{KeepAlive: -1}).DialContext},
+		connect: func() (*apiclient.Client, error) { return kube.API(cfg.Layout.Kubeconfig("super-admin")) },
+	}
+	c.kept = c.witnesses.Kept
+	c.register(registry)
+	return c, nil
+}
+
+func (c *Controller) register(registry prometheus.Registerer) {
+	c.held = prometheus.NewGauge(prometheus.GaugeOpts{Name: "hactl_nodes_held", Help: "Silent nodes that are left alone, because more than a third are."})
+	c.moves = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "hactl_node_failovers_total", Help: "Nodes that this master has brought to a stage, or back."}, []string{"stage"})
+	registry.MustRegister(c.held, c.moves,
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_silent", Help: "Nodes that this master no longer hears."}, func() float64 {
+			h, _ := c.prober.Hearing()
+			return float64(len(h.Silent))
+		}),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_unwatched", Help: "Nodes that this master has never heard."}, func() float64 {
+			_, unknown := c.prober.Hearing()
+			return float64(unknown)
+		}))
+}
+
+// Run works until ctx ends.
+func (c *Controller) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer c.witnesses.Close()
+	defer c.prober.Wait()
+	defer all.Wait()
+	wake := make(chan struct{}, 1)
+	all.Go(func() { c.follow(ctx) })
+	all.Go(func() { c.lead(ctx, wake) })
+	before := [2]int{}
+	for range beat.Rounds(ctx, probe.Every) {
+		c.prober.Round(ctx)
+		if h, _ := c.prober.Hearing(); before != [2]int{len(h.Silent), len(h.Heard)} {
+			before = [2]int{len(h.Silent), len(h.Heard)}
+			select {
+			case wake <- struct{}{}:
+			default:
+			}
+		}
+	}
+	return nil
+}
+
+// follow keeps the list of nodes. While the API is away, the last one stays.
+func (c *Controller) follow(ctx context.Context) {
+	for ok := true; ok; ok = sleep.For(ctx, time.Second) {
+		api, err := c.connect()
+		if err != nil {
+			continue // other parts report a missing kubeconfig
+		}
+		watch, cancel := context.WithTimeout(ctx, relistEvery)
+		api.Follow(watch, string(apiclient.Nodes), c.listed, func(kind string, object json.RawMessage) { c.changed(kind, object) })
+		cancel()
+		api.Close()
+	}
+}
+
+func (c *Controller) listed(_ string, objects []json.RawMessage) {
+	names := map[string]bool{}
+	for _, o := range objects {
+		names[c.changed("ADDED", o)] = true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name := range c.nodes {
+		if !names[name] {
+			c.forget(name)
+		}
+	}
+	c.complete = true
+}
+
+func (c *Controller) changed(kind string, object json.RawMessage) (name string) {
+	var n corev1.Node
+	if json.Unmarshal(object, &n) != nil {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if kind == "DELETED" {
+		c.forget(n.Name)
+		return n.Name
+	}
+	_, fencer := n.Annotations[failover.NonceAnnotation]
+	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer}
+	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer {
+		c.ring = nil
+	}
+	c.nodes[n.Name] = now
+	target := probe.Node{Marked: now.marked}
+	if port := n.Status.DaemonEndpoints.KubeletEndpoint.Port; port > 0 && now.address != "" {
+		target.Address = net.JoinHostPort(now.address, strconv.Itoa(int(port)))
+	}
+	c.prober.Set(n.Name, target)
+	return n.Name
+}
+
+func (c *Controller) forget(name string) {
+	delete(c.nodes, name)
+	c.ring = nil
+	c.prober.Set(name, probe.Node{})
+}
+
+func addressOf(n *corev1.Node) string {
+	for _, a := range n.Status.Addresses {
+		if a.Type == corev1.NodeInternalIP && net.ParseIP(a.Address) != nil {
+			return a.Address
+		}
+	}
+	return ""
+}
+
+// Witness vouches for nodes until ctx ends.
+func (c *Controller) Witness(ctx context.Context) error {
+	ln, err := net.Listen("tcp", c.Self.WitnessAddress())
+	if err != nil {
+		return err
+	}
+	return witness.Serve(ctx, ln, c.witnesses.Trust, c.terms)
+}
+
+func (c *Controller) terms(name string) (failover.Promise, bool) {
+	var masters []failover.Witness
+	for _, m := range c.Voters() {
+		masters = append(masters, failover.Witness{Address: m.WitnessAddress()})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ring == nil {
+		var all []failover.Witness
+		for name, n := range c.nodes {
+			if n.fencer && n.address != "" {
+				all = append(all, failover.Witness{Node: name, Address: net.JoinHostPort(n.address, strconv.Itoa(config.NodeWitnessPort))})
+			}
+		}
+		c.ring = failover.NewRing(all)
+	}
+	return c.ring.Terms(name, masters), c.complete
+}

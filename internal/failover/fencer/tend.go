@@ -1,0 +1,247 @@
+package fencer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+// tendEvery is the pause between two looks at the Node while all is well.
+const tendEvery = 15 * time.Second
+
+const unvouched = "its witnesses do not answer"
+
+var errGivenUp = errors.New("the masters have given this node up, and not taken it back yet")
+
+// attend tends until ctx ends: every second while the node is fenced, or is about to be.
+func (f *fencer) attend(ctx context.Context) {
+	var next time.Duration
+	last := ""
+	for ok := true; ok; ok = sleep.For(ctx, time.Second) {
+		f.mu.Lock()
+		fenced := f.state.Fenced
+		f.mu.Unlock()
+		if !fenced && !f.ailing() && f.now() < next {
+			continue
+		}
+		text, pause := "", tendEvery
+		if err := f.tend(ctx, ""); err != nil && ctx.Err() == nil {
+			if text, pause = err.Error(), tendEvery/5; text != last {
+				f.log.Warn("the Node's promise cannot be updated", "err", err)
+			}
+		}
+		last, next = text, f.now()+pause
+	}
+}
+
+// ailing reports whether half of the lease has passed without a renewal.
+func (f *fencer) ailing() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.state.Promises) > 0 && f.state.Until-f.now() < failover.Lease/2
+}
+
+// tend gives the Node the promise that this machine can keep, or withdraws it. It withdraws it in any case if a
+// problem is given.
+func (f *fencer) tend(ctx context.Context, problem string) (err error) {
+	if f.api == nil {
+		if f.api, err = f.connect(); err != nil {
+			return err
+		}
+	}
+	defer func() {
+		if err != nil { // its certificate may have been renewed
+			f.api.Close()
+			f.api = nil
+		}
+	}()
+	var n corev1.Node // from the API server's cache, since a write to an older version conflicts
+	short, cancel := context.WithTimeout(ctx, failover.Lease/2)
+	defer cancel()
+	if err = f.api.Do(short, http.MethodGet, apiclient.Nodes.Named(f.node)+"?resourceVersion=0", nil, &n); apiclient.Is(err, http.StatusNotFound) {
+		err = f.api.Get(short, apiclient.Nodes, f.node, &n)
+	}
+	switch {
+	case apiclient.Is(err, http.StatusNotFound):
+		return errors.Join(err, f.withdrawn())
+	case err != nil:
+		return err
+	case failover.StageOf(n.Spec.Taints) == config.FailoverFence:
+		return errGivenUp
+	case problem != "":
+		return f.withdraw(ctx, &n, problem)
+	case f.ailing(): // this spares the pods if only the witnesses' ports are closed
+		return f.withdraw(ctx, &n, unvouched)
+	}
+	p, problem := f.negotiate(ctx)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if problem != "" {
+		return f.withdraw(ctx, &n, problem)
+	}
+	if err := f.learnPods(ctx); err != nil {
+		return err
+	}
+	return f.promise(ctx, &n, p)
+}
+
+var noPodCgroups = regexp.MustCompile(`(?m)^cgroupsPerQOS: false`)
+
+// negotiate returns the promise that this machine can make, or else the reason why it can make none.
+func (f *fencer) negotiate(ctx context.Context) (p failover.Promise, problem string) {
+	f.mu.Lock()
+	reset := f.reset
+	f.mu.Unlock()
+	if reset == 0 {
+		return p, "it has no free watchdog device, and the kernel module softdog has added none"
+	}
+	if text, _ := os.ReadFile(f.layout.Under("/var/lib/kubelet/config.yaml")); noPodCgroups.Match(text) {
+		return p, "its kubelet has cgroupsPerQOS: false, so pods' processes cannot be found"
+	}
+	c, err := config.Load(f.layout)
+	if err != nil {
+		return p, "its configuration cannot be read: " + err.Error()
+	}
+	for _, m := range c.Masters {
+		if p, err = f.witnesses.Terms(ctx, failover.Witness{Address: m.WitnessAddress()}); err == nil {
+			break
+		}
+	}
+	if err == nil && len(p.Peers.Witnesses) == 0 {
+		return p, "no other node runs " + Unit
+	}
+	masters := make(chan bool)
+	go func() { masters <- f.reaches(ctx, p.Masters) }()
+	peers := f.reaches(ctx, p.Peers)
+	switch {
+	case !<-masters || err != nil:
+		return p, fmt.Sprintf("too few masters answer at TCP port %d", config.MasterWitnessPort)
+	case !peers: // so it would not survive an outage of the masters
+		return p, fmt.Sprintf("too few other nodes answer at TCP port %d", config.NodeWitnessPort)
+	}
+	p.Seconds = int((failover.Lease + reset).Seconds())
+	return p, ""
+}
+
+func (f *fencer) reaches(ctx context.Context, q failover.Quorum) bool {
+	var all sync.WaitGroup
+	var answers atomic.Int32
+	for _, w := range q.Witnesses {
+		all.Go(func() {
+			if f.heartbeat(ctx, w) {
+				answers.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	return int(answers.Load()) >= q.Need
+}
+
+// promise writes p unless it is in force. The machine is bound by it first, on its disk and in memory.
+func (f *fencer) promise(ctx context.Context, n *corev1.Node, p failover.Promise) error {
+	f.mu.Lock()
+	held := f.state.Promises
+	inForce := !f.state.Fenced && len(held) == 1 && held[0].String() == p.String() && n.Annotations[failover.PromiseAnnotation] == p.String()
+	f.mu.Unlock()
+	if inForce {
+		return nil
+	}
+	if err := atomicfile.Write(promisedFile(f.layout), nil, 0o600); err != nil {
+		return err
+	}
+	var ok bool
+	if err := f.change(func(s *state, now time.Duration) { ok = s.Propose(p, now) }); err != nil {
+		return err
+	}
+	if !ok {
+		return errors.New(unvouched)
+	}
+	if err := f.annotate(ctx, n, p.String(), nil); err != nil {
+		return err
+	}
+	f.log.Info("this node fences itself if it is cut off", "peers", len(p.Peers.Witnesses), "need", p.Peers.Need)
+	return f.change(func(s *state, now time.Duration) { s.Confirm(now) })
+}
+
+func (f *fencer) withdraw(ctx context.Context, n *corev1.Node, problem string) error {
+	if _, promised := n.Annotations[failover.PromiseAnnotation]; !promised && !f.bound() && n.Annotations[failover.ProblemAnnotation] == problem {
+		return nil
+	}
+	if err := f.annotate(ctx, n, nil, problem); err != nil {
+		return err
+	}
+	f.log.Warn("this node does not fence itself", "why", problem)
+	return f.withdrawn()
+}
+
+func (f *fencer) withdrawn() error {
+	return errors.Join(f.change(func(s *state, _ time.Duration) { s.Withdrawn() }), ondisk.Remove(promisedFile(f.layout)))
+}
+
+// annotate only succeeds if the Node is still n, so the masters have not given it up.
+func (f *fencer) annotate(ctx context.Context, n *corev1.Node, promise, problem any) error {
+	type object = map[string]any
+	return f.api.Do(ctx, http.MethodPatch, apiclient.Nodes.Named(f.node), object{"metadata": object{
+		"resourceVersion": n.ResourceVersion,
+		"annotations":     object{failover.PromiseAnnotation: promise, failover.ProblemAnnotation: problem, failover.NonceAnnotation: rand.Text()},
+	}}, nil)
+}
+
+// learnPods asks which pods may go on, if there is a new one.
+func (f *fencer) learnPods(ctx context.Context) error {
+	f.mu.Lock()
+	known := f.state.Spared
+	f.mu.Unlock()
+	all, err := f.processes.scan()
+	news := false
+	for _, p := range all {
+		_, ok := known[p.pod]
+		news = news || !ok && p.pod != ""
+	}
+	if err != nil || !news {
+		return err
+	}
+	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + f.node}})
+	if err != nil {
+		return err
+	}
+	spared := map[string]bool{}
+	for _, p := range pods {
+		kind, err := KindOf(ctx, f.api, &p)
+		if err == nil {
+			spared[string(p.UID)] = kind != failover.Exclusive
+		}
+	}
+	return f.change(func(s *state, _ time.Duration) { s.Spared = spared })
+}
+
+// KindOf is failover.KindOf, with the pod's claims from the API. Masters and nodes both use it, so that they agree.
+func KindOf(ctx context.Context, api *apiclient.Client, p *corev1.Pod) (failover.Kind, error) {
+	var errs []error
+	kind := failover.KindOf(p, func(name string) bool {
+		var claim corev1.PersistentVolumeClaim
+		err := api.Get(ctx, apiclient.Resource("/api/v1/persistentvolumeclaims").In(p.Namespace), name, &claim)
+		errs = append(errs, apiclient.Ignore(err, http.StatusNotFound))
+		return slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) || slices.Equal(claim.Spec.AccessModes, []corev1.PersistentVolumeAccessMode{corev1.ReadOnlyMany})
+	})
+	return kind, errors.Join(errs...)
+}

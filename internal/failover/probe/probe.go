@@ -1,0 +1,197 @@
+// Package probe tells a master which nodes it does not hear. It needs no program on them but the kubelet.
+//
+// It keeps a TLS connection to each kubelet, and sends an HTTP/2 ping in every round. While there is no answer, it also
+// knocks: it opens a TCP connection, which the node's kernel accepts or refuses even if the kubelet is starved or
+// restarting. A node is silent after three rounds without either answer.
+//
+// Only a node that has shown its certificate is ever silent. Rounds are counted, and not time, so a master that was
+// paused concludes nothing from its pause.
+package probe
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/net/http2"
+
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/failover/witness"
+)
+
+// Every is the least pause between two rounds.
+const Every = 400 * time.Millisecond
+
+// These count rounds.
+const (
+	silentAfter    = 3
+	reconnectAfter = 15  // without an answer to a ping
+	maxPause       = 750 // between two attempts at a node that was never heard
+)
+
+// Node is a node that is to be probed.
+type Node struct {
+	Address string // host:port of its kubelet
+	Marked  bool   // a master has called it silent, so it was heard once
+}
+
+// Prober probes nodes. Its methods may be called concurrently.
+type Prober struct {
+	// TLS returns a new configuration for a connection to a node. It fails with witness.ErrStranger for other machines.
+	TLS func(node string) *tls.Config
+	// Dial opens TCP connections.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+	mu      sync.Mutex
+	targets map[string]*target
+	tasks   sync.WaitGroup
+}
+
+type target struct {
+	Node
+	name      string
+	known     bool     // it has shown its certificate, or is marked
+	heard     bool     // it has answered this process
+	rounds    int      // begun since its last answer
+	conn      net.Conn // nil: there is none
+	frames    *http2.Framer
+	pings     int  // sent since the last answer on conn
+	greeting  bool // a handshake is under way
+	pause, in int  // rounds between two attempts, and until the next, while it is unknown
+}
+
+// Set adds or changes a node, or removes one without an address. If the node was never heard, the next round tries it.
+func (p *Prober) Set(name string, n Node) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := p.targets[name]
+	if t != nil && t.Address != n.Address {
+		t.hangUp()
+		delete(p.targets, name)
+		t = nil
+	}
+	if n.Address == "" {
+		return
+	}
+	if p.targets == nil {
+		p.targets = map[string]*target{}
+	}
+	if t == nil {
+		t = &target{Node: n, name: name}
+		p.targets[name] = t
+	}
+	t.Marked, t.known, t.in = n.Marked, t.known || n.Marked, 0
+}
+
+// Hearing returns what this master hears, and how many nodes it has never heard.
+func (p *Prober) Hearing() (h failover.Hearing, unknown int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.Silent = map[string]time.Duration{}
+	for name, t := range p.targets {
+		switch {
+		case !t.known:
+			unknown++
+		case t.rounds > silentAfter:
+			h.Silent[name] = time.Duration(t.rounds-1) * Every
+		case t.Marked && t.heard:
+			h.Heard = append(h.Heard, name)
+		}
+	}
+	return h, unknown
+}
+
+// Round probes all nodes without waiting for them. Its work ends with ctx.
+func (p *Prober) Round(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.targets {
+		if !t.known {
+			if t.in--; t.in < 0 {
+				t.pause = min(t.pause+t.pause/4+1, maxPause)
+				t.in = t.pause
+				p.tasks.Go(func() { p.knock(ctx, t) })
+			}
+			continue
+		}
+		// A ping never blocks, since so few fit into any socket's buffer.
+		if t.pings++; t.conn != nil && (t.pings > reconnectAfter || t.frames.WritePing(false, [8]byte{}) != nil) {
+			t.hangUp()
+		}
+		if t.rounds++; t.rounds > 1 || t.conn == nil {
+			p.tasks.Go(func() { p.knock(ctx, t) })
+		}
+	}
+}
+
+// Wait returns when the work of all rounds has ended.
+func (p *Prober) Wait() { p.tasks.Wait() }
+
+// knock opens a TCP connection, and keeps it if the node has none.
+func (p *Prober) knock(ctx context.Context, t *target) {
+	short, cancel := context.WithTimeout(ctx, silentAfter*Every)
+	raw, err := p.Dial(short, "tcp", t.Address)
+	cancel()
+	p.mu.Lock()
+	if t.known && (err == nil || errors.Is(err, syscall.ECONNREFUSED)) {
+		t.answered()
+	}
+	keep := err == nil && t.conn == nil && !t.greeting
+	t.greeting = t.greeting || keep
+	p.mu.Unlock()
+	if err != nil {
+		return
+	}
+	defer raw.Close()
+	if keep {
+		defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
+		p.listen(t, raw)
+	}
+}
+
+// listen greets the kubelet, and then takes whatever it sends for an answer.
+func (p *Prober) listen(t *target, raw net.Conn) {
+	conf := p.TLS(t.name)
+	conf.NextProtos = []string{http2.NextProtoTLS}
+	conn := tls.Client(raw, conf)
+	frames := http2.NewFramer(conn, nil)
+	_ = raw.SetDeadline(time.Now().Add(reconnectAfter * Every))
+	_, err := conn.Write([]byte(http2.ClientPreface))
+	if err == nil {
+		err = errors.Join(frames.WriteSettings(), raw.SetDeadline(time.Time{}))
+	}
+	p.mu.Lock()
+	t.greeting = false
+	ok := err == nil && p.targets[t.name] == t
+	if ok {
+		t.conn, t.frames, t.pings, t.known, t.pause, t.in = raw, frames, 0, true, 0, 0
+		t.answered()
+	} else if errors.Is(err, witness.ErrStranger) && !t.Marked {
+		t.known = false
+	}
+	p.mu.Unlock()
+	for buffer := make([]byte, 256); ok; {
+		_, err := conn.Read(buffer)
+		p.mu.Lock()
+		if ok = err == nil; ok {
+			t.pings = 0
+			t.answered()
+		} else if t.conn == raw {
+			t.conn = nil
+		}
+		p.mu.Unlock()
+	}
+}
+
+func (t *target) answered() { t.heard, t.rounds = true, 0 }
+
+func (t *target) hangUp() {
+	if t.conn != nil {
+		_ = t.conn.Close()
+		t.conn = nil
+	}
+}

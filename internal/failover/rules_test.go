@@ -1,0 +1,194 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/internal/config"
+)
+
+func TestLimit(t *testing.T) {
+	for nodes, want := range map[int]int{0: 0, 1: 0, 2: 1, 3: 1, 4: 2, 6: 2, 7: 3, 1000: 334} {
+		if got := Limit(nodes); got != want {
+			t.Errorf("%d nodes: %d, want %d", nodes, got, want)
+		}
+	}
+}
+
+func TestTally(t *testing.T) {
+	silent := func(d time.Duration, names ...string) Hearing {
+		h := Hearing{Silent: map[string]time.Duration{}}
+		for _, name := range names {
+			h.Silent[name] = d
+		}
+		return h
+	}
+	hears := Hearing{Heard: []string{"a"}}
+	for _, tc := range []struct {
+		name     string
+		hearings []Hearing
+		marked   []string
+		want     Verdict
+	}{
+		{"one master is no majority", []Hearing{silent(9, "a"), {}, {}}, nil, Verdict{}},
+		{"nor if the others do not answer", []Hearing{silent(9, "a")}, nil, Verdict{}},
+		{"the time is the majority's", []Hearing{silent(9, "a"), silent(2, "a"), {}}, nil, Verdict{Silent: true, For: 2}},
+		{"two of three nodes", []Hearing{silent(2, "a", "b"), silent(2, "a", "b")}, nil, Verdict{Silent: true, For: 2, Held: true}},
+		{"a marked node counts", []Hearing{silent(2, "a"), silent(2, "a")}, []string{"b"}, Verdict{Silent: true, For: 2, Held: true}},
+		{"a tie changes nothing", []Hearing{hears, silent(2, "a")}, []string{"a"}, Verdict{}},
+		{"it is back", []Hearing{hears, hears, silent(2, "a")}, []string{"a"}, Verdict{Heard: true}},
+	} {
+		if got := Tally(tc.hearings, 3, 3, tc.marked)["a"]; got != tc.want {
+			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestTarget(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	kubelet := func(looks ...[2]time.Duration) (k Kubelet) { // the age of a renewal, and of the look at it
+		for _, l := range looks {
+			k.Saw(now.Add(-l[0]*second), now.Add(-l[1]*second))
+		}
+		return k
+	}
+	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([2]time.Duration{12, 7})
+	const off, traffic, fence = config.FailoverOff, config.FailoverTraffic, config.FailoverFence
+	for _, tc := range []struct {
+		name string
+		c    Case
+		want config.FailoverLevel
+	}{
+		{"a break of 5 s", Case{Verdict: short, Kubelet: dead}, traffic},
+		{"a lost machine", Case{Verdict: long, Kubelet: dead}, fence},
+		{"its kubelet is not late yet", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{10, 7})}, traffic},
+		{"its clock is ahead", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{-99, 12})}, fence},
+		{"its kubelet reaches the API", Case{Verdict: long, Stage: traffic, Kubelet: kubelet([2]time.Duration{19, 15}, [2]time.Duration{9, 9})}, off},
+		{"but no longer", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{40, 35}, [2]time.Duration{30, 30})}, fence},
+		{"maintenance", Case{Verdict: long, Kubelet: dead, Cordoned: true}, traffic},
+		{"too many", Case{Verdict: Verdict{Silent: true, For: time.Hour, Held: true}, Kubelet: dead}, off},
+		{"no verdict", Case{Stage: traffic, Kubelet: dead}, traffic},
+		{"back, among too many", Case{Verdict: Verdict{Heard: true, Held: true}, Stage: fence, Kubelet: dead}, off},
+	} {
+		for level := traffic; level <= fence; level++ {
+			if got := tc.c.Target(level, now); got != min(tc.want, level) {
+				t.Errorf("%s, with %v: %v", tc.name, level, got)
+			}
+		}
+	}
+}
+
+func TestKindsOfPods(t *testing.T) {
+	of := func(kind, spec string) string {
+		return fmt.Sprintf("{metadata: {ownerReferences: [{apiVersion: %s, controller: true}]}, spec: {%s}}", kind, spec)
+	}
+	const (
+		replicaSet, statefulSet = "apps/v1, kind: ReplicaSet", "apps/v1, kind: StatefulSet"
+		hostPath                = "volumes: [{name: v, hostPath: {path: /d}}], containers: [{volumeMounts: [{name: v, readOnly: %v}]}]"
+		stays                   = "tolerations: [{key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: %d}]"
+	)
+	for _, tc := range []struct {
+		pod     string
+		kind    Kind
+		movable bool
+	}{
+		{of(replicaSet, ""), Replaceable, true},
+		{of("batch/v1, kind: Job", ""), Replaceable, true},
+		{of(replicaSet, "volumes: [{persistentVolumeClaim: {claimName: many}}]"), Replaceable, true},
+		{of(replicaSet, "volumes: [{persistentVolumeClaim: {claimName: once}}]"), Exclusive, true},
+		{of(statefulSet, ""), Exclusive, true},
+		{of("example.com/v1, kind: ReplicaSet", ""), Exclusive, true},
+		{of("apps/v1, kind: DaemonSet", "tolerations: [{operator: Exists}]"), Resident, false},
+		{"{}", Resident, false},
+		{"{metadata: {labels: {statefulset.kubernetes.io/pod-name: db-0}}}", Exclusive, false},
+		{of(statefulSet, fmt.Sprintf(hostPath, false)), Exclusive, false},
+		{of(replicaSet, fmt.Sprintf(hostPath, true)), Replaceable, true},
+		{of(replicaSet, fmt.Sprintf(stays, 300)), Replaceable, true},
+		{of(replicaSet, fmt.Sprintf(stays, 5)), Replaceable, true},
+		{of(replicaSet, fmt.Sprintf(stays, 60)), Replaceable, false},
+		{of(statefulSet, fmt.Sprintf(stays, 3600)), Exclusive, false},
+	} {
+		var p corev1.Pod
+		if err := yaml.Unmarshal([]byte(tc.pod), &p); err != nil {
+			t.Fatal(err)
+		}
+		if kind := KindOf(&p, func(claim string) bool { return claim == "many" }); kind != tc.kind || Movable(&p) != tc.movable {
+			t.Errorf("%s: kind %d, movable %v", tc.pod, kind, Movable(&p))
+		}
+	}
+}
+
+func TestLastEndpoints(t *testing.T) {
+	var all []discoveryv1.EndpointSlice
+	if err := yaml.Unmarshal([]byte(`
+- {metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{nodeName: lost, targetRef: {uid: web}}]}
+- {metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{nodeName: here}]}
+- {metadata: {labels: {kubernetes.io/service-name: db}}, endpoints: [{nodeName: lost, targetRef: {uid: db}}, {nodeName: here, conditions: {ready: false}}]}
+- {metadata: {labels: {kubernetes.io/service-name: two}}, endpoints: [{nodeName: lost, targetRef: {uid: two}}, {nodeName: gone}]}
+`), &all); err != nil {
+		t.Fatal(err)
+	}
+	last := LastEndpoints(all, func(node string) bool { return node != "here" })
+	for uid, want := range map[types.UID]bool{"web": false, "db": true, "two": true} {
+		if last[uid] != want {
+			t.Errorf("%s stays: %v", uid, last[uid])
+		}
+	}
+}
+
+func TestMarksLeaveOtherTaintsAlone(t *testing.T) {
+	for _, theirs := range [][]corev1.Taint{{{Key: "db"}}, {{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown"}}} {
+		began := time.Unix(1e9, 0)
+		taints := Mark(Mark(theirs, config.FailoverTraffic, false, began), config.FailoverFence, true, began.Add(time.Minute))
+		outOfService := slices.DeleteFunc(slices.Clone(taints), func(t corev1.Taint) bool { return t.Key != corev1.TaintNodeOutOfService })
+		if StageOf(taints) != config.FailoverFence || !MarkedAt(taints).Equal(began) || len(outOfService) != 1 {
+			t.Errorf("given up: %v", taints)
+		}
+		if back := Mark(taints, config.FailoverOff, false, began); !slices.Equal(back, theirs) {
+			t.Errorf("back: %v", back)
+		}
+	}
+}
+
+func TestEveryNodeIsAWitnessForFewOthers(t *testing.T) {
+	var nodes []Witness
+	for i := range 1000 {
+		nodes = append(nodes, Witness{fmt.Sprint("n", i), fmt.Sprint(i)})
+	}
+	ring, serves := NewRing(nodes), map[string]int{}
+	for _, n := range ring {
+		p := ring.Terms(n.Node, []Witness{{Address: "m"}})
+		p.Seconds = 11
+		if _, ok := ParsePromise(p.String()); !ok || slices.Contains(p.Peers.Witnesses, n) {
+			t.Fatalf("%s gets %v", n.Node, p)
+		}
+		for _, w := range p.Peers.Witnesses {
+			if serves[w.Node]++; serves[w.Node] > maxPeers {
+				t.Fatalf("%s serves too many", w.Node)
+			}
+		}
+	}
+}
+
+// Whatever an annotation says, it proves nothing without witnesses.
+func FuzzParsePromise(f *testing.F) {
+	const one = `{"need":1,"witnesses":[{"address":"a"}]}`
+	for _, seed := range []string{
+		"", "null", `{"seconds":11}`, `{"seconds":11,"masters":` + one + `,"peers":` + one + `}`, `{"masters":` + one + `,"peers":` + one + `}`,
+		`{"seconds":9000000000,"masters":` + one + `,"peers":` + one + `}`, `{"seconds":11,"masters":{"need":1},"peers":{"need":1}}`,
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if p, ok := ParsePromise(text); ok && p.Kept(nil) {
+			t.Errorf("%s is kept", p)
+		}
+	})
+}

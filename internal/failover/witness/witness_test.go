@@ -1,0 +1,139 @@
+package witness
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/failover"
+)
+
+type authority struct {
+	tb   testing.TB
+	cert *x509.Certificate
+	key  *ecdsa.PrivateKey
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newAuthority(tb testing.TB) authority {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "ca"}, NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	return authority{tb, must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)))), key}
+}
+
+func (a authority) issue(usage x509.ExtKeyUsage, name string, groups ...string) *Trust {
+	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: groups}, NotAfter: a.cert.NotAfter, ExtKeyUsage: []x509.ExtKeyUsage{usage}}
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, leaf, a.cert, key.Public(), a.key))}),
+		pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: must(x509.MarshalECPrivateKey(key))})...)
+	file := filepath.Join(a.tb.TempDir(), "pair.pem")
+	must(0, os.WriteFile(file, text, 0o600))
+	return &Trust{file, file, func() []*x509.Certificate { return []*x509.Certificate{a.cert} }}
+}
+
+func (a authority) node(name string) *Trust {
+	return a.issue(x509.ExtKeyUsageClientAuth, "system:node:"+name, "system:nodes")
+}
+
+func (a authority) master() *Trust { return a.issue(x509.ExtKeyUsageServerAuth, "kube-apiserver") }
+
+func (a authority) serve(t *Trust, node string) failover.Witness {
+	ln, ended := must(net.Listen("tcp", "127.0.0.1:0")), make(chan error)
+	go func() { ended <- Serve(a.tb.Context(), ln, t, nil) }()
+	a.tb.Cleanup(func() { must(0, <-ended) })
+	return failover.Witness{Node: node, Address: ln.Addr().String()}
+}
+
+func (a authority) client(t *Trust) *Client {
+	c := &Client{Trust: t}
+	a.tb.Cleanup(c.Close)
+	return c
+}
+
+func TestOnlyTheRightMachinesAreBelieved(t *testing.T) {
+	ca := newAuthority(t)
+	foreign := newAuthority(t).node("n1")
+	foreign.authorities = ca.master().authorities
+	master, peer := ca.serve(ca.master(), ""), ca.serve(ca.node("n2"), "n2")
+	for _, tc := range []struct {
+		name string
+		from *Trust
+		to   failover.Witness
+		ok   bool
+	}{
+		{"to a master", ca.node("n1"), master, true},
+		{"to a peer", ca.node("n1"), peer, true},
+		{"another node has the peer's address", ca.node("n1"), failover.Witness{Node: "n3", Address: peer.Address}, false},
+		{"a node has the master's address", ca.node("n1"), failover.Witness{Address: peer.Address}, false},
+		{"a user has a master's name", ca.node("n1"), ca.serve(ca.issue(x509.ExtKeyUsageClientAuth, "kube-apiserver"), ""), false},
+		{"the peer is of another cluster", ca.node("n2"), ca.serve(foreign, "n1"), false},
+		{"the node is of another cluster", foreign, master, false},
+		{"a user has a node's name", ca.issue(x509.ExtKeyUsageClientAuth, "system:node:n1"), master, false},
+		{"a master is no node", ca.master(), peer, false},
+	} {
+		if err := ca.client(tc.from).Vouch(t.Context(), tc.to); (err == nil) != tc.ok {
+			t.Errorf("%s: %v", tc.name, err)
+		}
+	}
+}
+
+func TestAHeartbeatEndsTheQuiet(t *testing.T) {
+	ca := newAuthority(t)
+	peer, master := ca.serve(ca.node("n2"), "n2"), ca.client(ca.master())
+	quiet := func(node string) (d time.Duration) {
+		must(0, master.ask(t.Context(), peer, http.MethodGet, "/quiet/"+node, &d))
+		return d
+	}
+	quiet("n1") // it has started
+	began := time.Now()
+	must(0, ca.client(ca.node("n1")).Vouch(t.Context(), peer))
+	if d := quiet("n1"); d > time.Since(began) || quiet("n3") <= d {
+		t.Errorf("quiet for %v", d)
+	}
+	one := failover.Quorum{Need: 1, Witnesses: []failover.Witness{peer}}
+	gone := failover.Quorum{Need: 1, Witnesses: []failover.Witness{{Node: "n3", Address: peer.Address}}}
+	if master.Kept(t.Context(), "n1", failover.Promise{Seconds: 3600, Masters: one, Peers: one}) || master.Kept(t.Context(), "n1", failover.Promise{Seconds: 1, Masters: gone, Peers: gone}) {
+		t.Error("a recent heartbeat, or no answer, is a proof")
+	}
+}
+
+// BenchmarkHeartbeats reports the share of a core that a master and all nodes together spend on a heartbeat a second.
+func BenchmarkHeartbeats(b *testing.B) {
+	for _, nodes := range []int{100, 1000} {
+		b.Run(fmt.Sprint(nodes, " nodes"), func(b *testing.B) {
+			ca := newAuthority(b)
+			master, clients := ca.serve(ca.master(), ""), []*Client{}
+			for i := range nodes {
+				clients = append(clients, ca.client(ca.node(fmt.Sprint(i))))
+				must(0, clients[i].Vouch(b.Context(), master))
+			}
+			var before, after syscall.Rusage
+			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
+			for b.Loop() {
+				for _, c := range clients {
+					must(0, c.Vouch(b.Context(), master))
+				}
+			}
+			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+			cpu := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
+			b.ReportMetric(100*float64(cpu)/float64(b.N)/float64(time.Second), "%core")
+		})
+	}
+}

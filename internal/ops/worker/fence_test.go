@@ -1,0 +1,33 @@
+package worker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/failover/fencer"
+)
+
+func TestTheFencerFollowsTheSettings(t *testing.T) {
+	w := newWhole(t)
+	w.ok(w.join())
+	w.cfg.Ticket = nil
+	gate, promised := filepath.Join(w.cfg.Layout.Under("/etc/systemd/system"), fencer.DropIn), filepath.Join(w.cfg.Layout.State(), layout.FencePromisedName)
+	for _, on := range []bool{true, false} {
+		if ondisk.Exists(gate) == on {
+			t.Fatalf("before fence is %v, the kubelet's gate exists: %v", on, on)
+		}
+		w.ok(os.WriteFile(promised, nil, 0o600))
+		w.settings.Fence = on
+		if w.publish(); !w.rejoins() {
+			t.Errorf("the timer does not apply fence: %v", on)
+		}
+		w.ok(w.join())
+		if w.active[fencer.Unit].IsZero() == on || strings.Contains(string(w.units[fencer.Unit]), " fence --node ") != on || ondisk.Exists(gate) != on || ondisk.Exists(promised) != on {
+			t.Fatalf("fence is %v: calls %v", on, w.calls)
+		}
+	}
+}

@@ -1,0 +1,410 @@
+//go:build lab
+
+package whole
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/testwait"
+)
+
+// webAndDB is a shop. It has a web server and a client on every node, and a database whose volume is a directory that all hosts share.
+const webAndDB = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 3
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      topologySpreadConstraints:
+      - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {matchLabels: {app: web}}}
+      containers: [{name: web, image: ` + images.PodworkName + `, args: [serve, ":8080"]}]
+---
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: client}
+spec:
+  selector: {matchLabels: {app: client}}
+  template:
+    metadata: {labels: {app: client}}
+    spec: {containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: shared}
+spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], storageClassName: shared, hostPath: {path: /shared}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers: [{name: db, image: ` + images.PodworkName + `, args: [work, /data/writes, 0s], volumeMounts: [{name: data, mountPath: /data}]}]
+  volumeClaimTemplates:
+  - {metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], storageClassName: shared, resources: {requests: {storage: 1Gi}}}}
+`
+
+// outage is a cluster of three masters that runs the shop.
+type outage struct {
+	site
+	dir    string // the shared one
+	fences bool
+}
+
+func newOutage(t *testing.T, fields string) outage {
+	o := outage{dir: t.TempDir(), fences: strings.Contains(fields, "fence")}
+	o.site = prepared(t, Options{Config: fields, Lab: hosts.Config{Binds: []hosts.Bind{{Source: o.dir, Target: "/shared", Writable: true}}}})
+	if o.fences {
+		o.ok(o.Each(o.Names(), func(h *hosts.Host) error { return node.Watchdog(t.Context(), h) }))
+	}
+	o.ok(o.Start(t.Context()))
+	o.apply(webAndDB)
+	return o
+}
+
+// step runs f on the healthy shop. lost has the database, and other does not. Afterwards all is repaired, and the
+// shared file judged.
+func (o outage) step(name string, f func(o outage, lost, other string)) {
+	o.t.Run(name, func(t *testing.T) {
+		o.t = t
+		defer o.repair(time.Now())
+		lost := o.settle()
+		f(o, lost, o.Masters[(slices.Index(o.Masters, lost)+1)%3])
+	})
+}
+
+func (o outage) repair(since time.Time) {
+	ctx := o.t.Context()
+	o.writers()
+	err := o.Heal(ctx)
+	for _, h := range o.Hosts() {
+		if status, _ := h.Status(ctx); status.State != hosts.On {
+			err = errors.Join(err, h.PowerOn(ctx))
+		}
+		_, _ = h.Exec(ctx, "systemctl", "kill", "-s", "CONT", "kubelet", "containerd", "hactl-fence") // some do not run
+		out, _ := h.Exec(ctx, "sh", "-c", fmt.Sprintf(`journalctl -q -o short-precise --since @%d -u hactl-fence -u hactl-agent |
+			grep -E 'fence|node/|failover|witness|watchdog device' | tail -n 25`, since.Unix()))
+		o.t.Logf("%s:\n%s", h.Name(), out)
+	}
+	o.ok(err)
+}
+
+// within waits for f. The time is no assertion of speed, but keeps one failed step from taking that of the others.
+func (o outage) within(what string, f func() error) {
+	o.t.Helper()
+	testwait.For(o.t, what, 100*time.Second, f)
+}
+
+func (o outage) api(master string) *apiclient.Client {
+	cfg, err := o.REST(o.t.Context(), master)
+	o.ok(err)
+	client, err := rest.HTTPClientFor(cfg)
+	o.ok(err)
+	o.t.Cleanup(client.CloseIdleConnections)
+	return apiclient.Over(client, cfg.Host)
+}
+
+// ready returns the nodes of an application's ready pods.
+func (o outage) ready(api *apiclient.Client, app string) (nodes []string) {
+	pods, _ := apiclient.List[corev1.Pod](o.t.Context(), api, apiclient.Pods.In("default"), map[string][]string{"labelSelector": {"app=" + app}})
+	for _, p := range pods {
+		if p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+		}) {
+			nodes = append(nodes, p.Spec.NodeName)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// settle waits until all nodes are back and have one web server each, and returns that of the database.
+func (o outage) settle() (db string) {
+	ctx, api := o.t.Context(), o.api("m1")
+	o.within("all nodes to be back", func() error {
+		nodes, err := apiclient.List[corev1.Node](ctx, api, apiclient.Nodes, nil)
+		for _, n := range nodes {
+			if p, _ := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation]); len(n.Spec.Taints) > 0 || o.fences && len(p.Peers.Witnesses) != 2 {
+				return fmt.Errorf("%s has %v and %v", n.Name, n.Spec.Taints, n.Annotations)
+			}
+			if _, failed := o.Exec(ctx, n.Name, "sh", "-c", "systemctl is-active kubelet && pgrep -xf 'sleep 5353'"); failed != nil {
+				return failed
+			}
+		}
+		return err
+	})
+	o.within("the shop", func() error {
+		web, dbs := o.ready(api, "web"), o.ready(api, "db")
+		if len(web) == 3 && !slices.Equal(web, o.Masters) { // nothing moves a pod back to a node that has returned
+			crowded := web[1]
+			o.kubectl("delete", "pod", "-l", "app=web", "--field-selector=spec.nodeName="+crowded)
+		}
+		if !slices.Equal(web, o.Masters) || len(dbs) != 1 || !o.writes() {
+			return fmt.Errorf("web is ready on %v, and db on %v", web, dbs)
+		}
+		db = dbs[0]
+		return nil
+	})
+	if o.fences {
+		uid := o.kubectl("get", "pod", "-l", "app=web", "--field-selector=spec.nodeName="+db, "-o", "jsonpath={.items[0].metadata.uid}")
+		o.within("the fencer to know the web server", func() error {
+			_, err := o.Exec(ctx, db, "grep", uid, "/run/hactl-fence/state.json")
+			return err
+		})
+	}
+	return db
+}
+
+// writers returns how many processes have written the shared file. None may write after its successor has begun.
+func (o outage) writers() int {
+	text, _ := os.ReadFile(filepath.Join(o.dir, "writes")) // none has begun yet
+	var order []string
+	for line := range strings.Lines(string(text)) {
+		if began, _, whole := strings.Cut(line, " "); whole && (len(order) == 0 || order[len(order)-1] != began) {
+			if slices.Contains(order, began) {
+				o.t.Errorf("two copies of the database have written at once: %s", line)
+				break
+			}
+			order = append(order, began)
+		}
+	}
+	return len(order)
+}
+
+// writes reports whether the shared file has grown just now.
+func (o outage) writes() bool {
+	fi, err := os.Stat(filepath.Join(o.dir, "writes"))
+	return err == nil && time.Since(fi.ModTime()) < time.Second
+}
+
+func (o outage) host(name string) *hosts.Host {
+	h, err := o.Named(name)
+	o.ok(err)
+	return h
+}
+
+// programs returns what changes when a host reboots, or one of these pods' programs restarts there.
+func (o outage) programs(pattern string, names ...string) (all []string) {
+	for _, name := range names {
+		status, err := o.host(name).Status(o.t.Context())
+		o.ok(err)
+		all = append(all, fmt.Sprintf("%s, boot %d: %s", name, status.Boots, o.sh(name, "pgrep -f '"+pattern+"' || true")))
+	}
+	return all
+}
+
+// The patterns for programs.
+const (
+	allPods  = `^/podwork (serve|work)|^sleep 5353`
+	harmless = `^/podwork serve|^sleep 5353`
+)
+
+// goOn returns a function that fails the test if the programs are no longer the same.
+func (o outage) goOn(pattern string, names ...string) func() {
+	before := o.programs(pattern, names...)
+	return func() {
+		o.t.Helper()
+		if after := o.programs(pattern, names...); !slices.Equal(before, after) {
+			o.t.Errorf("pods have stopped: first %q, then %q", before, after)
+		}
+	}
+}
+
+// visit sends requests from a pod on the node, by the Service's address and by its name. The function that it returns
+// ends that, and logs when the last failed one of each kind was sent.
+func (o outage) visit(from string) func(since time.Time) {
+	pid, err := strconv.Atoi(o.sh(from, "pgrep -nxf 'sleep 5353'"))
+	o.ok(err)
+	dial, err := o.host(from).Dialer(o.t.Context(), pid)
+	o.ok(err)
+	address := o.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
+	dns := o.kubectl("get", "-n", "kube-system", "service", "kube-dns", "-o", "jsonpath={.spec.clusterIP}")
+	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	get := func(context.Context) error {
+		resp, err := client.Get("http://" + address)
+		if err == nil {
+			_, err = io.Copy(io.Discard, resp.Body)
+			_ = resp.Body.Close()
+		}
+		return err
+	}
+	lookUp := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err := (&net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return dial(ctx, network, dns+":53")
+		}}).LookupIP(ctx, "ip4", "web.default.svc.cluster.local.")
+		return err
+	}
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	failed, sent := map[string][]time.Time{}, 0
+	ctx, stop := context.WithCancel(o.t.Context())
+	all.Go(func() {
+		for ; sleep.For(ctx, 100*time.Millisecond); sent++ {
+			for kind, try := range map[string]func(context.Context) error{"requests to the Service's address": get, "lookups of its name": lookUp} {
+				all.Go(func() {
+					if at := time.Now(); try(o.t.Context()) != nil {
+						mu.Lock()
+						defer mu.Unlock()
+						failed[kind] = append(failed[kind], at)
+					}
+				})
+			}
+		}
+	})
+	return func(since time.Time) {
+		stop()
+		all.Wait()
+		o.t.Logf("RESULT %d requests and lookups each; %d kinds had failures", sent, len(failed))
+		for kind, times := range failed {
+			last := slices.MaxFunc(times, time.Time.Compare)
+			o.t.Logf("RESULT %d %s failed, the last after %.1f s", len(times), kind, last.Sub(since).Seconds())
+			if last.Sub(since) > 15*time.Second {
+				o.t.Errorf("%s failed as if only Kubernetes acted", kind)
+			}
+		}
+	}
+}
+
+// moves waits until the web server and the database of a lost node run elsewhere.
+func (o outage) moves(api *apiclient.Client, lost string, since time.Time, writers int) {
+	var web, db time.Duration
+	o.within("the pods to run elsewhere", func() error {
+		if nodes := o.ready(api, "web"); web == 0 && len(nodes) == 3 && !slices.Contains(nodes, lost) {
+			web = time.Since(since)
+		}
+		if db == 0 && o.writers() > writers {
+			db = time.Since(since)
+		}
+		if web == 0 || db == 0 {
+			return fmt.Errorf("web after %v, db after %v", web, db)
+		}
+		return nil
+	})
+	o.t.Logf("RESULT the Deployment has its replicas after %.1f s, and the StatefulSet's pod runs after %.1f s", web.Seconds(), db.Seconds())
+}
+
+// lasts lets a fault go on.
+func (o outage) lasts(d time.Duration) { sleep.For(o.t.Context(), d) }
+
+func (o outage) shortBreak(lost, other string) {
+	ctx, api := o.t.Context(), o.api(other)
+	defer o.goOn(allPods, o.Masters...)()
+	o.ok(o.Isolate(ctx, lost, false))
+	o.lasts(5 * time.Second)
+	during := o.ready(api, "web")
+	o.ok(o.Heal(ctx))
+	healed := time.Now()
+	if slices.Contains(during, lost) {
+		o.t.Errorf("web was still ready on %v", during)
+	}
+	o.within("the web server to be back", func() error {
+		if nodes := o.ready(api, "web"); !slices.Equal(nodes, o.Masters) {
+			return fmt.Errorf("it is ready on %v", nodes)
+		}
+		return nil
+	})
+	o.t.Logf("RESULT it is back in its Service after %.1f s", time.Since(healed).Seconds())
+	o.sh(lost, "systemctl restart kubelet hactl-lb; systemctl try-restart hactl-fence")
+	o.lasts(8 * time.Second)
+}
+
+func TestPodsLeaveALostNode(t *testing.T) {
+	o, ctx := newOutage(t, "nodeFailover: fence\n"), t.Context()
+	o.step("a break of 5 s, and restarts", outage.shortBreak)
+	o.step("a power cut", func(o outage, lost, other string) {
+		api, writers, end := o.api(other), o.writers(), o.visit(other)
+		o.t.Logf("%s loses its power:\n%s", lost, o.hactl(other, "singleton", "ls"))
+		cut := time.Now()
+		o.ok(o.host(lost).PowerOff(ctx))
+		defer end(cut)
+		o.moves(api, lost, cut, writers)
+	})
+	o.step("a partition, with a frozen kubelet and runtime", func(o outage, lost, other string) {
+		defer o.goOn(harmless, lost)()
+		api, writers := o.api(other), o.writers()
+		o.sh(lost, "systemctl kill -s STOP --kill-who=main kubelet containerd")
+		o.ok(o.Isolate(ctx, lost, false))
+		o.moves(api, lost, time.Now(), writers)
+		o.sh(lost, "systemctl kill -s CONT containerd")
+		o.lasts(3 * time.Second)
+	})
+	o.step("no control plane", func(o outage, _, _ string) {
+		defer o.goOn(allPods, o.Masters...)()
+		all := func(args ...string) {
+			o.ok(o.Each(o.Masters, func(h *hosts.Host) error { _, err := h.Exec(ctx, args...); return err }))
+		}
+		// The agents end first, since they are witnesses. Without etcd, an API server takes a minute to stop.
+		all("sh", "-c", "systemctl stop hactl-agent; systemctl stop --no-block hactl.target")
+		o.lasts(15 * time.Second)
+		all("sh", "-c", "systemctl kill -s KILL kube-apiserver; systemctl stop hactl.target; systemctl start hactl.target")
+	})
+	o.step("a partition, with a frozen fencer", func(o outage, lost, other string) {
+		api, writers := o.api(other), o.writers()
+		o.sh(lost, "systemctl kill -s STOP hactl-fence")
+		o.ok(o.Isolate(ctx, lost, false))
+		o.moves(api, lost, time.Now(), writers)
+		o.lasts(3 * time.Second)
+	})
+	o.step("a dead switch", func(o outage, lost, _ string) {
+		defer o.goOn(harmless, o.Masters...)()
+		o.ok(o.Partition(ctx, o.Masters[:1], o.Masters[1:2], o.Masters[2:]))
+		o.within("the database to stop", func() error {
+			if o.writes() {
+				return errors.New("it writes")
+			}
+			return nil
+		})
+	})
+	o.step("all is back by itself", func(outage, string, string) {})
+}
+
+func TestALostNodeLeavesItsServices(t *testing.T) {
+	o, ctx := newOutage(t, "nodeFailover: traffic\n"), t.Context()
+	o.step("a break of 5 s, and restarts", outage.shortBreak)
+	o.step("a power cut", func(o outage, lost, other string) {
+		api, end := o.api(other), o.visit(other)
+		o.t.Logf("%s loses its power:\n%s", lost, o.hactl(other, "singleton", "ls"))
+		cut := time.Now()
+		o.ok(o.host(lost).PowerOff(ctx))
+		o.lasts(20 * time.Second)
+		end(cut)
+		var n corev1.Node
+		o.ok(api.Get(ctx, apiclient.Nodes, lost, &n))
+		if pods := o.kubectl("get", "pods"); failover.StageOf(n.Spec.Taints) != config.FailoverTraffic || strings.Contains(pods, "Terminating") {
+			o.t.Errorf("%s has %v:\n%s", lost, n.Spec.Taints, pods)
+		}
+	})
+	o.step("the machine rejoins", func(outage, string, string) {})
+}
