@@ -65,6 +65,9 @@ func (a *Agent) node() report.Node {
 	if a.isSpare {
 		n.Spare = a.standby.Report
 	}
+	if a.failover != nil {
+		n.Failover = a.failover.Report
+	}
 	return n
 }
 

@@ -94,6 +94,7 @@ func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict)
 		}
 	}
 	l.held.Set(float64(held))
+	l.heldNodes.Store(int64(held))
 	if held > 0 && !l.holding {
 		l.Record(event.Event{
 			Source: "agent", Unit: "nodes", Action: "hold", Reason: "more than a third of the nodes are silent",

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -47,8 +48,9 @@ type Controller struct {
 	kept      func(ctx context.Context, node string, p failover.Promise) bool
 	now       func() time.Time
 
-	held  prometheus.Gauge
-	moves *prometheus.CounterVec
+	heldNodes atomic.Int64
+	held      prometheus.Gauge
+	moves     *prometheus.CounterVec
 
 	mu       sync.Mutex
 	nodes    map[string]node
@@ -61,6 +63,7 @@ type node struct {
 	address string // its IP address
 	marked  bool
 	fencer  bool // it runs one
+	facts
 }
 
 // New returns a Controller, and registers its metrics.
@@ -82,6 +85,7 @@ func New(cfg Config, registry prometheus.Registerer) (*Controller, error) {
 func (c *Controller) register(registry prometheus.Registerer) {
 	c.held = prometheus.NewGauge(prometheus.GaugeOpts{Name: "hactl_nodes_held", Help: "Silent nodes that are left alone, because more than a third are."})
 	c.moves = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "hactl_node_failovers_total", Help: "Nodes that this master has brought to a stage, or back."}, []string{"stage"})
+	registry.MustRegister(c.gauges()...)
 	registry.MustRegister(c.held, c.moves,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_silent", Help: "Nodes that this master no longer hears."}, func() float64 {
 			h, _ := c.prober.Hearing()
@@ -157,7 +161,7 @@ func (c *Controller) changed(kind string, object json.RawMessage) (name string) 
 		return n.Name
 	}
 	_, fencer := n.Annotations[failover.NonceAnnotation]
-	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer}
+	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, factsOf(&n)}
 	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer {
 		c.ring = nil
 	}

@@ -26,7 +26,8 @@ type Node struct {
 	Member      func() *status.OwnEtcd
 	SyncTime    func() time.Duration
 	FullIn      func() time.Duration
-	Spare       func() *status.Spare // nil: this machine is none
+	Spare       func() *status.Spare    // nil: this machine is none
+	Failover    func() *status.Failover // nil: it takes no part in nodeFailover
 	Cache       func() *status.Cache
 	Rendezvous  func() *status.Rendezvous
 	Blocked     func() []status.Blocked
@@ -47,6 +48,9 @@ func (n Node) Gather(ctx context.Context) (*status.Node, error) {
 	}
 	node := collect.Gather(ctx, sources)
 	node.Cache, node.Rendezvous, node.Blocked = n.Cache(), n.Rendezvous(), n.Blocked()
+	if n.Failover != nil {
+		node.Failover = n.Failover()
+	}
 	return node, nil
 }
 

@@ -1,0 +1,66 @@
+package nodefailover
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// facts is what the status says of a Node.
+type facts struct {
+	mark    status.SilentNode // it only counts if the node is marked
+	noFence string            // why it cannot fence itself; empty: it can
+}
+
+func factsOf(n *corev1.Node) facts {
+	f := facts{mark: status.SilentNode{Name: n.Name, Stage: failover.StageOf(n.Spec.Taints).String(), Since: failover.MarkedAt(n.Spec.Taints).UTC()}}
+	if _, promised := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation]); !promised {
+		why := cmp.Or(n.Annotations[failover.ProblemAnnotation], "its fencer has promised nothing")
+		f.noFence = why[:min(len(why), 300)] // the node has written it
+	}
+	return f
+}
+
+// Report returns this master's view for the status; nil if it knows no nodes.
+func (c *Controller) Report() *status.Failover {
+	if f := c.report(); f.Nodes > 0 {
+		return &f
+	}
+	return nil
+}
+
+func (c *Controller) report() status.Failover {
+	f := status.Failover{Level: c.Cluster.Failover().String(), Held: int(c.heldNodes.Load())}
+	_, f.Unwatched = c.prober.Hearing()
+	needsFence := c.Cluster.Failover() == config.FailoverFence && len(c.Cluster.FenceHook) == 0
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f.Nodes, f.Limit = len(c.nodes), failover.Limit(len(c.nodes))
+	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
+		n := c.nodes[name]
+		if n.marked {
+			f.Silent = append(f.Silent, n.mark)
+		}
+		if needsFence && n.noFence != "" && f.Limit > 0 { // the only node's pods have nowhere to go
+			f.Unfenced = append(f.Unfenced, status.UnfencedNode{Name: name, Why: n.noFence})
+		}
+	}
+	return f
+}
+
+// gauges has the counts of the report that alerts need.
+func (c *Controller) gauges() []prometheus.Collector {
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_marked", Help: "Nodes that have the taint " + failover.Taint + "."},
+			func() float64 { return float64(len(c.report().Silent)) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_unfenced", Help: "Nodes that neither they nor a hook can fence, although nodeFailover is fence."},
+			func() float64 { return float64(len(c.report().Unfenced)) }),
+	}
+}

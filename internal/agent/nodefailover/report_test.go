@@ -1,0 +1,39 @@
+package nodefailover
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/failover/probe"
+)
+
+func TestTheReportNamesMarkedAndUnfencedNodes(t *testing.T) {
+	c := newCluster(t, "fence")
+	c.prober, c.nodes = &probe.Prober{}, map[string]node{}
+	add := func(name, annotation, value, taints string) {
+		c.changed("ADDED", fmt.Appendf(nil, `{"metadata": {"name": %q, "annotations": {%q: %q}}, "spec": {"taints": [%s]}}`, name, annotation, value, taints))
+	}
+	expect := func(want string) {
+		t.Helper()
+		f := c.Report()
+		if f != nil {
+			f.Unwatched = 0
+		}
+		if got, err := json.Marshal(f); err != nil || string(got) != want {
+			t.Errorf("got  %s (%v)\nwant %s", got, err, want)
+		}
+	}
+	expect("null")
+	add("a", failover.ProblemAnnotation, "no device", "")
+	expect(`{"level":"fence","nodes":1,"limit":0}`)
+
+	add("b", failover.PromiseAnnotation, promise, `{"key": "hactl/silent", "value": "evict", "timeAdded": "2026-01-01T00:00:00Z"}`)
+	add("c", failover.PromiseAnnotation, "damaged", "")
+	c.pass(t.Context(), map[string]failover.Verdict{"a": {Silent: true, Held: true}, "b": {Silent: true, Held: true}})
+	const start = `{"level":"fence","nodes":3,"limit":1,"silent":[{"name":"b","stage":"evict","since":"2026-01-01T00:00:00Z"}],"held":2`
+	expect(start + `,"unfenced":[{"name":"a","why":"no device"},{"name":"c","why":"its fencer has promised nothing"}]}`)
+	c.Cluster.FenceHook = []string{"/bin/off"}
+	expect(start + "}")
+}
