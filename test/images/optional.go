@@ -19,7 +19,7 @@ func optional() map[string]Image {
 		// Without the helpers for FRR.
 		"quay.io/metallb/speaker": {Programs: program("/speaker"), Entrypoint: []string{"/speaker"}},
 		// conda-forge's, some patch releases older.
-		"docker.io/library/traefik": {Programs: map[string]Source{"/usr/local/bin/traefik": traefik}, Entrypoint: []string{"traefik"}},
+		"docker.io/library/traefik": {Programs: map[string]Source{"/usr/local/bin/traefik": traefik}, Entrypoint: []string{"traefik"}, Debian: Loader()},
 	}
 }
 

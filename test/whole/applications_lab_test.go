@@ -90,8 +90,7 @@ func TestApplications(t *testing.T) {
 		Config: "addons: {metrics: {enabled: false}, " + storageAndIngress + "}\n",
 		Images: slices.DeleteFunc(lab, func(i images.Image) bool { return !strings.Contains(i.Name, "metallb") }),
 	})
-	s.hactl("m1", "addon", "enable", "ingress") // waits until it is ready
-	s.apply(shop)
+	s.until("the Gateway API", func() error { return s.Apply(t.Context(), shop) })
 	for _, step := range []struct {
 		name string
 		do   func(applications)
@@ -160,12 +159,21 @@ func (a applications) balance(settings, addresses string) {
 	a.ok(a.host("m1").WriteFile(a.t.Context(), ConfigFile, []byte(text+"\n"), 0o644))
 	a.hactl("m1", "bootstrap")
 	a.says(addresses, "get", "ingress", "shop", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
-	a.hactl("m1", "addon", "enable", "loadBalancer")
-	a.kubectl("-n", "traefik", "rollout", "status", "--timeout=5m", "deployment/traefik")
+	a.ready("loadBalancer")
+	a.ready("ingress")
+}
+
+// ready enables an add-on, which waits until it is ready. The ingress then also gets its second pod.
+func (a applications) ready(name string) {
+	a.t.Helper()
+	a.hactl("m1", "addon", "enable", name, "--timeout", Patience.String())
+	if name == "ingress" {
+		a.kubectl("-n", "traefik", "rollout", "status", "--timeout", Patience.String(), "deployment/traefik")
+	}
 }
 
 func (a applications) volumes() {
-	a.kubectl("rollout", "status", "--timeout=3m", "statefulset/shop")
+	a.kubectl("rollout", "status", "--timeout", Patience.String(), "statefulset/shop")
 	if paths := a.kubectl("get", "persistentvolumes", "-o", "jsonpath={.items[*].spec.local.path}"); strings.Count(paths, "/srv/volumes/pvc-") != 2 {
 		a.t.Errorf("the local volumes are %q", paths)
 	}
@@ -215,8 +223,7 @@ func (a applications) disabling() {
 	}
 	a.kubectl("get", "ingress/shop", "httproute/shop")
 	a.kubectl("exec", "shop-0", "--", "cat", "/data/index.html")
-	a.hactl("m1", "addon", "enable", "ingress")
-	a.kubectl("-n", "traefik", "rollout", "status", "--timeout=5m", "deployment/traefik")
+	a.ready("ingress")
 	a.opens(address4, address6)
 }
 
