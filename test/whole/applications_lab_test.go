@@ -206,6 +206,7 @@ func (a applications) bgp() {
 const address4, address6 = "10.245.1.50", "fd00:245:1::50"
 
 func (a applications) layer2() {
+	a.kubectl("label", "nodes", "--all", "node.kubernetes.io/exclude-from-external-load-balancers=") // as masters get it with the first worker
 	a.balance(fmt.Sprintf("addresses: [%s-10.245.1.60, %q]", address4, address6), address4+" "+address6)
 	a.opens(address4, address6)
 	a.until("the webhook to refuse a pool that overlaps", func() error {

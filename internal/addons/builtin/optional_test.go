@@ -109,7 +109,8 @@ func TestTraefiksRightsAndFlagsAreUpstreams(t *testing.T) {
 		return slices.Compact(slices.Sorted(slices.Values(list)))
 	}
 	theirs := slices.Concat(readManifests(t, filepath.Join(dir, traefikFiles, "kubernetes-crd-rbac.yml")), readManifests(t, filepath.Join(dir, traefikFiles, "kubernetes-gateway-rbac.yml")))
-	want := slices.DeleteFunc(all(theirs), func(right string) bool { return right == "right get pods" }) // only for OpenTelemetry
+	// Pods are only read for OpenTelemetry, and Kubernetes no longer has the group extensions.
+	want := slices.DeleteFunc(all(theirs), func(right string) bool { return right == "right get pods" || strings.HasSuffix(right, ".extensions") })
 	if got := all(ours); !slices.Equal(got, want) {
 		t.Errorf("\n got %q\nwant %q", got, want)
 	}
@@ -127,17 +128,18 @@ func TestTraefiksRightsAndFlagsAreUpstreams(t *testing.T) {
 
 func TestSettingsOfStorageLoadBalancerAndIngress(t *testing.T) {
 	const pool = "loadBalancer: {addresses: [10.0.0.50, 10.0.1.0/30]"
+	const onMasters = `"effect":"NoSchedule","key":"node-role.kubernetes.io/control-plane"`
 	for _, c := range []struct {
 		addon, settings string
 		has, hasNot     []string
 	}{
 		{config.AddonStorage, "", []string{`/opt/local-path-provisioner`, `"defaultVolumeType":"local"`, `is-default-class":"true"`}, nil},
 		{config.AddonStorage, "storage: {path: /srv/volumes/}", []string{`[\"/srv/volumes\"]`}, []string{"/opt/"}},
-		{config.AddonLoadBalancer, pool + "}", []string{`["10.0.0.50-10.0.0.50","10.0.1.0-10.0.1.3"]`, `"kind":"L2Advertisement"`}, []string{"7946", `"kind":"BGP`}},
+		{config.AddonLoadBalancer, pool + "}", []string{`["10.0.0.50-10.0.0.50","10.0.1.0-10.0.1.3"]`, `"avoidBuggyIPs":true`, `"kind":"L2Advertisement"`}, []string{"7946", `"kind":"BGP`}},
 		{config.AddonLoadBalancer, pool + ", bgp: {asn: 4200000000, peers: [{address: 10.0.0.254, asn: 64513}]}}",
 			[]string{`"myASN":4200000000,"peerASN":64513,"peerAddress":"10.0.0.254"`, `"kind":"BGPAdvertisement"`}, []string{`"kind":"L2Advertisement"`}},
-		{config.AddonIngress, "", []string{`"kind":"DaemonSet"`, `"hostPort":443`, `"kind":"Gateway"`}, []string{"LoadBalancer", "control-plane"}},
-		{config.AddonIngress, pool + "}", []string{`"replicas":2`, `"type":"LoadBalancer"`}, []string{"hostPort", "control-plane"}},
+		{config.AddonIngress, "", []string{`"kind":"DaemonSet"`, `"hostPort":443`, `"kind":"Gateway"`, onMasters}, []string{"LoadBalancer"}},
+		{config.AddonIngress, pool + "}", []string{`"replicas":2`, `"type":"LoadBalancer"`, onMasters}, []string{"hostPort"}},
 		{config.AddonIngress, "ingress: {withoutGatewayAPI: true}", []string{"IngressClass"}, []string{"gateway"}},
 	} {
 		objects := rendered(t, c.addon, cluster(t, "addons: {"+c.settings+"}"))

@@ -85,19 +85,25 @@ func upstreams(kubernetes string) []upstream {
 			"+priority system-cluster-critical": "without it, no pod with a new claim starts",
 		},
 	}, {
-		config.AddonLoadBalancer, "Deployment/controller", "go.universe.tf/metallb", metallbManifest, metallb("system-cluster-critical"),
+		config.AddonLoadBalancer, "Deployment/controller", "go.universe.tf/metallb", metallbManifest,
+		metallb(map[string]string{"+priority system-cluster-critical": "Services depend on it"}),
 	}, {
-		config.AddonLoadBalancer, "DaemonSet/speaker", "go.universe.tf/metallb", metallbManifest, metallb("system-node-critical"),
+		config.AddonLoadBalancer, "DaemonSet/speaker", "go.universe.tf/metallb", metallbManifest,
+		metallb(map[string]string{
+			"+priority system-node-critical": "Services depend on it",
+			"+arg --ignore-exclude-lb":       "masters get that label with the first worker, while the ingress runs on them",
+		}),
 	}}
 }
 
-func metallb(priority string) map[string]string {
-	return map[string]string{
+// metallb adds the differences that its two programs share.
+func metallb(differences map[string]string) map[string]string {
+	maps.Copy(differences, map[string]string{
 		"-first --port=9120":                    "nothing scrapes its metrics, and it lacks the rights to check who asks for them",
 		"+first --port=0":                       "nothing scrapes its metrics",
 		"-right use podsecuritypolicies.policy": "Kubernetes no longer has them",
-		"+priority " + priority:                 "Services depend on it",
-	}
+	})
+	return differences
 }
 
 // The lab's images are not upstream's, so it cannot show that our manifests fit those.
@@ -228,7 +234,9 @@ func rights(role rbacv1.ClusterRole) (all []string) {
 	for _, rule := range role.Rules {
 		for _, resource := range rule.Resources {
 			for _, verb := range rule.Verbs {
-				all = append(all, "right "+verb+" "+strings.TrimSuffix(resource+"."+rule.APIGroups[len(rule.APIGroups)-1], "."))
+				for _, group := range rule.APIGroups {
+					all = append(all, "right "+verb+" "+strings.TrimSuffix(resource+"."+group, "."))
+				}
 			}
 		}
 	}

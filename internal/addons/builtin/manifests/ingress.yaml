@@ -54,7 +54,7 @@ spec:
     - {name: web, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}
 {{- end}}
 ---
-# A request that could not be sent goes to another pod. So a lost node costs a second, while Kubernetes still counts on it.
+# A request that gets no connection is tried again, because Kubernetes counts on the pods of a lost node for a while.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: traefik, namespace: traefik}
@@ -99,21 +99,16 @@ spec:
     metadata:
       labels: {k8s-app: traefik}
     spec:
+      {{- if .OnNodes}}
       priorityClassName: system-cluster-critical
       nodeSelector: {kubernetes.io/os: linux}
-      {{- if not .OnNodes}}
-      # As the template spread, but not on tainted masters: their label keeps MetalLB from announcing there.
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          labelSelector: {matchLabels: {k8s-app: traefik}}
-          matchLabelKeys: [pod-template-hash]
-          maxSkew: 1
-          minDomains: 2
-          nodeTaintsPolicy: Honor
-          whenUnsatisfiable: DoNotSchedule
-      tolerations:
-        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 15}
-        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 15}
+      tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}]
+      {{- else}}
+      {{template "spread" "traefik"}}
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - {weight: 100, preference: {matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]}}
       {{- end}}
       serviceAccountName: traefik
       securityContext:
@@ -126,7 +121,7 @@ spec:
       containers:
         - name: traefik
           image: docker.io/library/traefik:v3.7.13
-          args:
+          args: # with a flag first, the image's entry point runs traefik
             - --entryPoints.web.address=:80
             - --entryPoints.web.http.middlewares=retry@file
             - --entryPoints.web.transport.lifeCycle.requestAcceptGraceTimeout=10s

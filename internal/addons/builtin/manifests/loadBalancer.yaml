@@ -161,7 +161,7 @@ spec:
       containers:
         - name: speaker
           image: quay.io/metallb/speaker:v0.16.2
-          args: [--port=0, --log-level=info]
+          args: [--port=0, --log-level=info, --ignore-exclude-lb] # tainted masters have that label, and may run the ingress
           env:
             {{template "nodeEnv" .Port}}
             - {name: METALLB_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -202,7 +202,9 @@ spec:
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata: {name: default, namespace: metallb-system}
-spec: {addresses: {{json .Ranges}}}
+spec:
+  addresses: {{json .Ranges}}
+  avoidBuggyIPs: {{not .BGP.Peers}} # in the nodes' network, .0 and .255 are usually no hosts' addresses
 ---
 apiVersion: metallb.io/v1beta1
 kind: {{if .BGP.Peers}}BGPAdvertisement{{else}}L2Advertisement{{end}}

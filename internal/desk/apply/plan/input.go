@@ -15,8 +15,9 @@ type Input struct {
 	Upgrade  *upgrade.Record // the last one; nil: none is known
 	// AwaitsFinalize means that hactl upgrade finalize is the next command.
 	AwaitsFinalize bool
-	// Claims are those whose volumes are on a Departed machine's disk, by its name. They are only sought with Prune.
-	Claims map[string][]string
+	// Claims are those whose volumes are on the disk of a machine of LosingPods, by its name.
+	Claims        map[string][]string
+	ClaimsUnknown bool // the cluster did not list them
 	// Sightings are only sought before a cluster is created or restored.
 	Sightings []Sighting
 }

@@ -171,6 +171,7 @@ func (p *planner) converge() {
 		p.inTurn(1, p.reconfigureAll(final)...)
 	}
 	p.askToRemove(fewest)
+	p.noteForApplications()
 	p.warnOfOtherCluster()
 }
 

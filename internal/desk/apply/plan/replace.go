@@ -131,13 +131,7 @@ func (p *planner) askToRemove(fewest int) {
 		p.note("%s", warning)
 		p.Question = strings.TrimSuffix(p.Question, "?") + ", although " + warning + "?"
 	}
-	for _, name := range names {
-		if claims := p.Claims[name]; len(claims) > 0 {
-			warning := fmt.Sprintf("the volumes of %s are on %s and cannot move, so the cluster loses their data; their directories are not deleted", some(claims), name)
-			p.note("%s", warning)
-			p.Question = "Mind that " + warning + ". " + p.Question
-		}
-	}
+	p.warnOfVolumes(names)
 }
 
 // installedEntry returns a departed master's entry in the cluster.yaml of the others.

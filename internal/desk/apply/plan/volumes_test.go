@@ -3,6 +3,8 @@ package plan
 import (
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 func TestPruningNamesTheVolumesThatCannotMove(t *testing.T) {
@@ -16,6 +18,28 @@ func TestPruningNamesTheVolumesThatCannotMove(t *testing.T) {
 	for _, text := range []string{p.Question, strings.Join(p.Notes, "\n")} {
 		if !strings.Contains(text, "shop/db") || strings.Contains(text, "shop/cache") {
 			t.Errorf("it says %q", text)
+		}
+	}
+}
+
+func TestChangesThatHarmApplicationsAreNoted(t *testing.T) {
+	for want, change := range map[string]func(*Input){
+		"shop/db are on m2, which will take no new pods": func(w *Input) {
+			w.change(func(f *Facts) { f.Config.MastersAsNodes = config.MastersSchedulable }, "m1", "m2", "m3")
+			w.Cluster.MastersAsNodes = config.MastersTainted
+			w.Claims = map[string][]string{w.LosingPods()[1]: {"shop/db"}}
+		},
+		"needs port 7472":                      func(w *Input) { w.Cluster.Addons.LoadBalancer.Addresses = []string{"10.0.0.50"} },
+		"local ones on w2 cannot be ruled out": func(w *Input) { w.Cluster.Workers, w.Prune, w.ClaimsUnknown = w.Cluster.Workers[:1], true, true },
+	} {
+		w := running(t)
+		change(w)
+		p, err := Make(*w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(strings.Join(p.Notes, "\n"), want) {
+			t.Errorf("no %q in %q", want, p.Notes)
 		}
 	}
 }
