@@ -86,7 +86,8 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 .PHONY: faults
 faults: build kube ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/adopt/divert
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/adopt/divert ./internal/backup/stream
+	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.
 RANDOM_FAULTS = unshare --net --pid --mount-proc --fork --kill-child sh -c 'ip link set lo up && "$$@"; exit $$?' sh bin/faults-random
@@ -219,6 +220,11 @@ bench-defrag: build ## what clients notice while three etcd members of 1 GB are 
 bench-backup: build kube ## a backup of 1 GB beside etcdctl's snapshot, and what clients of the API notice (7 min); BENCH='-size 300'
 	@$(KUBEBIN) peers >/dev/null
 	$(GO) run ./bench/backup -peers "$$($(KUBEBIN) --where peers)" $(BENCH)
+
+.PHONY: bench-continuous
+bench-continuous: build kube ## the continuous backup: what a disaster would lose, its cost in write rate, and the replay of 1 and 10 hours (10 min)
+	$(GO) test -tags e2e,faults -run '^$$' -bench ContinuousBackup -benchtime 1x -timeout 30m ./test/e2e
+	$(GO) test -run '^$$' -bench Replay -benchtime 1x -timeout 30m ./internal/backup/stream
 
 .PHONY: bench-restore
 bench-restore: build kube ## a backup of 1 GB restored, beside etcdutl with a plain snapshot (5 min); BENCH='-repeats 3'

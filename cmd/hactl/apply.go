@@ -27,7 +27,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
 
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
@@ -50,13 +50,15 @@ func applyCommand(e *env) *cli.Command {
 			"Exit codes: 0 done; 2 wrong usage; 3 refused; 4 a check failed, a worker was skipped, or the cluster is down;\n" +
 			"5 a master does not answer; 6 an add-on is not ready in time.\n\n" +
 			"    hactl apply -f cluster.yaml --packages dist\n" +
-			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key",
+			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key\n" +
+			"    hactl apply -f cluster.yaml --packages dist --restore s3://backups/prod --identity recovery.key --to latest",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`; empty: ./cluster.yaml, or on a master its own"},
 			text("packages", "`DIR` with the .deb or .rpm files to install; empty: the machines have them"),
 			list("images", "import the archive `FILE` on every node; see hactl image bundle"),
 			text("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
 			text("identity", "with --restore: the key `FILE` that opens the backup"),
+			toFlag("with --restore: restore"),
 			yes("again", "with --restore: also if the cluster already comes from that backup"),
 			yes("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
@@ -132,7 +134,11 @@ func runApply(c *cli.Context, e *env) error {
 			return err
 		}
 		defer os.RemoveAll(dir)
-		if cfg.Backup, cfg.Identity, err = apply.ReadBackup(c.Context, c.String("restore"), c.String("identity"), file, dir); err != nil {
+		if c.IsSet("to") {
+			memory := cmp.Or(string(contexts.KnownFor(e.getenv, fmt.Sprint("restore ", file, cluster.IsPractice()))), filepath.Join(dir, "moment.json"))
+			cfg.Moment = &apply.Moment{To: c.String("to"), Memory: memory, Progress: e.stderr}
+		}
+		if cfg.Backup, cfg.Identity, err = apply.ReadBackup(c.Context, c.String("restore"), c.String("identity"), file, dir, cfg.Moment); err != nil {
 			return err
 		}
 	}
@@ -174,7 +180,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return cfg, usage("--without %s: the file has no such master", plain.Word(without[unknown]))
 	case !slices.ContainsFunc(cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(without, m.Name) }):
 		return cfg, usage("--without leaves no master")
-	case c.IsSet("restore") != c.IsSet("identity"), (c.Bool("again") || c.Bool("practice")) && !c.IsSet("restore"):
+	case c.IsSet("restore") != c.IsSet("identity"), (c.Bool("again") || c.Bool("practice") || c.IsSet("to")) && !c.IsSet("restore"):
 		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
 	case c.Bool("practice") && c.String("kubeconfig") != "":
 		return cfg, usage("--practice does not go with --kubeconfig: the copy gets ~/.kube/%s-practice.yaml", cluster.Name)
@@ -265,6 +271,9 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 	}
 	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
 		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
+	}
+	if err == nil && !cfg.DryRun {
+		cfg.Moment.Finish()
 	}
 	return err
 }

@@ -56,7 +56,7 @@ func backupCommand(e *env) *cli.Command {
 				Name: "verify", Usage: "read a whole backup and check it", ArgsUsage: "[FILE|-|NAME|dir:///directory[/NAME]|s3://bucket/prefix[/NAME]]",
 				Description: "Without an argument it checks the newest backup. With --restore it also restores it into a temporary etcd\n" +
 					"member, and starts a kube-apiserver on that, from the backup's files alone. It needs no cluster, only the key.",
-				Flags: flags(jsonFlag("table"), identity, gentleFlag(),
+				Flags: flags(jsonFlag("table"), identity, gentleFlag(), toFlag("check"),
 					&cli.BoolFlag{Name: "restore", EnvVars: []string{"HACTL_RESTORE"}, Usage: "also do a test restore"},
 					&cli.DurationFlag{Name: "calm", EnvVars: []string{"HACTL_CALM"}, Usage: "with --gentle, use hardly any CPU time for this long; scheduled test restores do this"},
 					&cli.StringFlag{Name: "id", Usage: "the newest backup with this `ID`, which follows the cluster's name in a backup's name"},
@@ -86,6 +86,18 @@ func backupCommand(e *env) *cli.Command {
 					}
 					return printCopied(e, copied, err, asJSON(c))
 				}),
+			},
+			{
+				Name: "stream", Hidden: true, Usage: "do this master's part of the continuous backup (started by the agent)", Flags: []cli.Flag{rootFlag(), name},
+				Before: noArguments,
+				Action: func(c *cli.Context) error {
+					client, err := backups.Open(backups.Config{Layout: layoutOf(c), Master: nameOf(c, e), Throttle: true})
+					if err != nil {
+						return err
+					}
+					defer client.Close()
+					return client.Stream(c.Context)
+				},
 			},
 			{
 				Name: "prune", Usage: "remove the backups that the configuration does not keep", Flags: flags(dryRunFlag(), yesFlag()),

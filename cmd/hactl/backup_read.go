@@ -78,9 +78,13 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 func backupVerify(c *cli.Context, e *env) error {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
+	to, err := momentOf(c)
+	if err != nil {
+		return err
+	}
 	v, err := backups.Verify(ctx, backups.VerifyOptions{
 		Finder: backups.Finder{Layout: layoutOf(c), ID: c.String("id"), Stdin: e.stdin},
-		Backup: c.Args().First(), Identity: c.String("identity"),
+		Backup: c.Args().First(), To: to, Identity: c.String("identity"),
 		Restore: c.Bool("restore"), Scratch: c.String("scratch"), KubeDir: fallbackKubeDir(e),
 		Pace: job.Pace{Gentle: throttled(c), Calm: c.Duration("calm")},
 	})
@@ -93,6 +97,9 @@ func backupVerify(c *cli.Context, e *env) error {
 	m := v.Manifest
 	fmt.Fprintf(e.stdout, "%s is intact: %s at revision %d, %d keys, %s, made on %s at %s\n",
 		plain.Text(v.Backup), plain.Text(m.Cluster), m.Revision, m.Keys, etcdBytes(m.Size), plain.Text(m.MadeBy), m.Made.Format(time.RFC3339))
+	if v.To != nil {
+		fmt.Fprintf(e.stdout, "the %d changes after it are intact, up to %s\n", v.To.Revision-m.Revision, v.To)
+	}
 	if v.Restored != nil {
 		fmt.Fprintf(e.stdout, "test restore: %d keys read at revision %d\n", v.Restored.Keys, v.Restored.Revision)
 		if served := v.Restored.String(); served != "" {

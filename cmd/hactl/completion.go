@@ -173,6 +173,9 @@ func (t typed) valueOf(f cli.Flag, e *env) []offer {
 	if m := choice.FindStringSubmatch(usageOf(f)); m != nil {
 		return offers(strings.Split(m[1]+m[2]+", "+m[3], ", ")...)
 	}
+	if strings.Contains(usageOf(f), "`MOMENT`") {
+		return offers("latest")
+	}
 	switch name {
 	case "name", "without", "lost", "to":
 		return offers(t.masters(e)...)

@@ -16,7 +16,7 @@ import (
 var looking = []string{
 	"context add", "context current", "context ls", "context rm", "context use", "maintenance check", "maintenance ls",
 	"adopt plan", "addon diff", "addon ls", "addon sync", "egress proxy", "egress tunnel",
-	"agent", "backup config", "backup copy", "backup get", "backup history", "backup key", "backup ls", "backup verify", "cert ls", "completion", "config cis", "config fetch", "config import kubeadm",
+	"agent", "backup config", "backup copy", "backup get", "backup history", "backup key", "backup ls", "backup stream", "backup verify", "cert ls", "completion", "config cis", "config fetch", "config import kubeadm",
 	"config init", "config migrate", "config print-defaults", "config render-monitoring", "config render-units", "config show", "config validate", "dashboard",
 	"dev dashboard", "dev drill list", "dev drill report", "dev events", "dev logs", "dev status", "dev supervise", "drill list", "drill report", "etcd alarm list", "etcd env", "etcd member list", "etcd run",
 	"etcd snapshot save", "etcd usage", "events", "facts", "fence", "image bundle", "image import", "image ls", "kube get", "kube ls", "kubeconfig", "lb pods", "lb run", "lb status", "logs", "preflight",

@@ -25,7 +25,7 @@ var (
 	// relayed are the commands, with their subcommands, that run on a master when they are typed on the administrator's machine.
 	relayed = []string{"addon", "backup", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade"}
 	// notRelayed are those among them that agents run, or that need no cluster.
-	notRelayed = []string{"addon sync", "backup copy", "drill list", "upgrade work"}
+	notRelayed = []string{"addon sync", "backup copy", "backup stream", "drill list", "upgrade work"}
 )
 
 // terminalEnv tells a relayed command which of its streams lead to a terminal: "stdin", "stdout", or both.

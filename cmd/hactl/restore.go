@@ -3,9 +3,11 @@ package main
 import (
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/ops/kubedir"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -23,6 +25,7 @@ func restoreCommand(e *env) *cli.Command {
 			"join it. Everything is checked before anything is changed, and old data is kept. If it is interrupted, run it again\n" +
 			"to continue. Old members that come back later are kept out. See docs/backup.md and docs/disaster.md\n\n" +
 			"    hactl restore --identity recovery.key s3://backups/prod\n" +
+			"    hactl restore --to '2026-12-29 14:02:11'                                          # with etcd.backup.continuous\n" +
 			"    hactl restore --identity recovery.key --config cluster.yaml backup.tar.zst.age    # at other addresses\n" +
 			"    hactl restore --pki /mnt/old/etc/kubernetes/pki --config cluster.yaml snapshot.db # an etcd snapshot\n" +
 			"    hactl restore --undo                                                              # on every master",
@@ -36,7 +39,7 @@ func restoreCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},
 			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo an unfinished restore, or one of the last 24 hours: stop the services, and put back etcd's data, the keys and the configuration"},
 			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `DIR`, with the keys and the configuration that belong to it"},
-			skipTestFlag(), yesFlag()),
+			toFlag("restore"), skipTestFlag(), yesFlag()),
 		Before: oneOptionalArgument,
 		Action: func(c *cli.Context) error { return runRestore(c, e) },
 	}
@@ -45,6 +48,20 @@ func restoreCommand(e *env) *cli.Command {
 // encryptionFlag names the file with the key that encrypts Secrets.
 const encryptionFlag = "encryption-config"
 
+// toFlag has no variable in the environment, because HACTL_TO names a master.
+func toFlag(verb string) cli.Flag {
+	return &cli.StringFlag{Name: "to", Usage: verb + " the changes after the backup, too, up to a `MOMENT`: latest, '10m ago', '2026-12-29 14:02:11' in local time, or a revision"}
+}
+
+// momentOf checks --to; nil: it was not given. An empty one is an error, since a script may have lost the moment.
+func momentOf(c *cli.Context) (*chain.Moment, error) {
+	if !c.IsSet("to") {
+		return nil, nil
+	}
+	m, err := chain.ParseMoment(c.String("to"), time.Now())
+	return &m, err
+}
+
 func skipTestFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "skip-test-restore", EnvVars: []string{"HACTL_SKIP_TEST_RESTORE"}, Usage: "do not try the data with a temporary API server first; the restored cluster may not serve"}
 }
@@ -52,7 +69,7 @@ func skipTestFlag() cli.Flag {
 // restoreFrom reads the flags that go with the backup or snapshot that arg names.
 func restoreFrom(c *cli.Context, e *env, arg string) restore.From {
 	return restore.From{
-		Backup: arg, Stdin: e.stdin, Identity: c.String("identity"), PKI: c.String("pki"), EncryptionConfig: c.String(encryptionFlag),
+		Backup: arg, To: c.String("to"), Stdin: e.stdin, Identity: c.String("identity"), PKI: c.String("pki"), EncryptionConfig: c.String(encryptionFlag),
 		SkipTest: c.Bool("skip-test-restore"), KubeDir: fallbackKubeDir(e),
 	}
 }
@@ -67,6 +84,11 @@ func runRestore(c *cli.Context, e *env) error {
 	l, aside := layoutOf(c), c.String("put-back")
 	if c.Bool("undo") && (aside != "" || c.Args().Present()) {
 		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").WithHint("hactl restore --undo, or hactl restore --put-back DIR")
+	}
+	if to, err := momentOf(c); err != nil {
+		return err
+	} else if to != nil && (c.Bool("undo") || aside != "") {
+		return exitcode.Errorf(exitcode.Usage, "--undo and --put-back return to old data as it is, and take no --to").WithHint("hactl restore --to MOMENT")
 	}
 	machine, closeHost, err := bootstrapConfig(c, e, l, preflight.CheckToken)
 	if err != nil {

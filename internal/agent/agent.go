@@ -70,6 +70,7 @@ type Agent struct {
 	missing     *spare.Missing
 	standby     *spare.Standby // nil: this machine is no spare
 	backups     *backups.Scheduler
+	streamer    *backups.Streamer
 	upgrade     *upgrades.Follower
 	drills      *drill.Target
 	addons      *addons.Parts

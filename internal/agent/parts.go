@@ -80,6 +80,9 @@ func (a *Agent) list() []supervise.Part {
 	if c.PodAccess() != config.PodsStock {
 		add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.self, Layout: l, Balancer: a.balancer, Logger: log}.Run)
 	}
+	if c.Etcd.Backup.Continuous {
+		add("continuous-backup", a.streamer.Run)
+	}
 	if c.HasSpares() {
 		add("count-missing-masters", a.missing.Run)
 	}

@@ -102,6 +102,7 @@ func wire(s *shared) (*Agent, error) {
 		loss:       s.newPacketLoss(gossip),
 		quarantine: s.newQuarantine(watchdog, rejoiner, permits),
 		backups:    s.newBackups(book, missing),
+		streamer:   s.newStreamer(book),
 		standby:    s.newStandby(book, rejoiner, rendezvous),
 		rotations:  s.newRotations(safety, nodes),
 		upgrade:    s.newUpgrade(),
@@ -245,6 +246,13 @@ func (s *shared) newBackups(book *ledger.Ledger, missing *spare.Missing) *backup
 		IsSpare: s.isSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: missing.ToReplace,
 		Calm: s.deferral("test restore"), Record: s.events.Record, Logger: s.Logger, Metrics: s.registry,
 	}
+}
+
+func (s *shared) newStreamer(book *ledger.Ledger) *backups.Streamer {
+	c, l := s.Cluster, s.Layout
+	streamer := &backups.Streamer{Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: s.Name, Hactl: backups.StreamCommand(c, l, s.underSystemd), Logger: s.Logger}
+	s.registry.MustRegister(streamer)
+	return streamer
 }
 
 // newStandby returns nil unless this machine is a spare.

@@ -58,14 +58,7 @@ func (d *dir) Shared(newest string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.explain(err)
 	}
-	above := d.path
-	for above != "/" {
-		if _, err := os.Stat(above); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-		above = filepath.Dir(above)
-	}
-	if err == nil && fi.Size() == 0 || !ownDisk(above) {
+	if err == nil && fi.Size() == 0 || !d.OwnDisk() {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s: %w: it is on a share on another master, but on a local disk here", d, ErrNotMounted).

@@ -1,7 +1,10 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -74,7 +77,17 @@ var remoteFilesystems = map[uint32]bool{
 }
 
 // OwnDisk reports whether the directory would be lost with this machine, judging by its file system.
-func (d *dir) OwnDisk() bool { return ownDisk(d.path) }
+// It need not exist yet.
+func (d *dir) OwnDisk() bool {
+	above := d.path
+	for above != "/" {
+		if _, err := os.Stat(above); !errors.Is(err, os.ErrNotExist) {
+			break
+		}
+		above = filepath.Dir(above)
+	}
+	return ownDisk(above)
+}
 
 func ownDisk(path string) bool {
 	var fs unix.Statfs_t

@@ -16,6 +16,34 @@ type Backups struct {
 	// KeyKept is true if somebody other than the masters can open the backups: the recovery key
 	// was printed, or the configuration names recipients.
 	KeyKept bool `json:"keyKept"`
+	// Continuous has an entry for each destination if etcd.backup.continuous is set.
+	Continuous []ContinuousBackup `json:"continuous,omitempty"`
+}
+
+// ContinuousBackup is the state of the continuous backup to one destination. Of the masters' own directories, it
+// describes the most recent one.
+type ContinuousBackup struct {
+	URL     string `json:"url"`
+	Master  string `json:"master,omitempty"` // the one that writes there now; empty: none
+	OwnDisk bool   `json:"ownDisk,omitempty"`
+	// Unsaved is for how long the acknowledged writes are missing there, not counting heartbeats.
+	Unsaved Seconds        `json:"unsavedSeconds"`
+	Current bool           `json:"current"`            // it keeps up
+	NoBase  bool           `json:"noBase,omitempty"`   // its chain still lacks a full backup
+	Broke   *BackupFailure `json:"newChain,omitempty"` // when and why a new chain last had to begin
+	Failed  *BackupFailure `json:"failed,omitempty"`
+}
+
+// Unsaved returns what the loss of all masters would cost: the state of the best destination that survives
+// them, or else of the best one. b.Continuous must not be empty.
+func (b *Backups) Unsaved() ContinuousBackup {
+	best := b.Continuous[0]
+	for _, c := range b.Continuous[1:] {
+		if best.OwnDisk && !c.OwnDisk || best.OwnDisk == c.OwnDisk && c.Unsaved < best.Unsaved {
+			best = c
+		}
+	}
+	return best
 }
 
 // BackupDestination is a backup destination.

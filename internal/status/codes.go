@@ -92,6 +92,8 @@ const (
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason
 	CodeBackupBroken   = "backup-broken"    // the newest one failed its test restore
 	CodeBackupUnpruned = "backup-unpruned"  // old ones cannot be removed
+	CodeBackupBehind   = "backup-behind"    // the continuous backup does not keep up
+	CodeBackupNewChain = "backup-new-chain" // it has recently had to leave changes out
 	CodeBackupKey      = "backup-key"       // nobody other than the masters can open them
 	CodeBackupOwnDisks = "backup-own-disks" // they are lost with the masters
 )

@@ -42,6 +42,7 @@ func BackupTroubles(b *Backups, now time.Time) []Reason {
 
 func (j *judge) backupTroubles(b *Backups) {
 	j.backupsFailing(b)
+	j.continuousBackup(b)
 	for _, master := range slices.Sorted(maps.Keys(b.Uncopied)) {
 		if f := b.Uncopied[master]; f != nil {
 			j.add(Warning, CodeBackupFailing, "backup/"+master, cmp.Or(f.Hint, j.hint.hactl(master, "backup copy")),
@@ -51,6 +52,34 @@ func (j *judge) backupTroubles(b *Backups) {
 	if r := b.TestRestore; r != nil && r.Error != "" {
 		j.add(Warning, CodeBackupBroken, "backup", cmp.Or(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
 			"%s failed its test restore %s ago: %s", cmp.Or(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
+	}
+}
+
+const (
+	// behindAfter is longer than another master needs to take the continuous backup over.
+	behindAfter = 30 * time.Second
+	// newChainFor is how long a gap in the continuous backup is reported.
+	newChainFor = time.Hour
+)
+
+func (j *judge) continuousBackup(b *Backups) {
+	for _, c := range b.Continuous {
+		if unsaved := c.Unsaved.Duration(); !c.Current && unsaved > behindAfter {
+			why, hint := "it does not keep up", j.hint.anywhere("events --unit backup")
+			switch {
+			case c.Failed != nil:
+				why, hint = c.Failed.Error, cmp.Or(c.Failed.Hint, hint)
+			case c.NoBase:
+				why, hint = "it waits for a full backup", j.hint.anywhere("backup save")
+			case c.Master == "":
+				why, hint = "no master writes it", j.hint.anywhere("logs agent")
+			}
+			j.add(Warning, CodeBackupBehind, c.URL, hint, "the continuous backup in %s lacks the writes of the last %s: %s", c.URL, age(unsaved), why)
+		}
+		if f := c.Broke; f != nil && j.r.Time.Sub(f.Since).Abs() < newChainFor {
+			j.add(Warning, CodeBackupNewChain, c.URL, j.hint.anywhere("backup verify --to latest"),
+				"the continuous backup in %s began a new chain %s ago, so some moments before that cannot be restored: %s", c.URL, age(j.r.Time.Sub(f.Since)), f.Error)
+		}
 	}
 }
 

@@ -315,6 +315,13 @@ var rules = []struct {
 	{"old backups stay", 3, saved(func(b *Backups) {
 		b.Destinations[1].Unpruned = &BackupFailure{Since: now.Add(-time.Hour), Error: "access denied"}
 	}), Healthy, []string{"backup-unpruned s3://backups/prod"}},
+	{"a continuous backup that changes its writer", 3, saved(func(b *Backups) { b.Continuous = []ContinuousBackup{{URL: "s3://backups/prod", Unsaved: 30}} }), Healthy, nil},
+	{"a continuous backup that is behind", 3, saved(func(b *Backups) {
+		b.Continuous = []ContinuousBackup{{URL: "s3://backups/prod", Unsaved: 31}}
+	}), Healthy, []string{"backup-behind s3://backups/prod"}},
+	{"a continuous backup with a gap", 3, saved(func(b *Backups) {
+		b.Continuous = []ContinuousBackup{{URL: "s3://backups/prod", Current: true, Broke: &BackupFailure{Since: now, Error: "compacted"}}}
+	}), Healthy, []string{"backup-new-chain s3://backups/prod"}},
 	{"a backup that cannot be restored", 3, saved(func(b *Backups) { b.TestRestore.Error = "it is damaged" }), Healthy, []string{"backup-broken backup"}},
 	{"add-ons without nodes, on their way, or drifted", 3, withAddons(
 		Addon{Name: "a", State: "waiting", Since: now.Add(-time.Hour)}, Addon{Name: "b", State: "progressing"},

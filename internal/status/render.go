@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"sigs.k8s.io/yaml"
 
@@ -108,6 +109,13 @@ func headline(b *strings.Builder, r *Report) {
 		fmt.Fprintf(b, "\nlast backup: %s ago", age(r.Time.Sub(k.Made)))
 		if t := k.TestRestore; t != nil && t.Error == "" {
 			fmt.Fprintf(b, "; test restore %s ago", age(r.Time.Sub(t.At)))
+		}
+		if len(k.Continuous) > 0 {
+			c, which := k.Unsaved(), "the loss of all masters"
+			if c.OwnDisk {
+				which = "a restore from a master's own disk"
+			}
+			fmt.Fprintf(b, "\ncontinuous backup: %s would now cost %s of writes", which, age(c.Unsaved.Duration()+time.Second-1))
 		}
 	}
 	b.WriteByte('\n')

@@ -105,6 +105,14 @@ groups:
           summary: "{{ $labels.cluster }}: backups are not stored everywhere, or cannot be restored"
           description: "hactl status shows the reason, and hactl events --unit backup each attempt"
 
+      - alert: HactlBackupBehind
+        expr: min by (cluster, place) (hactl_backup_unsaved_seconds{job="hactl"}) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the continuous backup in {{ $labels.place }} lacks the writes of the last {{ $value | humanizeDuration }}"
+          description: "If all masters were lost, so would be those writes. hactl status shows the reason"
+
       - alert: HactlBackupLate
         expr: time() - max by (cluster) (hactl_backup_last_success_timestamp_seconds{job="hactl"}) > 2 * (max by (cluster) (hactl_backup_interval_seconds{job="hactl"}) > 0) + 600
         for: 10m

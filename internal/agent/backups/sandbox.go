@@ -21,6 +21,11 @@ func Command(c *config.Cluster, l layout.Layout, underSystemd bool) command.Func
 	return command.Hactl(underSystemd, func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
 }
 
+// StreamCommand returns what runs the command of a Streamer.
+func StreamCommand(c *config.Cluster, l layout.Layout, underSystemd bool) command.Func {
+	return command.Service(underSystemd, "continuous-backup", func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
+}
+
 // properties are the properties of the unit that runs a backup command. It ends with the
 // agent.
 func properties(c *config.Cluster, l layout.Layout, self, command string) ([]string, error) {
@@ -41,6 +46,9 @@ func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbo
 	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", Shares: true, Nice: 19, OOMScoreAdjust: 500}
 	needs := []string{own}
 	hide := append(systemd.Powers(), l.Run(), l.Logs(), filepath.Dir(l.BackendsFile()))
+	if command == "stream" { // it makes full backups, too, but must not fall behind
+		command, box.Nice = "save", 0
+	}
 	switch command {
 	case "save":
 		needs = append(needs, etcdconf.ClientFiles(l).Key)

@@ -47,6 +47,10 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	if err := b.Ledger.Update(ctx, func(s *ledger.State) { s.Testing = s.Newest().Newest }); err != nil {
 		return err
 	}
+	streams, err := b.Ledger.Streams(ctx)
+	if err != nil {
+		return err
+	}
 	began := time.Now()
 	var out []byte
 	for _, id := range ids {
@@ -60,6 +64,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	}
 	var v struct {
 		Backup   string
+		To       struct{ Revision int64 }
 		Restored struct {
 			job.TestRestoreResult
 			APIServer string
@@ -70,6 +75,9 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	}
 	if err == nil && v.Restored.APIServer == "" {
 		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Name)
+	}
+	if err == nil && b.Plan.Continuous {
+		err = cutShort(streams, b.Name, v.Backup, v.To.Revision)
 	}
 	r := &ledger.TestRestore{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
 	if err != nil {
@@ -87,6 +95,20 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	})
 }
 
+// cutShort returns an error if the test restore of the backup at this location ended before a revision that was
+// stored in its destination. The chain itself cannot show that its end is missing.
+func cutShort(all ledger.Streams, self, location string, reached int64) error {
+	base, _ := backup.ParseName(path.Base(location), 0)
+	for _, s := range all.All {
+		there := s.ID == base.ID && (!s.OwnDisk || s.Master == self) && location == s.URL+"/"+base.Name
+		if there && s.Revision > reached {
+			return exitcode.Errorf(exitcode.Failed, "the changes in %s end at revision %d, but %s had stored them up to %d", s.URL, reached, s.Master, s.Revision).
+				WithHint("hactl backup save; then find out what removes files there")
+		}
+	}
+	return nil
+}
+
 // verify does a test restore of the newest backup with the id. That may happen in memory, and if memory
 // runs out, the kernel kills this command first. The disk has enough room then.
 func (b *Scheduler) verify(ctx context.Context, id string) ([]byte, error) {
@@ -95,6 +117,9 @@ func (b *Scheduler) verify(ctx context.Context, id string) ([]byte, error) {
 		throttle = 0
 	}
 	args := b.args("verify", "--restore", "--gentle", "--calm", throttle.String(), "--id", id)
+	if b.Plan.Continuous {
+		args = append(args, "--to", "latest")
+	}
 	out, err := b.Hactl(ctx, args...)
 	var silent *exec.ExitError // a command that was not killed says why it ends
 	if errors.As(err, &silent) && ctx.Err() == nil {

@@ -21,7 +21,10 @@ func (b *Scheduler) recordTroubles(ctx context.Context, s ledger.State) error {
 		return nil
 	}
 	var news []event.Event
-	err := b.Ledger.Update(ctx, func(s *ledger.State) { s.Troubles, news = troubleNews(*s, b.Plan, time.Now()) })
+	err := b.Ledger.Update(ctx, func(now *ledger.State) {
+		now.Streams = s.Streams
+		now.Troubles, news = troubleNews(*now, b.Plan, time.Now())
+	})
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -32,30 +33,65 @@ type Func func(ctx context.Context, args ...string) ([]byte, error)
 // directories, and is the last to be killed when memory runs out. properties are the unit's further
 // properties.
 func Hactl(underSystemd bool, properties func(self string, args []string) ([]string, error)) Func {
-	ownUnit := underSystemd && os.Getenv("INVOCATION_ID") != ""
 	return func(ctx context.Context, args ...string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		self, err := os.Executable()
-		if err != nil {
-			return nil, err
-		}
-		if !ownUnit {
-			return output(exec.CommandContext(ctx, "nice", append([]string{"-n", "19", self}, args...)...))
-		}
-		more, err := properties(self, args)
-		if err != nil {
-			return nil, err
-		}
-		run := slices.Concat([]string{
-			"--quiet", "--collect", "--wait", "--unit=" + systemd.CommandUnit + strings.ToLower(rand.Text()), "--description=hactl " + strings.Join(args[:2], " "),
-			"--setenv=" + errorsAsJSON, "--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(limit.Seconds())),
-		}, more, []string{self}, args)
-		if systemd.SELinux("") {
-			return throughFiles(ctx, layout.Layout{}.Run(), run)
-		}
-		return output(exec.CommandContext(ctx, "systemd-run", append([]string{"--pipe"}, run...)...))
+		return runner{
+			ownUnit: hasOwnUnit(underSystemd), unit: systemd.CommandUnit + strings.ToLower(rand.Text()), nice: "19", stop: os.Kill, properties: properties,
+			always: []string{"--property=IOSchedulingClass=idle", "--property=RuntimeMaxSec=" + strconv.Itoa(int(limit.Seconds()))},
+		}.run(ctx, args)
 	}
+}
+
+// Service is like Hactl for a command that must keep up with the cluster, and that runs until ctx ends. Its unit
+// has a fixed name, so that one which an earlier agent has left behind is found.
+func Service(underSystemd bool, name string, properties func(self string, args []string) ([]string, error)) Func {
+	r := runner{
+		ownUnit: hasOwnUnit(underSystemd), unit: systemd.CommandUnit + name, nice: "0", stop: syscall.SIGTERM, properties: properties,
+		always: []string{"--property=TimeoutStopSec=5"},
+	}
+	return func(ctx context.Context, args ...string) ([]byte, error) {
+		if r.ownUnit { // the unit would outlive systemd-run. Stopping one that does not exist is an error, but harmless.
+			_ = exec.CommandContext(ctx, "systemctl", "stop", r.unit).Run()
+			defer context.AfterFunc(ctx, func() { _ = exec.Command("systemctl", "stop", "--no-block", r.unit).Run() })()
+		}
+		return r.run(ctx, args)
+	}
+}
+
+func hasOwnUnit(underSystemd bool) bool { return underSystemd && os.Getenv("INVOCATION_ID") != "" }
+
+// runner says how a command runs.
+type runner struct {
+	ownUnit    bool
+	unit       string
+	always     []string // the unit's properties, besides those for the command
+	properties func(self string, args []string) ([]string, error)
+	nice       string    // without a unit
+	stop       os.Signal // the same
+}
+
+func (r runner) run(ctx context.Context, args []string) ([]byte, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	if !r.ownUnit {
+		cmd := exec.CommandContext(ctx, "nice", append([]string{"-n", r.nice, self}, args...)...)
+		cmd.Cancel = func() error { return cmd.Process.Signal(r.stop) }
+		return output(cmd)
+	}
+	more, err := r.properties(self, args)
+	if err != nil {
+		return nil, err
+	}
+	run := slices.Concat([]string{
+		"--quiet", "--collect", "--wait", "--unit=" + r.unit, "--description=hactl " + strings.Join(args[:2], " "), "--setenv=" + errorsAsJSON,
+	}, r.always, more, []string{self}, args)
+	if systemd.SELinux("") {
+		return throughFiles(ctx, layout.Layout{}.Run(), run)
+	}
+	return output(exec.CommandContext(ctx, "systemd-run", append([]string{"--pipe"}, run...)...))
 }
 
 // throughFiles runs systemd-run, and collects the unit's output in temporary files below dir. With --pipe it

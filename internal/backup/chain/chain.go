@@ -35,9 +35,10 @@ type Chain struct {
 
 // Point is a revision to which a chain leads.
 type Point struct {
-	Revision int64
-	Time     time.Time
-	Files    map[string][]byte // the keys and files that go with its data
+	Revision   int64
+	Time       time.Time
+	Files      map[string][]byte // the keys and files that go with its data
+	Kubernetes string            // the version whose formats that has
 }
 
 // Open lists the pieces that follow base, whose files are given. There may be none.
@@ -95,7 +96,7 @@ func (c *Chain) Find(ctx context.Context, to Moment) (Point, error) {
 	if last < 0 {
 		last = len(c.pieces) - 1
 	}
-	p := Point{c.base.Revision, c.base.Made, c.files}
+	p := Point{c.base.Revision, c.base.Made, c.files, c.base.Versions.Kubernetes}
 	for i, n := range c.pieces[:last+1] {
 		if !n.Keys && i < last-1 { // the last piece may begin after the moment
 			p.Revision = n.Last
@@ -112,7 +113,7 @@ func (c *Chain) Find(ctx context.Context, to Moment) (Point, error) {
 			if p.Files, _, err = c.filesAt(r, p.Files); err != nil {
 				return Point{}, err
 			}
-			p.Revision, p.Time = r.Number, r.Time
+			p.Revision, p.Time, p.Kubernetes = r.Number, r.Time, cmp.Or(piece.Kubernetes, p.Kubernetes)
 		}
 	}
 	return p, nil

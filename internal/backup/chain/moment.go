@@ -47,7 +47,7 @@ func ParseMoment(text string, now time.Time) (Moment, error) {
 		if err != nil || d < 0 {
 			return wrong("has no duration such as 90s, 10m or 1h30m")
 		}
-		return Moment{Time: now.Add(-d).Round(0)}, nil
+		return Moment{Time: now.Add(-d).Truncate(time.Second)}, nil
 	}
 	t, zoned, ok := parseTime(strings.ToUpper(s), now)
 	switch {

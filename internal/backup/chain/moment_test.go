@@ -42,7 +42,6 @@ func TestParseMoment(t *testing.T) {
 }
 
 func TestBase(t *testing.T) {
-	noon := time.Date(2026, 12, 29, 12, 0, 0, 0, time.UTC)
 	entry := func(name, id string, hours int, revision int64) backup.Entry {
 		return backup.Entry{Name: name, Cluster: "prod", ID: id, Made: noon.Add(time.Duration(hours) * time.Hour), Revision: revision, Whole: name != "cut"}
 	}

@@ -60,13 +60,15 @@ type Header struct {
 	// Began is the revision after which the chain begins. It needs a full backup from then or later.
 	Began int64 `json:"began"`
 	// Previous is the Digest of the revision before the first.
-	Previous string          `json:"previous"`
-	Leases   map[int64]int64 `json:"leases,omitempty"`
+	Previous string `json:"previous"`
+	// Kubernetes is the version whose formats the data has, as in a backup's manifest.
+	Kubernetes string          `json:"kubernetes,omitempty"`
+	Leases     map[int64]int64 `json:"leases,omitempty"`
 	// Files are the Revision.Files, by revision.
 	Files map[int64]map[string][]byte `json:"files,omitempty"`
 }
 
-// Draft is a piece to which revisions are added. The caller sets ID, Began, Previous and Leases.
+// Draft is a piece to which revisions are added. The caller sets ID, Began, Previous, Kubernetes and Leases.
 type Draft struct {
 	Header
 	name Name

@@ -36,7 +36,7 @@ func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entr
 	}
 	for _, id := range o.Earlier {
 		// The cluster that had the id may still run, as after a practice restore.
-		theirs, long := wholeOf(all, id), own[0].Made.Add(-max(week, r.span()))
+		theirs, long := wholeOf(all, id), own[0].Made.Add(-max(week, r.Span()))
 		if len(theirs) == 0 || theirs[0].Made.After(long) {
 			continue
 		}
@@ -52,7 +52,8 @@ func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entr
 	return nil
 }
 
-func (r Retention) span() time.Duration {
+// Span is how far back a chain reaches.
+func (r Retention) Span() time.Duration {
 	return time.Duration(min(float64(r.Keep)*float64(r.Every), math.MaxInt64/2))
 }
 
@@ -61,7 +62,7 @@ func (r Retention) span() time.Duration {
 func (r Retention) oldest(own []backup.Entry, wanted []string) (revision int64) {
 	for i, e := range own {
 		age := own[0].Made.Sub(e.Made)
-		if i == 0 || i < r.Keep && age <= r.span() || slices.Contains(wanted, e.Name) && age <= week {
+		if i == 0 || i < r.Keep && age <= r.Span() || slices.Contains(wanted, e.Name) && age <= week {
 			revision = e.Revision
 		}
 	}

@@ -107,7 +107,7 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 	m := backup.Manifest{
 		Cluster: j.cfg.Cluster.Name, ID: id, EtcdID: source.ClusterID, Made: time.Now(), MadeBy: j.cfg.Master, Source: source.Name,
 		Revision: source.Revision, Keys: keys, Members: []backup.Member{},
-		Versions: backup.Versions{Hactl: version.Release, Etcd: source.Version, Kubernetes: j.writtenBy()},
+		Versions: backup.Versions{Hactl: version.Release, Etcd: source.Version, Kubernetes: WrittenBy(j.cfg.Cluster, j.cfg.Layout)},
 	}
 	for _, e := range members {
 		if e.IDText != "" {
@@ -317,9 +317,9 @@ func (j *Job) SaveFile(ctx context.Context, path string) (backup.Manifest, error
 	return m, atomicfile.RenameNoReplace(f.Name(), path)
 }
 
-// writtenBy returns the version of Kubernetes whose formats the data has now.
-func (j *Job) writtenBy() string {
-	k := j.cfg.Cluster.Kubernetes
-	k.Emulation = config.ReadEmulation(j.cfg.Layout)
+// WrittenBy returns the version of Kubernetes whose formats the data has now.
+func WrittenBy(c *config.Cluster, l layout.Layout) string {
+	k := c.Kubernetes
+	k.Emulation = config.ReadEmulation(l)
 	return k.Served().Version
 }

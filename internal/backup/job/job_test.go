@@ -137,11 +137,11 @@ func TestSaveAndRehearse(t *testing.T) {
 	}
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if _, err := restoreInto(stopped, t.TempDir(), b.open(t), nil); !errors.Is(err, context.Canceled) {
+	if _, err := restoreInto(stopped, t.TempDir(), b.open(t), nil, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("a test restore goes on after Ctrl-C: %v", err)
 	}
 	judge := &refusing{}
-	got, err := TestRestore(t.Context(), opened, scratch, Pace{Gentle: true}, judge)
+	got, err := TestRestore(t.Context(), opened, nil, scratch, Pace{Gentle: true}, judge)
 	if !errors.Is(err, errRefused) || judge.seen < got.Keys {
 		t.Fatalf("the judge saw %d of %d keys: %v", judge.seen, got.Keys, err)
 	}

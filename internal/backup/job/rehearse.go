@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup"
@@ -40,8 +41,8 @@ type Judge interface {
 
 // TestRestore restores a backup into a temporary member, starts that member, reads all its keys, and lets
 // judge try it. The member listens on no port, and is removed afterwards. etcd may exit on inconsistent
-// data, so call this in a separate program.
-func TestRestore(ctx context.Context, r *backup.Reader, where Scratch, pace Pace, judge Judge) (TestRestoreResult, error) {
+// data, so call this in a separate program. changes follow the backup, and may be nil.
+func TestRestore(ctx context.Context, r *backup.Reader, changes *etcdrestore.Changes, where Scratch, pace Pace, judge Judge) (TestRestoreResult, error) {
 	var p *pacer // nil: without pauses
 	if pace.Gentle {
 		p = newPacer(ctx, pace.Calm)
@@ -63,7 +64,7 @@ func TestRestore(ctx context.Context, r *backup.Reader, where Scratch, pace Pace
 		}
 		remove()
 	}()
-	restored, err := restoreInto(ctx, scratch, r, p)
+	restored, err := restoreInto(ctx, scratch, r, changes, p)
 	if err != nil {
 		return TestRestoreResult{}, err
 	}
@@ -112,7 +113,7 @@ const (
 
 // restoreInto creates a member's data below dir like a restore, but reads and writes them only
 // once: disk traffic on a running master slows down its etcd.
-func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer) (etcdrestore.Restored, error) {
+func restoreInto(ctx context.Context, dir string, r *backup.Reader, changes *etcdrestore.Changes, pace *pacer) (etcdrestore.Restored, error) {
 	database, w := io.Pipe()
 	done := make(chan struct{})
 	to := io.Writer(&spaceChecked{file: writerFunc(func(p []byte) (int, error) {
@@ -122,13 +123,31 @@ func restoreInto(ctx context.Context, dir string, r *backup.Reader, pace *pacer)
 		return w.Write(p)
 	}), dir: dir})
 	if pace != nil {
-		to = newThrottledWriter(to, pace)
+		to, changes = newThrottledWriter(to, pace), throttledChanges(changes, pace)
 	}
 	go func() { defer close(done); _ = w.CloseWithError(r.Snapshot(to)) }()
 	defer func() { _ = database.Close(); <-done }()
 	return etcdrestore.Restore(etcdconf.Config{
 		Name: trial, Cluster: trial, StateDir: dir, DataDir: filepath.Join(dir, dataDir), PeerURL: trialURL, Quota: math.MaxInt64,
-	}, etcdrestore.Source{Database: etcdrestore.StripHashUnchecked(database), Size: r.Manifest.Size, Trial: true, Cause: etcddata.Restoring, From: r.Manifest.Name()})
+	}, etcdrestore.Source{Database: etcdrestore.StripHashUnchecked(database), Size: r.Manifest.Size, Changes: changes, Trial: true, Cause: etcddata.Restoring, From: r.Manifest.Name()})
+}
+
+// throttledChanges pauses after as many bytes as a throttledWriter. c may be nil.
+func throttledChanges(c *etcdrestore.Changes, pace *pacer) *etcdrestore.Changes {
+	if c == nil {
+		return nil
+	}
+	slow, pauses := *c, newThrottledWriter(io.Discard, pace)
+	slow.Read = func(last []*mvccpb.Event, apply func([]*mvccpb.Event, map[int64]int64) error) error {
+		pace.begin() // the database was checked without pauses
+		return c.Read(last, func(events []*mvccpb.Event, ttls map[int64]int64) error {
+			for _, e := range events {
+				_, _ = pauses.Write(e.Kv.Value) // it discards them
+			}
+			return apply(events, ttls)
+		})
+	}
+	return &slow
 }
 
 type writerFunc func([]byte) (int, error)

@@ -183,7 +183,11 @@ func read(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOptio
 	if err != nil {
 		return e.Value, 0, err
 	}
-	err = e.Value.noteRestore(ctx, client, e.Revision, opts...)
+	if err := e.Value.noteRestore(ctx, client, e.Revision, opts...); err != nil {
+		return e.Value, e.Revision, err
+	}
+	streams, err := readStreams(ctx, client, opts...)
+	e.Value.Streams = streams.All
 	return e.Value, e.Revision, err
 }
 

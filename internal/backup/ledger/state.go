@@ -19,6 +19,8 @@ type State struct {
 	Troubles     []Trouble     `json:"troubles,omitempty"`  // those about which there was an event, and which have not ended
 	// Uncopied says why masters have no copy of a backup that only others' own disks have, by their names.
 	Uncopied map[string]*Failure `json:"uncopied,omitempty"`
+	// Streams have their own keys. Only Ledger.State and Remembered read them.
+	Streams []Stream `json:"-"`
 }
 
 // Trouble is something that hactl status reports about the backups.

@@ -24,7 +24,8 @@ import (
 type Config struct {
 	plan.Desired
 	Host     func(config.Machine) Host
-	Identity []byte // the key of Desired.Backup
+	Identity []byte  // the key of Desired.Backup
+	Moment   *Moment // from which Desired.Backup was made; nil: it is an ordinary one
 	Files    NamedFiles
 	Addons   Addons
 	DryRun   bool
@@ -255,6 +256,9 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 	if slices.ContainsFunc(s.Tasks, func(t plan.Task) bool { return t.Action == plan.Bootstrap || t.Action == plan.Restore }) {
 		for _, name := range r.plan.Reassigned { // not later, or they would keep an interrupted run from continuing
 			r.Forget(name)
+		}
+		if err := r.Moment.begin(); err != nil {
+			return err
 		}
 	}
 	parallel := r.Parallel

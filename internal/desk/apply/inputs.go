@@ -57,8 +57,8 @@ func ReadImages(paths []string) (files []plan.File, err error) {
 }
 
 // ReadBackup copies a backup from a file or a URL into dir, so that all masters get the same one, and
-// checks that the key opens it. It also returns the key.
-func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string) (*plan.Backup, []byte, error) {
+// checks that the key opens it. It also returns the key. at is nil unless a moment was chosen.
+func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string, at *Moment) (*plan.Backup, []byte, error) {
 	key, err := os.ReadFile(identity)
 	if err != nil {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--identity: %w", err).WithHint("--identity FILE, as hactl backup key printed it")
@@ -67,18 +67,19 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string) (*
 	if err != nil {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--identity %s: %w", identity, err)
 	}
-	name, content, err := backups.Finder{Layout: layout.Layout{Root: dir}, ConfigFile: clusterFile, Stdin: os.Stdin}.Open(ctx, from)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer content.Close()
 	kept, err := os.Create(filepath.Join(dir, "backup.age"))
 	if err != nil {
 		return nil, nil, err
 	}
 	defer kept.Close()
-	if _, err := io.Copy(kept, content); err != nil {
-		return nil, nil, backups.Explain(name, err)
+	var name string
+	if finder := (backups.Finder{Layout: layout.Layout{Root: dir}, ConfigFile: clusterFile, Stdin: os.Stdin}); at != nil {
+		name, err = at.write(ctx, kept, finder, from, key)
+	} else {
+		name, err = copyBackup(ctx, kept, finder, from)
+	}
+	if err != nil {
+		return nil, nil, err
 	}
 	f, err := withChecksum(plan.File{Path: kept.Name()})
 	if err != nil {
@@ -97,4 +98,15 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string) (*
 		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes, CA: r.Files["etc/kubernetes/pki/ca.crt"],
 		Masters: slices.Sorted(maps.Keys(m.Addresses())),
 	}, key, nil
+}
+
+// copyBackup returns the backup's full name.
+func copyBackup(ctx context.Context, w io.Writer, finder backups.Finder, from string) (string, error) {
+	name, content, err := finder.Open(ctx, from)
+	if err != nil {
+		return "", err
+	}
+	defer content.Close()
+	_, err = io.Copy(w, content)
+	return name, backups.Explain(name, err)
 }

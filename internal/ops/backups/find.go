@@ -38,6 +38,8 @@ type Listing struct {
 	Problems []Problem `json:"problems"`
 	// Searched are the destinations that could be listed.
 	Searched []string `json:"-"`
+
+	targets []backup.Target // the same
 }
 
 // Stored is a backup in a destination.
@@ -149,7 +151,7 @@ func list(ctx context.Context, targets []target) (*Listing, error) {
 		if t.err != nil {
 			all.Problems, errs = append(all.Problems, Problem{name, t.err.Error()}), append(errs, t.err)
 		} else {
-			all.Searched = append(all.Searched, name)
+			all.Searched, all.targets = append(all.Searched, name), append(all.targets, t.Target)
 		}
 		for _, e := range found[i] {
 			all.Backups = append(all.Backups, Stored{name, e, t.Target})
@@ -162,6 +164,14 @@ func list(ctx context.Context, targets []target) (*Listing, error) {
 type unopened struct {
 	name string
 	open func(context.Context) (io.ReadCloser, error)
+	in   backup.Target // nil: it was named by its location
+}
+
+func openers(copies []Stored) (all []unopened) {
+	for _, b := range copies {
+		all = append(all, unopened{b.Destination + "/" + b.Name, func(ctx context.Context) (io.ReadCloser, error) { return b.target.Open(ctx, b.Name) }, b.target})
+	}
+	return all
 }
 
 const noBackupHint = "hactl backup ls; hactl backup save makes one"
@@ -183,11 +193,7 @@ func (f Finder) find(ctx context.Context, arg string) ([]unopened, error) {
 			return nil, err
 		}
 	}
-	var found []unopened
-	for _, b := range copiesOf(all.Backups, name) {
-		found = append(found, unopened{b.Destination + "/" + b.Name, func(ctx context.Context) (io.ReadCloser, error) { return b.target.Open(ctx, b.Name) }})
-	}
-	if len(found) > 0 {
+	if found := openers(copiesOf(all.Backups, name)); len(found) > 0 {
 		return found, nil
 	}
 	none := exitcode.Errorf(exitcode.Failed, "%w %s", backup.ErrNotFound, arg).WithHint(noBackupHint)
@@ -209,7 +215,7 @@ func (f Finder) findByLocation(arg string) ([]unopened, error) {
 	if err != nil { // a file or a pipe needs no configuration
 		cluster = config.Default()
 	}
-	return []unopened{{arg, func(ctx context.Context) (io.ReadCloser, error) {
+	return []unopened{{name: arg, open: func(ctx context.Context) (io.ReadCloser, error) {
 		r, err := backup.OpenAny(ctx, arg, f.Stdin, job.Options(cluster, f.Layout))
 		if errors.Is(err, backup.ErrNotFound) && !errors.As(err, new(*exitcode.Error)) {
 			return nil, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint(noBackupHint)

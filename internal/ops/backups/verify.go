@@ -14,9 +14,11 @@ import (
 	"filippo.io/age"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/pki"
@@ -27,6 +29,8 @@ type VerifyOptions struct {
 	Finder
 	Backup   string // as for Finder.Open
 	Identity string // the key file; empty: this master's recovery key
+	// To adds the changes up to that moment, from the same destination as the backup; nil: none.
+	To *chain.Moment
 	// Restore adds a test restore, from the backup's own files alone.
 	Restore bool
 	Scratch string   // the directory for the test restore; empty: one beside etcd's data
@@ -39,6 +43,7 @@ type Verified struct {
 	Backup   string          `json:"backup"`
 	Manifest backup.Manifest `json:"manifest"`
 	Files    int             `json:"files"`
+	To       *Reached        `json:"to,omitempty"`
 	Restored *TestRestored   `json:"restored,omitempty"`
 	Took     float64         `json:"tookSeconds"`
 }
@@ -57,7 +62,12 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 		return nil, err
 	}
 	began := time.Now()
-	copies, err := o.find(ctx, o.Backup)
+	var copies []unopened
+	if o.To != nil {
+		copies, _, err = o.findBase(ctx, o.Backup, *o.To)
+	} else {
+		copies, err = o.find(ctx, o.Backup)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +107,9 @@ type verifier struct {
 }
 
 func (v verifier) verify(ctx context.Context, c unopened) (*Verified, error) {
+	if v.To != nil {
+		return v.verifyTo(ctx, c)
+	}
 	src, err := c.open(ctx)
 	if err != nil {
 		return nil, err
@@ -109,14 +122,29 @@ func (v verifier) verify(ctx context.Context, c unopened) (*Verified, error) {
 	defer r.Close()
 	out := &Verified{Backup: c.name, Manifest: r.Manifest, Files: len(r.Files)}
 	if v.Restore {
-		out.Restored, err = v.testRestore(ctx, r)
+		out.Restored, err = v.testRestore(ctx, r, nil)
 	} else {
 		err = r.Snapshot(io.Discard)
 	}
 	return out, Explain(c.name, err)
 }
 
-func (v verifier) testRestore(ctx context.Context, r *backup.Reader) (*TestRestored, error) {
+func (v verifier) verifyTo(ctx context.Context, c unopened) (*Verified, error) {
+	p, err := openAt(ctx, c, []backup.Target{c.in}, v.ids, *v.To)
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
+	out := &Verified{Backup: c.name, Manifest: p.Manifest, Files: len(p.Files), To: &p.Reached}
+	if v.Restore {
+		out.Restored, err = v.testRestore(ctx, p.Reader, p.Changes(ctx))
+	} else if err = p.Snapshot(io.Discard); err == nil {
+		err = p.chain.Read(ctx, p.Revision, func(chain.Revision) error { return nil })
+	}
+	return out, Explain(c.name, err)
+}
+
+func (v verifier) testRestore(ctx context.Context, r *backup.Reader, changes *etcdrestore.Changes) (*TestRestored, error) {
 	files := master.Archived(r.Files)
 	cluster, err := master.ConfigIn(files, r.Manifest.Versions.Kubernetes)
 	if err != nil {
@@ -129,7 +157,7 @@ func (v verifier) testRestore(ctx context.Context, r *backup.Reader) (*TestResto
 	if err != nil {
 		return nil, err
 	}
-	read, err := job.TestRestore(ctx, r, v.scratch, v.Pace, test)
+	read, err := job.TestRestore(ctx, r, changes, v.scratch, v.Pace, test)
 	return &TestRestored{read, test.Result}, err
 }
 
@@ -146,6 +174,8 @@ func Explain(name string, err error) error {
 		return failed.WithHint("use a newer hactl")
 	case errors.Is(err, backup.ErrCut), errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrNotBackup):
 		return failed.WithHint("use another backup: hactl backup ls")
+	case errors.Is(err, etcdrestore.ErrMisfit):
+		return failed.WithHint("begin with another backup, as DESTINATION/NAME, or restore it without --to: hactl backup ls")
 	case errors.Is(err, fs.ErrNotExist):
 		return failed.WithHint("hactl backup ls")
 	}

@@ -90,6 +90,9 @@ type RestoreRecord struct {
 	// Replaces is the id of the cluster to which this machine belonged when the restore began;
 	// empty: none.
 	Replaces string `json:"replaces,omitempty"`
+	// Asked is how the user has named a moment, and Moment the time or revision that this meant then.
+	Asked  string `json:"asked,omitempty"`
+	Moment string `json:"moment,omitempty"`
 }
 
 // InterruptedAt is the step at which the command was interrupted; empty: it was not.

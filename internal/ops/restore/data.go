@@ -29,6 +29,9 @@ func (s *Source) Prepare(ctx context.Context, member etcdconf.Config) (*etcdrest
 		Database: s.database(from), Size: s.Manifest.Size, Cause: etcddata.Restoring, From: s.ID,
 		Trial: s.trial, Unlabelled: master.CAElsewhereIn(s.Secrets),
 	}
+	if s.point != nil {
+		src.Changes = s.point.Changes(ctx)
+	}
 	if s.Manifest.EtcdID != "" {
 		src.Ancestors = []string{s.Manifest.EtcdID}
 	}

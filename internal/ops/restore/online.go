@@ -146,6 +146,7 @@ func (o *online) begin(last journal.Record) (err error) {
 	if o.record, err = recordFor(last, o.src.ID, o.Again, o.layout); err != nil {
 		return err
 	}
+	o.record.Asked, o.record.Moment = o.src.from.asked(), o.src.fixed
 	if o.done, err = isDone(o.record, o.layout); err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ const repeatWindow = 24 * time.Hour
 func (r *run) refuseAmbiguousNewest() error {
 	arg := r.src.from.Backup
 	_, named := backup.ParseName(path.Base(arg), 0)
-	if named || arg != "" && !strings.Contains(arg, "://") {
+	if named || arg != "" && !strings.Contains(arg, "://") || r.src.point != nil && !r.src.latest {
 		return nil
 	}
 	own, err := etcddata.ReadGeneration(r.layout.State())
@@ -137,12 +137,16 @@ func (r *run) refuseAmbiguousNewest() error {
 	if _, isBackup := backup.ParseName(own.From+archiveSuffix, 0); isBackup { // or it was an etcd snapshot
 		hint += fmt.Sprintf(", and %s%s changes nothing that is already restored", destination, own.From+archiveSuffix)
 	}
+	if r.src.point != nil {
+		hint = "to restore it once more, name the revision: --to " + r.src.fixed
+	}
 	return exitcode.Errorf(exitcode.Refused, "this cluster was already restored, from %s, and has made the newest backup itself since then", own.From).WithHint("%s", hint)
 }
 
 // announce prints the plan.
 func (r *run) announce() {
 	r.say("%s", r.src.about(r.cluster.Name))
+	r.announceMoment()
 	list := func(heading string, paths []string) {
 		if len(paths) > 0 {
 			r.say("%s", heading)

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -51,6 +52,7 @@ type Options struct {
 type Result struct {
 	Backup   string               `json:"backup"`
 	Manifest backup.Manifest      `json:"manifest"`
+	To       *backups.Reached     `json:"to,omitempty"` // with --to
 	Master   string               `json:"master"`
 	DryRun   bool                 `json:"dryRun,omitempty"`
 	Etcd     etcdrestore.Restored `json:"etcd,omitzero"`
@@ -74,6 +76,7 @@ func Run(ctx context.Context, o Options) (result *Result, err error) {
 		}
 	}
 	if r.src == nil {
+		o.From.fixed = continuedMoment(r.layout, o.From)
 		if r.src, err = Open(ctx, r.Machine, o.From); err != nil {
 			return nil, err
 		}
@@ -120,6 +123,9 @@ func (r *run) finalResult() *Result {
 	out := r.result
 	out.Backup, out.Manifest, out.Master, out.DryRun = r.src.name, r.src.Manifest, r.self.Name, r.Machine.DryRun
 	out.Files, out.Rotated = r.files.Missing, r.rotated
+	if p := r.src.point; p != nil {
+		out.To = &p.Reached
+	}
 	for _, k := range r.rotated {
 		out.RotatedKeys = append(out.RotatedKeys, k.Name)
 	}

@@ -35,6 +35,9 @@ type From struct {
 	// destination; empty: the newest backup there.
 	Backup string
 	Stdin  io.Reader
+	// To is a moment, as the user has typed it, up to which the changes after the backup are applied; empty: none.
+	To    string
+	fixed string // replaces To if an interrupted restore continues
 	// Identity is the key file that opens a backup; empty: this master's recovery key.
 	Identity string
 	// PKI has the cluster's keys for a snapshot, in kubeadm's layout; empty: this master's.
@@ -61,6 +64,10 @@ type Source struct {
 	database func(io.Reader) io.Reader // turns that into a database
 	close    func()
 	unpacked string // a temporary directory with the backup's configuration
+
+	point  *backups.PointInTime // nil: no moment was chosen
+	fixed  string               // that moment, in words that always mean the same
+	latest bool                 // it is whichever was stored last
 }
 
 const archiveSuffix = ".tar.zst.age"
@@ -69,6 +76,12 @@ const archiveSuffix = ".tar.zst.age"
 // Progress.
 func Open(ctx context.Context, machine converge.Config, from From) (*Source, error) {
 	s := &Source{from: from, name: from.Backup, progress: cmp.Or(machine.Progress, io.Discard)}
+	if from.To != "" {
+		if err := s.readBackup(ctx, machine, nil); err != nil {
+			return nil, err
+		}
+		return s, nil
+	}
 	file, peeked, err := s.openSnapshot(ctx, machine.Layout)
 	if err != nil {
 		return nil, backups.Explain(s.name, err)
@@ -178,8 +191,11 @@ func (s *Source) readBackup(ctx context.Context, machine converge.Config, conten
 	if err != nil {
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--identity FILE, as hactl backup key printed it")
 	}
+	finder := backups.Finder{Layout: machine.Layout, ConfigFile: machine.File, Stdin: s.from.Stdin}
+	if s.from.To != "" {
+		return s.readPoint(ctx, finder, ids)
+	}
 	if content == nil {
-		finder := backups.Finder{Layout: machine.Layout, ConfigFile: machine.File, Stdin: s.from.Stdin}
 		if s.name, content, err = finder.Open(ctx, arg); err != nil {
 			return err
 		}
@@ -239,6 +255,9 @@ func (s *Source) unpackConfig() (file string, err error) {
 
 // about says what is restored, and so what is lost.
 func (s *Source) about(cluster string) string {
+	if p := s.point; p != nil {
+		return fmt.Sprintf("%s as of %s (%v ago): everything written later is lost", cluster, p.Reached, time.Since(p.Time).Round(time.Second))
+	}
 	m := s.Manifest
 	if m.Made.IsZero() {
 		return cluster + " from a snapshot of unknown age: everything written later is lost"

@@ -1,8 +1,11 @@
 package collect
 
 import (
+	"cmp"
 	"context"
+	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -74,8 +77,43 @@ func BackupsOf(plan config.Backup, s ledger.State) *status.Backups {
 		}
 		b.Uncopied[master] = failure(f)
 	}
+	for _, url := range plan.To {
+		if plan.Continuous {
+			b.Continuous = append(b.Continuous, continuousOf(url, s, time.Now()))
+		}
+	}
 	if r := s.TestRestore; r != nil {
 		b.TestRestore = &status.TestRestore{At: r.At, Backup: r.Backup, Error: r.Error, Hint: r.Hint, Keys: r.Keys}
 	}
 	return b
+}
+
+// continuousOf combines what the masters have said about a destination. The most recent state counts.
+func continuousOf(url string, s ledger.State, now time.Time) status.ContinuousBackup {
+	c, last := status.ContinuousBackup{URL: url, OwnDisk: strings.HasPrefix(url, "dir:")}, s.Began
+	for _, p := range s.Destinations {
+		if p.URL == url && !p.Made.IsZero() {
+			c.OwnDisk, last = p.OwnDisk, p.Made
+		}
+	}
+	unsaved := max(0, now.Sub(cmp.Or(last, now)))
+	for _, m := range s.Streams {
+		if m.URL != url {
+			continue
+		}
+		if d, known := m.Unsaved(now); known && d < unsaved {
+			unsaved = d
+		}
+		if m.Writer == m.Master && !c.Current {
+			c.Master, c.Current, c.NoBase = m.Master, m.Current, m.NoBase
+		}
+		if m.Broke != nil && (c.Broke == nil || m.Broke.Since.After(c.Broke.Since)) {
+			c.Broke = &status.BackupFailure{Since: m.Broke.Since, Error: m.Master + ": " + m.Broke.Error}
+		}
+		c.Failed = cmp.Or(c.Failed, (*status.BackupFailure)(m.Failed))
+	}
+	if c.Unsaved = status.In(unsaved); c.Current {
+		c.Failed = nil
+	}
+	return c
 }

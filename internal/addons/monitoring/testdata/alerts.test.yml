@@ -125,6 +125,19 @@ tests:
           - {labels: '{alertname="HactlBackupsFail",cluster="d"}', value: 1}
       - {expr: 'count by (alertname, cluster) (ALERTS)', eval_time: 40m}
 
+  - name: the continuous backup falls behind in one destination, and one agent's view of another is old
+    interval: 1m
+    input_series:
+      - {series: 'hactl_backup_unsaved_seconds{job="hactl",cluster="c",master="m1",place="s3://a"}', values: '2x4 60+60x9 2x9'}
+      - {series: 'hactl_backup_unsaved_seconds{job="hactl",cluster="c",master="m1",place="s3://b"}', values: '2x24'}
+      - {series: 'hactl_backup_unsaved_seconds{job="hactl",cluster="c",master="m2",place="s3://b"}', values: '60+60x24'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 4m}
+      - expr: 'count by (alertname, place) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples: [{labels: '{alertname="HactlBackupBehind",place="s3://a"}', value: 1}]
+      - {expr: 'count by (alertname) (ALERTS)', eval_time: 17m}
+
   - name: backups are late, the first one never comes, or they are switched off
     interval: 1m
     input_series: # the test's clock begins at 0, one is due every 10 minutes, and the second comes after 70

@@ -1,0 +1,424 @@
+package stream
+
+import (
+	"context"
+	cryptorand "crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/lease/leasepb"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"google.golang.org/protobuf/proto"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/chain"
+	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/test/etcdtest"
+)
+
+// load writes all kinds of revisions until stop is called. Its errors are part of the faults.
+func (s *site) load() (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var done sync.WaitGroup
+	done.Go(func() {
+		random := rand.New(rand.NewPCG(1, 2))
+		key := func(dir string) string { return fmt.Sprintf("/registry/%s/%02d", dir, random.IntN(40)) }
+		for sleep.For(ctx, 5*time.Millisecond) {
+			ops := []clientv3.Op{clientv3.OpPut(key("a"), cryptorand.Text())}
+			switch random.IntN(6) {
+			case 0:
+				ops = []clientv3.Op{clientv3.OpDelete(key("a"))}
+			case 1:
+				ops = []clientv3.Op{clientv3.OpDelete(key("b")[:len("/registry/b/1")], clientv3.WithPrefix())}
+			case 2, 3:
+				ops = append(ops, clientv3.OpPut(key("b"), ""), clientv3.OpDelete(key("c")))
+			case 4:
+				ops = append(ops, clientv3.OpPut(key("c"), "\x00\xff"))
+			}
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			_, _ = s.client.Txn(short).Then(ops...).Commit()
+			cancel()
+		}
+	})
+	stop = func() { cancel(); done.Wait() }
+	s.t.Cleanup(stop)
+	return stop
+}
+
+// After each fault, etcd is asked for all keys. In the end the first backup must lead to each of those states.
+func TestEveryStateIsRestoredUnderFaults(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3, etcdtest.Options{})
+	writers, members := map[string]*running{}, map[string]*etcdtest.Member{}
+	for _, m := range s.etcd.Members {
+		writers[m.Name], members[m.Name] = s.start(m), m
+	}
+	s.await("a writer", current)
+	stop := s.load()
+	var history []state
+	note := func() {
+		history = append(history, s.state())
+		s.put("/registry/noted", "")
+	}
+	settled := func() ledger.Stream {
+		note()
+		s.stored(history[len(history)-1].revision)
+		return s.await("a writer", current)
+	}
+
+	// The writer's master is lost, and it has etcd's leader.
+	lost := settled().Master
+	s.eventually("the leader on the writer's master", func(ctx context.Context) error {
+		status, err := s.client.Status(ctx, members[lost].Endpoint())
+		if err == nil && status.Leader != status.Header.MemberId {
+			_, err = s.etcd.Client(s.etcd.Leader()).MoveLeader(ctx, status.Header.MemberId)
+		}
+		return err
+	})
+	writers[lost].kill()
+	members[lost].Kill()
+	settled()
+	members[lost].Restart()
+	members[lost].WaitServing()
+	writers[lost] = s.start(members[lost])
+
+	// etcd compacts, and the answer to an upload is lost.
+	compacted := settled()
+	s.eventually("a compaction", func(ctx context.Context) error {
+		if _, err := s.client.Compact(ctx, compacted.Revision, clientv3.WithCompactPhysical()); err != nil && !strings.Contains(err.Error(), "compacted") {
+			return err
+		}
+		return nil
+	})
+	s.forgets.Store(true)
+
+	// The destination is down, and meanwhile the writer dies with its queue.
+	dead := settled().Master
+	s.down.Store(true)
+	s.await("the failure", func(r ledger.Stream) bool { return r.Failed != nil && !r.Current })
+	note()
+	writers[dead].kill()
+	s.eventually("a full backup", func(ctx context.Context) error { _, err := s.job.Save(ctx); return err })
+	note()
+	s.down.Store(false)
+	settled()
+	writers[dead] = s.start(members[dead])
+
+	// One master loses the destination, and later delivers its queue on top of what another one has stored.
+	cut := settled().Master
+	writers[cut].cut.Store(true)
+	s.await("another writer", func(r ledger.Stream) bool { return current(r) && r.Master != cut })
+	writers[cut].cut.Store(false)
+
+	// Nobody has a lock for long, so several write at the same time.
+	for range 10 {
+		s.eventually("the lock's removal", func(ctx context.Context) error {
+			_, err := s.client.Delete(ctx, ledger.StreamKeys+"lock/", clientv3.WithPrefix())
+			return err
+		})
+		s.stored(s.put("/registry/noted", ""))
+	}
+	settled()
+	stop()
+
+	s.eventually("a chain without gaps", func(context.Context) error {
+		if _, c := s.open(s.full()[0], s.target); c.End() < history[len(history)-1].revision {
+			return fmt.Errorf("it ends at %d: %w", c.End(), c.Gap())
+		}
+		return nil
+	})
+	for _, base := range s.full() {
+		for _, want := range history {
+			if want.revision >= base.Revision {
+				s.restores(base, s.target, want)
+			}
+		}
+	}
+}
+
+// A replay through etcd's API would let the lease expire, split or exceed a request, and fill the quota.
+func TestReplayIsNoClient(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	s.put("/registry/deleted before", "")
+	s.put("/registry/kept", "1")
+	s.put("/registry/kept", "2")
+	_, err := s.client.Delete(t.Context(), "/registry/deleted before")
+	s.ok(err)
+	s.start(s.etcd.Members[0])
+	s.await("a writer", current)
+	long, err := s.client.Grant(t.Context(), 3600)
+	s.ok(err)
+	s.put("/registry/events/a", "", clientv3.WithLease(long.ID))
+	short, err := s.client.Grant(t.Context(), 3600)
+	s.ok(err)
+	for i := range 3 { // their removal is one revision, larger than a request may be
+		s.put(fmt.Sprint("/registry/leased/", i, strings.Repeat("k", 800<<10)), "", clientv3.WithLease(short.ID))
+	}
+	alive := s.state()
+	_, err = s.client.Revoke(t.Context(), short.ID)
+	s.ok(err)
+	revoked := s.state()
+	for range 40 {
+		s.put("/registry/large", strings.Repeat(cryptorand.Text(), 1<<20/26))
+	}
+	s.put("/registry/events/b", "", clientv3.WithLease(long.ID))
+	last := s.state()
+	s.stored(last.revision)
+	base := s.full()[0]
+	s.restores(base, s.target, alive)
+	s.restores(base, s.target, revoked)
+
+	file, c := s.open(base, s.target)
+	database, err := os.Open(file)
+	s.ok(err)
+	defer database.Close()
+	dir := t.TempDir()
+	member := etcdconf.Config{Name: "m1", Cluster: "prod", StateDir: dir, DataDir: filepath.Join(dir, "data"), PeerURL: "http://127.0.0.1:0", Quota: 20 << 20}
+	restored, err := etcdrestore.Restore(member, etcdrestore.Source{Database: database, Changes: c.Changes(t.Context(), last.revision), Cause: etcddata.Restoring})
+	s.ok(err)
+	s.ok(etcddata.ViewDatabase(filepath.Join(member.DataDir, "member/snap/db"), func(tx *bolt.Tx) error {
+		var lease leasepb.Lease
+		err := proto.Unmarshal(etcddata.Value(tx, schema.Lease, binary.BigEndian.AppendUint64(nil, uint64(long.ID))), &lease)
+		if lease.ID != int64(long.ID) || lease.TTL == 0 {
+			t.Errorf("the lease is %v, so its keys would never expire", &lease)
+		}
+		return err
+	}))
+	m, err := etcdrestore.StartTestMember(t.Context(), member.DataDir)
+	s.ok(err)
+	defer m.Close()
+	got, err := m.Get(t.Context(), "\x00", clientv3.WithFromKey())
+	s.ok(err)
+	s.ok(last.differs(slices.DeleteFunc(got.Kvs, func(kv *mvccpb.KeyValue) bool { return strings.HasPrefix(string(kv.Key), layout.KeyGenerations) })))
+	if restored.Revision != last.revision || got.Header.Revision < last.revision+etcdrestore.RevisionRaise {
+		t.Errorf("it restored revision %d, and continues with %d", restored.Revision, got.Header.Revision)
+	}
+}
+
+// A snapshot has some revisions after its manifest's, and changes may be of other data.
+func TestAdvance(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	s.put("/registry/k", "early")
+	early := s.state()
+	s.put("/registry/k", "late")
+	s.put("/registry/other", "")
+	_, err := s.job.Save(t.Context())
+	s.ok(err)
+	base := s.full()[0]
+	advance := func(after int64, events ...*mvccpb.Event) (int64, error) {
+		file, _ := s.open(base, s.target)
+		return etcdrestore.Advance(file, etcdrestore.Changes{After: after, To: after + int64(len(events)), Read: func(_ []*mvccpb.Event, apply func([]*mvccpb.Event, map[int64]int64) error) error {
+			if len(events) == 0 {
+				return nil
+			}
+			return apply(events, nil)
+		}})
+	}
+	if keys, err := advance(early.revision); keys != int64(len(early.keys)) || err != nil {
+		t.Errorf("it has %d keys, want %d: %v", keys, len(early.keys), err)
+	}
+	next := base.Revision + 1
+	for name, e := range map[string]*mvccpb.Event{
+		"a version is missing":    {Kv: &mvccpb.KeyValue{Key: []byte("/registry/k"), CreateRevision: early.revision, ModRevision: next, Version: 4}},
+		"it was created again":    {Kv: &mvccpb.KeyValue{Key: []byte("/registry/k"), CreateRevision: early.revision + 1, ModRevision: next, Version: 3}},
+		"an unknown key goes":     {Type: mvccpb.Event_DELETE, Kv: &mvccpb.KeyValue{Key: []byte("/registry/x"), ModRevision: next}},
+		"a revision was left out": {Kv: &mvccpb.KeyValue{Key: []byte("/registry/k"), CreateRevision: early.revision, ModRevision: next + 1, Version: 3}},
+	} {
+		if _, err := advance(base.Revision, e); !errors.Is(err, etcdrestore.ErrMisfit) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// The queue outlasts a compaction. What does not fit into it is lost, and then a new chain begins.
+func TestALongOutage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	s.start(s.etcd.Members[0], func(c *Config) { c.Buffer = 256 << 10 })
+	s.await("a writer", current)
+	outage := func(writes int) state {
+		s.stored(s.put("/registry/before", ""))
+		s.down.Store(true)
+		for range writes {
+			noise := make([]byte, 32<<10)
+			_, _ = cryptorand.Read(noise)
+			s.put("/registry/noise", string(noise))
+		}
+		during := s.state()
+		s.await("the failure", func(r ledger.Stream) bool { return r.Failed != nil && !r.Current && r.Writer == "" })
+		_, err := s.client.Compact(t.Context(), s.put("/registry/after", ""), clientv3.WithCompactPhysical())
+		s.ok(err)
+		s.down.Store(false)
+		return during
+	}
+	during := outage(2)
+	s.stored(s.put("/registry/last", ""))
+	s.restores(s.full()[0], s.target, during)
+
+	during = outage(30)
+	s.stored(s.put("/registry/last", ""))
+	if _, c := s.open(s.full()[0], s.target); c.End() >= during.revision {
+		t.Fatal("the queue has kept more than its limit")
+	}
+	r := s.await("a new chain", func(r ledger.Stream) bool { return current(r) && r.Broke != nil })
+	after := s.state()
+	s.stored(s.put("/registry/last", ""))
+	full := s.full()
+	s.restores(full[len(full)-1], s.target, after)
+	if _, c := s.open(full[0], s.target); !errors.Is(c.Gap(), chain.ErrGap) || !strings.Contains(r.Broke.Error, "compacted") {
+		t.Errorf("the old chain ends at %d of %d: %v; %+v", c.End(), during.revision, c.Gap(), r.Broke)
+	}
+}
+
+// After a return to disk images, etcd uses the same revisions for other changes.
+func TestAnotherHistoryGetsAnotherID(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	for _, ahead := range []int64{0, 1_000_000} {
+		w := s.start(s.etcd.Members[0])
+		s.await("a writer", current)
+		w.stop()
+		old, err := s.ledger.ID(t.Context())
+		s.ok(err)
+		number := s.put("/registry/k", "ours") + ahead
+		d := &chain.Draft{Header: chain.Header{ID: old}}
+		s.ok(d.Add(chain.Revision{Number: number, Time: time.Now(), Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("theirs"), ModRevision: number}}}}))
+		name, file, err := new(chain.Sealer).Seal(d, s.keys.Recipients)
+		s.ok(err)
+		s.ok(chain.FolderOf(s.target, old).Put(t.Context(), name.String(), file))
+
+		w = s.start(s.etcd.Members[0])
+		want := s.put("/registry/k", "later")
+		r := s.await("a writer that goes on", func(r ledger.Stream) bool { return current(r) && r.Revision > want })
+		w.stop()
+		if after, err := chain.List(t.Context(), chain.FolderOf(s.target, old), number); r.ID == old || r.Broke == nil || len(after) != 1 {
+			t.Fatalf("the other history was continued: %+v, %v, %v", r, after, err)
+		}
+	}
+}
+
+func TestEachMasterFillsItsOwnDirectory(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	_, err := s.job.Save(t.Context())
+	s.ok(err)
+	var own []backup.Target
+	for _, master := range []string{"m1", "m2"} {
+		dir, err := backup.NewTarget("dir://"+filepath.Join(t.TempDir(), "new"), backup.Options{})
+		s.ok(err)
+		own = append(own, dir)
+		s.start(s.etcd.Members[0], func(c *Config) {
+			c.Master, c.Open = master, func() (backup.Target, error) { return dir, nil }
+			c.Save = func(ctx context.Context) error { _, err := s.job.SaveTo(ctx, dir.String()); return err }
+		})
+		s.await(master, func(r ledger.Stream) bool { return r.Master == master && current(r) && r.OwnDisk })
+	}
+	want := s.state()
+	s.put("/registry/k", "")
+	for i, dir := range own {
+		s.await("the revision", func(r ledger.Stream) bool { return r.Master == fmt.Sprint("m", i+1) && r.Revision >= want.revision })
+		all, err := dir.List(t.Context())
+		s.ok(err)
+		s.target = dir
+		s.restores(all[0], dir, want)
+	}
+}
+
+func nodeValue(t *testing.T, heartbeat int64, ready corev1.ConditionStatus) []byte {
+	at := metav1.Unix(heartbeat, 0)
+	node := corev1.Node{Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready, LastHeartbeatTime: at}}}}
+	node.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &at}}
+	raw, err := node.Marshal()
+	value, err2 := (&runtime.Unknown{Raw: raw}).Marshal()
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	return append([]byte("k8s\x00"), value...)
+}
+
+func TestWhatIsAHeartbeat(t *testing.T) {
+	h := heartbeats{"/other", map[string][32]byte{}}
+	for i, c := range []struct {
+		key     string
+		version int64
+		value   []byte
+		want    bool
+	}{
+		{"/other/leases/kube-node-lease/w1", 2, nil, true}, {"/other/leases/kube-node-lease/w1", 1, nil, false}, {"/other/leases/kube-node-lease/w1", 0, nil, false},
+		{"/other/masterleases/10.0.0.1", 9, nil, true}, {"compact_rev_key", 9, nil, true}, {layout.KeySingletons + "x/beat", 9, nil, true},
+		{layout.KeySingletons + "x/term", 9, nil, false}, {"/other/configmaps/leases/beat", 9, nil, false}, {ledger.StreamKeys + "lock/x", 1, nil, true},
+		{"/other/minions/w1", 7, nodeValue(t, 1, "True"), false}, {"/other/minions/w1", 8, nodeValue(t, 2, "True"), true},
+		{"/other/minions/w1", 9, nodeValue(t, 3, "False"), false}, {"/other/minions/w1", 0, nil, false}, {"/other/minions/w1", 1, nodeValue(t, 3, "False"), false},
+		{"/other/minions/w2", 2, []byte("k8s:enc:"), false}, {"/other/minions/w2", 3, []byte("k8s:enc:"), false},
+	} {
+		if got := h.all([]*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte(c.key), Version: c.version, Value: c.value}}}); got != c.want {
+			t.Errorf("%d: %s, version %d: %v", i, c.key, c.version, got)
+		}
+	}
+}
+
+// The writer's own records count as heartbeats, too.
+func TestHeartbeatsWait(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, etcdtest.Options{})
+	const lease = "/registry/leases/kube-node-lease/w1"
+	s.put(lease, "")
+	w := s.start(s.etcd.Members[0], func(c *Config) { c.Linger = time.Hour })
+	s.await("a writer", current)
+	s.stored(s.put("/registry/k", ""))
+	first := s.put(lease, "")
+	for range 2 {
+		s.put(lease, "")
+		written := time.Now()
+		r := s.await("a record that they need not be stored", func(r ledger.Stream) bool { return r.Safe.After(written) })
+		if pieces, err := chain.List(t.Context(), chain.FolderOf(s.target, r.ID), first); len(pieces) > 0 || err != nil {
+			t.Fatalf("heartbeats have caused %v, %v", pieces, err)
+		}
+	}
+	w.stop()
+	s.start(s.etcd.Members[0], func(c *Config) { c.Linger = time.Millisecond })
+	s.await("a writer", current)
+	s.stored(s.put("/registry/k", ""))
+	s.stored(s.put(lease, ""))
+}
+
+func TestTimeline(t *testing.T) {
+	var line timeline
+	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
+	for i, revision := range []int64{10, 10, 20, 30} {
+		line.add(sample{revision, at(10 * i), at(10*i + 1)})
+	}
+	for revision, want := range map[int64][2]time.Time{9: {at(1), {}}, 10: {at(1), at(10)}, 11: {at(21), at(10)}, 30: {at(31), at(30)}, 31: {at(99), at(30)}} {
+		if got := [2]time.Time{line.seen(revision, at(99)), line.complete(revision)}; got != want {
+			t.Errorf("revision %d: %v, want %v", revision, got, want)
+		}
+	}
+	for range 3 * maxSamples {
+		line.add(sample{revision: 30})
+	}
+	if n := len(line); n > 2*maxSamples || n < maxSamples {
+		t.Errorf("it has %d samples", n)
+	}
+}

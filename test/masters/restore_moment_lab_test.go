@@ -1,0 +1,80 @@
+//go:build lab
+
+package masters
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hactl/hactl/test/testwait"
+)
+
+// Every master has the changes in its own directory. The cluster is taken back to a moment, and the first master's
+// command, whose moment is relative, is killed on the way.
+func TestRollBackToAMoment(t *testing.T) {
+	m, all := up(t, 3), []string{"m1", "m2", "m3"}
+	for _, n := range all {
+		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+"etcd: {backup: {continuous: true}}\n", 0o644)
+	}
+	m.bootstrap(t, all)
+	// Whichever way an agent ends, exactly one process goes on.
+	m.shell(t, "m2", "systemctl restart hactl-agent")
+	m.shell(t, "m3", "systemctl kill --signal KILL hactl-agent")
+	stored := func(host, revision string) {
+		testwait.For(t, "revision "+revision+" on "+host, patience, func() error {
+			if o := m.run(t.Context(), host, "backup", "verify", "--to", revision); o.code != 0 {
+				return fmt.Errorf("%v", o)
+			}
+			return nil
+		})
+	}
+	create := func(name string) {
+		o := m.admin(t, "m1", "create", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}")
+		for _, n := range all {
+			stored(n, o.stdout)
+		}
+	}
+	for _, n := range all {
+		stored(n, "latest")
+	}
+	create("wanted")
+	for _, n := range all {
+		m.awaitScript(t, n, "test $(pgrep -c -f '^[^ ]*hactl backup stream') = 1")
+	}
+	create("a-second-later")
+	relative := []string{"restore", "--yes", "--skip-test-restore", "--to", "0s ago"}
+	m.killAt(t, "m1", "quiet:done", relative...)
+	var journal struct{ Restore struct{ Moment string } }
+	succeeds(t, json.Unmarshal(m.read(t, "m1", "/var/lib/hactl/bootstrap.json"), &journal))
+	if o := m.admin(t, "m2", "create", "configmap", "too-late"); o.code != 0 {
+		t.Fatal(o)
+	}
+
+	outcomes := make([]outcome, len(all))
+	var each sync.WaitGroup
+	for i, n := range all {
+		args := []string{"restore", "--yes", "--to", journal.Restore.Moment}
+		if n == "m1" {
+			args = relative
+		}
+		each.Go(func() { outcomes[i] = m.run(t.Context(), n, args...) })
+	}
+	each.Wait()
+	for _, o := range outcomes {
+		if o.code != 0 || !regexp.MustCompile(`as of .* UTC \(.*\), revision \d+`).MatchString(o.stderr) {
+			t.Fatal(o)
+		}
+	}
+	t.Log(outcomes[0])
+	for _, n := range all {
+		if got := m.admin(t, n, "get", "configmaps", "-o", "name").stdout; !strings.Contains(got, "/wanted") || strings.Contains(got, "too-late") {
+			t.Errorf("%s has %s", n, got)
+		}
+	}
+	create("after-the-restore")
+	t.Log(m.must(t, "m1", "backup", "verify", "--restore", "--to", "latest"))
+}
