@@ -1,7 +1,9 @@
 package failover
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -59,18 +61,32 @@ func Pinned(p *corev1.Pod) bool {
 	return false
 }
 
+// Forever is how long a pod stays that the masters never delete.
+const Forever = time.Duration(math.MaxInt64)
+
 // defaultToleration is what the API server gives a pod that does not say how long it stays on an unreachable node.
 const defaultToleration = 300
 
-// Movable reports whether the masters may delete a pod, as far as that does not depend on its Kind. The answer never
-// depends on the time, so all masters agree. A pod with a longer toleration of its own is left to Kubernetes.
-func Movable(p *corev1.Pod) bool {
-	return metav1.GetControllerOfNoCopy(p) != nil && !Pinned(p) && !slices.ContainsFunc(p.Spec.Tolerations, func(t corev1.Toleration) bool {
-		applies := (t.Key == "" || t.Key == corev1.TaintNodeUnreachable) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoExecute)
-		s := t.TolerationSeconds
-		return applies && (s == nil || *s != defaultToleration && float64(*s) > EvictAfter.Seconds())
-	})
+// Stays returns for how long a pod stays on a silent node, as far as that does not depend on its Kind.
+func Stays(p *corev1.Pod) (d time.Duration) {
+	if metav1.GetControllerOfNoCopy(p) == nil || Pinned(p) {
+		return Forever
+	}
+	for _, t := range p.Spec.Tolerations {
+		switch s := t.TolerationSeconds; {
+		case t.Key != "" && t.Key != corev1.TaintNodeUnreachable, t.Effect != "" && t.Effect != corev1.TaintEffectNoExecute:
+		case s == nil || *s > int64(Forever/time.Second):
+			return Forever
+		case *s > 0 && *s != defaultToleration:
+			d = max(d, time.Duration(*s)*time.Second)
+		}
+	}
+	return d
 }
+
+// Movable reports whether the masters delete an exclusive pod of a node that they give up. The answer must not depend
+// on the time, so that all masters agree. So a pod with a longer toleration of its own is left to Kubernetes.
+func Movable(p *corev1.Pod) bool { return Stays(p) <= EvictAfter }
 
 // LastEndpoints returns the pods of those Services that have no ready endpoint except on silent nodes. all are the
 // EndpointSlices of one namespace.

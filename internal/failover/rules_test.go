@@ -42,8 +42,8 @@ func TestTally(t *testing.T) {
 		{"the time is the majority's", []Hearing{silent(9, "a"), silent(2, "a"), {}}, nil, Verdict{Silent: true, For: 2}},
 		{"two of three nodes", []Hearing{silent(2, "a", "b"), silent(2, "a", "b")}, nil, Verdict{Silent: true, For: 2, Held: true}},
 		{"a marked node counts", []Hearing{silent(2, "a"), silent(2, "a")}, []string{"b"}, Verdict{Silent: true, For: 2, Held: true}},
-		{"a tie changes nothing", []Hearing{hears, silent(2, "a")}, []string{"a"}, Verdict{}},
-		{"it is back", []Hearing{hears, hears, silent(2, "a")}, []string{"a"}, Verdict{Heard: true}},
+		{"a tie changes nothing", []Hearing{hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true}},
+		{"it is back", []Hearing{hears, hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true, Heard: true}},
 	} {
 		if got := Tally(tc.hearings, 3, 3, tc.marked)["a"]; got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
@@ -53,29 +53,33 @@ func TestTally(t *testing.T) {
 
 func TestTarget(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	kubelet := func(looks ...[2]time.Duration) (k Kubelet) { // the age of a renewal, and of the look at it
+	// Each look has the age of the renewal, its own age, and for how long the node had been silent.
+	kubelet := func(looks ...[3]time.Duration) (w Watch) {
 		for _, l := range looks {
-			k.Saw(now.Add(-l[0]*second), now.Add(-l[1]*second))
+			w.Saw(Verdict{Silent: true, For: l[2] * second, Held: l[2] < 0}, now.Add(-l[0]*second), now.Add(-l[1]*second))
 		}
-		return k
+		return w
 	}
-	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([2]time.Duration{12, 7})
+	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([3]time.Duration{12, 7, 2})
 	const off, traffic, fence = config.FailoverOff, config.FailoverTraffic, config.FailoverFence
 	for _, tc := range []struct {
 		name string
 		c    Case
 		want config.FailoverLevel
 	}{
-		{"a break of 5 s", Case{Verdict: short, Kubelet: dead}, traffic},
-		{"a lost machine", Case{Verdict: long, Kubelet: dead}, fence},
-		{"its kubelet is not late yet", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{10, 7})}, traffic},
-		{"its clock is ahead", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{-99, 12})}, fence},
-		{"its kubelet reaches the API", Case{Verdict: long, Stage: traffic, Kubelet: kubelet([2]time.Duration{19, 15}, [2]time.Duration{9, 9})}, off},
-		{"but no longer", Case{Verdict: long, Kubelet: kubelet([2]time.Duration{40, 35}, [2]time.Duration{30, 30})}, fence},
-		{"maintenance", Case{Verdict: long, Kubelet: dead, Cordoned: true}, traffic},
-		{"too many", Case{Verdict: Verdict{Silent: true, For: time.Hour, Held: true}, Kubelet: dead}, off},
-		{"no verdict", Case{Stage: traffic, Kubelet: dead}, traffic},
-		{"back, among too many", Case{Verdict: Verdict{Heard: true, Held: true}, Stage: fence, Kubelet: dead}, off},
+		{"a break of 5 s", Case{Verdict: short, Watch: dead}, traffic},
+		{"a lost machine", Case{Verdict: long, Watch: dead}, fence},
+		{"its kubelet is not late yet", Case{Verdict: long, Watch: kubelet([3]time.Duration{10, 7})}, traffic},
+		{"its clock is ahead", Case{Verdict: long, Watch: kubelet([3]time.Duration{-99, 12})}, fence},
+		{"its kubelet reaches the API", Case{Verdict: long, Stage: traffic, Watch: kubelet([3]time.Duration{19, 15}, [3]time.Duration{9, 9})}, off},
+		{"but no longer", Case{Verdict: long, Watch: kubelet([3]time.Duration{40, 35}, [3]time.Duration{30, 30})}, fence},
+		{"the masters are back", Case{Verdict: long, Watch: kubelet([3]time.Duration{70, 9, 60})}, traffic},
+		{"but it is not", Case{Verdict: long, Watch: kubelet([3]time.Duration{70, 12, 60})}, fence},
+		{"the others are back", Case{Verdict: long, Watch: kubelet([3]time.Duration{70, 60, 2}, [3]time.Duration{70, 1, -1}, [3]time.Duration{70, 0, 62})}, traffic},
+		{"maintenance", Case{Verdict: long, Watch: dead, Cordoned: true}, traffic},
+		{"too many", Case{Verdict: Verdict{Silent: true, For: time.Hour, Held: true}, Watch: dead}, off},
+		{"no verdict", Case{Stage: traffic, Watch: dead}, traffic},
+		{"back, among too many", Case{Verdict: Verdict{Heard: true, Held: true}, Stage: fence, Watch: dead}, off},
 	} {
 		for level := traffic; level <= fence; level++ {
 			if got := tc.c.Target(level, now); got != min(tc.want, level) {

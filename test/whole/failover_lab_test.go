@@ -336,7 +336,7 @@ func (o outage) shortBreak(lost, other string) {
 		return nil
 	})
 	o.t.Logf("RESULT it is back in its Service after %.1f s", time.Since(healed).Seconds())
-	o.sh(lost, "systemctl restart kubelet hactl-lb; systemctl try-restart hactl-fence")
+	o.sh(lost, "systemctl restart kubelet hactl-lb; systemctl kill -s USR1 hactl-fence || true")
 	o.lasts(8 * time.Second)
 }
 

@@ -70,7 +70,7 @@ func (l *leader) verdicts(ctx context.Context) map[string]failover.Verdict {
 // pass begins a step for each node that is due one. A slow step holds up no other node.
 func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict) {
 	for name, in := range l.incidents {
-		if _, open := verdicts[name]; !open && in.TryLock() {
+		if v := verdicts[name]; !v.Acts() && !v.Marked && in.TryLock() {
 			in.hangUp()
 			delete(l.incidents, name)
 		}
@@ -80,7 +80,7 @@ func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict)
 		if v.Held && !v.Heard {
 			held++
 		}
-		if !v.Heard && (v.Held || !v.Silent) {
+		if !v.Acts() && !v.Marked {
 			continue
 		}
 		if l.incidents[name] == nil {

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
@@ -72,11 +74,11 @@ func (in *incident) set(ctx context.Context, p *corev1.Pod, kind corev1.PodCondi
 		object{"metadata": object{"resourceVersion": p.ResourceVersion}, "status": object{"conditions": all}}, nil)
 }
 
-// unready takes the pods out of their Services, except a Service's last endpoints.
-func (in *incident) unready(ctx context.Context, silent func(node string) bool) error {
+// unready takes the pods out of their Services, except a Service's last endpoints. It is done if there was none.
+func (in *incident) unready(ctx context.Context, silent func(node string) bool) (done bool, err error) {
 	pods, err := in.running(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return conditionOf(&p, corev1.PodReady).Status != corev1.ConditionTrue })
 	last := map[string]func() (map[types.UID]bool, error){}
@@ -86,12 +88,15 @@ func (in *incident) unready(ctx context.Context, silent func(node string) bool) 
 			return failover.LastEndpoints(all, silent), err
 		})
 	}
-	return each(pods, func(p *corev1.Pod) error {
+	var left atomic.Bool
+	err = each(pods, func(p *corev1.Pod) error {
 		if stays, err := last[p.Namespace](); err != nil || stays[p.UID] {
+			left.Store(true)
 			return err
 		}
 		return in.set(ctx, p, corev1.PodReady, corev1.ConditionFalse, reasonSilent)
 	})
+	return !left.Load(), err
 }
 
 // restore undoes unready.
@@ -109,14 +114,16 @@ func (in *incident) restore(ctx context.Context) error {
 }
 
 // evict deletes the replaceable pods, as Kubernetes would later. Their controllers replace them at once, and the
-// objects stay until a kubelet has stopped them.
-func (in *incident) evict(ctx context.Context) error {
+// objects stay until a kubelet has stopped them. It is done unless a pod tolerates a longer silence.
+func (in *incident) evict(ctx context.Context, silence time.Duration) (done bool, err error) {
 	pods, err := in.pods(ctx, failover.Replaceable)
 	if err != nil {
-		return err
+		return false, err
 	}
-	return each(pods, func(p *corev1.Pod) error {
-		if !failover.Movable(p) || p.DeletionTimestamp != nil {
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return failover.Stays(&p) == failover.Forever || p.DeletionTimestamp != nil })
+	done = !slices.ContainsFunc(pods, func(p corev1.Pod) bool { return failover.Stays(&p) > silence })
+	return done, each(pods, func(p *corev1.Pod) error {
+		if failover.Stays(p) > silence {
 			return nil
 		}
 		if err := in.set(ctx, p, corev1.DisruptionTarget, corev1.ConditionTrue, reasonSilent); err != nil {

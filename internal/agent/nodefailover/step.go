@@ -27,8 +27,11 @@ const (
 	proofWithin = 10 * time.Second
 	// hookEvery is the pause after a hook has failed.
 	hookEvery = 30 * time.Second
-	// restoreWithin is the longest absence after which pods are assumed to be as they were. No machine reboots in it.
-	restoreWithin = 15 * time.Second
+	// againEvery is the pause before pods that had to stay are looked at again.
+	againEvery = 2 * time.Second
+	// restoreWithin is for how long after the mark pods are assumed to be as they were. Later the node may have
+	// fenced itself or rebooted, and only its kubelet knows.
+	restoreWithin = 6 * time.Second
 )
 
 type object = map[string]any
@@ -41,9 +44,10 @@ type incident struct {
 	began time.Time
 
 	api      *apiclient.Client
-	kubelet  failover.Kubelet
-	done     config.FailoverLevel // the stage whose work on the pods is finished
-	next     time.Time            // of the next step
+	watch    failover.Watch
+	done     [config.FailoverFence + 1]bool      // the stages whose work on the pods is finished
+	again    [config.FailoverFence + 1]time.Time // when that of the others continues
+	next     time.Time                           // of the next step
 	nextHook time.Time
 	warned   bool
 	failure  string // the last one that was logged
@@ -60,7 +64,7 @@ func (in *incident) attend(ctx context.Context, v failover.Verdict, silent func(
 	}
 	err := in.step(ctx, v, silent)
 	if v.Heard { // what its kubelet does now says nothing about its next absence
-		in.kubelet, in.began, in.next = failover.Kubelet{}, now, now
+		in.watch, in.began, in.next = failover.Watch{}, now, now
 	}
 	if err != nil {
 		in.hangUp() // the connection may lead to the lost machine
@@ -80,41 +84,46 @@ func (in *incident) hangUp() {
 
 // step brings the node to the stage that it should have, and finishes that stage's work.
 func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(node string) bool) error {
-	n, err := in.look(ctx)
+	n, err := in.look(ctx, v)
 	if err != nil {
+		in.watch.Interrupted()
 		return apiclient.Ignore(err, http.StatusNotFound)
 	}
 	stage := failover.StageOf(n.Spec.Taints)
-	target := failover.Case{Verdict: v, Stage: stage, Cordoned: n.Spec.Unschedulable, Kubelet: in.kubelet}.Target(in.Cluster.Failover(), in.now())
-	if in.done = min(in.done, stage); target == config.FailoverOff {
+	if stage == config.FailoverOff {
+		clear(in.done[:])
+		clear(in.again[:])
+	}
+	target := failover.Case{Verdict: v, Stage: stage, Cordoned: n.Spec.Unschedulable, Watch: in.watch}.Target(in.Cluster.Failover(), in.now())
+	if target == config.FailoverOff {
 		return in.takeBack(ctx, n)
 	}
-	reason := fmt.Sprintf("silent for %v", v.For.Round(100*time.Millisecond))
+	if !v.Acts() {
+		return nil
+	}
 	if reach := min(target, config.FailoverEvict); stage < reach {
-		if n, err = in.mark(ctx, n, reach, false, reason); err != nil {
+		if n, err = in.mark(ctx, n, reach, false, fmt.Sprintf("silent for %v", v.For.Round(100*time.Millisecond))); err != nil {
 			return err
 		}
 	}
-	// A pod that cannot be changed holds up no later stage.
-	var errs []error
-	for i, work := range []func() error{func() error { return in.unready(ctx, silent) }, func() error { return in.evict(ctx) }} {
-		if s := config.FailoverTraffic + config.FailoverLevel(i); in.done < s && s <= target {
-			if errs = append(errs, work()); errors.Join(errs...) == nil {
-				in.done = s
-			}
+	var errs []error // a pod that cannot be changed holds up no later stage
+	work := func(stage config.FailoverLevel, pause time.Duration, do func() (done bool, err error)) {
+		if stage > target || in.done[stage] || in.now().Before(in.again[stage]) {
+			return
+		}
+		done, err := do()
+		if errs = append(errs, err); err == nil {
+			in.done[stage], in.again[stage] = done, in.now().Add(pause)
 		}
 	}
-	if target == config.FailoverFence && in.done < target {
-		moved, err := in.fence(ctx, n, v)
-		if errs = append(errs, err); moved && errors.Join(errs...) == nil {
-			in.done = target
-		}
-	}
+	work(config.FailoverTraffic, againEvery, func() (bool, error) { return in.unready(ctx, silent) })
+	work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, max(in.watch.Silence(v, in.now()), failover.EvictAfter)) })
+	work(config.FailoverFence, 0, func() (bool, error) { return in.fence(ctx, n, v) })
 	return errors.Join(errs...)
 }
 
 // look returns the Node, and notes when its kubelet has last renewed its Lease.
-func (in *incident) look(ctx context.Context) (n *corev1.Node, err error) {
+func (in *incident) look(ctx context.Context, v failover.Verdict) (n *corev1.Node, err error) {
 	if in.api == nil {
 		if in.api, err = in.connect(); err != nil {
 			return nil, err
@@ -128,7 +137,7 @@ func (in *incident) look(ctx context.Context) (n *corev1.Node, err error) {
 	if lease.Spec.RenewTime != nil {
 		renewal = lease.Spec.RenewTime.Time
 	}
-	in.kubelet.Saw(renewal, in.now())
+	in.watch.Saw(v, renewal, in.now())
 	err = in.api.Get(ctx, apiclient.Nodes, in.name, &n)
 	return n, err
 }
@@ -167,11 +176,10 @@ func (in *incident) takeBack(ctx context.Context, n *corev1.Node) error {
 		return err
 	}
 	why := ""
-	if in.kubelet.Alive(in.now()) {
+	if in.watch.Alive(in.now()) {
 		why = "its kubelet has renewed its Lease"
 	}
 	_, err = in.mark(ctx, n, config.FailoverOff, false, why)
-	in.done = config.FailoverOff
 	return err
 }
 
@@ -182,7 +190,7 @@ func (in *incident) fence(ctx context.Context, n *corev1.Node, v failover.Verdic
 		p, promised := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation])
 		proof := "it has fenced itself"
 		kept := promised && in.kept(ctx, in.name, p)
-		if !kept && promised && v.For < p.Wait()+proofWithin {
+		if !kept && promised && in.watch.Silence(v, in.now()) < p.Wait()+proofWithin {
 			return false, nil
 		}
 		pods, err := in.pods(ctx, failover.Exclusive)
@@ -222,7 +230,8 @@ func (in *incident) powerOff(ctx context.Context, n *corev1.Node, pods []corev1.
 		}
 		return nil, nil
 	}
-	after, err := in.look(ctx)
+	var after *corev1.Node
+	err = in.api.Get(ctx, apiclient.Nodes, in.name, &after)
 	if err != nil || failover.StageOf(after.Spec.Taints) == config.FailoverOff || after.Status.NodeInfo.BootID != n.Status.NodeInfo.BootID {
 		return nil, err // it is back already
 	}

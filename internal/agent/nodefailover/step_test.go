@@ -153,7 +153,7 @@ func silent(seconds time.Duration) failover.Verdict {
 	return failover.Verdict{Silent: true, For: seconds * time.Second}
 }
 
-var heard = failover.Verdict{Heard: true}
+var heard = failover.Verdict{Marked: true, Heard: true}
 
 const (
 	healthy = "web db only"
@@ -202,8 +202,49 @@ func TestTooManySilentNodesAreLeftAlone(t *testing.T) {
 	}
 }
 
+// Nodes return one after the other, and the last ones have been silent for as long as the outage has lasted.
+func TestTheEndOfAnOutageStopsNoPod(t *testing.T) {
+	held := failover.Verdict{Silent: true, For: time.Hour, Held: true, Marked: true}
+	for _, outage := range []string{"of the masters' network", "of the API", "of the quorum"} {
+		c := newCluster(t, "fence")
+		c.Cluster.FenceHook = []string{"/bin/true"}
+		c.after(0, silent(2), out)
+		switch outage {
+		case "of the masters' network":
+			c.after(time.Hour, held, out)
+		case "of the API":
+			c.with(func() { c.before = func(*http.Request) bool { return true } })
+			c.after(time.Hour, silent(3600), out)
+			c.with(func() { c.before = nil })
+		default:
+			c.pass(t.Context(), nil)
+			c.time = c.time.Add(time.Hour)
+		}
+		c.after(5*time.Second, silent(3605), out)
+		c.after(5*time.Second, silent(3610), out)
+		c.after(7*time.Second, silent(3617), evicted)
+	}
+}
+
+func TestAMarkedNodeThatIsAliveIsTakenBackWithoutAVerdict(t *testing.T) {
+	c := newCluster(t, "traffic")
+	c.after(0, silent(2), out)
+	c.with(func() { c.renewal = c.time })
+	c.after(time.Second, failover.Verdict{Marked: true, Silent: true, Held: true}, healthy)
+}
+
+func TestPodsThatHadToStayGoLater(t *testing.T) {
+	c := newCluster(t, "evict")
+	c.pods[0].Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, TolerationSeconds: new(int64(15))}}
+	c.after(0, silent(2), out)
+	c.after(10*time.Second, silent(12), "evict web:unready db:unready only")
+	c.with(func() { c.pods[2].UID = "no last endpoint" })
+	c.after(3*time.Second, silent(15), "evict web:evicted db:unready only:unready")
+}
+
 func TestNoPodMovesWithoutAProof(t *testing.T) {
 	c := newCluster(t, "fence")
+	c.after(0, silent(2), out)
 	c.after(time.Minute, silent(60), evicted)
 	c.kept = func(context.Context, string, failover.Promise) bool { // the node promises again meanwhile
 		c.with(func() { c.node.ResourceVersion += "0" })
@@ -213,7 +254,7 @@ func TestNoPodMovesWithoutAProof(t *testing.T) {
 	c.with(func() { c.node.Annotations = nil })
 	c.kept = func(context.Context, string, failover.Promise) bool { return true }
 	c.after(time.Minute, silent(180), evicted)
-	if got := fmt.Sprint(c.events); got != "[evict warn]" {
+	if got := fmt.Sprint(c.events); got != "[traffic evict warn]" {
 		t.Errorf("events: %s", got)
 	}
 }
@@ -221,11 +262,12 @@ func TestNoPodMovesWithoutAProof(t *testing.T) {
 func TestAnotherMasterFinishesBeforeTheNodeIsBack(t *testing.T) {
 	for promised, want := range map[bool]string{true: "web:evicted only", false: "web:evicted db:unready only"} {
 		c := newCluster(t, "fence")
+		c.after(0, silent(2), out)
 		c.after(time.Minute, silent(60), evicted)
 		c.with(func() { c.proven, c.before = true, func(r *http.Request) bool { return r.Method == http.MethodDelete } })
 		c.after(time.Minute, silent(120), "fence hactl web:evicted db:unready only")
 		clear(c.incidents)
-		c.after(time.Minute, failover.Verdict{}, "fence hactl web:evicted db:unready only")
+		c.after(time.Minute, failover.Verdict{Marked: true}, "fence hactl web:evicted db:unready only")
 		c.with(func() {
 			if c.before = nil; !promised { // then its kubelet has already started the pod again
 				c.node.Annotations = nil
@@ -238,6 +280,7 @@ func TestAnotherMasterFinishesBeforeTheNodeIsBack(t *testing.T) {
 func TestAStalledMasterDeletesNoPodOfAReturnedNode(t *testing.T) {
 	for _, stallsAt := range []string{"GET pods", "DELETE db"} {
 		c := newCluster(t, "fence")
+		c.after(0, silent(2), out)
 		c.after(time.Minute, silent(60), evicted)
 		c.with(func() {
 			c.proven, c.before = true, func(r *http.Request) bool {
@@ -258,6 +301,7 @@ func TestAPodWithDataOnItsNodeStays(t *testing.T) {
 		Volumes:    []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}}},
 		Containers: []corev1.Container{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}},
 	}
+	c.after(0, silent(2), out)
 	c.after(time.Minute, silent(60), "fence web:evicted db:unready only")
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"strconv"
 	"sync"
 	"syscall"
@@ -32,6 +33,10 @@ const (
 	withdrawWithin = 10 * time.Second
 )
 
+// Retire is the signal after which a fencer ends as soon as that stops no pod, however long it takes. systemd then
+// starts the program that is installed.
+const Retire = syscall.SIGUSR1
+
 // state is what a fencer leaves to its successor in the same boot.
 type state struct {
 	failover.Guard
@@ -54,7 +59,9 @@ type fencer struct {
 	now       func() time.Duration
 	connect   func() (*apiclient.Client, error)
 
-	api *apiclient.Client // of the goroutine that tends
+	// These belong to the goroutine that tends.
+	api       *apiclient.Client
+	adoptable bool // a pod has no controller, so its kind may change
 
 	mu    sync.Mutex
 	state state
@@ -68,7 +75,7 @@ type fencer struct {
 	heartbeats sync.WaitGroup
 }
 
-// Run is the fencer of a node until ctx ends. It returns when it has withdrawn its promise, or else stopped the pods.
+// Run is the fencer of a node until ctx ends, or it retires. It returns when it has withdrawn its promise, or else stopped the pods.
 func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) error {
 	if err := lockMemory(); err != nil {
 		log.Warn("under memory pressure the fencer may stall, and the watchdog reset this machine", "err", err)
@@ -85,6 +92,9 @@ func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) er
 		connect:   func() (*apiclient.Client, error) { return kube.API(l.Kubeconfig("kubelet")) },
 	}
 	f.load()
+	retire := make(chan os.Signal, 1)
+	signal.Notify(retire, Retire)
+	defer signal.Stop(retire)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -92,7 +102,7 @@ func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) er
 	all.Go(func() { serve(running, trust, log) })
 	all.Go(func() {
 		defer stop()
-		f.attend(ctx)
+		f.attend(ctx, retire)
 		last, cancel := context.WithTimeout(running, withdrawWithin)
 		defer cancel()
 		for f.tend(last, failover.Stopped) != nil && f.bound() && sleep.For(last, tickEvery) { //nolint:revive // the condition does the work
@@ -133,7 +143,7 @@ func sinceBoot() time.Duration {
 func (f *fencer) load() {
 	var err error
 	if f.state, err = jsonfile.Read[state](stateFile(f.layout)); err != nil {
-		f.state = state{Guard: failover.Guard{Fenced: ondisk.Exists(promisedFile(f.layout))}}
+		f.state = state{Guard: failover.Guard{Fenced: Promised(f.layout)}}
 	}
 }
 

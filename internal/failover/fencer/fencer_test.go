@@ -78,7 +78,7 @@ func newMachine(t *testing.T) *machine {
 	var err error
 	m.device, err = syscall.Open(l.Under("/dev/watchdog0"), syscall.O_RDWR|syscall.O_NONBLOCK, 0)
 	m.ok(err)
-	m.spawn(10, "kubelet", "/system.slice/kubelet.service", 0)
+	m.spawn(10, "kubelet", "/kube.slice", 0)
 	m.spawn(11, "sh", "/system.slice/kubelet.service", 0)
 	m.spawn(12, "containerd", "/system.slice/containerd.service", 0)
 	m.spawn(20, "web", "/kubepods/besteffort/pod"+web+"/abc", 0)
@@ -137,7 +137,7 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var patch corev1.Node
 	switch m.object.ResourceVersion = fmt.Sprint(m.version); {
 	case strings.HasSuffix(r.URL.Path, "/pods"):
-		const pod = `{"metadata": {"uid": %q, "ownerReferences": [{"apiVersion": "apps/v1", "kind": %q, "controller": true}]}}`
+		const pod = `{"metadata": {"uid": %q, "ownerReferences": [{"apiVersion": "apps/v1", "kind": %q, "controller": true}]}, "status": {"phase": "Running"}}`
 		fmt.Fprintf(w, `{"items": [`+pod+`, `+pod+`]}`, web, "ReplicaSet", db, "StatefulSet")
 	case r.Method == http.MethodGet:
 		if _ = json.NewEncoder(w).Encode(m.object); m.afterRead != nil {
@@ -253,6 +253,11 @@ func TestANodeThatCannotFenceItselfSaysWhy(t *testing.T) {
 		"cgroupsPerQOS": func(m *machine) {
 			m.write(m.layout.Under("/var/lib/kubelet/config.yaml"), "a: b\ncgroupsPerQOS: false\n")
 		},
+		"control group": func(m *machine) {
+			for _, pid := range []int{20, 21, 23} {
+				m.spawn(pid, "pod", "/k8s.io/abc", 0)
+			}
+		},
 		"port 8133": func(m *machine) { m.noMasters.Store(true) },
 		"port 8134": func(m *machine) { m.noPeers.Store(true) },
 		unvouched:   func(m *machine) { m.cut(true); m.pass(4 * time.Second) },
@@ -267,5 +272,21 @@ func TestANodeThatCannotFenceItselfSaysWhy(t *testing.T) {
 		m.cut(true)
 		m.pass(2 * failover.Lease)
 		m.want(problem, true)
+	}
+}
+
+func TestAFencerRetiresOnlyAfterItHasWithdrawn(t *testing.T) {
+	m := promised(t)
+	retire, reads := make(chan os.Signal, 1), 0
+	retire <- Retire
+	m.with(func() {
+		m.afterRead = func() { // the first write conflicts
+			if reads++; reads == 1 {
+				m.version++
+			}
+		}
+	})
+	if m.attend(t.Context(), retire); m.bound() || m.annotation(failover.ProblemAnnotation) != failover.Stopped {
+		t.Error("it ends while its promise stands")
 	}
 }

@@ -45,10 +45,9 @@ func (ps processes) scan() (all []process, err error) {
 			}
 			return string(text)
 		}
-		groups := read("cgroup")
-		if m := podCgroup.FindStringSubmatch(groups); m != nil {
+		if m := podCgroup.FindStringSubmatch(read("cgroup")); m != nil {
 			all = append(all, process{pid, strings.ReplaceAll(m[1], "_", "-")})
-		} else if strings.Contains(groups, "/kubelet.service\n") && read("comm") == "kubelet\n" {
+		} else if read("comm") == "kubelet\n" { // with kubeletCgroups, it leaves its unit's group
 			all = append(all, process{pid: pid})
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/ondisk"
@@ -29,13 +30,23 @@ const tendEvery = 15 * time.Second
 
 const unvouched = "its witnesses do not answer"
 
-var errGivenUp = errors.New("the masters have given this node up, and not taken it back yet")
+var (
+	errGivenUp     = errors.New("the masters have given this node up, and not taken it back yet")
+	errNoProcesses = errors.New("none of its running pods has a process in a control group of its own")
+)
 
-// attend tends until ctx ends: every second while the node is fenced, or is about to be.
-func (f *fencer) attend(ctx context.Context) {
+// attend tends until ctx ends: every second while the node is fenced, or is about to be. After a signal on retire, it
+// also returns as soon as it has withdrawn the promise.
+func (f *fencer) attend(ctx context.Context, retire <-chan os.Signal) {
 	var next time.Duration
 	last := ""
 	for ok := true; ok; ok = sleep.For(ctx, time.Second) {
+		if len(retire) > 0 {
+			if f.tend(ctx, failover.Stopped) == nil || !f.bound() {
+				return
+			}
+			continue
+		}
 		f.mu.Lock()
 		fenced := f.state.Fenced
 		f.mu.Unlock()
@@ -98,7 +109,9 @@ func (f *fencer) tend(ctx context.Context, problem string) (err error) {
 	if problem != "" {
 		return f.withdraw(ctx, &n, problem)
 	}
-	if err := f.learnPods(ctx); err != nil {
+	if err := f.learnPods(ctx); errors.Is(err, errNoProcesses) {
+		return f.withdraw(ctx, &n, err.Error())
+	} else if err != nil {
 		return err
 	}
 	return f.promise(ctx, &n, p)
@@ -206,18 +219,15 @@ func (f *fencer) annotate(ctx context.Context, n *corev1.Node, promise, problem 
 	}}, nil)
 }
 
-// learnPods asks which pods may go on, if there is a new one.
+// learnPods asks which pods may go on, if that may have changed. It also makes sure that it can find their processes.
 func (f *fencer) learnPods(ctx context.Context) error {
 	f.mu.Lock()
-	known := f.state.Spared
+	known, fenced := f.state.Spared, f.state.Fenced
 	f.mu.Unlock()
 	all, err := f.processes.scan()
-	news := false
-	for _, p := range all {
-		_, ok := known[p.pod]
-		news = news || !ok && p.pod != ""
-	}
-	if err != nil || !news {
+	all = slices.DeleteFunc(all, func(p process) bool { return p.pod == "" })
+	news := slices.ContainsFunc(all, func(p process) bool { _, ok := known[p.pod]; return !ok })
+	if err != nil || len(all) > 0 && !news && !f.adoptable {
 		return err
 	}
 	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + f.node}})
@@ -225,11 +235,15 @@ func (f *fencer) learnPods(ctx context.Context) error {
 		return err
 	}
 	spared := map[string]bool{}
+	f.adoptable = false
 	for _, p := range pods {
-		kind, err := KindOf(ctx, f.api, &p)
-		if err == nil {
+		if _, static := p.Annotations[corev1.MirrorPodAnnotationKey]; len(all) == 0 && !fenced && !static && p.Status.Phase == corev1.PodRunning {
+			return errNoProcesses
+		}
+		if kind, err := KindOf(ctx, f.api, &p); err == nil {
 			spared[string(p.UID)] = kind != failover.Exclusive
 		}
+		f.adoptable = f.adoptable || metav1.GetControllerOfNoCopy(&p) == nil && !failover.Finished(&p)
 	}
 	return f.change(func(s *state, _ time.Duration) { s.Spared = spared })
 }

@@ -20,6 +20,9 @@ func promisedFile(l layout.Layout) string { return filepath.Join(l.State(), layo
 func gateFile(l layout.Layout) string     { return l.Under("/run/hactl-fence/open") }
 func stateFile(l layout.Layout) string    { return l.Under("/run/hactl-fence/state.json") }
 
+// Promised reports whether the machine's Node may have a promise.
+func Promised(l layout.Layout) bool { return ondisk.Exists(promisedFile(l)) }
+
 // Forget removes the files of a fencer that has been removed, which opens the kubelet's gate for good.
 func Forget(l layout.Layout) error {
 	return errors.Join(ondisk.Remove(promisedFile(l)), ondisk.Remove(gateFile(l)), ondisk.Remove(stateFile(l)))

@@ -2,13 +2,16 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/failover/fencer"
+	"github.com/hactl/hactl/internal/units"
 )
 
 func (r *run) gateDropIn() string {
@@ -24,13 +27,26 @@ func (r *run) keepFencer(ctx context.Context) error {
 	if err := atomicfile.MkdirWrite(r.gateDropIn(), files[fencer.DropIn], 0o644, 0o755); err != nil {
 		return err
 	}
-	return r.keepFiles(ctx, fencer.Unit, map[string][]byte{fencer.Unit: files[fencer.Unit]})
+	return r.keepFiles(ctx, fencer.Unit, map[string][]byte{fencer.Unit: files[fencer.Unit]}, func() error {
+		if s, err := r.cfg.Host.State(ctx, fencer.Unit); err != nil || s.Active != units.Active {
+			return r.cfg.Host.Start(ctx, fencer.Unit)
+		}
+		return r.cfg.Host.Signal(ctx, fencer.Unit, fencer.Retire) // a restart would stop pods if the API is away
+	})
 }
 
 // removeFencer stops the fencer, which withdraws its promise, and only then opens the kubelet's gate for good.
 func (r *run) removeFencer(ctx context.Context) error {
 	if !ondisk.Exists(r.gateDropIn()) {
 		return nil
+	}
+	if err := units.StopInstalled(ctx, r.cfg.Host, fencer.Unit); err != nil {
+		return err
+	}
+	if fencer.Promised(r.cfg.Layout) && !r.record.Left { // the masters may still rely on it
+		return errors.Join(r.cfg.Host.Start(ctx, fencer.Unit),
+			exitcode.Errorf(exitcode.Unreachable, "%s cannot withdraw this node's promise to fence itself, so it stays", fencer.Unit).
+				WithHint("journalctl -u %s; run the same command again when the API answers", fencer.Unit))
 	}
 	if err := r.removeUnit(ctx, fencer.Unit); err != nil {
 		return err

@@ -20,13 +20,19 @@ func TestTheFencerFollowsTheSettings(t *testing.T) {
 		if ondisk.Exists(gate) == on {
 			t.Fatalf("before fence is %v, the kubelet's gate exists: %v", on, on)
 		}
-		w.ok(os.WriteFile(promised, nil, 0o600))
 		w.settings.Fence = on
 		if w.publish(); !w.rejoins() {
 			t.Errorf("the timer does not apply fence: %v", on)
 		}
+		if !on {
+			w.ok(os.WriteFile(promised, nil, 0o600))
+			if err := w.join(); err == nil || w.active[fencer.Unit].IsZero() {
+				t.Fatalf("a promise outlives its fencer: %v", err)
+			}
+			w.ok(os.Remove(promised))
+		}
 		w.ok(w.join())
-		if w.active[fencer.Unit].IsZero() == on || strings.Contains(string(w.units[fencer.Unit]), " fence --node ") != on || ondisk.Exists(gate) != on || ondisk.Exists(promised) != on {
+		if w.active[fencer.Unit].IsZero() == on || strings.Contains(string(w.units[fencer.Unit]), " fence --node ") != on || ondisk.Exists(gate) != on {
 			t.Fatalf("fence is %v: calls %v", on, w.calls)
 		}
 	}

@@ -57,11 +57,12 @@ func (r *run) keepUnit(ctx context.Context, u units.Unit) error {
 	if err != nil {
 		return err
 	}
-	return r.keepFiles(ctx, u.Name+".service", units.ByName(files))
+	name := u.Name + ".service"
+	return r.keepFiles(ctx, name, units.ByName(files), func() error { return r.cfg.Host.Restart(ctx, name, false) })
 }
 
-// keepFiles is keepUnit for a unit that is already rendered.
-func (r *run) keepFiles(ctx context.Context, name string, files map[string][]byte) error {
+// keepFiles is keepUnit for a unit that is already rendered, and that has its own way to restart.
+func (r *run) keepFiles(ctx context.Context, name string, files map[string][]byte, restart func() error) error {
 	host := r.cfg.Host
 	outdated, err := host.Outdated(files)
 	if err != nil {
@@ -74,7 +75,7 @@ func (r *run) keepFiles(ctx context.Context, name string, files map[string][]byt
 		return err
 	}
 	if len(outdated) > 0 {
-		return host.Restart(ctx, name, false)
+		return restart()
 	}
 	return host.Start(ctx, name)
 }
