@@ -12,11 +12,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // Release is a chart with all that its rendering depends on.
@@ -38,6 +40,9 @@ func (r Release) Render(ctx context.Context) (renderings [][]manifest.Source, er
 		}
 		if renderings = append(renderings, sources(out, r.Chart)); len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
 			return renderings[:1], nil
+		}
+		if len(renderings) == 1 { // so that a time in whole seconds differs, too
+			sleep.For(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
 	}
 	return renderings, nil
