@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -167,8 +166,8 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 			return nil, fmt.Errorf("not now: %s", reason.Text)
 		}
 	}
-	if f.HitsMachine() && !r.Failover.Calm() { // one more could be more than the masters act on
-		return nil, errors.New("not now: a node is silent")
+	if n := r.Failover; f.HitsMachine() && !n.Calm() && max(len(n.Silent), n.Held) >= n.Limit {
+		return nil, fmt.Errorf("not now: with one more silent node, there would be more than the %d that hactl acts on", n.Limit)
 	}
 	if n := len(serving(r)); n < 3 {
 		return nil, fmt.Errorf("%d master(s) serve, but a drill needs at least 3, so that the others can continue", n)

@@ -9,14 +9,15 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-func TestNoMachineFailsWhileANodeIsSilent(t *testing.T) {
+func TestNoMachineFailsBeyondTheLimitOfSilentNodes(t *testing.T) {
 	for _, c := range []struct {
 		nodes   status.Failover
 		refused bool
 	}{
 		{status.Failover{Unwatched: 1}, false},
-		{status.Failover{Held: 2}, true},
-		{status.Failover{Silent: []status.SilentNode{{Name: "w1", Stage: "evict"}}}, true},
+		{status.Failover{Limit: 1, Held: 2}, true},
+		{status.Failover{Limit: 1, Silent: []status.SilentNode{{Name: "w1"}}}, true},
+		{status.Failover{Limit: 2, Silent: []status.SilentNode{{Name: "w1"}}}, false},
 	} {
 		r := healthy()
 		r.Failover = &c.nodes

@@ -84,6 +84,11 @@ const (
 	CodePodAccess           = "pod-access"           // hactl-pods does not work on a node
 	CodeTelemetry           = "telemetry"            // an agent cannot ship its master's logs, or renew an add-on's certificate
 
+	CodeNodeSilent   = "node-silent"   // a majority of the masters does not hear a node
+	CodeNodeGivenUp  = "node-given-up" // a silent node is fenced, and its pods run elsewhere
+	CodeNodesHeld    = "nodes-held"    // too many nodes are silent, so nothing more is done
+	CodeNodeUnfenced = "node-unfenced" // a node cannot fence itself, and there is no hook
+
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned
 	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time
 	CodeAddonStuck    = "addon-stuck"    // nobody applies it, or its objects do not go away

@@ -31,14 +31,6 @@ type UnfencedNode struct {
 	Why  string `json:"why"`
 }
 
-// Codes of reasons about nodes.
-const (
-	CodeNodeSilent   = "node-silent"   // a majority of the masters does not hear a node
-	CodeNodeGivenUp  = "node-given-up" // a silent node is fenced, and its pods run elsewhere
-	CodeNodesHeld    = "nodes-held"    // too many nodes are silent, so nothing is done
-	CodeNodeUnfenced = "node-unfenced" // a node cannot fence itself, and there is no hook
-)
-
 // stages has the stages of a silent node, in their order.
 var stages = []struct{ name, code, words string }{
 	{"traffic", CodeNodeSilent, "silent, and out of Services"},
@@ -59,6 +51,11 @@ func StageWords(stage string) string {
 // Calm reports whether no node is silent. f may be nil.
 func (f *Failover) Calm() bool { return f == nil || len(f.Silent) == 0 && f.Held == 0 }
 
+// IsSilent reports whether hactl has acted on the node. f may be nil.
+func (f *Failover) IsSilent(node string) bool {
+	return f != nil && slices.ContainsFunc(f.Silent, func(n SilentNode) bool { return n.Name == node })
+}
+
 // nodes only warns: the verdict is about the control plane, and a lost worker must not hold up its upgrade.
 func (j *judge) nodes() {
 	f := j.r.Failover
@@ -67,7 +64,7 @@ func (j *judge) nodes() {
 	}
 	if f.Held > 0 {
 		j.add(Warning, CodeNodesHeld, "nodes", "check the network between the masters and the nodes' port 10250; kubectl get nodes",
-			"too many nodes are silent, so nothing is done: %d of %d, and hactl acts on at most %d", f.Held, f.Nodes, f.Limit)
+			"too many nodes are silent, so nothing more is done: %d of %d, and hactl acts on at most %d", f.Held, f.Nodes, f.Limit)
 	}
 	for _, stage := range slices.Backward(stages) {
 		var names []string

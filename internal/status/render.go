@@ -102,6 +102,9 @@ func headline(b *strings.Builder, r *Report) {
 	if r.VIP != nil {
 		fmt.Fprintf(b, "\n%s", plain.Text(vipLine(r)))
 	}
+	if r.Failover != nil {
+		fmt.Fprintf(b, "\n%s", plain.Text(failoverLine(r.Failover)))
+	}
 	if len(r.Addons) > 0 {
 		fmt.Fprintf(b, "\n%s", plain.Text(addonsLine(r)))
 	}

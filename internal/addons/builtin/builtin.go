@@ -63,7 +63,9 @@ func Render(name string, c *config.Cluster) ([]*unstructured.Unstructured, error
 	if objects, err = completeNodeDNS(before, objects); err != nil {
 		return nil, err
 	}
-	patchAll(true)
+	if name != config.AddonDNS || indexOf(objects, nodeDNS) >= 0 { // its patches must not keep anybody from turning it off
+		patchAll(true)
+	}
 	if len(faults) > 0 {
 		return nil, errors.Join(faults...)
 	}

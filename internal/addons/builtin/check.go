@@ -71,6 +71,9 @@ func (f *findings) addon(c *config.Cluster, name string) {
 	}
 	if name == config.AddonDNS {
 		f.dns(c, corefile, ownImage)
+		if indexOf(objects, nodeDNS) < 0 && slices.ContainsFunc(c.Addons.DNS.Patches, func(p config.Patch) bool { return p.Target == nodeDNS }) {
+			f.warn("addons.dns.patches", "those of the DaemonSet %s have no effect, because CoreDNS does not run on every node", nodeDNS.Name)
+		}
 		if why := whyNotOnEveryNode(objects[indexOf(objects, dnsServers)]); why != "" && wantsNodeDNS(c) {
 			f.warn("addons.dns.patches", "with %s, CoreDNS cannot run on every node, so lookups can fail for some seconds when a node is lost", why)
 		}

@@ -101,6 +101,8 @@ func TestPatchesOfTheDeploymentReachEveryNode(t *testing.T) {
 	expectSaid(t, c, "valid patches", "")
 	c.Addons.DNS.Patches = []config.Patch{podPatch("DaemonSet/coredns-node", "containers: [{name: coredns, resources: {limits: {memory: 1Mi}}}]")}
 	expectSaid(t, c, "a faulty patch", `fault addons.dns.patches\[0\].patch: does not leave a valid DaemonSet`)
+	c.NodeFailover = "off"
+	expectSaid(t, c, "no DaemonSet", "warning addons.dns.patches: those of the DaemonSet coredns-node have no effect")
 }
 
 func TestAPodThatCannotRunOnEveryNodeIsNotCopied(t *testing.T) {

@@ -142,7 +142,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value }} nodes are silent, which is too many for hactl to act"
+          summary: "{{ $labels.cluster }}: {{ $value }} nodes are silent, so hactl does nothing more about them"
           description: "The machines are down, or the masters are cut off from them. Only Kubernetes' own timers move their pods. hactl status"
 
       - alert: HactlNodeSilent

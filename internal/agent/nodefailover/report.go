@@ -39,7 +39,7 @@ func (c *Controller) Report() *status.Failover {
 func (c *Controller) report() status.Failover {
 	f := status.Failover{Level: c.Cluster.Failover().String(), Held: int(c.heldNodes.Load())}
 	_, f.Unwatched = c.prober.Hearing()
-	needsFence := c.Cluster.Failover() == config.FailoverFence && len(c.Cluster.FenceHook) == 0
+	needsFence := c.Cluster.Failover() == config.FailoverFence
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f.Nodes, f.Limit = len(c.nodes), failover.Limit(len(c.nodes))
@@ -48,7 +48,8 @@ func (c *Controller) report() status.Failover {
 		if n.marked {
 			f.Silent = append(f.Silent, n.mark)
 		}
-		if needsFence && n.noFence != "" && f.Limit > 0 { // the only node's pods have nowhere to go
+		hooked := len(c.Cluster.FenceHook) > 0 && n.noFence != failover.Stopped
+		if needsFence && n.noFence != "" && !hooked && f.Limit > 0 { // the only node's pods have nowhere to go
 			f.Unfenced = append(f.Unfenced, status.UnfencedNode{Name: name, Why: n.noFence})
 		}
 	}

@@ -36,4 +36,6 @@ func TestTheReportNamesMarkedAndUnfencedNodes(t *testing.T) {
 	expect(start + `,"unfenced":[{"name":"a","why":"no device"},{"name":"c","why":"its fencer has promised nothing"}]}`)
 	c.Cluster.FenceHook = []string{"/bin/off"}
 	expect(start + "}")
+	add("a", failover.ProblemAnnotation, failover.Stopped, "") // the hook does not run for it
+	expect(start + `,"unfenced":[{"name":"a","why":"` + failover.Stopped + `"}]}`)
 }

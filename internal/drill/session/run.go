@@ -89,7 +89,7 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 		},
 		Well: func(ctx context.Context) bool {
 			now := d.report(ctx)
-			return now.ControlPlaneHealthy() && (!f.HitsMachine() || now.Failover.Calm())
+			return now.ControlPlaneHealthy() && !now.Failover.IsSilent(strings.ToLower(on))
 		},
 	}.Do(ctx, r)
 	if !r.Harmed.IsZero() {

@@ -37,12 +37,19 @@ func (l nodeList) renewed(ctx context.Context, r *status.Report, ask func(contex
 	return nodeList{all: all, asked: time.Now()}
 }
 
+func isNodeEvent(e event.Event) bool {
+	ofFailover := status.StageWords(e.Action) != "" || slices.Contains([]string{"back", "warn", "hold"}, e.Action)
+	return ofFailover && (e.Unit == "nodes" || strings.HasPrefix(e.Unit, "node/"))
+}
+
 // nodeEvent is inWords for what nodeFailover does to a node.
 func nodeEvent(e event.Event) (text, sign string, tone status.Tone) {
 	name := "node " + strings.TrimPrefix(e.Unit, "node/")
 	switch words := status.StageWords(e.Action); {
 	case words != "":
 		return name + " is " + words, "⊘", status.ToneBad
+	case e.Action == "hold":
+		return "hactl does nothing more about nodes: " + e.Reason, "!", status.ToneBad
 	case e.Action == "back":
 		return name + " is back", "●", status.ToneGood
 	}

@@ -66,7 +66,10 @@ func TestASilentNodeIsNotReady(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	for action, want := range map[string]string{"traffic": "node w2 is silent, and out of Services", "back": "node w2 is back", "warn": "node w2: no fence"} {
+	for action, want := range map[string]string{
+		"hold": "hactl does nothing more about nodes: no fence", "delete": "agent: delete node/w2: no fence",
+		"traffic": "node w2 is silent, and out of Services", "back": "node w2 is back", "warn": "node w2: no fence",
+	} {
 		if got, _, _ := inWords(event.Event{Source: "agent", Unit: "node/w2", Action: action, Reason: "no fence"}, 0); got != want {
 			t.Errorf("%s: %q, want %q", action, got, want)
 		}

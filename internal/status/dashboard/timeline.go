@@ -408,7 +408,7 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 		if e.By != "" {
 			text += ", by " + e.By
 		}
-	case e.Source == "agent" && strings.HasPrefix(e.Unit, "node/"):
+	case e.Source == "agent" && isNodeEvent(e):
 		return nodeEvent(e)
 	case e.Source == "addons":
 		return addonEvent(e)
