@@ -136,7 +136,7 @@ func runApply(c *cli.Context, e *env) error {
 		defer os.RemoveAll(dir)
 		if c.IsSet("to") {
 			memory := cmp.Or(string(contexts.KnownFor(e.getenv, fmt.Sprint("restore ", file, cluster.IsPractice()))), filepath.Join(dir, "moment.json"))
-			cfg.Moment = &apply.Moment{To: c.String("to"), Memory: memory, Progress: e.stderr}
+			cfg.Moment = &apply.Moment{To: c.String("to"), Again: c.Bool("again"), Memory: memory, Progress: e.stderr}
 		}
 		if cfg.Backup, cfg.Identity, err = apply.ReadBackup(c.Context, c.String("restore"), c.String("identity"), file, dir, cfg.Moment); err != nil {
 			return err
@@ -271,9 +271,6 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 	}
 	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
 		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
-	}
-	if err == nil && !cfg.DryRun {
-		cfg.Moment.Finish()
 	}
 	return err
 }

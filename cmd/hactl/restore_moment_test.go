@@ -95,8 +95,8 @@ func TestRestoreToAMoment(t *testing.T) {
 
 	// hactl apply gives the masters an ordinary backup, and remembers its revision in the same way.
 	var said bytes.Buffer
-	moment := &apply.Moment{To: "latest", Memory: filepath.Join(t.TempDir(), "memory"), Progress: &said}
-	ok(jsonfile.Compact.Write(moment.Memory, map[string]any{"from": from, "to": "latest", "revision": revisions["wanted"], "began": time.Now()}))
+	moment := &apply.Moment{To: "0s ago", Memory: filepath.Join(t.TempDir(), "memory"), Progress: &said}
+	ok(jsonfile.Compact.Write(moment.Memory, map[string]any{"from": from, "to": "0s ago", "revision": revisions["wanted"], "began": time.Now()}))
 	made, _, err := apply.ReadBackup(t.Context(), from, key, old.layout.ConfigFile(), t.TempDir(), moment)
 	if ok(err); !strings.HasSuffix(made.ID, "-r"+wanted) || !strings.Contains(said.String(), " UTC (") {
 		t.Errorf("it has made %s, and said %q", made.ID, &said)

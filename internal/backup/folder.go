@@ -57,6 +57,9 @@ func (s *subdir) Put(ctx context.Context, name string, data []byte) error {
 	if err := s.checkRoom(int64(len(data)) + roomForBackups); err != nil {
 		return err
 	}
+	if err := s.checkInodes(); err != nil {
+		return err
+	}
 	return s.write(ctx, name, bytes.NewReader(data), int64(len(data)))
 }
 

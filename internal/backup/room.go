@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -59,6 +60,20 @@ func (d *dir) checkRoom(size int64) error {
 	}
 	return nil
 }
+
+// checkInodes returns ErrFull if another file would use the inodes that etcd needs. Small files use them up long
+// before the space.
+func (d *dir) checkInodes() error {
+	var fs unix.Statfs_t
+	if !slices.ContainsFunc(d.keepFree, func(other string) bool { return SameDisk(d.path, other) }) || unix.Statfs(d.path, &fs) != nil || !fewInodes(fs.Ffree, fs.Files) {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Failed, "%s: %w: the disk's last %d inodes are kept for etcd", d, ErrFull, fs.Ffree).
+		WithHint("keep fewer backups (reduce etcd.backup.keep), or use a share or s3:// in etcd.backup.to; df -i %s", d.path)
+}
+
+// fewInodes leaves a fifth of them, since the kubelet evicts pods at a twentieth. Some file systems have no limit, and report 0.
+func fewInodes(free, all uint64) bool { return free < min(all/5, 1<<20) }
 
 // SameDisk reports whether two files or directories are on the same file system.
 func SameDisk(a, b string) bool {

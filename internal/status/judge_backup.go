@@ -75,6 +75,9 @@ func (j *judge) continuousBackup(b *Backups) {
 				why, hint = "no master writes it", j.hint.anywhere("logs agent")
 			}
 			j.add(Warning, CodeBackupBehind, c.URL, hint, "the continuous backup in %s lacks the writes of the last %s: %s", c.URL, age(unsaved), why)
+		} else if f := c.Failed; f != nil && j.r.Time.Sub(f.Since) > behindAfter {
+			j.add(Warning, CodeBackupBehind, c.URL, cmp.Or(f.Hint, j.hint.anywhere("events --unit backup")),
+				"a master has stored no changes in its own %s for %s: %s", c.URL, age(j.r.Time.Sub(f.Since)), f.Error)
 		}
 		if f := c.Broke; f != nil && j.r.Time.Sub(f.Since).Abs() < newChainFor {
 			j.add(Warning, CodeBackupNewChain, c.URL, j.hint.anywhere("backup verify --to latest"),

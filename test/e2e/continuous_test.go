@@ -94,6 +94,26 @@ func (c *cluster) lose(t *testing.T, dir string) {
 	}
 }
 
+// rotateSecrets restarts the API servers at each stage, since they would only read their file once a minute.
+func (c *cluster) rotateSecrets(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var restarts sync.WaitGroup
+	defer restarts.Wait()
+	defer cancel()
+	for _, m := range c.masters(t) {
+		file := filepath.Join(c.Dir, m, "etc/kubernetes/encryption.yaml")
+		was, _ := os.ReadFile(file) // the rotation fails without it
+		restarts.Go(func() {
+			for sleep.For(ctx, 100*time.Millisecond) {
+				if now, err := os.ReadFile(file); err == nil && !slices.Equal(now, was) && c.run(ctx, "dev", "kill", m, "kube-apiserver").code == 0 {
+					was = now
+				}
+			}
+		})
+	}
+	c.must(t, "secrets", "rotate", "--yes", "--root", filepath.Join(c.Dir, "m1"))
+}
+
 // acknowledged is a write to the API.
 type acknowledged struct {
 	name     string
@@ -156,10 +176,11 @@ func TestContinuousBackup(t *testing.T) {
 	go func() { written <- old.writes(ctx, t, 1, 100*time.Millisecond) }()
 
 	old.lose(t, filepath.Join(old.Dir, lost))
-	old.streams(t, lost)
+	began := time.Now()
+	t.Logf("measure: %s has taken over from %s after %.1fs", old.streams(t, lost), lost, time.Since(began).Seconds())
 	old.must(t, "dev", "start", lost)
 	old.waitHealthy(t)
-	old.must(t, "secrets", "rotate", "--yes", "--root", filepath.Join(old.Dir, "m1"))
+	old.rotateSecrets(t)
 	old.must(t, "cert", "rotate-ca", "etcd", "--yes", "--root", filepath.Join(old.Dir, "m1"))
 	old.streams(t, "")
 	t.Log(old.must(t, "dev", "status").stdout)

@@ -16,6 +16,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/etcdtest"
 )
 
 // What the masters have recorded becomes the same number in hactl status and in the metric.
@@ -26,22 +28,28 @@ func TestWhatWouldBeLost(t *testing.T) {
 	plan := config.Backup{To: []string{url}, Continuous: true, Every: time.Hour}
 	keepsUp := ledger.Stream{URL: url, Master: "m1", Writer: "m1", Current: true, Lag: 1.5, Safe: ago(2)}
 	with := func(change func(*ledger.Stream)) ledger.Stream { s := keepsUp; change(&s); return s }
-	failing := ledger.Stream{URL: url, Master: "m2", Failed: &ledger.Failure{Error: "no route"}}
+	failing := ledger.Stream{URL: url, Master: "m2", At: now, Failed: &ledger.Failure{Since: ago(1), Error: "no route"}}
+	ownFails, yielded := failing, failing
+	ownFails.OwnDisk, yielded.Writer = true, "m1"
+	gone := ownFails
+	gone.At = ago(6)
 	dead := with(func(s *ledger.Stream) { s.Writer = "" })
 	for name, c := range map[string]struct {
 		streams []ledger.Stream
 		seconds float64
 		says    string
 	}{
-		"it keeps up":                 {[]ledger.Stream{failing, keepsUp}, 1.5, ""},
-		"it has never begun":          {nil, 1800, "no master writes it"},
-		"its writer has died":         {[]ledger.Stream{dead}, 120, "no master writes it"},
-		"and the next one fails":      {[]ledger.Stream{dead, failing}, 120, "no route"},
-		"it is slow":                  {[]ledger.Stream{with(func(s *ledger.Stream) { s.Current = false })}, 120, "does not keep up"},
-		"it lacks a full backup":      {[]ledger.Stream{with(func(s *ledger.Stream) { s.Current, s.NoBase, s.Safe = false, true, time.Time{} })}, 1800, "waits for a full backup"},
-		"it has begun a new chain":    {[]ledger.Stream{with(func(s *ledger.Stream) { s.Broke = &ledger.Failure{Since: ago(5), Error: "compacted"} })}, 1.5, "new chain 5m ago"},
-		"that was a long time ago":    {[]ledger.Stream{with(func(s *ledger.Stream) { s.Broke = &ledger.Failure{Since: ago(61)} })}, 1.5, ""},
-		"another destination is fine": {[]ledger.Stream{with(func(s *ledger.Stream) { s.URL = "s3://c" })}, 1800, "no master writes it"},
+		"it keeps up":                   {[]ledger.Stream{yielded, keepsUp}, 1.5, ""},
+		"but not in m2's own directory": {[]ledger.Stream{ownFails, keepsUp}, 1.5, "m2: no route"},
+		"m2 is long gone":               {[]ledger.Stream{gone, keepsUp}, 1.5, ""},
+		"it has never begun":            {nil, 1800, "no master writes it"},
+		"its writer has died":           {[]ledger.Stream{dead}, 120, "no master writes it"},
+		"and the next one fails":        {[]ledger.Stream{dead, failing}, 120, "no route"},
+		"it is slow":                    {[]ledger.Stream{with(func(s *ledger.Stream) { s.Current = false })}, 120, "does not keep up"},
+		"it lacks a full backup":        {[]ledger.Stream{with(func(s *ledger.Stream) { s.Current, s.NoBase, s.Safe = false, true, time.Time{} })}, 1800, "waits for a full backup"},
+		"it has begun a new chain":      {[]ledger.Stream{with(func(s *ledger.Stream) { s.Broke = &ledger.Failure{Since: ago(5), Error: "compacted"} })}, 1.5, "new chain 5m ago"},
+		"that was a long time ago":      {[]ledger.Stream{with(func(s *ledger.Stream) { s.Broke = &ledger.Failure{Since: ago(61)} })}, 1.5, ""},
+		"another destination is fine":   {[]ledger.Stream{with(func(s *ledger.Stream) { s.URL = "s3://c" })}, 1800, "no master writes it"},
 	} {
 		state := ledger.State{Destinations: []ledger.Destination{{URL: url, Made: ago(30), Revision: 1}}, Streams: c.streams}
 		s, registry := &Streamer{Plan: plan}, prometheus.NewRegistry()
@@ -97,5 +105,25 @@ func TestAMissingEndFailsTheTestRestore(t *testing.T) {
 		if cutShort(all, "m1", destination+"/"+name, least) != nil || least > 0 && cutShort(all, "m1", destination+"/"+name, least-1) == nil {
 			t.Errorf("%s must reach exactly revision %d", destination, least)
 		}
+	}
+}
+
+// A spare waits for a proven backup, so a damaged piece must not hide an intact one.
+func TestADamagedChainLeavesTheBackupProven(t *testing.T) {
+	book, err := ledger.New(etcdtest.Start(t, 1, etcdtest.Options{}).Client(), make([]byte, 32), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &Scheduler{Ledger: book, Plan: config.Backup{Continuous: true}, Record: func(event.Event) {}, Hactl: func(_ context.Context, args ...string) ([]byte, error) {
+		if slices.Contains(args, "--to") {
+			return nil, errors.New("a piece is damaged")
+		}
+		return []byte(`{"backup": "s3://b/full", "restored": {"apiServer": "v1"}}`), nil
+	}}
+	if err := b.testRestore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := book.State(t.Context()); err != nil || s.Proven != "full" || s.TestRestore.Error != "a piece is damaged" {
+		t.Errorf("%+v, %v", s, err)
 	}
 }

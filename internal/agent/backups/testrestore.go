@@ -52,32 +52,17 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	var out []byte
-	for _, id := range ids {
-		out, err = b.verify(ctx, id)
-		if exitcode.ReasonOf(err) != exitcode.BackupNotFound {
-			break
-		}
+	v, err := b.verifyNewest(ctx, ids, b.Plan.Continuous)
+	proven := err == nil
+	if b.Plan.Continuous && proven {
+		err = cutShort(streams, b.Name, v.Backup, v.To.Revision)
+	} else if b.Plan.Continuous { // a spare only needs the full backup, which may be intact
+		var alone error
+		v, alone = b.verifyNewest(ctx, ids, false)
+		proven = alone == nil
 	}
 	if ctx.Err() != nil {
 		return nil
-	}
-	var v struct {
-		Backup   string
-		To       struct{ Revision int64 }
-		Restored struct {
-			job.TestRestoreResult
-			APIServer string
-		}
-	}
-	if err == nil {
-		err = json.Unmarshal(out, &v)
-	}
-	if err == nil && v.Restored.APIServer == "" {
-		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Name)
-	}
-	if err == nil && b.Plan.Continuous {
-		err = cutShort(streams, b.Name, v.Backup, v.To.Revision)
 	}
 	r := &ledger.TestRestore{At: began.UTC().Truncate(time.Second), Backup: v.Backup, Keys: v.Restored.Keys, Took: time.Since(began).Seconds()}
 	if err != nil {
@@ -89,10 +74,38 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	defer cancel()
 	return b.Ledger.Update(short, func(s *ledger.State) {
 		s.TestRestore, s.Testing = r, ""
-		if r.Error == "" {
+		if proven {
 			s.Proven = path.Base(r.Backup)
 		}
 	})
+}
+
+// verified is the part of the command's result that matters here.
+type verified struct {
+	Backup   string
+	To       struct{ Revision int64 }
+	Restored struct {
+		job.TestRestoreResult
+		APIServer string
+	}
+}
+
+// verifyNewest does a test restore of the newest backup with the first of the ids that has one.
+func (b *Scheduler) verifyNewest(ctx context.Context, ids []string, withChanges bool) (v verified, err error) {
+	var out []byte
+	for _, id := range ids {
+		out, err = b.verify(ctx, id, withChanges)
+		if exitcode.ReasonOf(err) != exitcode.BackupNotFound {
+			break
+		}
+	}
+	if err == nil {
+		err = json.Unmarshal(out, &v)
+	}
+	if err == nil && v.Restored.APIServer == "" {
+		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Name)
+	}
+	return v, err
 }
 
 // cutShort returns an error if the test restore of the backup at this location ended before a revision that was
@@ -111,13 +124,13 @@ func cutShort(all ledger.Streams, self, location string, reached int64) error {
 
 // verify does a test restore of the newest backup with the id. That may happen in memory, and if memory
 // runs out, the kernel kills this command first. The disk has enough room then.
-func (b *Scheduler) verify(ctx context.Context, id string) ([]byte, error) {
+func (b *Scheduler) verify(ctx context.Context, id string, withChanges bool) ([]byte, error) {
 	throttle := throttleFor
 	if b.Urgent {
 		throttle = 0
 	}
 	args := b.args("verify", "--restore", "--gentle", "--calm", throttle.String(), "--id", id)
-	if b.Plan.Continuous {
+	if withChanges {
 		args = append(args, "--to", "latest")
 	}
 	out, err := b.Hactl(ctx, args...)

@@ -23,10 +23,11 @@ const (
 
 // Stream is what one master last said about its continuous backup to one destination.
 type Stream struct {
-	URL     string `json:"url"`
-	Master  string `json:"master"`
-	OwnDisk bool   `json:"ownDisk,omitempty"` // every master writes to its own directory of this name
-	ID      string `json:"id,omitempty"`      // of the backups
+	URL     string    `json:"url"`
+	Master  string    `json:"master"`
+	At      time.Time `json:"at"`                // when it said so
+	OwnDisk bool      `json:"ownDisk,omitempty"` // every master writes to its own directory of this name
+	ID      string    `json:"id,omitempty"`      // of the backups
 	// The stored chain leads from the revision Began to Revision.
 	Began    int64 `json:"began,omitempty"`
 	Revision int64 `json:"revision,omitempty"`

@@ -182,7 +182,6 @@ func TestReplayIsNoClient(t *testing.T) {
 	for range 40 {
 		s.put("/registry/large", strings.Repeat(cryptorand.Text(), 1<<20/26))
 	}
-	s.put("/registry/events/b", "", clientv3.WithLease(long.ID))
 	last := s.state()
 	s.stored(last.revision)
 	base := s.full()[0]
@@ -195,13 +194,30 @@ func TestReplayIsNoClient(t *testing.T) {
 	defer database.Close()
 	dir := t.TempDir()
 	member := etcdconf.Config{Name: "m1", Cluster: "prod", StateDir: dir, DataDir: filepath.Join(dir, "data"), PeerURL: "http://127.0.0.1:0", Quota: 20 << 20}
+	s.eventually("a piece with the lease's TTL", func(context.Context) error { // a slow answer is not waited for
+		s.stored(s.put("/registry/events/b", "", clientv3.WithLease(long.ID)))
+		last = s.state()
+		s.stored(s.put("/registry/k", ""))
+		_, c = s.open(base, s.target)
+		ttl := int64(0)
+		s.ok(c.Read(t.Context(), last.revision, func(r chain.Revision) error {
+			if string(r.Events[0].Kv.Key) == "/registry/events/b" {
+				ttl = r.Leases[int64(long.ID)]
+			}
+			return nil
+		}))
+		if ttl != long.TTL {
+			return fmt.Errorf("it has %d", ttl)
+		}
+		return nil
+	})
 	restored, err := etcdrestore.Restore(member, etcdrestore.Source{Database: database, Changes: c.Changes(t.Context(), last.revision), Cause: etcddata.Restoring})
 	s.ok(err)
 	s.ok(etcddata.ViewDatabase(filepath.Join(member.DataDir, "member/snap/db"), func(tx *bolt.Tx) error {
 		var lease leasepb.Lease
 		err := proto.Unmarshal(etcddata.Value(tx, schema.Lease, binary.BigEndian.AppendUint64(nil, uint64(long.ID))), &lease)
-		if lease.ID != int64(long.ID) || lease.TTL == 0 {
-			t.Errorf("the lease is %v, so its keys would never expire", &lease)
+		if lease.ID != int64(long.ID) || lease.TTL != long.TTL {
+			t.Errorf("the lease is %v, so its keys would not expire as they should", &lease)
 		}
 		return err
 	}))

@@ -67,7 +67,6 @@ type Writer struct {
 
 	state    ledger.Stream
 	recorded ledger.Stream // what the ledger has
-	at       time.Time     // when that was written
 }
 
 // New returns a Writer without starting anything.
@@ -94,7 +93,11 @@ func (w *Writer) Run(ctx context.Context) {
 				notBefore = time.Now().Add(retryAfter * w.cfg.Tick)
 			}
 		}
-		w.record(ctx, 0)
+		if w.state.Failed != nil {
+			w.record(ctx, recordEvery)
+		} else {
+			w.record(ctx, 0)
+		}
 	}
 }
 
@@ -169,12 +172,12 @@ func (w *Writer) fail(err error) {
 func (w *Writer) record(ctx context.Context, every time.Duration) {
 	s, was := w.state, w.recorded
 	news := s.Current != was.Current || s.NoBase != was.NoBase || s.Began != was.Began || (s.Failed == nil) != (was.Failed == nil) || (s.Broke == nil) != (was.Broke == nil)
-	if !news && (every == 0 || time.Since(w.at) < every*w.cfg.Tick) {
+	if !news && (every == 0 || time.Since(was.At).Abs() < every*w.cfg.Tick) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callWait)
 	defer cancel()
-	if w.cfg.Ledger.PutStream(ctx, s) == nil { // otherwise the next tick tries again
-		w.recorded, w.at = s, time.Now()
+	if s.At = time.Now(); w.cfg.Ledger.PutStream(ctx, s) == nil { // otherwise the next tick tries again
+		w.recorded = s
 	}
 }

@@ -257,7 +257,7 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		for _, name := range r.plan.Reassigned { // not later, or they would keep an interrupted run from continuing
 			r.Forget(name)
 		}
-		if err := r.Moment.begin(); err != nil {
+		if err := r.Moment.begin(r.input.Lead() == ""); err != nil {
 			return err
 		}
 	}

@@ -37,6 +37,7 @@ type PointInTime struct {
 	Reached
 	Name     string // of the full backup, with its destination
 	Warnings []string
+	Short    bool // the stored changes end well before the wanted time
 
 	chain   *chain.Chain
 	content io.Closer
@@ -74,12 +75,17 @@ func (f Finder) OpenAt(ctx context.Context, arg string, ids []age.Identity, to c
 	return nil, errors.Join(errs...)
 }
 
+// SplitName splits DESTINATION/NAME. Either may be missing.
+func SplitName(arg string) (destination, name string) {
+	if i := strings.LastIndexByte(arg, '/'); strings.HasSuffix(arg, ".tar.zst.age") {
+		return arg[:max(i, 0)], arg[i+1:]
+	}
+	return arg, ""
+}
+
 // findBase returns the copies of the full backup from which the moment is reached, and what else was found.
 func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]unopened, *Listing, error) {
-	destination, name := arg, ""
-	if i := strings.LastIndexByte(arg, '/'); strings.HasSuffix(arg, ".tar.zst.age") {
-		destination, name = arg[:max(i, 0)], arg[i+1:]
-	}
+	destination, name := SplitName(arg)
 	if destination != "" && !strings.Contains(destination, "://") {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--to needs the destination with the changes, and %s is none", plain.Word(arg)).
 			WithHint("s3://bucket/prefix or dir:///directory, followed by /NAME to begin with that backup")
@@ -113,7 +119,7 @@ func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]un
 
 // shortBy is how long before the wanted time the changes may end without a warning. A running cluster stores its
 // heartbeats every minute.
-const shortBy = 2 * time.Minute
+const shortBy = 75 * time.Second
 
 // openAt opens base, and follows the changes in one of the targets.
 func openAt(ctx context.Context, base unopened, targets []backup.Target, ids []age.Identity, to chain.Moment) (*PointInTime, error) {
@@ -148,18 +154,18 @@ func openAt(ctx context.Context, base unopened, targets []backup.Target, ids []a
 	for _, err := range errs {
 		p.Warnings = append(p.Warnings, "a destination may have later changes, but cannot be used: "+err.Error())
 	}
-	switch {
+	switch p.Short = to.Time.Sub(best.Time) > shortBy; {
 	case to.Revision == 0 && p.chain.End() == r.Manifest.Revision:
 		p.Warnings = append(p.Warnings, "no changes are stored after "+r.Manifest.Name()+"; they only are with etcd.backup.continuous")
-	case to.Time.Sub(best.Time) > shortBy:
+	case p.Short:
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the last change that is stored before %s is %v older", to, to.Time.Sub(best.Time).Round(time.Second)))
 	}
 	p.Reached, r.Files, r.Manifest.Versions.Kubernetes = Reached{best.Revision, best.Time}, best.Files, best.Kubernetes
 	return p, nil
 }
 
-// WriteBackup writes the state at the moment as an ordinary backup, which every release can restore. It needs room
-// for etcd's database in dir.
+// WriteBackup writes the state at the moment as an ordinary backup. It needs room for
+// etcd's database in dir.
 func (p *PointInTime) WriteBackup(ctx context.Context, w io.Writer, to []age.Recipient, dir string) error {
 	db, err := os.CreateTemp(dir, "database-")
 	if err != nil {

@@ -88,6 +88,9 @@ func BackupsOf(plan config.Backup, s ledger.State) *status.Backups {
 	return b
 }
 
+// staleAfter is the age at which a failure is that of a master which is gone. Others repeat theirs.
+const staleAfter = 5 * time.Minute
+
 // continuousOf combines what the masters have said about a destination. The most recent state counts.
 func continuousOf(url string, s ledger.State, now time.Time) status.ContinuousBackup {
 	c, last := status.ContinuousBackup{URL: url, OwnDisk: strings.HasPrefix(url, "dir:")}, s.Began
@@ -110,10 +113,11 @@ func continuousOf(url string, s ledger.State, now time.Time) status.ContinuousBa
 		if m.Broke != nil && (c.Broke == nil || m.Broke.Since.After(c.Broke.Since)) {
 			c.Broke = &status.BackupFailure{Since: m.Broke.Since, Error: m.Master + ": " + m.Broke.Error}
 		}
-		c.Failed = cmp.Or(c.Failed, (*status.BackupFailure)(m.Failed))
+		// Another master's success makes up for a failure, unless each has its own directory.
+		if m.Failed != nil && now.Sub(m.At) < staleAfter && (m.OwnDisk || m.Writer == "" || m.Writer == m.Master) {
+			c.Failed = &status.BackupFailure{Since: m.Failed.Since, Error: m.Master + ": " + m.Failed.Error, Hint: m.Failed.Hint}
+		}
 	}
-	if c.Unsaved = status.In(unsaved); c.Current {
-		c.Failed = nil
-	}
+	c.Unsaved = status.In(unsaved)
 	return c
 }

@@ -1,0 +1,34 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestAFolderOnAShareThatIsAway(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "share")
+	target, err := NewTarget("dir://"+path, Options{Memory: filepath.Join(t.TempDir(), "memory")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := target.Folder("changes")
+	if err := errors.Join(f.Put(t.Context(), "1", nil), os.Rename(path, path+".away"), os.Mkdir(path, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Put(t.Context(), "2", nil); !errors.Is(err, ErrNotMounted) {
+		t.Errorf("it writes to the mount point: %v", err)
+	}
+	if err := f.Names(t.Context(), "", func(string) bool { return true }); !errors.Is(err, ErrNotMounted) {
+		t.Errorf("it takes the mount point for an empty folder: %v", err)
+	}
+}
+
+func TestFewInodes(t *testing.T) {
+	for c, want := range map[[2]uint64]bool{{0, 0}: false, {200_000, 1_300_000}: true, {300_000, 1_300_000}: false, {2 << 20, 1 << 30}: false} {
+		if fewInodes(c[0], c[1]) != want {
+			t.Errorf("%d of %d are free: want %v", c[0], c[1], want)
+		}
+	}
+}
