@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/contexts"
@@ -127,6 +128,7 @@ func runApply(c *cli.Context, e *env) error {
 		if cfg.Addons, err = readAddons(c, cluster, filepath.Dir(file)); err != nil {
 			return err
 		}
+		cfg.Addons.Incomplete = isCopy(e.machine, file, cluster)
 	}
 	if c.IsSet("restore") {
 		dir, err := os.MkdirTemp("", "hactl-restore-")
@@ -143,6 +145,12 @@ func runApply(c *cli.Context, e *env) error {
 		}
 	}
 	return applyOverSSH(c, e, cfg, file)
+}
+
+// isCopy reports whether a file is this master's own, or one that hactl has written and nobody has added add-ons to.
+func isCopy(l layout.Layout, file string, cluster *config.Cluster) bool {
+	text, _ := os.ReadFile(file) // it was read a moment ago
+	return file == l.ConfigFile() || len(cluster.Addons.Own) == 0 && strings.Contains(string(text), apply.WrittenBy)
 }
 
 // addonTimeout leaves time for an add-on's images to be pulled.
@@ -266,8 +274,9 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 		err = cmp.Or(err, writeJSON(e.stdout, r))
 	} else if err == nil {
 		printApplied(e, r)
-	} else if r.Kubeconfig != "" {
-		fmt.Fprintf(e.stdout, "export KUBECONFIG=%s\n", plain.Word(r.Kubeconfig))
+	} else if r.MachinesDone { // an add-on has failed
+		printNotes(e, r)
+		printKubeconfig(e, r)
 	}
 	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
 		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
@@ -298,10 +307,14 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 	return nil
 }
 
-func printApplied(e *env, r *apply.Result) {
+func printNotes(e *env, r *apply.Result) {
 	for _, note := range r.Notes {
 		fmt.Fprintln(e.stderr, "note:", note)
 	}
+}
+
+func printApplied(e *env, r *apply.Result) {
+	printNotes(e, r)
 	switch {
 	case len(r.Tasks) == 0 && len(r.Addons) == 0:
 		fmt.Fprintf(e.stdout, "%s: nothing to do\n", r.Cluster)
@@ -312,6 +325,10 @@ func printApplied(e *env, r *apply.Result) {
 	if r.Health != "" {
 		fmt.Fprintf(e.stdout, "%s is %s\n", r.Cluster, r.Health)
 	}
+	printKubeconfig(e, r)
+}
+
+func printKubeconfig(e *env, r *apply.Result) {
 	if r.Kubeconfig != "" {
 		fmt.Fprintf(e.stdout, "export KUBECONFIG=%s\n", plain.Word(r.Kubeconfig))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
@@ -131,7 +132,7 @@ func printBackedUpConfig(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	_, err = e.stdout.Write(text)
+	_, err = fmt.Fprintf(e.stdout, "%sbackup config. It lacks the entries of your own add-ons.\n%s", apply.WrittenBy, text)
 	return err
 }
 

@@ -131,7 +131,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	}
 	defer closeSystemd()
 	if file, err := config.LoadFiles(cmp.Or(cfg.File, l.ConfigFile())); err == nil && len(file.Addons.Own) > 0 {
-		fmt.Fprintln(e.stderr, "warning: your own add-ons in the file are not applied: only hactl apply over SSH does that, on a master with --ssh")
+		fmt.Fprintln(e.stderr, "warning: your own add-ons in the file are not applied: keep them in a file outside /etc/hactl, for hactl apply -f FILE --ssh")
 	}
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
 	reason := converge.Reconfigure

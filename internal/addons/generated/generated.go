@@ -28,17 +28,19 @@ type Input struct {
 
 // Report says which previous values Keep has not kept. It quotes none.
 type Report struct {
-	Replaced []string // the fields with a generated part that it cannot find in their previous text, which has changed
-	Renewed  bool     // the certificates
+	// Replaced are the fields whose fresh values may take the place of some that are in use.
+	Replaced []string
+	Renewed  bool // the certificates, because of their age
 }
 
 // A field is a text with generated parts.
 type field struct {
-	object *unstructured.Unstructured
-	path   string
-	lines  []line
-	gone   []string // lines of its previous text that it no longer has
-	write  func(string)
+	object   *unstructured.Unstructured
+	path     string
+	lines    []line
+	gone     []string // lines of its previous text that it no longer has
+	isNewKey bool     // of a Secret
+	write    func(string)
 }
 
 func (f *field) String() string {
@@ -80,6 +82,12 @@ func Keep(in Input) (Report, error) {
 	if err := k.follow(); err != nil {
 		return Report{}, err
 	}
+	losesKeys := k.losesKeys(first, previous)
+	for _, f := range k.fields {
+		if (len(f.gone) > 0 || f.isNewKey && losesKeys) && slices.ContainsFunc(f.parts(), func(p *part) bool { return p.value == "" && len(p.fresh) >= minSize }) {
+			k.replaces(f)
+		}
+	}
 	k.renewCertificates()
 	k.renewHashes()
 	k.write()
@@ -88,6 +96,29 @@ func Keep(in Input) (Report, error) {
 		k.write()
 	}
 	return k.report, nil
+}
+
+func (k *keeper) replaces(f *field) {
+	if !slices.Contains(k.report.Replaced, f.String()) {
+		k.report.Replaced = append(k.report.Replaced, f.String())
+	}
+}
+
+// losesKeys reports whether a previous Secret has a key that objects no longer have. It may have been renamed.
+func (k *keeper) losesKeys(objects, previous []*unstructured.Unstructured) bool {
+	for _, old := range k.Previous {
+		var now map[string]any
+		if i := slices.Index(previous, old); i >= 0 {
+			now, _ = objects[i].Object["data"].(map[string]any)
+		}
+		data, _ := old.Object["data"].(map[string]any)
+		for key := range data {
+			if old.GetKind() == "Secret" && now[key] == nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (k *keeper) write() {
@@ -211,13 +242,14 @@ func counterpart(lists [][]any, i int, previous []any) any {
 // text adds a field, and gives its parts the values that are plain from its previous text.
 func (k *keeper) text(f *field, renderings []string, previous string) {
 	inSecret := f.object.GetKind() == "Secret" && strings.HasPrefix(f.path, ".data.")
+	f.isNewKey = inSecret && previous == ""
 	if plain, ok := decode(renderings); ok && (inSecret || pemBlock.MatchString(plain[0])) {
 		write := f.write
 		f.write = func(text string) { write(base64.StdEncoding.EncodeToString([]byte(text))) }
 		old, _ := base64.StdEncoding.DecodeString(previous)
 		renderings, previous = plain, string(old)
 	}
-	isWhole := strings.Contains(f.path, ".annotations.") || !utf8.ValidString(strings.Join(renderings, ""))
+	isWhole := !utf8.ValidString(strings.Join(renderings, ""))
 	if f.lines = whole(renderings); !isWhole {
 		f.lines, isWhole = bare(compare(renderings), renderings)
 	}
@@ -268,11 +300,6 @@ func (k *keeper) follow() error {
 		f.gone = recall(open, strings.Join(f.gone, ""))
 	}
 	k.spread()
-	for _, f := range k.fields {
-		if len(f.gone) > 0 && slices.ContainsFunc(f.parts(), isNew) {
-			k.report.Replaced = append(k.report.Replaced, f.String())
-		}
-	}
 	return nil
 }
 

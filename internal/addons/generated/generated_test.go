@@ -80,6 +80,7 @@ func (r *release) render(chart string) []*unstructured.Unstructured {
 			return h[:8] + "-" + h[8:12] + "-4" + h[12:15] + "-" + h[15:19] + "-" + h[19:]
 		},
 		"int":  func() int { return 30000 + r.random.IntN(30000) },
+		"now":  func() string { r.now = r.now.Add(time.Second); return r.now.Format(time.RFC3339) },
 		"b64":  b64,
 		"json": func(s string) (string, error) { b, err := json.Marshal(s); return string(b), err },
 		"pair": r.pair,
@@ -157,7 +158,7 @@ stringData:
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: {name: migrate-{{alnum 5}}, annotations: {at: "{{int}} o'clock"}}
+metadata: {name: migrate-{{alnum 5}}, annotations: {snippet: "proxy u:{{alnum 12}}@OLD"}}
 spec:
   port: {{int}}
   args: [--host=OLD, "--token={{alnum 16}}", --key, "x{{alnum 8}}", "--url=http://u:{{alnum 14}}@OLD"]
@@ -230,6 +231,29 @@ func TestItNeitherGuessesNorKeepsQuiet(t *testing.T) {
 	}
 }
 
+func TestARenamedPasswordIsReported(t *testing.T) {
+	for after, want := range map[string]string{
+		secret + "stringData: {new: x{{alnum 9}}}":                                 "[Secret db: data.new]",
+		strings.Replace(secret, "db", "pg", 1) + "stringData: {old: x{{alnum 9}}}": "[Secret pg: data.old]",
+		secret + "stringData: {old: x{{alnum 9}}, new: x{{alnum 9}}}":              "[]",
+	} {
+		r := newRelease(t, 1)
+		r.apply(secret + "stringData: {old: x{{alnum 9}}}")
+		if r.apply(after); fmt.Sprint(r.report.Replaced) != want {
+			t.Errorf("%s: %q", after, r.report.Replaced)
+		}
+	}
+}
+
+func TestATimeStays(t *testing.T) {
+	const chart = secret + "stringData: {a: 'deployed at {{now}}'}"
+	r := newRelease(t, 1)
+	first := r.apply(chart)
+	if r.now = r.now.Add(1000 * time.Hour); r.apply(chart) != first || r.report.Replaced != nil {
+		t.Error(r.stored, r.report)
+	}
+}
+
 func TestAChecksumFollowsTheSettings(t *testing.T) {
 	const chart = secret + "stringData: {a: x{{alnum 10}}, level: info}\n---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\n" +
 		"spec: {replicas: 1, template: {metadata: {annotations: {checksum: x{{alnum 64}}}}}}"
@@ -268,7 +292,7 @@ func TestCertificatesAreRenewedWithTheirKeysOnly(t *testing.T) {
 		cert, key, signing := r.get(0, "data", "crt"), r.get(0, "data", "key"), r.get(0, "data", "signing")
 		r.now = r.now.AddDate(0, 0, c.days)
 		r.apply(c.chart)
-		if now := r.get(0, "data", "crt"); (now != cert) != c.renewed || (r.get(0, "data", "key") != key) != c.renewed || r.report.Renewed != c.renewed ||
+		if now := r.get(0, "data", "crt"); (now != cert) != c.renewed || (r.get(0, "data", "key") != key) != c.renewed || r.report.Renewed != (name == "old") || (r.report.Replaced != nil) != (c.renewed && name != "old") ||
 			r.get(1, "caBundle") != now || r.get(0, "data", "signing") != signing {
 			t.Errorf("%s: report %v, objects %v", name, r.report, r.stored)
 		}

@@ -28,20 +28,28 @@ func certificate(text string) *x509.Certificate {
 	return cert
 }
 
-// renewCertificates takes all fresh certificates with their keys if one of the previous ones will not do. A chart
-// keeps no key of its CA, so one cannot be renewed alone.
+// renewCertificates takes all fresh certificates with their keys if one of the previous ones will not do. The chart
+// has signed that one with a fresh CA, so it cannot be renewed alone.
 func (k *keeper) renewCertificates() {
 	all := k.allParts()
 	certs := slices.DeleteFunc(slices.Clone(all), func(p *part) bool { return certificate(p.fresh) == nil })
 	names := func(c *x509.Certificate) string { return fmt.Sprint(c.Subject, c.DNSNames, c.IPAddresses) }
-	due := func(p *part) bool {
-		old := certificate(p.value)
-		return old == nil || names(old) != names(certificate(p.fresh)) || old.NotAfter.Sub(k.Now) < old.NotAfter.Sub(old.NotBefore)/3
+	var changed bool
+	for _, p := range certs {
+		if old := certificate(p.value); old == nil || names(old) != names(certificate(p.fresh)) {
+			changed = true
+		} else if old.NotAfter.Sub(k.Now) < old.NotAfter.Sub(old.NotBefore)/3 {
+			k.report.Renewed = true
+		}
 	}
-	if !slices.ContainsFunc(certs, due) {
+	if !changed && !k.report.Renewed {
 		return
 	}
-	k.report.Renewed = slices.ContainsFunc(certs, func(p *part) bool { return p.value != "" })
+	for _, f := range k.fields {
+		if changed && slices.ContainsFunc(f.parts(), func(p *part) bool { return p.value != "" && slices.Contains(certs, p) }) {
+			k.replaces(f)
+		}
+	}
 	for _, cert := range certs {
 		cert.value = ""
 		for _, key := range all {
@@ -83,11 +91,23 @@ func sameSettings(objects, previous []*unstructured.Unstructured) bool {
 	return true
 }
 
-// renewChecksums takes the fresh annotations of pod templates, which replaces the pods.
+// renewChecksums takes the fresh annotations of pod templates, which replaces the pods. A value that is also used
+// elsewhere is no checksum.
 func (k *keeper) renewChecksums() {
+	var checksums []*part
+	elsewhere := map[string]bool{}
 	for _, f := range k.fields {
-		if strings.Contains(f.path, ".template.metadata.annotations.") {
-			f.parts()[0].value = ""
+		for _, p := range f.parts() {
+			if strings.Contains(f.path, ".template.metadata.annotations.") {
+				checksums = append(checksums, p)
+			} else {
+				elsewhere[p.fresh] = true
+			}
+		}
+	}
+	for _, p := range checksums {
+		if !elsewhere[p.fresh] {
+			p.value = ""
 		}
 	}
 }

@@ -24,6 +24,7 @@ type line struct {
 var (
 	lineOrBlock = regexp.MustCompile(`(?s)[^\n]*?-----BEGIN [^\n]*\n.*?-----END [^\n]*\n?|[^\n]*\n|[^\n]+`)
 	pemBlock    = regexp.MustCompile(`(?s)-----BEGIN .*?-----END [A-Z0-9 ]+-----`)
+	timestamp   = regexp.MustCompile(`\d{4}-\d\d-\d\d[T _-]\d\d[:-]\d\d[:-]\d\d(\.\d+)?( [+-]\d{4} \w+ m=\+[\d.]+)?`)
 	word        = regexp.MustCompile(`[A-Za-z0-9]+`)
 )
 
@@ -50,7 +51,7 @@ func compareLine(renderings []string) line {
 	if alike(renderings) {
 		return line{fixed: renderings[:1]}
 	}
-	for _, unit := range []*regexp.Regexp{pemBlock, word} {
+	for _, unit := range []*regexp.Regexp{pemBlock, timestamp, word} {
 		if l, ok := byUnits(unit, renderings); ok {
 			return l
 		}

@@ -44,7 +44,12 @@ func (r *run) checkAddons(ctx context.Context) error {
 		}
 		apis, _ = r.servedAPIs(ctx)
 	}
-	return r.Addons.render(ctx, r.plan.Kubernetes, apis)
+	err := r.Addons.render(ctx, r.plan.Kubernetes, apis)
+	if err != nil && ctx.Err() == nil && r.input.Lead() != "" && (apis == nil || r.input.Status.Verdict != status.Healthy) {
+		fmt.Fprintf(r.Progress, "warning: %v\nThe cluster is not healthy, so the machines come first, and the chart is then rendered again.\n", err)
+		return nil
+	}
+	return err
 }
 
 // applyAddons stores the add-ons in the order of the file, waits for all of them, and then prunes others.
@@ -146,6 +151,12 @@ func (r *run) waitForAddons(ctx context.Context, names []string) error {
 
 // pruneAddons removes the add-ons that came from the file, and are no longer in it.
 func (r *run) pruneAddons(ctx context.Context) error {
+	if r.Addons.Incomplete {
+		if r.Prune {
+			r.departedAddons(ctx, "stays, because this file is a copy without your own add-ons; to remove one, run hactl addon rm NAME")
+		}
+		return nil
+	}
 	if !r.Prune {
 		r.departedAddons(ctx, "is no longer in the file, and stays until --prune")
 		return nil

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -81,12 +80,10 @@ func (w *workplace) apply(flags ...string) (*Result, error) {
 	w.check(err)
 	if w.asked, cfg.Addons.Timeout = "", 3*time.Minute; set("--take-over") {
 		cfg.Addons.TakeOver = []string{"mine"}
+	} else if set("--recreate") {
+		cfg.Addons.Recreate = []string{"mine"}
 	}
-	r := &run{
-		Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{Kubernetes: "v1.36.9"}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-		input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{"m1": {Role: plan.Master}}, Status: &status.Report{Verdict: status.Healthy}},
-	}
-	r.add(cfg.Cluster.Machines())
+	r := running(cfg, status.Healthy)
 	if err = r.checkAddons(w.Context()); err == nil {
 		err = r.applyAddons(w.Context())
 	}
@@ -157,7 +154,7 @@ func TestAddonsOfTheFile(t *testing.T) {
 	w.check(err)
 	w.check(os.CopyFS(w.dir, os.DirFS("testdata/addons")))
 	w.write("a,b.yaml", "adminPassword: first-word\n")
-	w.write("mine.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: mine}}")
+	w.write("mine.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: mine}, immutable: true}")
 	_, err = w.Hactl(t.Context(), "addon", "apply", "mine", filepath.Join(w.dir, "mine.yaml"))
 	w.check(err)
 	const shop, db = "shop: {files: [./shop], namespace: shop}, ", "db: {chart: ./db, values: 'a,b.yaml', namespace: db}, "
@@ -171,7 +168,7 @@ func TestAddonsOfTheFile(t *testing.T) {
 
 	w.changes(true)
 	w.wantIn(w.said, "add-on db  create CustomResourceDefinition tables.db.example.com", "add-on db is ", "ConfigMap uninstall: is left out")
-	w.wantIn(w.get("-n", "db", "deployment", "db", "-o", "yaml"), "kubernetes: v1.36.9", `shelves: "true"`, `pods: "true"`)
+	w.wantIn(w.get("-n", "db", "deployment", "db", "-o", "yaml"), "kubernetes: v1.36.9", `shelves: "true"`, `pods: "true"`, `tables: "true"`)
 	if got := w.get("-n", "db", "configmap", "-l", "hactl.dev/addon", "-o", "name"); got != "configmap/install\n" {
 		t.Fatal("of hooks and tests, there are", got)
 	}
@@ -189,7 +186,8 @@ func TestAddonsOfTheFile(t *testing.T) {
 		}
 	}
 	w.write("a,b.yaml", "adminPassword: second-word\nhost: second\nname: other.example.com\n")
-	w.changes(true)
+	w.changes(true, "--yes")
+	w.wantIn(w.asked, "Secret db: data.ca.crt")
 	w.differs(second, "users", "ca.crt", "tls.crt", "tls.key", "checksum")
 
 	w.check(os.Remove(filepath.Join(w.dir, "shop/prices.yaml")))
@@ -212,7 +210,13 @@ func TestAddonsOfTheFile(t *testing.T) {
 		t.Fatalf("another's name: %v", err)
 	}
 	w.changes(true, "--take-over")
-	w.changes(false)
+
+	w.write("mine.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: mine}, data: {a: b}}")
+	if _, err := w.apply("--yes"); err == nil || !strings.Contains(err.Error(), "to replace it: --recreate mine") {
+		t.Fatalf("an immutable field: %v", err)
+	}
+	w.changes(true, "--recreate", "--yes")
+	w.wantIn(w.asked+w.get("configmap", "mine", "-o", "yaml"), "recreate ConfigMap default/mine", "a: b")
 
 	w.write("mine.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: mine}\ndate: {}\n")
 	if _, err := w.apply(); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "mine.yaml:4: ConfigMap mine: date") {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
+	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -25,7 +26,11 @@ type Addons struct {
 	TakeOver, Recreate []string      // the names of those that may
 	Timeout            time.Duration // for each review, and each wait
 
-	own []*ownAddon
+	// Incomplete says that the file is a master's or a backup's, and so lacks entries that the user still has.
+	Incomplete bool
+
+	own     []*ownAddon
+	builtIn []string // the APIs that built-in add-ons bring
 }
 
 // ownAddon is one of them.
@@ -33,6 +38,7 @@ type ownAddon struct {
 	addon.Request
 	chart     *helm.Release  // as it was last rendered; nil: the add-on has files
 	defines   []string       // the APIs of its CRDs
+	first     []string       // those in a chart's crds, which Helm would install before it renders the rest
 	creations []addon.Change // what it does in a new cluster
 }
 
@@ -50,8 +56,19 @@ func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
 		}
 		all.own = append(all.own, o)
 	}
+	if slices.ContainsFunc(all.own, func(o *ownAddon) bool { return o.chart != nil }) {
+		for _, name := range c.Addons.Enabled() {
+			objects, _ := builtin.Render(name, c) // the masters' checks report a fault
+			for _, object := range objects {
+				all.builtIn = append(all.builtIn, definedAPIs(object)...)
+			}
+		}
+	}
 	return all, nil
 }
+
+// WrittenBy begins a cluster.yaml that hactl has written for a machine, or from a backup.
+const WrittenBy = "# Written by hactl "
 
 func (o *ownAddon) readFiles(files []string, dir string) error {
 	paths := slices.Clone(files)
@@ -97,14 +114,14 @@ func (a Addons) render(ctx context.Context, version string, apis []string) error
 	return nil
 }
 
-// renderOne renders a chart, unless that would repeat its last rendering. The chart also sees the CRDs of the add-ons
-// before it, which the cluster may not have yet.
+// renderOne renders a chart, unless that would repeat its last rendering. The chart also sees its own CRDs, and those
+// of the add-ons before it, which the cluster may not have yet.
 func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis []string) (err error) {
 	if o.chart == nil {
 		return nil
 	}
 	release := *o.chart
-	release.Kubernetes, release.APIs = version, slices.Clone(apis)
+	release.Kubernetes, release.APIs = version, slices.Concat(apis, a.builtIn, o.first)
 	for _, earlier := range a.own[:slices.Index(a.own, o)] {
 		release.APIs = append(release.APIs, earlier.defines...)
 	}
@@ -120,7 +137,7 @@ func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis
 		return fmt.Errorf("addons.%s: %w", o.Name, err)
 	}
 	*o.chart = release
-	return nil
+	return a.renderOne(ctx, o, version, apis) // only now are its own CRDs known
 }
 
 // check reads the manifests as a master will.
@@ -130,9 +147,12 @@ func (o *ownAddon) check() error {
 		return err
 	}
 	o.defines, o.creations = nil, nil
-	for _, object := range sets[0].Unstructured() {
-		o.defines = append(o.defines, definedAPIs(object)...)
-		o.creations = append(o.creations, addon.Change{Ref: addons.RefOf(object), Action: applier.Create})
+	for _, object := range sets[0].Objects {
+		apis := definedAPIs(object.Unstructured)
+		if o.defines = append(o.defines, apis...); strings.Contains(object.File, "/crds/") && !strings.Contains(object.File, "/templates/") {
+			o.first = append(o.first, apis...)
+		}
+		o.creations = append(o.creations, addon.Change{Ref: addons.RefOf(object.Unstructured), Action: applier.Create})
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/status"
 )
 
 const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
@@ -60,17 +61,41 @@ func TestAChartThatFailsStopsTheRunBeforeAnyChange(t *testing.T) {
 	}
 }
 
+func TestAChartThatFailsHoldsUpNoRepair(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	for verdict, stops := range map[status.Verdict]bool{status.Healthy: true, status.Degraded: false, status.Down: false} {
+		master := answers(func(remote.Command) string { return "v1\n" })
+		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard, Host: func(config.Machine) Host { return master }}
+		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
+		r := running(cfg, verdict)
+		if err := r.checkAddons(t.Context()); (err != nil) != stops || r.applyAddons(t.Context()) == nil {
+			t.Errorf("%s: %v", verdict, err)
+		}
+	}
+}
+
+// running returns a run on a cluster that exists, and whose machines need nothing.
+func running(cfg Config, verdict status.Verdict) *run {
+	r := &run{
+		Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{Kubernetes: "v1.36.9"}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
+		input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{"m1": {Role: plan.Master}}, Status: &status.Report{Verdict: verdict}},
+	}
+	r.add(cfg.Cluster.Machines())
+	return r
+}
+
 func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 	for name, c := range map[string]struct {
 		edit func(*Config)
 		want string
 	}{
-		"ordinary": {func(*Config) {}, "review shop, store shop, wait shop"},
-		"prune":    {func(c *Config) { c.Prune = true }, "review shop, store shop, wait shop, review old, store old, wait old"},
-		"dry run":  {func(c *Config) { c.Prune, c.DryRun = true, true }, "review shop, review old"},
-		"declined": {func(c *Config) { c.Confirm = func(string) (bool, error) { return false, nil } }, "review shop"},
-		"restore":  {func(c *Config) { c.Prune, c.Backup = true, &plan.Backup{} }, ""},
-		"adoption": {func(c *Config) { c.Adopt = plan.AdoptApply }, ""},
+		"ordinary":        {func(*Config) {}, "review shop, store shop, wait shop"},
+		"prune":           {func(c *Config) { c.Prune = true }, "review shop, store shop, wait shop, review old, store old, wait old"},
+		"a master's file": {func(c *Config) { c.Prune, c.Addons.Incomplete = true, true }, "review shop, store shop, wait shop"},
+		"dry run":         {func(c *Config) { c.Prune, c.DryRun = true, true }, "review shop, review old"},
+		"declined":        {func(c *Config) { c.Confirm = func(string) (bool, error) { return false, nil } }, "review shop"},
+		"restore":         {func(c *Config) { c.Prune, c.Backup = true, &plan.Backup{} }, ""},
+		"adoption":        {func(c *Config) { c.Adopt = plan.AdoptApply }, ""},
 	} {
 		var steps []string
 		master := answers(func(c remote.Command) string {
@@ -87,11 +112,7 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 		}
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		c.edit(&cfg)
-		r := &run{
-			Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-			input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{"m1": {Role: plan.Master}}},
-		}
-		r.add(cfg.Cluster.Machines())
+		r := running(cfg, status.Healthy)
 		if err := r.applyAddons(t.Context()); strings.Join(steps, ", ") != c.want || (err != nil) != (name == "declined") {
 			t.Errorf("%s: %q, %v; want %s", name, steps, err, c.want)
 		}

@@ -114,7 +114,7 @@ func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
 	for _, action := range []plan.Action{plan.Install, plan.Bootstrap} {
 		p.Stages = append(p.Stages, plan.Stage{Tasks: []plan.Task{{Machine: "m1", Action: action, Config: cluster}}})
 	}
-	r := &run{Config: cfg, plan: p, machines: map[string]machine{}, board: newBoard(io.Discard, cluster, true), result: newResult(cfg)}
+	r := &run{Config: cfg, plan: p, input: plan.Input{Desired: cfg.Desired}, machines: map[string]machine{}, board: newBoard(io.Discard, cluster, true), result: newResult(cfg)}
 	r.add(cluster.Machines())
 	r.result.planned(p)
 	if err := r.runStage(t.Context(), p.Stages[0]); err != nil || forgotten != nil {

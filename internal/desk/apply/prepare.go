@@ -107,7 +107,7 @@ func (m machine) putConfig(ctx context.Context, path string, c *config.Cluster) 
 	if err != nil {
 		return err
 	}
-	return m.put(ctx, path, "644", append([]byte("# Written by hactl apply, which also replaces it.\n"), text...))
+	return m.put(ctx, path, "644", append([]byte(WrittenBy+"apply, which also replaces it.\n"), text...))
 }
 
 // tidy removes the uploads. If that fails, they only take up room.

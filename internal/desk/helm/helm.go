@@ -75,6 +75,10 @@ var sourceLine = regexp.MustCompile(`(?m)^---\r?\n# Source: (.*)\n`)
 
 // sources splits helm's output, so that faults name the template from which an object comes.
 func sources(out []byte, chart string) []manifest.Source {
+	if !bytes.HasPrefix(out, []byte("---")) { // some versions print what the registry has said
+		_, out, _ = bytes.Cut(out, []byte("\n---"))
+		out = append([]byte("---"), out...)
+	}
 	all, begin := []manifest.Source{{Name: chart + " as rendered"}}, 0
 	for _, m := range sourceLine.FindAllSubmatchIndex(out, -1) {
 		all[len(all)-1].Text, begin = out[begin:m[0]], m[1]

@@ -167,7 +167,7 @@ func (s *session) ask(before addons.Addon, spec addons.Spec, changes []Change) (
 		return title + "\n"
 	}
 	losses := list("These objects would lose the fields from kubectl, Helm or kubeadm that their manifests lack:", adopted) +
-		list("These fields would get newly generated values, and may lose a password that is in use:", s.regenerated)
+		list("These fields would get newly generated values, and may lose a password or a CA that is in use:", s.regenerated)
 	if question := s.question(before, spec, changes); question != "" || losses == "" {
 		return losses + question, s.Confirm
 	}

@@ -167,7 +167,7 @@ func (s *session) withGenerated(ctx context.Context, q Request, stored []*unstru
 		return nil, exitcode.Errorf(exitcode.Refused, "%w", err)
 	}
 	if s.regenerated = report.Replaced; report.Renewed {
-		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s gets new certificates from its chart", s.Name))
+		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s gets new certificates from its chart, because of their age", s.Name))
 	}
 	return sets[0], nil
 }
@@ -266,6 +266,7 @@ func (s *session) inTermsOfApply(err error) error {
 		coded.Err = errors.New(strings.NewReplacer(
 			"with --adopt", "with --take-over "+s.Name,
 			"--recreate --prune all", "hactl addon rm "+s.Name+" --prune all, which deletes all of the add-on's data",
+			"remove it from one of the two", "remove it from one of the two; if that add-on has a new name, run hactl addon rm OLD --prune none, and add --take-over "+s.Name,
 			"it: --recreate", "it: --recreate "+s.Name,
 			"use --namespace with --create-namespace", "set addons."+s.Name+".namespace",
 		).Replace(coded.Err.Error()))

@@ -5,6 +5,8 @@ metadata:
   annotations:
     kubernetes: {{ .Capabilities.KubeVersion.Version | quote }}
     shelves: {{ .Capabilities.APIVersions.Has "shop.example.com/v1/Shelf" | quote }}
+    tables: {{ .Capabilities.APIVersions.Has "db.example.com/v1" | quote }}
+    at: {{ now | date "2006-01-02T15:04:05Z" | quote }}
     pods: {{ .Capabilities.APIVersions.Has "v1/Pod" | quote }}
 spec:
   replicas: 0
