@@ -80,7 +80,8 @@ func (p *plane) startPod(ctx context.Context) (pid int, err error) {
 		if err := p.admin.create(ctx, pods, object{
 			"metadata": object{"name": "client"},
 			"spec": object{
-				"nodeName": worker, "containers": []object{{"name": "c", "image": images.PodworkName, "args": []string{"serve", ":8099"}}},
+				"nodeName": worker, "tolerations": []object{{"operator": "Exists"}},
+				"containers": []object{{"name": "c", "image": images.PodworkName, "args": []string{"serve", ":8099"}}},
 			},
 		}); err != nil {
 			return err

@@ -31,6 +31,7 @@ const (
 	lossy     event = "lossy"     // a fifth of its packets are lost
 	stalled   event = "stalled"   // its disk hangs: no sync returns
 	starved   event = "starved"   // of CPU time, on all masters
+	pressed   event = "pressed"   // all machines' processors and disks are busy
 )
 
 // failure is an event in one master.
@@ -57,13 +58,25 @@ const (
 	mastersStarved = "masters overloaded"
 )
 
+// The failures that are measured with an application, in a cluster of their own.
+const (
+	nodeLost     = "node without power"
+	nodesPressed = "nodes under CPU and disk pressure"
+)
+
+func appFailures() []failure {
+	return []failure{{name: nodeLost, what: silent, at: addressPart, skips: 4}, {name: nodesPressed, what: pressed, at: addressPart, skips: 4}}
+}
+
+func isApp(failure string) bool { return failure == nodeLost || failure == nodesPressed }
+
 // lateLoss names a second sample of each packetLoss, without its first seconds.
 const (
 	lateLoss = "the same, after its first 5 s"
 	late     = 5 * time.Second
 )
 
-// usualFailures are those that fit into 90 minutes. In this order, the
+// usualFailures are those that fit into 90 minutes, without appFailures. In this order, the
 // rest after one failure is mostly filled by others that need none.
 func usualFailures() []failure {
 	return []failure{

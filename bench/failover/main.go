@@ -1,6 +1,7 @@
 // Command failover causes one failure after the other in a cluster of systemd hosts, and records what
 // three kinds of client notice: one on a node, one in a pod, and a person at the virtual address. It
-// does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one.
+// does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one. In a second
+// cluster of each, it records what an application notices when a node is lost or busy.
 //
 // A run that is stopped goes on where it was. A complete one replaces the tables in docs/benchmarks.md
 // and in the README.md beside this file, which has the method.
@@ -38,15 +39,18 @@ type options struct {
 	peers, results, journals, commit string
 	time                             time.Duration
 	write, smoke, again              bool
+
+	application bool // the cluster is the one for appFailures
 }
 
 func main() {
-	o := options{stacks: stacks(), failures: usualFailures(), tries: 3}
+	o := options{stacks: stacks(), failures: append(appFailures(), usualFailures()...), tries: 3}
 	flag.IntVar(&o.repeats, "repeats", usualRepeats, "how many rounds of the failures each stack is to have")
-	flag.DurationVar(&o.time, "time", 90*time.Minute, "stop before so much time has passed")
+	flag.DurationVar(&o.time, "time", 150*time.Minute, "stop before so much time has passed")
 	flag.DurationVar(&o.Patience, "patience", usual().Patience, "how long to wait for a client that is not served")
 	flag.IntVar(&o.Rate, "rate", usual().Rate, "reads a second of each client, and as many writes")
 	flag.IntVar(&o.Watches, "watches", 0, "idle watches that are open besides, as those of kubelets")
+	flag.DurationVar(&o.Pressure, "pressure", 0, "how long the nodes are under pressure each time, instead of "+usualPressure.String())
 	flag.StringVar(&o.peers, "peers", "", "directory of stock etcd and etcdctl")
 	flag.StringVar(&o.results, "results", "bin/failover.jsonl", "where each result is kept; what is there counts, too")
 	flag.StringVar(&o.journals, "journals", "bin/failover-journals", "directory for the hosts' journals")
@@ -80,7 +84,7 @@ func (o *options) chooseFailures(pattern string) error {
 	if err != nil {
 		return err
 	}
-	if o.failures = slices.DeleteFunc(failures(), func(f failure) bool { return !only.MatchString(f.name) }); len(o.failures) == 0 {
+	if o.failures = slices.DeleteFunc(append(appFailures(), failures()...), func(f failure) bool { return !only.MatchString(f.name) }); len(o.failures) == 0 {
 		return errors.New("no failure has such a name; bench/failover/failure.go lists them")
 	}
 	return nil
@@ -123,10 +127,13 @@ func measure(ctx context.Context, o options) error {
 	}
 	var errs []error
 	for _, name := range o.stacks {
-		r := rounds{options: o, stack: name, end: end, log: os.Stderr}
-		r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, o) }
-		if err := r.run(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+		for _, application := range []bool{true, false} {
+			r := rounds{options: o, stack: name, end: end, log: os.Stderr}
+			r.application, r.failures = application, slices.DeleteFunc(slices.Clone(o.failures), func(f failure) bool { return isApp(f.name) != application })
+			r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, r.options) }
+			if err := r.run(ctx); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", name, err))
+			}
 		}
 	}
 	if len(errs) > 0 && !o.smoke {
@@ -138,15 +145,15 @@ func measure(ctx context.Context, o options) error {
 // report prints the tables, and writes the documentation if the results are fit for it.
 func report(w io.Writer, o options) error {
 	all, err := readSamples(o.results, o.setting)
-	if err != nil || len(all.measured()) == 0 {
+	if err != nil || len(all.measured()) == 0 && appTable(all) == "" {
 		return err
 	}
 	fmt.Fprintf(w, "\n%s\n%s", wholeTable(all), summary(all))
 	if err := all.controlHolds(); err != nil || !o.write {
 		return err
 	}
-	if o.Watches > 0 || !all.complete(o.repeats) {
-		fmt.Fprintf(os.Stderr, "the documentation stays as it is: it takes a complete run of at least %d rounds, without -watches\n", fewestRepeats)
+	if o.Watches > 0 || o.Pressure != 0 || !all.complete(o.repeats) {
+		fmt.Fprintf(os.Stderr, "the documentation stays as it is: it takes a complete run of at least %d rounds, without -watches and -pressure\n", fewestRepeats)
 		return nil
 	}
 	if err := errors.Join(

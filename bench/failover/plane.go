@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -63,10 +64,14 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := whole.Prepare(ctx, whole.Options{Workers: 1, Config: clusterSettings(name), Lab: hosts.Config{
+	shape := whole.Options{Workers: 1, Config: clusterSettings(name, o.application), Lab: hosts.Config{
 		Packages: []string{"haproxy", "keepalived", "socat", "strace"},
 		Binds:    []hosts.Bind{{Source: peers, Target: peersDir}},
-	}})
+	}}
+	if o.application {
+		shape.MastersAsNodes = "schedulable"
+	}
+	c, err := whole.Prepare(ctx, shape)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +85,9 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	}
 	disperse := crowd(ctx, p.admin, o.Watches)
 	p.leave = func() error { disperse(); return unshare() }
+	if o.application {
+		return appPlane{p}, nil
+	}
 	return p, nil
 }
 
@@ -102,16 +110,25 @@ func (p *plane) close(ctx context.Context) error {
 }
 
 // clusterSettings returns the sections of cluster.yaml with which hactl sets a stack up.
-func clusterSettings(name string) string {
-	const all = "addons: {metrics: {enabled: false}, dns: {replicas: 1}}\n" // a second one would wait for a second node
-	if name == ours {
-		return all + "frontDoor: {vip: " + virtual + "}\n"
+func clusterSettings(name string, application bool) string {
+	nodes, ownFailover := 1, ""
+	if application {
+		nodes, ownFailover = 4, "nodeFailover: fence\n"
 	}
-	return all + "apiServer: {podAccess: stock}\n"
+	all := fmt.Sprintf("addons: {metrics: {enabled: false}, dns: {replicas: %d}}\n", nodes)
+	if name == ours {
+		return all + ownFailover + "frontDoor: {vip: " + virtual + "}\n"
+	}
+	return all + "nodeFailover: off\napiServer: {podAccess: stock}\n"
 }
 
 // start lets hactl make the cluster, replaces hactl unless it is the stack, and connects the clients.
 func (p *plane) start(ctx context.Context) error {
+	if p.application && p.name == ours {
+		if err := p.Each(p.Names(), func(h *hosts.Host) error { return node.Watchdog(ctx, h) }); err != nil {
+			return err
+		}
+	}
 	if err := p.Start(ctx); err != nil {
 		return err
 	}

@@ -32,7 +32,8 @@ const (
 type setting struct {
 	Rate     int
 	Patience time.Duration
-	Watches  int `json:",omitempty"`
+	Watches  int           `json:",omitempty"`
+	Pressure time.Duration `json:",omitempty"` // zero: usualPressure
 }
 
 func usual() setting { return setting{Rate: 10, Patience: 7 * time.Second} }
@@ -45,6 +46,7 @@ type sample struct {
 	Clients map[string]noticed `json:",omitempty"` // by kind
 	NewPod  figure             `json:",omitzero"`  // seconds until it had a node
 	Address handOver           `json:",omitzero"`
+	App     appNoticed         `json:",omitzero"`
 	// Mishap, if it is set, says what went wrong instead: the incident could not be measured, or the
 	// cluster did not recover from it.
 	Mishap string `json:",omitempty"`
@@ -70,6 +72,12 @@ func (s sample) String() string {
 		return t + ": MISHAP: " + s.Mishap + "\n"
 	}
 	t += " (" + s.Host + ")\n"
+	if isApp(s.Failure) {
+		for _, m := range appMetrics(s.Failure) {
+			t += fmt.Sprintf("  %s: %s\n", m.name, m.text(m.of(s)))
+		}
+		return t
+	}
 	for _, kind := range kinds() {
 		c := s.Clients[kind]
 		t += fmt.Sprintf("  %s: pause %s, slowest %s, informer %s, %s failed\n", kind, seconds(c.Pause), seconds(c.Slowest), seconds(c.Informer), count(c.Failed))

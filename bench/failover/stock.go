@@ -33,6 +33,9 @@ const haproxyFile = "/etc/haproxy/haproxy.cfg"
 
 func (s stock) tuned() bool { return s.p.name == tuned }
 
+// quickNodes reports whether Kubernetes' own timers for lost nodes are short.
+func (s stock) quickNodes() bool { return s.tuned() && s.p.application }
+
 // install replaces hactl on all machines. The cluster's objects and pods stay: hactl's data directory is
 // upstream's.
 func (s stock) install(ctx context.Context) error {
@@ -75,8 +78,11 @@ func (s stock) files(host string) (files map[string]string, script string, err e
 	c := s.p.config
 	fill(haproxyFile, "haproxy.cfg", c)
 	i := slices.IndexFunc(c.Masters, func(m config.Master) bool { return m.Name == host })
+	if s.quickNodes() { // the kubelet renews its Lease after a quarter of this
+		script = "echo 'nodeLeaseDurationSeconds: 4' >>/var/lib/kubelet/config.yaml\nsystemctl restart kubelet\n"
+	}
 	if i < 0 {
-		return files, "systemctl restart haproxy", err
+		return files, script + "systemctl enable haproxy\nsystemctl restart haproxy", err
 	}
 	commands, e := s.commands(c.Masters[i])
 	err = errors.Join(err, e)
@@ -113,6 +119,10 @@ func (s stock) commands(self config.Master) (map[string][]string, error) {
 		election = append(election, "--leader-elect-lease-duration=3s", "--leader-elect-renew-deadline=2s", "--leader-elect-retry-period="+s.renewal().String())
 	} else {
 		api = withoutFlags(api, "--shutdown-", "--goaway-chance=", "--request-timeout=", "--etcd-healthcheck-", "--etcd-readycheck-")
+	}
+	if s.quickNodes() {
+		api = append(api, "--default-not-ready-toleration-seconds=5", "--default-unreachable-toleration-seconds=5")
+		manager = append(manager, "--node-monitor-period=1s", "--node-monitor-grace-period=5s")
 	}
 	return map[string][]string{
 		etcdPart: etcd, apiServerPart: api,

@@ -10,7 +10,7 @@ import (
 func planeOf(t *testing.T, name string) *plane {
 	t.Helper()
 	c, err := config.Parse("cluster.yaml", []byte("apiVersion: hactl/v1\nkind: Cluster\nname: bench\nmastersAsNodes: none\n"+
-		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}]\n"+clusterSettings(name)))
+		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}]\n"+clusterSettings(name, false)))
 	if err != nil {
 		t.Fatal(err)
 	}

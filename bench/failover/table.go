@@ -76,13 +76,32 @@ func medianTable(all samples, firstOnly bool) string {
 	return t
 }
 
+// appTable returns what the application has noticed, with an empty line after it; nothing if that was not measured.
+func appTable(all samples) string {
+	var t string
+	for _, f := range appFailures() {
+		name := f.name
+		if !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.of(stack, name)) > 0 }) {
+			continue
+		}
+		for _, m := range appMetrics(f.name) {
+			cells, _ := m.cells(all, f.name)
+			t, name = t+tableLine(append([]string{name, m.name}, cells...)...), ""
+		}
+	}
+	if t == "" {
+		return ""
+	}
+	return tableHead(comparing([]string{"failure", "the application: median of"})...) + t + "\n"
+}
+
 // wholeTable returns the tables for bench/failover/README.md.
 func wholeTable(all samples) string {
 	head := []string{"failure", "client", "figure"}
 	for _, stack := range stacks() {
 		head = append(head, stack+": 90th percentile", stack+": worst")
 	}
-	t := medianTable(all, false) + "\n" + tableHead(append(head, "repeats of each")...)
+	t := appTable(all) + medianTable(all, false) + "\n" + tableHead(append(head, "repeats of each")...)
 	all.each(false, func(cells []string, failure string, m metric) {
 		var repeats []string
 		for _, stack := range stacks() {
@@ -102,7 +121,7 @@ func wholeTable(all samples) string {
 // how many wins, ties and losses there are in all figures.
 func summary(all samples) string {
 	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
-	t += goalTable(all) + "\n" + medianTable(all, true)
+	t += appTable(all) + goalTable(all) + "\n" + medianTable(all, true)
 	tally := map[string]map[verdict]int{guide: {}, tuned: {}}
 	all.each(false, func(_ []string, failure string, m metric) {
 		_, verdicts := m.cells(all, failure)
