@@ -83,6 +83,8 @@ func (v *vmSite) restarts(s site, command string) {
 func (v *vmSite) reboot(s site) {
 	v.run(s, "echo renamed >/etc/hostname; echo 127.0.1.1 renamed >>/etc/hosts")
 	v.restarts(s, "systemctl reboot")
+	// A pod without a controller may have ended with the shutdown.
+	v.desk(s, eventually("kubectl delete pod client --ignore-not-found --now")+eventually("kubectl run client --image=busybox -- sleep 3600"))
 	v.serves(s)
 }
 

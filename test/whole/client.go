@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -105,6 +106,9 @@ func (c *Cluster) REST(ctx context.Context, master string) (*rest.Config, error)
 	return cfg, nil
 }
 
+// fine matches an object that is ready, a pod that has completed, or one that a shutdown has stopped or refused.
+var fine = regexp.MustCompile(`^True\b|Succeeded/|Failed/(Terminated|NodeShutdown)$`)
+
 // Ready returns nil if hactl finds the cluster healthy, and every node, every pod in kube-system and
 // every APIService is ready.
 func (c *Cluster) Ready(ctx context.Context) error {
@@ -116,10 +120,10 @@ func (c *Cluster) Ready(ctx context.Context) error {
 		return err
 	}
 	const conditions = `jsonpath={range .items[*]}{.kind}/{.metadata.name} ` +
-		`{.status.conditions[?(@.type=="Ready")].status}{.status.conditions[?(@.type=="Available")].status}{"\n"}{end}`
+		`{.status.conditions[?(@.type=="Ready")].status}{.status.conditions[?(@.type=="Available")].status} {.status.phase}/{.status.reason}{"\n"}{end}`
 	out, err := c.Kubectl(ctx, "get", "--namespace=kube-system", "nodes,pods,deployments,apiservices", "-o", conditions)
 	for line := range strings.Lines(out) {
-		if name, status, _ := strings.Cut(strings.TrimSpace(line), " "); status != "True" {
+		if name, status, _ := strings.Cut(strings.TrimSpace(line), " "); !fine.MatchString(status) {
 			err = errors.Join(err, fmt.Errorf("%s is not ready", name))
 		}
 	}

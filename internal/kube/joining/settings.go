@@ -34,6 +34,8 @@ type Settings struct {
 	Pods    []netip.Prefix `json:"pods,omitempty"`
 	// Volumes is addons.storage.path.
 	Volumes string `json:"volumes,omitempty"`
+	// Graceful says that nodeFailover is not off, so that a shutdown waits for the pods.
+	Graceful bool `json:"graceful,omitempty"`
 	// Fence says that nodeFailover is fence, so that nodes run a fencer.
 	Fence bool `json:"fence,omitempty"`
 	// These are as in images. Only the paths of files are published, never their content.
@@ -81,6 +83,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
 	s.Volumes = c.Addons.Storage.Path
+	s.Graceful = c.Failover() != config.FailoverOff
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })

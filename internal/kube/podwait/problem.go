@@ -29,7 +29,7 @@ type logs interface {
 // problemOf returns the zero Problem for a pod that runs, or is only starting.
 func problemOf(p *corev1.Pod, l logs) Problem {
 	name, describe := "pod "+p.Name, fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)
-	if p.DeletionTimestamp != nil {
+	if p.DeletionTimestamp != nil || p.Status.Reason == "Terminated" || p.Status.Reason == "NodeShutdown" { // a shutdown has stopped or refused it
 		return Problem{}
 	}
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {

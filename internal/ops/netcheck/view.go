@@ -79,7 +79,7 @@ func repelling(taints []corev1.Taint) string {
 
 // whyNotReady is empty for a pod that is ready, or on its way out.
 func whyNotReady(p corev1.Pod) string {
-	if p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodFailed || slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+	if p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded || slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
 	}) {
 		return ""

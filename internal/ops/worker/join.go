@@ -334,6 +334,8 @@ func (r *run) kubeletText() ([]byte, error) {
 	if r.settings != nil && r.cfg.master != nil {
 		m.reserved = reservation()
 	}
+	// The kubelet would stop a control plane of static pods before hactl has handed over its work.
+	m.graceful = r.settings != nil && r.settings.Graceful && (r.cfg.master == nil || !r.cfg.master.cluster.StaticPods())
 	warn := func(where string, all []string) {
 		for _, what := range all {
 			r.Say("warning: %s: %s", where, plain.Text(what))

@@ -64,6 +64,7 @@ type machine struct {
 	taints   []taint
 	domain   string // the cluster's; empty: as in the cluster's kubelet settings
 	reserved object // what pods must leave to the control plane; nil: there is none
+	graceful bool   // a shutdown waits for the pods, unless the user's settings say otherwise
 }
 
 func (m machine) settings() object {
@@ -102,6 +103,9 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "the cluster's kubelet settings: %w", err).WithHint("kubectl -n kube-system edit configmap kubelet-config")
 	}
 	c := merge(merge(cluster, m.settings()), own)
+	if m.graceful {
+		c = withShutdown(c)
+	}
 	text, err := yaml.Marshal(c)
 	if err != nil {
 		return nil, err
