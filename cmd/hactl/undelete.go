@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/undelete"
 )
 
@@ -64,6 +66,18 @@ func undeleteOptions(c *cli.Context, e *env) (o undelete.Options, err error) {
 			return o, err
 		}
 		o.Without = append(o.Without, sel)
+	}
+	if !c.Bool("dry-run") {
+		o.Preserve = func(ctx context.Context) error {
+			client, err := backups.Open(backups.Config{Layout: layoutOf(c), Master: nameOf(c, e), Progress: e.stderr})
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1)) // Save lowers it
+			_, err = client.Save(ctx, backups.SaveOptions{})
+			return err
+		}
 	}
 	o.Confirm = func(p *undelete.Plan) (bool, error) {
 		if err := printUndeletePlan(c, e, p); err != nil {

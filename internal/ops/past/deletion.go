@@ -20,8 +20,12 @@ type Found struct {
 	Point
 	Target *Object
 	State  State
-	// Stale says that the deletion came at an unknown time after the Point: changes in between are lost.
+	// Stale says that no source has the changes between the Point and the deletion, or the moment that was asked for.
 	Stale bool
+	// Doubt says why a source could not be read that may have something newer; nil: all were read.
+	Doubt error
+	// Fleeting says that no full backup is as new as the Point, which etcd forgets within minutes.
+	Fleeting bool
 	// Earlier is the number of objects in the Target namespace that were deleted in the minute before it, and
 	// EarlierRevision the last one with all of them.
 	Earlier         int
@@ -59,18 +63,10 @@ func (a *Archive) BeforeDeletion(ctx context.Context, sel stored.Selector, names
 		if present != nil && s.made.After(present.created.Add(snapshotReach)) {
 			continue
 		}
-		w := &deletionWatch{replay: replay{Archive: a}, sel: sel, targets: map[stored.Key]bool{}}
-		around := surroundings(sel, namespace)
-		w.see, w.want = w.notice, func(k stored.Key) bool {
-			if sel.Matches(k) {
-				w.targets[k] = true
-			}
-			return around(k)
-		}
-		if err := w.run(ctx, i, i); err != nil {
+		w, err := a.watch(ctx, i, sel, namespace)
+		if err != nil {
 			return nil, err
 		}
-		problems = append(problems, w.problems...)
 		last, err := w.state.One(sel)
 		switch {
 		case err != nil:
@@ -79,19 +75,55 @@ func (a *Archive) BeforeDeletion(ctx context.Context, sel stored.Selector, names
 		case s.revision == running:
 			present = last
 		case present == nil || last.UID != present.UID:
-			return &Found{Point: w.at, Target: last, State: w.state, Stale: true}, nil
+			w.found = &Found{Point: w.at, Target: last, State: w.state, Stale: true}
+		}
+		if w.found == nil || w.found.Stale {
+			problems = append(problems, w.problems...)
 		}
 		if w.found != nil {
 			_, err := w.found.State.One(sel)
-			return w.found, err
+			return a.judge(w.found, problems), err
+		}
+		if w.elsewhere != "" && len(w.targets) == 0 {
+			a.say("%s has no %s in namespace %s, but one in namespace %s, which -n %[4]s selects", s.name, sel, sel.Namespace, w.elsewhere)
 		}
 	}
-	if present != nil {
+	if present != nil && problems == nil {
 		return nil, exitcode.Errorf(exitcode.Failed, "%s exists, and no backup shows that it was deleted", present).
-			WithHint("--at '10m ago' brings back what it contained or owned then, and has lost since")
+			WithHint("for objects that were deleted from it: hactl backup history, then --at with the revision before the first deletion")
 	}
-	unknown := exitcode.Errorf(exitcode.Failed, "no backup has %s", sel).WithHint("%s", historyHint(sel))
-	return nil, errors.Join(append(problems, unknown)...)
+	unknown := exitcode.Errorf(exitcode.Failed, "no backup has %s before a deletion", sel).WithHint("%s", historyHint(sel))
+	return nil, errors.Join(append(problems, a.unlisted, unknown)...)
+}
+
+// watch reads one source alone. The values of those before are dropped.
+func (a *Archive) watch(ctx context.Context, source int, sel stored.Selector, namespace string) (*deletionWatch, error) {
+	values, err := newScratch(a.cfg.Scratch)
+	if err != nil {
+		return nil, err
+	}
+	a.values.close()
+	a.values = values
+	w := &deletionWatch{replay: replay{Archive: a}, targets: map[stored.Key]bool{}}
+	around, anywhere := surroundings(sel, namespace), stored.Selector{Type: sel.Type, Name: sel.Name}
+	w.see, w.want = w.notice, func(k stored.Key) bool {
+		if sel.Matches(k) {
+			w.targets[k] = true
+		} else if anywhere.Matches(k) {
+			w.elsewhere = k.Namespace
+		}
+		return around(k)
+	}
+	return w, w.run(ctx, source, source)
+}
+
+// judge adds to f how far it can be relied on. problems are those of sources that may have something newer.
+func (a *Archive) judge(f *Found, problems []error) *Found {
+	if f.Doubt = errors.Join(problems...); f.Stale {
+		f.Doubt = errors.Join(f.Doubt, a.unlisted)
+	}
+	f.Fleeting = f.Source == liveName && !slices.ContainsFunc(a.sources, func(s source) bool { return s.revision != running && s.revision > f.Revision })
+	return f
 }
 
 func historyHint(sel stored.Selector) string {
@@ -101,10 +133,10 @@ func historyHint(sel stored.Selector) string {
 // deletionWatch is a replay that keeps the state before the last deletion of an object.
 type deletionWatch struct {
 	replay
-	sel     stored.Selector
-	targets map[stored.Key]bool // what sel has matched
-	recent  []Point             // the deletions of the last minute in the namespace that sel names
-	found   *Found
+	targets   map[stored.Key]bool // the keys that the object's name has matched
+	elsewhere string              // another namespace that has such an object
+	recent    []Point             // the deletions of the last minute in the object, if it is a namespace
+	found     *Found
 }
 
 func (w *deletionWatch) notice(c change) error {

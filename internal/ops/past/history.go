@@ -175,6 +175,9 @@ func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment,
 	if err != nil {
 		return nil, Point{}, exitcode.Errorf(exitcode.Failed, "%s cannot be read: %w", found.Target, err).WithHint("hactl dev up --restore FILE starts an API server on a backup")
 	}
+	if found.Stale {
+		a.say("warning: no backup has the changes between %s and that moment", found.When())
+	}
 	if !complete {
 		a.say("warning: %s has fields that this hactl does not know, and that are missing here", found.Target)
 	}
@@ -190,7 +193,6 @@ func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment,
 func (a *Archive) find(ctx context.Context, sel stored.Selector, at chain.Moment, want func(stored.Key) bool) (*Found, error) {
 	r := &replay{Archive: a, want: want, until: at}
 	for first := a.lastBefore(at); r.state == nil && first >= 0; first-- { // the best source may be unreadable
-		r.problems = nil
 		if err := r.run(ctx, first, len(a.sources)-1); err != nil {
 			return nil, err
 		}
@@ -202,5 +204,10 @@ func (a *Archive) find(ctx context.Context, sel stored.Selector, at chain.Moment
 	if err == nil && target == nil {
 		err = exitcode.Errorf(exitcode.Failed, "there was no %s at %s", sel, r.at).WithHint("%s", historyHint(sel))
 	}
-	return &Found{Point: r.at, State: r.state, Target: target}, err
+	found := &Found{Point: r.at, State: r.state, Target: target}
+	found.Stale = r.at.Revision < at.Revision || at.Time.Sub(r.at.Time) > 3*leasePeriod || at == chain.Moment{} && r.problems != nil
+	if !found.Stale {
+		r.problems = nil
+	}
+	return a.judge(found, r.problems), err
 }

@@ -170,10 +170,11 @@ func (s story) archive(t testing.TB, parts ...part) (*Archive, *strings.Builder)
 			_, err = io.Copy(w, f)
 			return errors.Join(err, f.Close())
 		}
+		name := fmt.Sprint("r", p.revision)
 		if p.live {
-			c.manifest.Revision = running
+			name, c.manifest.Revision = liveName, running
 		}
-		a.sources = append(a.sources, source{fmt.Sprint("r", p.revision), c.manifest.Made, c.manifest.Revision, func(context.Context) (*content, error) { return c, nil }})
+		a.sources = append(a.sources, source{name, c.manifest.Made, c.manifest.Revision, func(context.Context) (*content, error) { return c, nil }})
 	}
 	return a, said
 }
@@ -302,7 +303,7 @@ func TestBeforeDeletion(t *testing.T) {
 		{"a damaged one", "ns/shop", "n1 4 red stale=true", []part{{compacted: 2, revision: 4}, {revision: 7, damaged: true}, late}},
 		{"part of a cascade", "cm/settings", "c1 7 green stale=false", []part{{compacted: 2, revision: 14, live: true}}},
 		{"never deleted", "ns/other", "1 namespace/other exists, and no backup shows that it was deleted", []part{{revision: 13}, late}},
-		{"unknown", "ns/typo", "1 no backup has ns/typo", []part{{revision: 13}, late}},
+		{"unknown", "ns/typo", "1 no backup has ns/typo before a deletion", []part{{revision: 13}, late}},
 	} {
 		if got := beforeDeletion(t, shop, c.target, c.parts...); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
@@ -324,6 +325,56 @@ func TestMutantDeletionBeginsWithTheRemoval(t *testing.T) {
 		if got, mutated := beforeDeletion(t, s, "cm/settings", all), beforeDeletion(t, mutant, "cm/settings", all); got != want || mutated == want {
 			t.Errorf("got %s, and %s from the mutant", got, mutated)
 		}
+	}
+}
+
+func TestHowFarAStateCanBeReliedOn(t *testing.T) {
+	early, late := part{compacted: 2, revision: 4}, part{compacted: 13, revision: 14, live: true}
+	for _, c := range []struct {
+		name, want string
+		at         *chain.Moment
+		parts      []part
+	}{
+		{"only etcd has it", "fleeting", nil, []part{early, {compacted: 5, revision: 14, live: true}}},
+		{"a backup has it too", "", nil, []part{{compacted: 5, revision: 9}, {compacted: 5, revision: 14, live: true}}},
+		{"etcd cannot be read", "stale doubt", nil, []part{early, {revision: 14, live: true, damaged: true}}},
+		{"a newer backup cannot be read", "stale doubt", nil, []part{early, {revision: 7, damaged: true}, late}},
+		{"an older one cannot be read", "", nil, []part{{revision: 2, damaged: true}, {compacted: 5, revision: 9}, late}},
+		{"a revision in a gap", "stale", &chain.Moment{Revision: 7}, []part{early, late}},
+		{"a time in a gap", "stale", &chain.Moment{Time: minute(7)}, []part{early, late}},
+		{"a time that is known", "", &chain.Moment{Time: minute(3).Add(time.Second)}, []part{early, late}},
+	} {
+		a, _ := shop.archive(t, c.parts...)
+		sel := stored.Selector{Type: "ns", Name: "shop"}
+		found, err := a.BeforeDeletion(t.Context(), sel, "")
+		if c.at != nil {
+			found, err = a.At(t.Context(), sel, "", *c.at)
+		}
+		if err != nil {
+			t.Fatal(c.name, err)
+		}
+		for word, is := range map[string]bool{"stale": found.Stale, "doubt": found.Doubt != nil, "fleeting": found.Fleeting} {
+			if is != strings.Contains(c.want, word) {
+				t.Errorf("%s: %s is %v", c.name, word, is)
+			}
+		}
+	}
+}
+
+// The last time before a deletion can be 10 s older than the deletion.
+func TestADeletionThatMayBeAfterTheMomentIsNotApplied(t *testing.T) {
+	for after, exists := range map[time.Duration]bool{9 * time.Second: true, 10 * time.Second: false} {
+		a, _ := shop.archive(t, part{compacted: 2, revision: 14, live: true})
+		if _, _, err := a.Get(t.Context(), stored.Selector{Type: "cm", Name: "settings"}, chain.Moment{Time: minute(10).Add(after)}, false); (err == nil) != exists {
+			t.Errorf("%v after that time: %v", after, err)
+		}
+	}
+}
+
+func TestAForgottenNamespaceIsSuggested(t *testing.T) {
+	a, said := shop.archive(t, part{revision: 14, live: true})
+	if _, err := a.BeforeDeletion(t.Context(), stored.Selector{Type: "cm", Name: "settings", Namespace: "default"}, ""); err == nil || !strings.Contains(said.String(), "-n shop") {
+		t.Errorf("%v\n%s", err, said)
 	}
 }
 

@@ -235,6 +235,8 @@ func (r *replay) readSnapshot(ctx context.Context, file, name string, made time.
 		}
 		switch {
 		case err != nil, revision <= known:
+		case base == nil && wanted && deleted && !r.until.Time.IsZero() && clock.Add(leasePeriod).After(r.until.Time):
+			return errReached // a deletion leaves no time, and may have come after the moment
 		case base == nil:
 			if err = r.advance(Point{revision, later(clock, r.at.Time), About, name}); err == nil && wanted {
 				err = r.apply(change{r.at, k, r.state[k], o})
@@ -250,7 +252,10 @@ func (r *replay) readSnapshot(ctx context.Context, file, name string, made time.
 	return err
 }
 
-// timeIn returns the time at which an API server wrote a row, or an earlier one. Each renews a Lease every 10 s.
+// leasePeriod is how often each API server renews its Lease, which has the time.
+const leasePeriod = 10 * time.Second
+
+// timeIn returns the time at which an API server wrote a row, or an earlier one.
 func (r *replay) timeIn(k stored.Key, kv *mvccpb.KeyValue, o *Object) (t time.Time) {
 	if o != nil {
 		t = o.touched

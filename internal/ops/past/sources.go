@@ -43,9 +43,10 @@ type Config struct {
 
 // Archive is what is known of a cluster's past. Close it after use, and after that of its Objects.
 type Archive struct {
-	cfg     Config
-	sources []source // the oldest first
-	values  *scratch
+	cfg      Config
+	sources  []source // the oldest first
+	values   *scratch
+	unlisted error // why destinations could not be listed
 
 	keys  []*testrestore.Decrypter // the last one is that of the source that is being read
 	keyed map[string]bool          // the names of the sources whose keys were asked for
@@ -59,8 +60,8 @@ type source struct {
 	open     func(context.Context) (*content, error)
 }
 
-// running is the revision of the source that is the running etcd.
-const running = math.MaxInt64
+// The name and the revision of the source that is the running etcd.
+const liveName, running = "the running etcd", math.MaxInt64
 
 // content is an open source.
 type content struct {
@@ -96,7 +97,7 @@ func Open(ctx context.Context, cfg Config) (*Archive, error) {
 		return nil, err
 	}
 	if cfg.From == "" {
-		a.sources = append(a.sources, source{"the running etcd", time.Now(), running, func(ctx context.Context) (*content, error) { return a.openEtcd(ctx, cluster) }})
+		a.sources = append(a.sources, source{liveName, time.Now(), running, func(ctx context.Context) (*content, error) { return a.openEtcd(ctx, cluster) }})
 	}
 	a.values, err = newScratch(cfg.Scratch)
 	return a, err
@@ -115,7 +116,7 @@ func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	if listing == nil || err != nil && a.cfg.From != "" {
 		return err
 	}
-	if err != nil {
+	if a.unlisted = err; err != nil {
 		a.say("warning: %v", err)
 	}
 	var targets []backup.Target

@@ -12,4 +12,5 @@
 //   - No object refers to an owner that does not exist, since the garbage collector would delete it.
 //   - Nothing is created after a failure: a workload would start without its data, or make an empty claim.
 //   - A plan depends on the past and the cluster alone, so the one after an interruption is the rest of the one before.
+//     A past that only etcd has is first saved in a backup, and one that may have a newer, unreadable rival is refused.
 package undelete

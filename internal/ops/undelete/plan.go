@@ -40,11 +40,11 @@ type Step struct {
 	Note      string `json:"note,omitempty"`
 	Done      bool   `json:"done,omitempty"`
 
-	old    *past.Object
-	depth  int                // the number of owners above it
-	in     apiclient.Resource // where it is created
-	volume *string            // the one that a claim gets; nil: as it was
-	patch  map[string]any     // for a volume that exists
+	old   *past.Object
+	depth int                // the number of owners above it
+	in    apiclient.Resource // where it is created
+	spec  map[string]string  // fields of its spec to set, by their paths with dots
+	patch map[string]any     // for a volume that exists
 }
 
 // Writes reports whether the step changes the cluster.
@@ -202,7 +202,7 @@ func (s *session) leaveOut(ctx context.Context, step *Step, content *unstructure
 		step.Action = Remade
 	case once != "":
 		step.Action, step.Note = Skip, once+"; name it to bring it back"
-	case o.Deleting && s.taken[o]:
+	case o.Deleting && s.taken[o] && o.Type() != claims: // without its claim, a StatefulSet would make an empty one
 		step.Action, step.Note = Skip, "its own deletion had begun before"
 	}
 	if step.Action != Create || o == s.found.Target {
@@ -233,7 +233,7 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 	switch volume := text(old, "spec", "volumeName"); {
 	case live.GetDeletionTimestamp() != nil, orphan:
 		return endingError{step.old}
-	case live.GetAnnotations()[unfinished] != "":
+	case live.GetAnnotations()[unfinished] == string(old.GetUID()):
 		step.Action, step.Note = Update, "an interrupted run has created it"
 	case lacksSettings(step.old.Key, old, live):
 		step.Action, step.Note = Update, "it gets the settings of the old one"

@@ -21,10 +21,11 @@ const (
 	claims      = "persistentvolumeclaims"
 )
 
-// order is the order in which resources are created: what an object needs comes before it.
+// order is the order in which resources are created: what an object needs comes before it. A quota may be below
+// the usage, so it only precedes the workloads.
 var order = []string{
-	"namespaces", definitions, "resourcequotas", "limitranges", "serviceaccounts", "clusterroles", "roles", "clusterrolebindings", "rolebindings",
-	"secrets", "configmaps", volumes, claims, "services", otherBuiltIn,
+	"namespaces", definitions, "limitranges", "serviceaccounts", "clusterroles", "roles", "clusterrolebindings", "rolebindings",
+	"secrets", "configmaps", volumes, claims, "services", otherBuiltIn, "resourcequotas",
 	"deployments", "statefulsets", "daemonsets", "replicasets", "replicationcontrollers", "cronjobs", "jobs", "pods", otherCustom,
 	"apiservices.apiregistration.k8s.io", "mutatingwebhookconfigurations", "validatingwebhookconfigurations",
 }
@@ -121,7 +122,7 @@ func renew(k stored.Key, o *unstructured.Unstructured, named bool) (note string)
 	if _, custom := k.Definition(); !custom { // a custom resource's status may be an ordinary field
 		delete(o.Object, "status")
 	}
-	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "selfLink", "managedFields", "ownerReferences"} {
+	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "managedFields", "ownerReferences"} {
 		unstructured.RemoveNestedField(o.Object, "metadata", field)
 	}
 	return note

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/chain"
@@ -26,6 +27,9 @@ type Options struct {
 	Without   []stored.Selector // objects to leave out
 	// Wait is how long to wait for a deletion to end, and for each object that is refused for a passing reason.
 	Wait time.Duration
+	// Preserve makes a full backup; nil: this is a dry run. It is called if only etcd has the objects, which it
+	// forgets within minutes: a later run needs them, too.
+	Preserve func(context.Context) error
 	// Confirm gets the plan before anything is written; false ends the run without an error.
 	Confirm func(*Plan) (bool, error)
 }
@@ -80,6 +84,10 @@ func (s *session) run(ctx context.Context) (*Plan, error) {
 	if err := s.checkCluster(ctx); err != nil {
 		return nil, err
 	}
+	if s.found.Doubt != nil { // what is created from an older state cannot be corrected by another run
+		return nil, exitcode.Errorf(exitcode.Refused, "%s has %s, but what may be newer cannot be read: %s", s.found.Source, s.found.Target, s.found.Doubt.Error()).
+			WithHint("the same command again; or choose a backup yourself: hactl backup ls, then --from NAME")
+	}
 	steps, err := s.planAfterDeletion(ctx)
 	if err != nil {
 		return nil, err
@@ -88,11 +96,38 @@ func (s *session) run(ctx context.Context) (*Plan, error) {
 		return nil, exitcode.Errorf(exitcode.Failed, "%s cannot come back: %s", target.Object, target.Note).WithHint("docs/undelete.md says what to do instead")
 	}
 	p := &Plan{Object: s.found.Target.String(), AsOf: s.found.Point, Steps: steps, Warnings: s.warnings(steps)}
+	if p.Count(Create, Update) > 0 {
+		s.preserve(ctx)
+	}
 	if yes, err := s.Confirm(p); err != nil || !yes {
 		return p, err
 	}
 	p.Changed = p.Count(Create, Update) > 0
 	return p, s.write(ctx, steps)
+}
+
+// preserve sees to it, once, that a later run finds what this one has found.
+func (s *session) preserve(ctx context.Context) {
+	if !s.found.Fleeting {
+		return
+	}
+	const forgets = "etcd forgets these objects within minutes"
+	if s.found.Fleeting = false; s.Preserve == nil {
+		s.say("warning: %s; unless there is a continuous backup, keep them now: hactl backup save", forgets)
+		return
+	}
+	s.say("making a full backup, since %s", forgets)
+	if err := s.Preserve(ctx); err != nil {
+		s.say("warning: that has failed, so a later run may not find them: %v; try: hactl backup save FILE, and later --from FILE", err)
+	}
+}
+
+// again says how to repeat the command. A moment such as '10m ago' would be another one.
+func (s *session) again() string {
+	if s.At != nil {
+		return fmt.Sprintf("the same command again, with --at %d", s.found.Revision)
+	}
+	return "the same command again"
 }
 
 // checkCluster refuses the past of another cluster. kube-system cannot be deleted, and a restore keeps its UID.
@@ -101,7 +136,11 @@ func (s *session) checkCluster(ctx context.Context) error {
 	if err != nil {
 		return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
 	}
-	if old := s.found.State[stored.Namespace("kube-system")]; old == nil || live == nil || old.UID != live.GetUID() {
+	old := s.found.State[stored.Namespace("kube-system")]
+	if old != nil && old.Unreadable != nil {
+		return exitcode.Errorf(exitcode.Failed, "%s cannot be read: %w", old, old.Unreadable).WithHint("docs/undelete.md says what to do instead")
+	}
+	if old == nil || live == nil || old.UID != live.GetUID() {
 		return exitcode.Errorf(exitcode.Refused, "%s is a backup of another cluster: its namespace kube-system is not this cluster's", s.found.Source).
 			WithHint("hactl backup ls lists this cluster's backups; hactl backup get --from BACKUP prints an object of any")
 	}
@@ -116,9 +155,14 @@ func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
 		if !ok {
 			return steps, err
 		}
-		if told != err.Error() && s.Wait > 0 {
-			told = err.Error()
-			s.say("waiting: %s", told)
+		if told != err.Error() {
+			if rescue := s.rescue(ctx); rescue != "" {
+				s.say("WARNING: %s", rescue)
+			}
+			s.preserve(ctx)
+			if told = err.Error(); s.Wait > 0 {
+				s.say("waiting: %s", told)
+			}
 		}
 		if time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
 			describe := plain.Word(ending.Object.String())
@@ -126,14 +170,14 @@ func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
 				describe += " -n " + plain.Word(ending.Namespace)
 			}
 			return nil, exitcode.Errorf(exitcode.Refused, "%w, and cannot come back before it is gone", err).
-				WithHint("kubectl describe %s shows what it waits for; then the same command again", describe)
+				WithHint("%skubectl describe %s shows what it waits for; then %s", strings.TrimPrefix(s.rescue(ctx)+"; then ", "; then "), describe, s.again())
 		}
 	}
 }
 
 func (s *session) warnings(steps []*Step) (all []string) {
 	if s.found.Stale {
-		all = append(all, "no backup has the deletion itself, so what changed after "+s.found.When()+" does not come back")
+		all = append(all, "no backup has the changes that followed, so the objects come back as they were at "+s.found.When())
 	}
 	if s.found.Earlier > 0 {
 		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too", s.found.Earlier, s.found.EarlierRevision))

@@ -1,7 +1,9 @@
 package undelete
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -153,14 +155,14 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func (c *cluster) undelete(t *testing.T, lines, target string, change ...func(*Options)) (*Plan, error) {
+func (c *cluster) undelete(t *testing.T, lines, target string, change ...func(*session)) (*Plan, error) {
 	found := &past.Found{State: parse(t, lines)}
 	sel, _ := stored.ParseSelector(target, "shop")
 	found.Target, _ = found.State.One(sel)
 	s := &session{api: apiclient.Over(&http.Client{Transport: c}, "https://cluster.invalid"), found: found}
 	s.Progress, s.Confirm = io.Discard, func(*Plan) (bool, error) { return true, nil }
 	for _, f := range change {
-		f(&s.Options)
+		f(s)
 	}
 	return s.run(t.Context())
 }
@@ -279,6 +281,9 @@ func TestWhichVolumeAClaimGets(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, empty := p.Steps[len(p.Steps)-1].Note, strings.HasPrefix(k.note, "EMPTY")
+		if lost := p.Steps[len(p.Steps)-2]; lost.Action == Lost && strings.Contains(got, "EMPTY") {
+			got = "EMPTY: " + lost.Note
+		}
 		reserved := c.field(pv, "spec", "claimRef") == "map[name:data namespace:shop]"
 		if !strings.Contains(got, k.note) || reserved == empty || (c.field(claim, "spec", "volumeName") == "") != empty {
 			t.Errorf("%+v: %s\n%s", k, got, c)
@@ -347,7 +352,7 @@ func TestMutants(t *testing.T) {
 			if mutant {
 				c.lie, lines = strings.NewReplacer(m.live...), strings.NewReplacer(m.past...).Replace(before)
 			}
-			_, err := c.undelete(t, lines, "ns/shop", func(o *Options) { m.arrange(c, o) })
+			_, err := c.undelete(t, lines, "ns/shop", func(s *session) { m.arrange(c, &s.Options) })
 			if m.holds(c) == mutant {
 				t.Errorf("%s: as a mutant: %v, holds: %[2]v (%v)", name, mutant, err)
 			}
@@ -378,7 +383,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 func TestAnOwnerThatIsGoneIsNotNamed(t *testing.T) {
 	for _, lines := range []string{before, strings.Replace(before, "Secret w", "Secret gone", 1)} {
 		c := afterDeletion(t)
-		_, err := c.undelete(t, lines, "ns/shop", func(o *Options) { o.Without = []stored.Selector{{Type: "widget"}} })
+		_, err := c.undelete(t, lines, "ns/shop", func(o *session) { o.Without = []stored.Selector{{Type: "widget"}} })
 		if got := c.field(inShop+"secrets/generated", "metadata"); err != nil || c.objects[widget] != nil || strings.Contains(got, "owner") || !strings.Contains(got, "uid") {
 			t.Errorf("%s (%v)", got, err)
 		}
@@ -408,9 +413,53 @@ func TestItWaitsForTheDeletionToEnd(t *testing.T) {
 		if _, err := c.undelete(t, before, "ns/shop"); exitcode.Of(err) != exitcode.Refused || c.writes != nil {
 			t.Errorf("%s, without waiting: %v, %v", at, c.writes, err)
 		}
-		_, err := c.undelete(t, before, "ns/shop", func(o *Options) { o.Wait, o.Progress = time.Hour, ends(func() { delete(c.objects, at) }) })
+		_, err := c.undelete(t, before, "ns/shop", func(o *session) { o.Wait, o.Progress = time.Hour, ends(func() { delete(c.objects, at) }) })
 		if err != nil || !slices.Contains(c.writes, "POST "+path.Base(at)) {
 			t.Errorf("%s: %v, %v", at, c.writes, err)
+		}
+	}
+}
+
+func TestAVolumeReturnsToAClaimThatStillExists(t *testing.T) {
+	c := afterDeletion(t)
+	delete(c.objects, pv)
+	c.put(t, claim, "metadata: {uid: data}")
+	if _, err := c.undelete(t, before, "pv/pv"); err != nil || c.field(pv, "spec", "claimRef", "uid") != "data" {
+		t.Errorf("%v\n%s", err, c)
+	}
+}
+
+func TestItSaysHowToSaveAVolumeInTime(t *testing.T) {
+	c := afterDeletion(t)
+	c.put(t, pv, strings.Replace(retained, "Retain", "Delete", 1))
+	c.put(t, claim, "metadata: {deletionTimestamp: '2026-01-01T00:00:00Z'}")
+	var said strings.Builder
+	_, err := c.undelete(t, before, "pvc/data", func(s *session) { s.Progress = &said })
+	if !strings.Contains(said.String(), "kubectl patch pv pv -p") || !strings.HasPrefix(exitcode.HintOf(err), "data is about to be deleted") {
+		t.Errorf("%s\n%s", &said, exitcode.HintOf(err))
+	}
+}
+
+func TestADoubtfulPastIsRefused(t *testing.T) {
+	c := afterDeletion(t)
+	_, err := c.undelete(t, before, "ns/shop", func(s *session) { s.found.Doubt = errors.New("the bucket is down") })
+	if exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "the bucket is down") || c.writes != nil {
+		t.Errorf("%v, %v", c.writes, err)
+	}
+}
+
+// That happens once, before the first write or a refusal, and its failure stops nothing.
+func TestWhatOnlyEtcdHasIsSavedFirst(t *testing.T) {
+	for _, ending := range []bool{false, true} {
+		c, saved := afterDeletion(t), 0
+		if ending {
+			c.put(t, "/api/v1/namespaces/shop", "metadata: {deletionTimestamp: '2026-01-01T00:00:00Z'}")
+		}
+		_, err := c.undelete(t, before, "ns/shop", func(s *session) {
+			s.found.Fleeting, s.Preserve = true, func(context.Context) error { saved += 1 + len(c.writes); return errors.New("no destination") }
+		})
+		if saved != 1 || (err != nil) != ending {
+			t.Errorf("still being deleted: %v; saved: %d; %v", ending, saved, err)
 		}
 	}
 }

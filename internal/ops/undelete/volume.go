@@ -5,16 +5,18 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
 )
 
-const allVolumes apiclient.Resource = "/api/v1/" + volumes
+const allVolumes, allClaims apiclient.Resource = "/api/v1/" + volumes, "/api/v1/" + claims
 
 // reusable returns the volume that old is today, or nil if it has to be created. It returns an error if old's
 // claim cannot have it back. That claim must not exist.
@@ -82,8 +84,17 @@ func (s *session) planVolume(ctx context.Context, step *Step) error {
 	}
 	if _, err := reusable(old, s.volumes); err != nil {
 		step.Action, step.Note = Lost, err.Error()
+		return nil
 	}
-	return nil
+	ref := old.Spec.ClaimRef
+	if ref == nil {
+		return nil
+	}
+	claim, err := s.get(ctx, allClaims.In(ref.Namespace), ref.Name)
+	if claim != nil && claim.GetUID() == ref.UID { // a claim that was bound only takes a volume that has its UID
+		step.spec = map[string]string{"claimRef.uid": string(ref.UID)}
+	}
+	return err
 }
 
 // planClaim decides which volume a claim gets that is gone, and that named this one.
@@ -99,6 +110,9 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 	if i := slices.IndexFunc(s.volumes, bound); i >= 0 { // also if it was bound after the backup
 		old = &s.volumes[i]
 	} else if old == nil || !bound(*old) {
+		if s.found.Stale {
+			step.note("it had no volume then; the data of a later one is lost")
+		}
 		return nil
 	}
 	key := stored.Key{Resource: volumes, Name: old.Name}
@@ -108,8 +122,9 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 	}
 	switch {
 	case err != nil:
-		step.volume = new("")
-		step.note("it comes back EMPTY: %v", err)
+		s.steps[key] = &Step{Action: Lost, Object: key.Word("PersistentVolume"), Note: err.Error(), old: &past.Object{Key: key}}
+		step.spec = map[string]string{"volumeName": ""}
+		step.note("it comes back EMPTY, without volume %s", old.Name)
 		return nil
 	case live == nil:
 		_, err = s.add(ctx, s.found.State[key])
@@ -119,7 +134,22 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 			old: &past.Object{Key: key}, in: allVolumes, patch: reservation(live, claim.Namespace, claim.Name),
 		}
 	}
-	step.volume = &old.Name
+	step.spec = map[string]string{"volumeName": old.Name}
 	step.note("it gets its volume %s back", old.Name)
 	return err
+}
+
+// rescue returns the command that saves the data of the claims that are still being deleted; empty: none is in danger.
+func (s *session) rescue(ctx context.Context) string {
+	live, _ := apiclient.List[corev1.PersistentVolume](ctx, s.api, allVolumes, nil) // it is only advice
+	var names []string
+	for _, v := range live {
+		if ref := v.Spec.ClaimRef; ref != nil && s.taken[s.byUID[ref.UID]] && v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
+			names = append(names, plain.Word(v.Name))
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return "data is about to be deleted; to keep it, run this now: kubectl patch pv " + strings.Join(names, " ") + ` -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`
 }

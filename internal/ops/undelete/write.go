@@ -22,6 +22,7 @@ import (
 )
 
 // unfinished is the annotation of an object that was created, and has yet to get its owners and field managers back.
+// Its value is the old UID, since controllers copy annotations.
 const unfinished = "hactl.dev/undeleting"
 
 // write carries out the steps, and stops at the first that fails.
@@ -33,7 +34,7 @@ func (s *session) write(ctx context.Context, steps []*Step) error {
 			}
 			if err := s.insist(ctx, step.Object, func() error { return pass(ctx, step) }); err != nil {
 				return exitcode.Errorf(exitcode.Failed, "%s %s: %w", step.Action, step.Object, err).
-					WithHint("the same command again, which continues here; --without %s leaves this object out", plain.Word(step.Object))
+					WithHint("%s, which continues here; --without %s leaves this object out", s.again(), plain.Word(step.Object))
 			}
 		}
 	}
@@ -102,11 +103,11 @@ func (s *session) create(ctx context.Context, step *Step) error {
 		return err
 	}
 	renew(step.old.Key, o, step.old == s.found.Target)
-	if step.volume != nil {
-		_ = unstructured.SetNestedField(o.Object, *step.volume, "spec", "volumeName") // a claim has a spec
+	for path, value := range step.spec {
+		_ = unstructured.SetNestedField(o.Object, value, strings.Split("spec."+path, ".")...) // the API server has validated the spec
 	}
 	if more {
-		_ = unstructured.SetNestedField(o.Object, "true", "metadata", "annotations", unfinished) // it has metadata
+		_ = unstructured.SetNestedField(o.Object, string(old.GetUID()), "metadata", "annotations", unfinished) // it has metadata
 	}
 	var notes []string
 	for {
@@ -178,7 +179,7 @@ func (s *session) completeAccount(ctx context.Context, step *Step, old *unstruct
 // finish gives an object that create has marked its owners, by their new UIDs, and its field managers.
 func (s *session) finish(ctx context.Context, step *Step) error {
 	live, err := s.get(ctx, step.in, step.old.Name)
-	if live == nil || live.GetAnnotations()[unfinished] == "" {
+	if live == nil || live.GetAnnotations()[unfinished] != string(step.old.UID) {
 		step.Done = err == nil
 		return err
 	}
