@@ -28,7 +28,7 @@ func TestOneMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	dropIn := filepath.Join(files, "abac.yaml")
-	text := fmt.Sprintf("apiServer:\n  authorizationModes: [Node, ABAC]\n  abacPolicyFile: %s\n  tokenAuthFile: %s\n", policy, tokens)
+	text := fmt.Sprintf("apiServer:\n  authorizationModes: [Node, ABAC]\n  abacPolicyFile: %s\n  tokenAuthFile: %s\netcd: {backup: {continuous: true}}\n", policy, tokens)
 	if err := os.WriteFile(dropIn, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

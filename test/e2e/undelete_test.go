@@ -3,13 +3,20 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/ops/past"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // shopDefinition is a kind of custom resource that is only used in the namespace NS.
@@ -68,11 +75,11 @@ spec:
 {apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {completions: 0, template: {spec: {restartPolicy: Never, containers: [{name: c, image: none}]}}}}
 `
 
-// undelete deletes two equal namespaces with their CRDs, and brings each back from another source: the
-// running etcd, and a full backup alone.
+// undelete deletes three equal namespaces with their CRDs, and brings each back from another source: the
+// running etcd, a full backup alone, and the continuous backup.
 func (c *cluster) undelete(t *testing.T) {
 	k, file := kubectl{c.kubectl, c.Kubeconfig()}, filepath.Join(t.TempDir(), "full.age")
-	namespaces := []string{"recent", "full"}
+	namespaces := []string{"recent", "full", "chain"}
 	in := func(ns, want string, args ...string) string {
 		t.Helper()
 		return k.eventually(t, want, "", append([]string{"-n", ns}, args...)...)
@@ -88,6 +95,28 @@ func (c *cluster) undelete(t *testing.T) {
 		return in(ns, "", "get", "crd/widgets."+ns+".example.com", "widgets."+ns+".example.com/w", "quota/all", "sa/default", "secret/db", "deploy/web", "sts/db", "svc/web", "-o",
 			`jsonpath={range .items[*]}{.kind} {.spec} {.data} {.imagePullSecrets} {.metadata.ownerReferences[*].name}{"\n"}{end}`)
 	}
+	// inChain waits until the continuous backup has such a change of a namespace, and returns its revision.
+	inChain := func(t *testing.T, change, ns string, meanwhile func()) (revision int64) {
+		t.Helper()
+		testwait.For(t, "the continuous backup to have "+ns+" "+change, 3*time.Minute, func() error {
+			meanwhile()
+			r := c.run(t.Context(), "backup", "history", "namespace/"+ns, "-o", "json", "--from", "dir://"+filepath.Join(c.Dir, "m1/var/backups/hactl"))
+			for line := range strings.Lines(r.stdout) {
+				var e past.Event
+				if json.Unmarshal([]byte(line), &e) == nil && e.Change == change && e.Precision == past.Exact {
+					revision = e.Revision
+					return nil
+				}
+			}
+			return errors.New(r.String())
+		})
+		return revision
+	}
+	testwait.For(t, "a full backup, so that none is due", 3*time.Minute, func() error {
+		_, err := c.Hactl(t.Context(), "backup", "save") // the agent may be making one
+		return err
+	})
+	inChain(t, "changed", "default", func() { in("default", "", "annotate", "--overwrite", "namespace/default", "probe="+rand.Text()) })
 	before := map[string]string{}
 	for _, ns := range namespaces {
 		apply(ns, shopDefinition)
@@ -103,8 +132,13 @@ func (c *cluster) undelete(t *testing.T) {
 	for _, ns := range namespaces {
 		apply(ns, strings.Replace(shop, "colour: red", "colour: green", 1))
 	}
-	in("default", "", "delete", "--wait=false", "namespace", "recent", "full")
-	in("default", "", "delete", "crd", "widgets.recent.example.com", "widgets.full.example.com")
+	remove := func(ns string) {
+		t.Helper()
+		in("default", "", "delete", "--wait=false", "namespace", ns)
+		in("default", "", "delete", "crd", "widgets."+ns+".example.com")
+	}
+	remove("recent")
+	remove("full")
 
 	isBack := func(t *testing.T, ns, colour string, r result) {
 		t.Helper()
@@ -144,16 +178,40 @@ func (c *cluster) undelete(t *testing.T) {
 			in("recent", "", "get", object)
 		}
 	})
+	remove("chain") // after the last full backup
 	t.Run("from a full backup alone", func(t *testing.T) {
 		in("default", "", "wait", "--for=delete", "namespace/full")
 		apply("default", fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: rival}, spec: {type: NodePort, clusterIP: %s, ports: [{port: 80, nodePort: %s}]}}", address, port))
 		r := c.must(t, "undelete", "namespace/full", "--yes", "--from", file)
-		if !strings.Contains(r.stderr, "cluster IP "+address+" is taken") || !strings.Contains(r.stderr, "node port "+port+" is taken") || !strings.Contains(r.stderr, "no backup has the deletion itself") {
+		if !strings.Contains(r.stderr, "cluster IP "+address+" is taken") || !strings.Contains(r.stderr, "node port "+port+" is taken") || !strings.Contains(r.stderr, "no backup has the changes") {
 			t.Errorf("it does not say what differs: %v", r)
 		}
 		now := strings.Fields(in("full", "", "get", "svc/web", "-o", "jsonpath={.spec.clusterIP} {.spec.ports[0].nodePort}"))
 		before["full"] = strings.NewReplacer(address, now[0], port, now[1]).Replace(before["full"])
 		isBack(t, "full", "red", r)
 		in("default", "", "delete", "svc/rival")
+	})
+	t.Run("from the continuous backup", func(t *testing.T) {
+		_, err := c.etcd(t).Compact(t.Context(), inChain(t, "deleted", "chain", func() {})) // etcd forgets the deletion
+		if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+			t.Fatal(err)
+		}
+		if r := c.must(t, "undelete", "namespace/recent", "--dry-run"); !strings.Contains(r.stdout, ".tar.zst.age\n") || strings.Contains(r.stderr, "no backup has") {
+			t.Errorf("the first run has not kept the deletion for later ones: %v", r)
+		}
+		history := c.must(t, "backup", "history", "-n", "chain", "--diff")
+		if !strings.Contains(history.stdout, "-  colour: red\n+  colour: green\n") || !strings.Contains(history.stdout, "password: '***'") || strings.Contains(history.stdout, "b3BlbnNlc2FtZQ") {
+			t.Errorf("want the change, and no Secret: %v", history)
+		}
+		r := c.must(t, "undelete", "namespace/chain", "--yes")
+		if !strings.Contains(r.stdout, "from the continuous backup") || strings.Contains(r.stderr, "no backup has the changes") {
+			t.Errorf("it has used another source: %v", r)
+		}
+		isBack(t, "chain", "green", r)
+		_, revision, _ := strings.Cut(r.stdout, ", revision ")
+		revision, _, _ = strings.Cut(revision, ",")
+		if r := c.must(t, "backup", "get", "-n", "chain", "secret/db", "--at", revision, "--show-secrets", "-o", "yaml"); !strings.Contains(r.stdout, "password: b3BlbnNlc2FtZQ==") {
+			t.Error(r)
+		}
 	})
 }
