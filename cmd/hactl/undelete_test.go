@@ -28,7 +28,7 @@ func TestUndeleteWantsOneObject(t *testing.T) {
 	d := newDesk(t, "exit 9")
 	for want, args := range map[string][]string{
 		`got []`: nil, `got ["shop"]`: {"shop"}, `got ["ns/a" "ns/b"]`: {"ns/a", "ns/b"}, `got ["ns/"]`: {"ns/"},
-		"is not TYPE/NAME": {"ns/a", "--without="}, "is not a master": {"ns", "a"},
+		"is not TYPE/NAME": {"ns/a", "--without="}, "is not a master": {"ns", "a", "--from", "prod.age"},
 	} {
 		if _, err := d.run(t.Context(), "", append([]string{"undelete", "--root", "none"}, args...)...); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", args, err, want)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -55,6 +57,10 @@ func (p *Plan) Count(actions ...Action) (n int) {
 
 // Run brings the target back on this master's cluster. Once there is a Plan, it returns that, also with an error.
 func Run(ctx context.Context, o Options) (*Plan, error) {
+	if _, err := os.Stat(o.Layout.ConfigFile()); errors.Is(err, fs.ErrNotExist) {
+		return nil, exitcode.Errorf(exitcode.Usage, "this machine is not a master: %s does not exist", o.Layout.ConfigFile()).
+			WithHint("the same command on a master; or with --context NAME, and without --identity")
+	}
 	archive, err := past.Open(ctx, o.Config)
 	if err != nil {
 		return nil, err
