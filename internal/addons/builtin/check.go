@@ -27,6 +27,7 @@ func Check(c *config.Cluster) (faults, warnings []*config.FieldError) {
 			f.addon(c, name)
 		}
 	}
+	f.optional(c.Addons)
 	return f.faults, f.warnings
 }
 
@@ -126,6 +127,7 @@ func (f *findings) object(c *config.Cluster, addon string, before, o *unstructur
 	if why := invalid(o); why != "" {
 		f.fault(path, "does not leave a valid %s: %s", o.GetKind(), why)
 	}
+	f.chosenAddresses(c, path, o)
 	files, _, _ := unstructured.NestedStringMap(o.Object, "data")
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		_, had, _ := unstructured.NestedString(before.Object, "data", key)

@@ -166,3 +166,22 @@ func TestImagesIncludeTheProvisionersHelper(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestSettingsThatWouldDoNothingGetAWarning(t *testing.T) {
+	choose := func(address string) string {
+		return "loadBalancer: {addresses: [10.0.0.50-10.0.0.60]}, ingress: {enabled: true, patches: [{target: {kind: Service, name: traefik}, " +
+			"patch: 'metadata: {annotations: {metallb.io/loadBalancerIPs: " + address + "}}'}]}"
+	}
+	for settings, want := range map[string]string{
+		"storage: {path: /data}":                  "add enabled: true",
+		"ingress: {withoutGatewayAPI: true}":      "add enabled: true",
+		"loadBalancer: {addresses: [10.0.0.255]}": "no Service gets 10.0.0.255",
+		choose("10.0.0.61"):                       "not in addons.loadBalancer.addresses",
+		choose("10.0.0.60"):                       "",
+	} {
+		faults, warnings := Check(cluster(t, "addons: {"+settings+"}"))
+		if len(faults) > 0 || (len(warnings) == 0) != (want == "") || want != "" && !strings.Contains(warnings[0].Error(), want) {
+			t.Errorf("%s: %v and %v, want a warning with %q", settings, faults, warnings, want)
+		}
+	}
+}
