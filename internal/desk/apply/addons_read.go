@@ -98,7 +98,7 @@ func (o *ownAddon) findChart(entry config.OwnAddon, dir string) error {
 	case err == nil:
 		o.chart.Chart = path
 	case entry.Version == "":
-		return exitcode.Errorf(exitcode.Usage, "chart: %w", err).WithHint("a relative path begins at %s; a chart from a repository needs its version", dir)
+		return exitcode.Errorf(exitcode.Usage, "chart: %w; to download a chart, set version", err).WithHint("a relative path begins at %s", dir)
 	}
 	o.Passwords = o.chart.Passwords()
 	return nil
