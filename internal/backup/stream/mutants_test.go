@@ -29,8 +29,9 @@ var mutants = map[string]mutant{
 	"heartbeats are urgent":              {"backup/stream/term.go", "!t.heartbeats.all(r.Events) ||", "true ||", "stream", "TestHeartbeatsWait"},
 	"a failed upload counts as stored":   {"backup/stream/outbox.go", "t.retry = nil, time.Now().Add(t.cfg.Tick)\n", "t.retry = nil, time.Now().Add(t.cfg.Tick)\nt.queue = t.queue[1:]\n", "stream", "TestALongOutage"},
 	"events need not fit their keys":     {"etcdcluster/etcdrestore/changes.go", "if !fits {", "if _ = fits; false {", "stream", "TestAdvance"},
-	"later rows of a snapshot stay":      {"etcdcluster/etcdrestore/changes.go", "if at.Main > a.revision {", "if false {", "stream", "TestAdvance"},
-	"old rows stay":                      {"etcdcluster/etcdrestore/changes.go", "if err == nil && existed {", "if false {", "stream", "TestReplayIsNoClient"},
+	"later rows of a snapshot stay":      {"etcdcluster/etcdrestore/changes.go", "err != nil || at.Main > a.base {", "err != nil {", "stream", "TestAdvance"},
+	"old rows stay":                      {"etcdcluster/etcdrestore/changes.go", "if !a.stays(e, at) {", "if false {", "stream", "TestReplayIsNoClient"},
+	"the snapshot's old rows stay":       {"etcdcluster/etcdrestore/changes.go", "a.base || !a.stays(e, at) {", "a.base {", "stream", "TestReplayIsNoClient"},
 	"new leases are not granted":         {"etcdcluster/etcdrestore/changes.go", "if v.lease != 0 {", "if false {", "stream", "TestReplayIsNoClient"},
 }
 

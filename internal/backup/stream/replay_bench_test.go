@@ -17,7 +17,7 @@ import (
 )
 
 // BenchmarkReplay applies one hour and ten hours of changes at 200 a second, in a piece for each second. Each
-// change rewrites one of 20,000 objects of 2 KB, of which a tenth cannot be compressed.
+// change rewrites one of 50,000 objects of 2 KB, of which a tenth cannot be compressed.
 func BenchmarkReplay(b *testing.B) {
 	for _, changes := range []int{720_000, 7_200_000} {
 		b.Run(fmt.Sprint(changes), func(b *testing.B) {
@@ -58,7 +58,7 @@ func BenchmarkReplay(b *testing.B) {
 // invent stores a chain of so many changes after a revision.
 func (s *site) invent(id string, revision int64, changes int) {
 	source := rand.NewChaCha8([32]byte{})
-	random, objects := rand.New(source), make([]*mvccpb.KeyValue, 20_000)
+	random, objects := rand.New(source), make([]*mvccpb.KeyValue, 50_000)
 	var sealer chain.Sealer
 	var last chain.Revision
 	for range changes / 200 {

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -24,7 +25,7 @@ type Changes struct {
 	// To is the last of them.
 	To int64
 	// Read calls apply with the events of each revision, and the TTLs of their leases. last has the events of
-	// the revision After according to the database; nil: they were compacted.
+	// the revision After according to the database; nil: they were compacted. It is called twice.
 	Read func(last []*mvccpb.Event, apply func(events []*mvccpb.Event, ttls map[int64]int64) error) error
 }
 
@@ -32,9 +33,9 @@ type Changes struct {
 var ErrMisfit = errors.New("the changes do not continue this backup")
 
 const (
-	// A transaction ends after this many rows or bytes, since bolt keeps it in memory.
-	batchRows  = 10_000
-	batchBytes = 8 << 20
+	// batchBytes limits a transaction, which bolt keeps in memory. Each row may cost a page more.
+	batchBytes = 16 << 20
+	rowCost    = 4 << 10
 	// unknownTTL is for a lease that had ended before its TTL could be recorded, in seconds.
 	unknownTTL = 60
 )
@@ -54,7 +55,7 @@ func advance(file string, c Changes) (keys int64, err error) {
 	if _, err := etcddata.ReadDatabase(file); err != nil {
 		return 0, err
 	}
-	db, err := bolt.Open(file, 0o600, &bolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
+	db, err := bolt.Open(file, 0o600, &bolt.Options{NoGrowSync: true, NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
 	if err != nil {
 		return 0, err
 	}
@@ -73,7 +74,7 @@ func advance(file string, c Changes) (keys int64, err error) {
 	if compacted > c.To {
 		return 0, fmt.Errorf("the backup was compacted at revision %d while it was made: use that revision, or an older backup", compacted)
 	}
-	a.revision = max(c.After, compacted)
+	a.base, a.to = max(c.After, compacted), c.To
 	last, err := a.index()
 	if err != nil {
 		return 0, err
@@ -81,25 +82,28 @@ func advance(file string, c Changes) (keys int64, err error) {
 	if compacted >= c.After {
 		last = nil
 	}
-	if err := c.Read(last, a.apply); err != nil {
+	// Most changes are overwritten by later ones. So the first pass only finds out which, and the second writes the others.
+	if err := a.pass(c, last, a.check); err != nil {
 		return 0, err
 	}
-	if a.revision != c.To {
-		return 0, fmt.Errorf("the changes end at revision %d, and not at %d", a.revision, c.To)
+	if err := a.sweep(); err != nil {
+		return 0, err
+	}
+	if err := a.pass(c, last, a.write); err != nil {
+		return 0, err
 	}
 	return int64(len(a.live)), a.finish()
 }
 
 // advancer is a database while changes are applied to it.
 type advancer struct {
-	db          *bolt.DB
-	tx          *bolt.Tx
-	rows        *bolt.Bucket
-	count, size int // of the rows in tx
+	db   *bolt.DB
+	tx   *bolt.Tx
+	rows *bolt.Bucket
+	size int // of the rows that tx has written or removed
 
-	revision   int64
-	live       map[keyHash]lastRow
-	tombstones [][]byte // the rows of revision's deletions, which show that the database has reached it
+	base, to int64 // the revisions before and after the changes
+	live     map[keyHash]lastRow
 }
 
 type keyHash [16]byte
@@ -121,21 +125,17 @@ func (a *advancer) begin() (err error) {
 	if a.tx, err = a.db.Begin(true); err != nil {
 		return err
 	}
-	a.rows, a.count, a.size = a.tx.Bucket(schema.Key.Name()), 0, 0
+	a.rows, a.size = a.tx.Bucket(schema.Key.Name()), 0
 	a.rows.FillPercent = 0.9 // as in etcd: rows are only appended
 	return nil
 }
 
-// commit syncs each batch: a member on the same disk would otherwise wait for all of them at once.
-func (a *advancer) commit() error {
-	if err := a.tx.Commit(); err != nil {
-		return err
-	}
-	return a.db.Sync()
-}
-
+// next begins another transaction once this one is large.
 func (a *advancer) next() error {
-	if err := a.commit(); err != nil {
+	if a.size < batchBytes {
+		return nil
+	}
+	if err := a.tx.Commit(); err != nil {
 		return err
 	}
 	return a.begin()
@@ -151,45 +151,30 @@ func (a *advancer) compacted() (revision int64) {
 	return revision
 }
 
-// index finds each key's last row up to a.revision, removes all others, and returns that revision's events.
-func (a *advancer) index() (last []*mvccpb.Event, err error) {
-	for from := rowOf(mvcc.Revision{}); from != nil; {
-		var obsolete [][]byte
-		cursor := a.rows.Cursor()
-		row, value := cursor.Seek(from)
-		for ; row != nil && len(obsolete) < batchRows/10; row, value = cursor.Next() { // each may be on a page of its own
-			at, e := mvcc.BytesToRev(row), &mvccpb.Event{Kv: &mvccpb.KeyValue{}}
-			if at.Main > a.revision {
-				obsolete = append(obsolete, append([]byte(nil), row...))
-				continue
-			}
-			if err := proto.Unmarshal(value, e.Kv); err != nil {
-				return nil, damagedDatabase(err)
-			}
-			if mvcc.IsTombstone(row) {
-				e.Type, e.Kv.ModRevision = mvccpb.Event_DELETE, at.Main
-				if at.Main == a.revision {
-					a.tombstones = append(a.tombstones, append([]byte(nil), row...))
-				} else {
-					obsolete = append(obsolete, append([]byte(nil), row...))
-				}
-			}
-			if was, existed := a.note(e, at, 0); existed {
-				obsolete = append(obsolete, rowOf(was.row))
-			}
-			if at.Main == a.revision {
-				last = append(last, e)
-			}
-		}
-		from = append([]byte(nil), row...)
-		if err := a.remove(obsolete...); err != nil {
-			return nil, err
-		}
-		if err := a.next(); err != nil {
-			return nil, err
-		}
+// eventIn returns the event that has written a row.
+func eventIn(row, value []byte) (*mvccpb.Event, error) {
+	e := &mvccpb.Event{Kv: &mvccpb.KeyValue{}}
+	err := proto.Unmarshal(value, e.Kv)
+	if mvcc.IsTombstone(row) {
+		e.Type, e.Kv.ModRevision = mvccpb.Event_DELETE, mvcc.BytesToRev(row).Main
 	}
-	return last, nil
+	return e, damagedDatabase(err)
+}
+
+// index finds each key's last row up to a.base, and returns that revision's events.
+func (a *advancer) index() (last []*mvccpb.Event, err error) {
+	err = a.rows.ForEach(func(row, value []byte) error {
+		at := mvcc.BytesToRev(row)
+		e, err := eventIn(row, value)
+		if err != nil || at.Main > a.base {
+			return err
+		}
+		if a.note(e, at, 0); at.Main == a.base {
+			last = append(last, e)
+		}
+		return nil
+	})
+	return last, err
 }
 
 // note updates a.live, and returns what it had for the key before.
@@ -204,52 +189,92 @@ func (a *advancer) note(e *mvccpb.Event, row mvcc.Revision, ttl int64) (was last
 	return was, existed
 }
 
-func (a *advancer) remove(rows ...[]byte) error {
-	for _, row := range rows {
-		a.size += len(a.rows.Get(row))
-		if err := a.rows.Delete(row); err != nil {
+// pass calls do with each event after a.base, and with the TTL of its lease.
+func (a *advancer) pass(c Changes, last []*mvccpb.Event, do func(e *mvccpb.Event, row mvcc.Revision, ttl int64) error) error {
+	at := a.base
+	err := c.Read(last, func(events []*mvccpb.Event, ttls map[int64]int64) error {
+		switch revision := events[0].Kv.ModRevision; {
+		case revision <= a.base:
+			return nil
+		case revision != at+1:
+			return fmt.Errorf("%w: revision %d follows %d", ErrMisfit, revision, at)
+		}
+		at++
+		for i, e := range events {
+			if err := do(e, mvcc.Revision{Main: at, Sub: int64(i)}, ttls[e.Kv.Lease]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil && at != a.to {
+		return fmt.Errorf("the changes end at revision %d, and not at %d", at, a.to)
+	}
+	return err
+}
+
+// check notes an event, which must be the next one in the life of its key.
+func (a *advancer) check(e *mvccpb.Event, row mvcc.Revision, ttl int64) error {
+	was, fits := a.note(e, row, ttl)
+	if e.Type != mvccpb.Event_DELETE {
+		fits = e.Kv.Version == was.number+1 && e.Kv.CreateRevision == cmp.Or(was.created, row.Main)
+	}
+	if !fits {
+		return fmt.Errorf("%w: at revision %d, %.200q has another history", ErrMisfit, row.Main, e.Kv.Key)
+	}
+	return nil
+}
+
+// stays reports whether the result has an event's row. The last deletions stay to show that their revision was reached.
+func (a *advancer) stays(e *mvccpb.Event, row mvcc.Revision) bool {
+	if e.Type == mvccpb.Event_DELETE {
+		return row.Main == a.to
+	}
+	return a.live[hashOf(e.Kv.Key)].row == row
+}
+
+// sweep removes the database's own rows that do not stay.
+func (a *advancer) sweep() error {
+	for from := rowOf(mvcc.Revision{}); from != nil; {
+		var obsolete [][]byte
+		cursor := a.rows.Cursor()
+		row, value := cursor.Seek(from)
+		for ; row != nil && a.size < batchBytes; row, value = cursor.Next() {
+			e, err := eventIn(row, value)
+			if err != nil {
+				return err
+			}
+			if at := mvcc.BytesToRev(row); at.Main > a.base || !a.stays(e, at) {
+				obsolete, a.size = append(obsolete, slices.Clone(row)), a.size+len(value)+rowCost
+			}
+		}
+		from = slices.Clone(row)
+		for _, row := range obsolete {
+			if err := a.rows.Delete(row); err != nil {
+				return err
+			}
+		}
+		if err := a.next(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// apply writes one revision. Each event must be the next one in the life of its key.
-func (a *advancer) apply(events []*mvccpb.Event, ttls map[int64]int64) error {
-	switch revision := events[0].Kv.ModRevision; {
-	case revision <= a.revision:
+// write writes an event's row if that stays.
+func (a *advancer) write(e *mvccpb.Event, at mvcc.Revision, _ int64) error {
+	if !a.stays(e, at) {
 		return nil
-	case revision != a.revision+1:
-		return fmt.Errorf("%w: revision %d follows %d", ErrMisfit, revision, a.revision)
 	}
-	if err := a.remove(a.tombstones...); err != nil {
+	row, kv := rowOf(at), e.Kv
+	if e.Type == mvccpb.Event_DELETE {
+		row, kv = append(row, 't'), &mvccpb.KeyValue{Key: kv.Key}
+	}
+	value, err := proto.Marshal(kv)
+	if err := errors.Join(err, a.rows.Put(row, value)); err != nil {
 		return err
 	}
-	a.revision, a.tombstones = a.revision+1, nil
-	for i, e := range events {
-		at := mvcc.Revision{Main: a.revision, Sub: int64(i)}
-		row, kv := rowOf(at), e.Kv
-		was, existed := a.note(e, at, ttls[kv.Lease])
-		fits := kv.Version == was.number+1 && kv.CreateRevision == cmp.Or(was.created, a.revision)
-		if e.Type == mvccpb.Event_DELETE {
-			row, kv, fits = append(row, 't'), &mvccpb.KeyValue{Key: kv.Key}, existed
-			a.tombstones = append(a.tombstones, row)
-		}
-		if !fits {
-			return fmt.Errorf("%w: at revision %d, %.200q has another history", ErrMisfit, a.revision, kv.Key)
-		}
-		value, err := proto.Marshal(kv)
-		if err == nil && existed {
-			err = a.remove(rowOf(was.row))
-		}
-		if err := errors.Join(err, a.rows.Put(row, value)); err != nil {
-			return err
-		}
-		a.count, a.size = a.count+1, a.size+len(value)
-	}
-	if a.count < batchRows && a.size < batchBytes {
-		return nil
-	}
+	a.size += len(value) + rowCost
 	return a.next()
 }
 
@@ -280,8 +305,8 @@ func (a *advancer) finish() error {
 	if err != nil {
 		return err
 	}
-	if err := meta.Put(schema.ScheduledCompactKeyName, rowOf(mvcc.Revision{Main: a.revision})); err != nil {
+	if err := meta.Put(schema.ScheduledCompactKeyName, rowOf(mvcc.Revision{Main: a.to})); err != nil {
 		return err
 	}
-	return a.commit()
+	return a.tx.Commit()
 }
