@@ -222,7 +222,7 @@ func TestContinuousBackup(t *testing.T) {
 // of writes are missing in the bucket at any instant. Rounds with and without it alternate on the same cluster, so
 // the benchmark starts the masters' commands itself.
 func BenchmarkContinuousBackup(b *testing.B) {
-	const rounds, round = 8, 4 * time.Second
+	const rounds, round = 6, 4 * time.Second
 	c := newCluster(b, "127.0.173.0")
 	c.up(b, "--drop-in", writeText(b, filepath.Join(b.TempDir(), "backup.yaml"), "etcd: {backup: {to: ['"+inBucket+"'], "+serveBucket(b)+"}}\n"))
 	var saved struct{ Manifest backup.Manifest }

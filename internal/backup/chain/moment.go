@@ -33,7 +33,7 @@ func (m Moment) String() string {
 func ParseMoment(text string, now time.Time) (Moment, error) {
 	wrong := func(why string) (Moment, error) {
 		return Moment{}, exitcode.Errorf(exitcode.Usage, "the moment %.100q %s", text, why).
-			WithHint("latest, '10m ago', '2026-12-29 14:02:11' in local time, '2026-12-29 14:02:11 UTC', or a revision")
+			WithHint("latest, '10m ago', '2026-12-29 14:02:11' in local time, the same followed by UTC or an offset such as +01:00, or a revision")
 	}
 	s := strings.ToLower(strings.Join(strings.Fields(text), " "))
 	if s == "latest" {
