@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -94,7 +95,8 @@ func (c *cluster) lose(t *testing.T, dir string) {
 	}
 }
 
-// rotateSecrets restarts the API servers at each stage, since they would only read their file once a minute.
+// rotateSecrets rotates until the Secrets need the new key; the rest waits for a compaction. It restarts the API
+// servers at each stage, since they would only read their file once a minute.
 func (c *cluster) rotateSecrets(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var restarts sync.WaitGroup
@@ -111,7 +113,18 @@ func (c *cluster) rotateSecrets(t *testing.T) {
 			}
 		})
 	}
-	c.must(t, "secrets", "rotate", "--yes", "--root", filepath.Join(c.Dir, "m1"))
+	rotate := c.Command(ctx, "secrets", "rotate", "--yes", "--root", filepath.Join(c.Dir, "m1"))
+	said, err := rotate.StderrPipe()
+	if err := errors.Join(err, rotate.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { cancel(); _ = rotate.Wait() }() // it was killed
+	for lines := bufio.NewScanner(said); lines.Scan(); {
+		if strings.Contains(lines.Text(), "Secrets were rewritten") {
+			return
+		}
+	}
+	t.Fatal("the rotation has ended before it had rewritten the Secrets")
 }
 
 // acknowledged is a write to the API.
@@ -181,7 +194,7 @@ func TestContinuousBackup(t *testing.T) {
 	old.must(t, "dev", "start", lost)
 	old.waitHealthy(t)
 	old.rotateSecrets(t)
-	old.must(t, "cert", "rotate-ca", "etcd", "--yes", "--root", filepath.Join(old.Dir, "m1"))
+	old.waitHealthy(t)
 	old.streams(t, "")
 	t.Log(old.must(t, "dev", "status").stdout)
 	moment := time.Now()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,6 +31,7 @@ func BenchmarkReplay(b *testing.B) {
 			debug.FreeOSMemory()
 			var peak uint64
 			held := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+			used := processorTime()
 			b.ResetTimer()
 			for range b.N {
 				file, c := s.open(base, s.target)
@@ -50,9 +52,16 @@ func BenchmarkReplay(b *testing.B) {
 				b.ReportMetric(float64(fi.Size()>>20), "MiB-database")
 			}
 			b.ReportMetric(b.Elapsed().Seconds()/float64(b.N), "s")
+			b.ReportMetric((processorTime()-used).Seconds()/float64(b.N), "s-of-CPU")
 			b.ReportMetric(float64(peak>>20), "MiB-peak-memory")
 		})
 	}
+}
+
+func processorTime() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it only fails for wrong arguments
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // invent stores a chain of so many changes after a revision.
