@@ -54,6 +54,7 @@ masters:
 
 # What the masters do when a node falls silent: off, traffic (its pods leave their Services),
 # evict (Deployments' pods are replaced, too) or fence (and StatefulSets', once they have stopped).
+# With hactl/v1, the default is traffic.
 #- nodeFailover: fence
 #- fenceHook: [/usr/local/bin/power-off] # for nodes without a watchdog device
 

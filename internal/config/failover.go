@@ -32,8 +32,13 @@ func ParseFailoverLevel(word string) FailoverLevel {
 	return FailoverLevel(max(slices.Index(failoverWords, word), 0))
 }
 
-// Failover returns the effective NodeFailover.
-func (c *Cluster) Failover() FailoverLevel { return ParseFailoverLevel(c.NodeFailover) }
+// Failover returns the effective NodeFailover. The default is never written to a file, which an older release may read.
+func (c *Cluster) Failover() FailoverLevel {
+	if c.NodeFailover == "" && c.APIVersion == V1 {
+		return FailoverTraffic
+	}
+	return ParseFailoverLevel(c.NodeFailover)
+}
 
 // WitnessAddress is host:port where m's agent vouches for nodes.
 func (m Master) WitnessAddress() string { return hostPort(m.Address, MasterWitnessPort) }

@@ -11,6 +11,7 @@ func TestNodeFailover(t *testing.T) {
 		level                 FailoverLevel
 	}{
 		{V1Alpha1, "", "", FailoverOff},
+		{V1, "", "", FailoverTraffic},
 		{V1, "nodeFailover: off", "", FailoverOff},
 		{V1Alpha1, "nodeFailover: traffic", "", FailoverTraffic},
 		{V1, "nodeFailover: evict", "", FailoverEvict},

@@ -177,7 +177,7 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 			if err != nil || after.Tunnels() != before.Tunnels() {
 				t.Fatalf("%v: the way to Services has changed:\n%s", err, m.Text)
 			}
-			before.APIServer.PodAccess = before.PodAccess() // written out
+			before.APIServer.PodAccess, before.NodeFailover = before.PodAccess(), before.Failover().String() // written out
 			before.APIVersion, before.APIServer.Egress.Mode = V1, after.APIServer.Egress.Mode
 			before.Kubernetes.SchedulerStandby = after.Kubernetes.SchedulerStandby // see TestWarmScheduler
 			if !reflect.DeepEqual(after, before) {

@@ -54,6 +54,7 @@ func differences(c *Cluster) []KeptDefault {
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},
 		{"kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "leave it, a running cluster cannot change its range"},
 		{"apiServer.podAccess", c.PodAccess(), "balancer leads pods through their node's balancer, with an nftables table on every node"},
+		{"nodeFailover", c.Failover().String(), "traffic takes a node that the masters do not hear out of all Services within seconds"},
 	}
 }
 
@@ -120,7 +121,7 @@ func (m *Migration) convert(before *Cluster, dropIns []source) error {
 			return fmt.Errorf("a drop-in resets %s to its default, which differs in %s; write %s there", old.Path, V1, old.Value)
 		}
 	}
-	after.APIServer.PodAccess = before.APIServer.PodAccess
+	after.APIServer.PodAccess, after.NodeFailover = before.APIServer.PodAccess, before.NodeFailover
 	after.APIVersion, after.APIServer.Egress.Mode = before.APIVersion, before.APIServer.Egress.Mode
 	after.Kubernetes.SchedulerStandby = before.Kubernetes.SchedulerStandby
 	if len(d.faults) > 0 || !reflect.DeepEqual(after, before) {

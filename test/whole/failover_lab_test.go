@@ -390,8 +390,9 @@ func TestPodsLeaveALostNode(t *testing.T) {
 	o.step("all is back by itself", func(outage, string, string) {})
 }
 
+// The level is the default.
 func TestALostNodeLeavesItsServices(t *testing.T) {
-	o, ctx := newOutage(t, "nodeFailover: traffic\n"), t.Context()
+	o, ctx := newOutage(t, ""), t.Context()
 	o.step("a break of 5 s, and restarts", outage.shortBreak)
 	o.step("a power cut", func(o outage, lost, other string) {
 		api, end := o.api(other), o.visit(other)
