@@ -3,6 +3,7 @@
 package whole
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,9 +82,9 @@ type outage struct {
 	fences bool
 }
 
-func newOutage(t *testing.T, fields string) outage {
+func newOutage(t *testing.T, fields string, spares int) outage {
 	o := outage{dir: t.TempDir(), fences: strings.Contains(fields, "fence")}
-	o.site = prepared(t, Options{Config: fields, Lab: hosts.Config{Binds: []hosts.Bind{{Source: o.dir, Target: "/shared", Writable: true}}}})
+	o.site = prepared(t, Options{Spares: spares, Config: fields, Lab: hosts.Config{Binds: []hosts.Bind{{Source: o.dir, Target: "/shared", Writable: true}}}})
 	if o.fences {
 		o.ok(o.Each(o.Names(), func(h *hosts.Host) error { return node.Watchdog(t.Context(), h) }))
 	}
@@ -108,12 +109,12 @@ func (o outage) repair(since time.Time) {
 	o.writers()
 	err := o.Heal(ctx)
 	for _, h := range o.Hosts() {
-		if status, _ := h.Status(ctx); status.State != hosts.On {
+		if status, _ := h.Status(ctx); status.State == hosts.Off {
 			err = errors.Join(err, h.PowerOn(ctx))
 		}
 		_, _ = h.Exec(ctx, "systemctl", "kill", "-s", "CONT", "kubelet", "containerd", "hactl-fence") // some do not run
 		out, _ := h.Exec(ctx, "sh", "-c", fmt.Sprintf(`journalctl -q -o short-precise --since @%d -u hactl-fence -u hactl-agent |
-			grep -E 'fence|node/|failover|witness|watchdog device' | tail -n 25`, since.Unix()))
+			grep -E 'fence|node/|failover|witness|watchdog device' | grep -v SIGCONT | tail -n 25`, since.Unix()))
 		o.t.Logf("%s:\n%s", h.Name(), out)
 	}
 	o.ok(err)
@@ -176,11 +177,14 @@ func (o outage) settle() (db string) {
 		return nil
 	})
 	if o.fences {
-		uid := o.kubectl("get", "pod", "-l", "app=web", "--field-selector=spec.nodeName="+db, "-o", "jsonpath={.items[0].metadata.uid}")
-		o.within("the fencer to know the web server", func() error {
-			_, err := o.Exec(ctx, db, "grep", uid, "/run/hactl-fence/state.json")
-			return err
-		})
+		for line := range strings.Lines(o.kubectl("get", "pods", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.metadata.uid} {.metadata.deletionTimestamp}{"\n"}{end}`)) {
+			if pod := strings.Fields(line); len(pod) == 2 {
+				o.within("the fencer to know "+line, func() error {
+					_, err := o.Exec(ctx, pod[0], "grep", pod[1], "/run/hactl-fence/state.json")
+					return err
+				})
+			}
+		}
 	}
 	return db
 }
@@ -315,6 +319,37 @@ func (o outage) moves(api *apiclient.Client, lost string, since time.Time, write
 	o.t.Logf("RESULT the Deployment has its replicas after %.1f s, and the StatefulSet's pod runs after %.1f s", web.Seconds(), db.Seconds())
 }
 
+// lead brings etcd's leadership, and with it the acting agent, and the controller manager to a master.
+func (o outage) lead(master, other string) {
+	for _, to := range []string{other, master} { // one that has them already refuses
+		_, moved := o.Hactl(o.t.Context(), other, "etcd", "move-leader", "--yes", to)
+		_, err := o.Hactl(o.t.Context(), other, "singleton", "move", "--yes", "--to", to, "kube-controller-manager")
+		if to == master {
+			o.ok(errors.Join(moved, err))
+		}
+	}
+	o.lasts(12 * time.Second) // until its lease is a short one
+}
+
+// pressure keeps a node's processors and its disk busy, for 30 s or as long as HACTL_PRESSURE says.
+func (o outage) pressure(lost, _ string) {
+	defer o.goOn(allPods, o.Masters...)()
+	alarms := func() (counts []string) {
+		for _, m := range o.Masters {
+			counts = append(counts, o.sh(m, `grep -c '"unit":"node/' /var/lib/hactl/events.jsonl || true`))
+		}
+		return counts
+	}
+	d, err := time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "30s"))
+	o.ok(err)
+	before := alarms()
+	o.sh(lost, fmt.Sprintf(`for i in $(seq 16); do timeout %[1]d yes >/dev/null & done
+		timeout %[1]d sh -c 'while dd if=/dev/zero of=/var/tmp/pressure bs=1M count=64 conv=fsync status=none; do :; done' & wait`, int(d.Seconds())))
+	if after := alarms(); !slices.Equal(before, after) {
+		o.t.Errorf("the masters had %v events about nodes, and now have %v", before, after)
+	}
+}
+
 // lasts lets a fault go on.
 func (o outage) lasts(d time.Duration) { sleep.For(o.t.Context(), d) }
 
@@ -341,11 +376,11 @@ func (o outage) shortBreak(lost, other string) {
 }
 
 func TestPodsLeaveALostNode(t *testing.T) {
-	o, ctx := newOutage(t, "nodeFailover: fence\n"), t.Context()
+	o, ctx := newOutage(t, "nodeFailover: fence\n", 0), t.Context()
 	o.step("a break of 5 s, and restarts", outage.shortBreak)
-	o.step("a power cut", func(o outage, lost, other string) {
+	o.step("a power cut of etcd's leader and the controller manager", func(o outage, lost, other string) {
+		o.lead(lost, other)
 		api, writers, end := o.api(other), o.writers(), o.visit(other)
-		o.t.Logf("%s loses its power:\n%s", lost, o.hactl(other, "singleton", "ls"))
 		cut := time.Now()
 		o.ok(o.host(lost).PowerOff(ctx))
 		defer end(cut)
@@ -387,16 +422,15 @@ func TestPodsLeaveALostNode(t *testing.T) {
 			return nil
 		})
 	})
-	o.step("all is back by itself", func(outage, string, string) {})
+	o.step("all is back by itself, and pressure causes no alarm", outage.pressure)
 }
 
 // The level is the default.
 func TestALostNodeLeavesItsServices(t *testing.T) {
-	o, ctx := newOutage(t, ""), t.Context()
+	o, ctx := newOutage(t, "", 1), t.Context()
 	o.step("a break of 5 s, and restarts", outage.shortBreak)
 	o.step("a power cut", func(o outage, lost, other string) {
 		api, end := o.api(other), o.visit(other)
-		o.t.Logf("%s loses its power:\n%s", lost, o.hactl(other, "singleton", "ls"))
 		cut := time.Now()
 		o.ok(o.host(lost).PowerOff(ctx))
 		o.lasts(20 * time.Second)
@@ -407,5 +441,32 @@ func TestALostNodeLeavesItsServices(t *testing.T) {
 			o.t.Errorf("%s has %v:\n%s", lost, n.Spec.Taints, pods)
 		}
 	})
-	o.step("the machine rejoins", func(outage, string, string) {})
+	configure := func(o outage, script string) {
+		for _, m := range o.Masters {
+			o.sh(m, script)
+			o.hactl(m, "bootstrap")
+		}
+	}
+	o.step("a hook fences a node without a watchdog", func(o outage, _, _ string) {
+		configure(o, `printf '%s\n' 'nodeFailover: fence' 'fenceHook: [/bin/sh, -c, "test -e /shared/$HACTL_NODE.off"]' >>`+ConfigFile)
+		lost := o.settle()
+		other := o.Masters[(slices.Index(o.Masters, lost)+1)%3]
+		o.says("watchdog", "get", "node", lost, "-o", "jsonpath={.metadata.annotations}")
+		api, writers, cut := o.api(other), o.writers(), time.Now()
+		o.ok(o.host(lost).PowerOff(ctx))
+		o.ok(os.WriteFile(filepath.Join(o.dir, lost+".off"), nil, 0o644))
+		o.moves(api, lost, cut, writers)
+	})
+	o.step("a worker promises, and leaves", func(o outage, _, _ string) {
+		o.ok(node.Watchdog(ctx, o.host("s1")))
+		o.ok(o.Join(ctx, "s1"))
+		o.says(`"seconds":11`, "get", "node", "s1", "-o", "jsonpath={.metadata.annotations.hactl/fence}")
+		o.hactl("s1", "leave", "--drain", "--yes")
+		configure(o, `sed -i '/^nodeFailover/d; /^fenceHook/d' `+ConfigFile)
+		for _, name := range o.Names() {
+			if left := o.sh(name, "find /etc/systemd/system /var/lib/hactl -name '*fence*'; pgrep -af 'hactl [f]ence' || true"); left != "" {
+				o.t.Errorf("%s still has %s", name, left)
+			}
+		}
+	})
 }
