@@ -63,7 +63,7 @@ func newCluster(t *testing.T, level string) *cluster {
 	ctl := &Controller{
 		Config: Config{
 			Cluster: &config.Cluster{NodeFailover: level}, Logger: slog.New(slog.DiscardHandler),
-			Record: func(e event.Event) { c.events = append(c.events, e.Action) },
+			Record: func(e event.Event) { c.with(func() { c.events = append(c.events, e.Action) }) },
 		},
 		connect: func() (*apiclient.Client, error) { return apiclient.Over(server.Client(), server.URL), nil },
 		kept:    func(context.Context, string, failover.Promise) bool { return c.proven },
