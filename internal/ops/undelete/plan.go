@@ -59,7 +59,7 @@ func (s *Step) note(format string, args ...any) {
 // endingError is returned by plan for an object whose deletion is still under way.
 type endingError struct{ *past.Object }
 
-func (e endingError) Error() string { return e.Object.String() + " is still being deleted" }
+func (e endingError) Error() string { return e.String() + " is still being deleted" }
 
 // session compares the past with one cluster, and changes that.
 type session struct {

@@ -171,7 +171,7 @@ func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
 			}
 		}
 		if time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
-			describe := plain.Word(ending.Object.String())
+			describe := plain.Word(ending.String())
 			if ending.Namespace != "" {
 				describe += " -n " + plain.Word(ending.Namespace)
 			}
