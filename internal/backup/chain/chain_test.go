@@ -74,8 +74,9 @@ func (s *store) draft(of, history string, first, last int64, changes ...func(*Re
 func (s *store) put(in string, d *Draft) string {
 	name, file, err := new(Sealer).Seal(d, []age.Recipient{s.key.Recipient()})
 	s.ok(err)
-	s.ok(FolderOf(s.target, in).Put(s.t.Context(), name.String(), file))
-	return filepath.Join(s.dir, "changes-"+in, name.String())
+	path := filepath.Join(s.dir, "changes-"+in, name.String())
+	s.ok(errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, file, 0o600))) // Put would sync hundreds of files
+	return path
 }
 
 func (s *store) add(first, last int64, changes ...func(*Revision)) string {

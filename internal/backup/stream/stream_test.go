@@ -73,7 +73,7 @@ func TestEveryStateIsRestoredUnderFaults(t *testing.T) {
 	for _, m := range s.etcd.Members {
 		writers[m.Name], members[m.Name] = s.start(m), m
 	}
-	s.await("a writer", current)
+	began := s.await("a writer", current).Began
 	stop := s.load()
 	var history []state
 	note := func() {
@@ -141,13 +141,14 @@ func TestEveryStateIsRestoredUnderFaults(t *testing.T) {
 	settled()
 	stop()
 
+	bases := slices.DeleteFunc(s.full(), func(e backup.Entry) bool { return e.Revision < began })
 	s.eventually("a chain without gaps", func(context.Context) error {
-		if _, c := s.open(s.full()[0], s.target); c.End() < history[len(history)-1].revision {
+		if _, c := s.open(bases[0], s.target); c.End() < history[len(history)-1].revision {
 			return fmt.Errorf("it ends at %d: %w", c.End(), c.Gap())
 		}
 		return nil
 	})
-	for _, base := range s.full() {
+	for _, base := range bases {
 		for _, want := range history {
 			if want.revision >= base.Revision {
 				s.restores(base, s.target, want)
