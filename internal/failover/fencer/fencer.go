@@ -105,7 +105,7 @@ func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) er
 		f.attend(ctx, retire)
 		last, cancel := context.WithTimeout(running, withdrawWithin)
 		defer cancel()
-		for f.tend(last, failover.Stopped) != nil && f.bound() && sleep.For(last, tickEvery) { //nolint:revive // the condition does the work
+		for f.tend(last, failover.Stopped) != nil && f.bound() && sleep.For(last, tickEvery) {
 		}
 	})
 	for ok := true; ok; ok = sleep.For(running, tickEvery) {
