@@ -151,9 +151,9 @@ nightly: build kube ## what CI has no time for: packages, upgrades, rotations, f
 	@test/nightly $(PARTS)
 
 .PHONY: journey
-journey: ## hactl apply on systemd hosts, an application, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages)
-	@for set in kube node cni addons; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags lab -count=1 -timeout 25m -v -run '^TestJourney$$' ./test/packages
+journey: ## hactl apply on systemd hosts, the guestbook with its volume and address, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages, micromamba)
+	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) test -tags lab -count=1 -timeout 30m -v -run '^TestJourney$$' ./test/packages
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'

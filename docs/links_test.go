@@ -134,18 +134,19 @@ func TestNamedTestsExist(t *testing.T) {
 	}
 }
 
-// make journey takes its commands from install.md and apply.md, so the README must not have its own.
+// make journey runs the README's file and first commands. Whatever else it shows must be the manual's, which is run, too.
 func TestTheREADMEsClusterIsTheManuals(t *testing.T) {
 	pages := read(t, `^\.\./(README|docs/(install|apply|disaster))\.md$`)
 	_, section, _ := strings.Cut(pages["../README.md"], "\n## On real machines\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	manual := pages["../docs/install.md"] + pages["../docs/apply.md"] + pages["../docs/disaster.md"]
+	journeys := func(block string) bool { return strings.Contains(block, "guestbook") }
 	seen := 0
 	for _, block := range fenced.FindAllStringSubmatch(section, -1) {
 		for line := range strings.Lines(block[1]) {
 			seen++
 			line, _, _ = strings.Cut(line, " #")
-			if line = strings.TrimSpace(line); !strings.Contains(manual, line+"\n") {
+			if line = strings.TrimSpace(line); !journeys(block[1]) && !strings.Contains(manual, line+"\n") {
 				t.Errorf("README.md has %q, but the manual does not", line)
 			}
 		}

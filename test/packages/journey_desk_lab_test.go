@@ -78,7 +78,7 @@ func (j *journey) mistakes(s site) {
 		nft add rule inet filter input udp dport 8472 drop`)
 	s.must("m3", `set -e; sed 's/^Package: containerd$/Package: other/' /var/lib/dpkg/status >/run/status; mkdir -p /run/lists/partial /run/sources
 		echo 'Dir::State {status "/run/status"; lists "/run/lists";}; Dir::Etc {sourcelist "/dev/null"; sourceparts "/run/sources";};' >/etc/apt/apt.conf.d/zz`)
-	refused(j.manual.apply, "m2: Firewall: m1, m3 cannot reach its 2380/tcp (rejected), 8472/udp (no answer)\n", "udp dport { 8472 } accept",
+	refused(j.manual.apply, "m2: Firewall: m1, m3 cannot reach its 2380/tcp (rejected), 8472/udp (no answer)\n", "udp dport { 7472, 8472 } accept",
 		"m3: Packages: the packages cannot be installed: hactl-node : Depends: containerd", "/etc/apt/sources.list.d/docker.list")
 	s.must("m2", "systemctl stop nftables")
 	s.must("m3", "rm /etc/apt/apt.conf.d/zz")
@@ -90,8 +90,8 @@ func (j *journey) apply(s site) {
 	log := s.must("desk", atDesk(j.manual.apply))
 	s.t.Logf("measure: apply: %.1fs", time.Since(j.began).Seconds())
 	// How often it says what it is waiting for depends on the machine's speed.
-	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ")
-	if lines > 24 || strings.Count(log, "KUBECONFIG") != 1 {
+	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ") - strings.Count(log, " is progressing ")
+	if lines > 36 || strings.Count(log, "KUBECONFIG") != 1 {
 		s.t.Errorf("it has printed %d lines, or not one KUBECONFIG", lines)
 	}
 	s.must("m1", kubectl+"wait --for=condition=Ready --timeout=0 node/m1 node/m2 node/m3")

@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
@@ -34,14 +36,18 @@ type journey struct {
 // TestJourney is the life of a cluster as its owner knows it, from bare machines to a restore after
 // the loss of all masters. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
-	j, s := setOut(t)
+	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: []hosts.Bind{bucket.Program(t)}})
+	continuous := &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
 	s.walk([]step{
-		{"images", j.registry},
+		{"the README's file and its images", j.readme},
 		{"a desk", j.desk},
 		{"mistakes change nothing", j.mistakes},
+		{"a bucket", continuous.configure},
 		{"a cluster", j.apply},
+		{"the guestbook", j.guestbook},
 		{"an application", j.application},
 		{"a worker", j.applyWorker},
+		{"a volume on the worker", j.volumeOnTheWorker},
 		{"from the desk", j.fromTheDesk},
 		{"the kubeconfig", func(s site) {
 			s.says("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
@@ -52,9 +58,10 @@ func TestJourney(t *testing.T) {
 		{"kubectl top", j.top},
 		{"a master loses power", j.powerCut},
 		{"a backup", j.save},
-		{"all masters are lost", j.totalLoss},
-		{"restore", j.applyRestore},
+		{"all masters are lost under a writer, and restored", continuous.lossUnderAWriter},
 		{"all is back", j.allIsBack},
+		{"the guestbook is back", func(s site) { j.shows(s, lastingEntry) }},
+		{"a deleted namespace comes back", j.undelete},
 	})
 }
 
@@ -154,11 +161,16 @@ func clusterImages(s site, version string) []images.Image {
 	if version != "" {
 		version = ", kubernetes: {version: " + version + "}"
 	}
-	nginx := images.Podwork()
-	nginx.Name, nginx.Cmd = "docker.io/library/nginx:latest", []string{"serve", ":80"}
-	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]"+version+"}", nginx)
+	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]"+version+"}", nginx())
 	s.ok(err)
 	return all
+}
+
+// nginx stands in for the image that the manual runs.
+func nginx() images.Image {
+	image := images.Podwork()
+	image.Name, image.Cmd = "docker.io/library/nginx:latest", []string{"serve", ":80"}
+	return image
 }
 
 func (j *journey) install(s site, machines []*hosts.Host, block string) {
@@ -232,19 +244,14 @@ func (j *journey) useWorker(s site) {
 	j.firstPod = s.must("w1", "pgrep -f '^/podwork serve :8080'")
 }
 
-// The master with the scheduler is lost. The others start a new pod, and it returns by itself.
+// The master with the scheduler and the guestbook's address is lost. The others start a new pod, and it returns by itself.
 func (j *journey) powerCut(s site) {
-	var lost, other *hosts.Host
-	testwait.For(s.t, "a master with the scheduler", patience, func() error {
-		for i, h := range j.masters {
-			if _, err := s.sh(h.Name(), "systemctl show -p StatusText podmaster@kube-scheduler | grep -q =holding"); err == nil {
-				lost, other = h, j.masters[(i+1)%len(j.masters)]
-				return nil
-			}
-		}
-		return errors.New("none runs it")
-	})
-	s.ok(lost.PowerOff(s.t.Context()))
+	lost := j.announcer(s)
+	other := j.masters[(slices.Index(j.masters, lost)+1)%len(j.masters)]
+	const holds = "systemctl show -p StatusText podmaster@kube-scheduler | grep =holding"
+	s.says(lost.Name(), holds+" || { hactl singleton move --yes --to "+lost.Name()+" kube-scheduler; "+holds+"; }", "=holding")
+	j.visitDuring(s, lost, other)
+	j.shows(s, lastingEntry)
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
 	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
 	s.says(other.Name(), askAPI("w1"), apiAnswers)
@@ -337,4 +344,6 @@ func tell(ctx context.Context, t *testing.T, lab *hosts.Lab) {
 	}
 	out, err := lab.Host(1).Exec(ctx, "sh", "-c", kubectl+"--request-timeout=10s get --all-namespaces nodes,pods -o wide")
 	t.Logf("=== pods (%v)\n%s", err, out)
+	out, err = lab.Host(1).Exec(ctx, "sh", "-c", whole.LogsScript(kubectl, "local-path-storage", "metallb-system", "traefik", "guestbook"))
+	t.Logf("=== logs (%v)\n%s", err, out)
 }

@@ -16,6 +16,7 @@ type manual struct {
 	installWorker, workerToken, join, deploy         string
 	save, verify, restore, afterRestore              string
 	file, apply, applyRestore, useKubeconfig         string
+	firstApply, open                                 string
 	makeUp, makeUpRelease, useDev, dashboard         string
 	makePackages, makeBuild, copyFiles               string
 	dnf, tar, kubeGet, kubeGetArchive, kubeLs        string
@@ -47,6 +48,8 @@ func readManual(t *testing.T) manual {
 		dashboard:      command(t, "README.md", "^hactl dashboard"),
 		makePackages:   command(t, "README.md", "make packages"),
 		useKubeconfig:  command(t, "README.md", "KUBECONFIG=.*prod"),
+		firstApply:     block(t, "README.md", "hactl apply"),
+		open:           command(t, "README.md", "^curl "),
 		makeBuild:      command(t, "docs/install.md", "^make build"),
 		copyFiles:      block(t, "docs/install.md", "scp "),
 		dnf:            command(t, "docs/install.md", "^dnf install"),

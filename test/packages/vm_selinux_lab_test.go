@@ -31,7 +31,7 @@ func TestVMSELinuxMaster(t *testing.T) {
 		{"the firewall is found", func(s site) {
 			v.writeFile(s, vm.Address(), fmt.Sprintf("workers: [{name: w1, address: %s}]", s.Host(1).Address()),
 				"mastersAsNodes: none", "frontDoor: {vip: "+virtualIP+"}")
-			s.refuses(block(s.t, "README.md", "hactl apply"), "firewall", "nothing was changed")
+			s.refuses(block(s.t, "docs/apply.md", "hactl apply"), "firewall", "nothing was changed")
 		}},
 		{"it is opened", v.openFirewall},
 		{"a cluster", v.apply},

@@ -12,12 +12,12 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
-// apply runs the README's command.
-func (v *vmSite) apply(s site) { v.desk(s, block(s.t, "README.md", "hactl apply")) }
+// apply runs the manual's command.
+func (v *vmSite) apply(s site) { v.desk(s, block(s.t, "docs/apply.md", "hactl apply")) }
 
-// application runs the README's commands. kube-proxy hears of the pod later than kubectl does.
+// application runs the manual's commands. kube-proxy hears of the pod later than kubectl does.
 func (v *vmSite) application(s site) {
-	all := commands(block(s.t, "README.md", "--image=nginx"))
+	all := commands(block(s.t, "docs/install.md", "--image=nginx"))
 	for _, command := range all[:len(all)-1] {
 		if strings.Contains(command, "--timeout") { // five minutes are meant for a real machine
 			command = eventually(command)
@@ -27,10 +27,10 @@ func (v *vmSite) application(s site) {
 	v.serves(s)
 }
 
-// serves waits until the cluster is healthy and the README's application answers.
+// serves waits until the cluster is healthy and the manual's application answers.
 func (v *vmSite) serves(s site) {
 	s.t.Helper()
-	all := commands(block(s.t, "README.md", "--image=nginx"))
+	all := commands(block(s.t, "docs/install.md", "--image=nginx"))
 	v.desk(s, eventually(all[len(all)-1]+" | grep 'this is web'")+eventually("hactl status"))
 }
 

@@ -1,0 +1,30 @@
+//go:build lab
+
+package packages
+
+import (
+	"strings"
+	"time"
+)
+
+// The guestbook's namespace is deleted, and one command at the desk brings it back with its data.
+func (j *journey) undelete(s site) {
+	desk := func(script string) string {
+		s.t.Helper()
+		return s.must("desk", atDesk(script))
+	}
+	desk("hactl addon enable guestbook --policy leave-alone --yes") // or else its agent would make the namespace again, with an empty claim
+	volume := desk("kubectl -n guestbook get pvc store -o jsonpath={.spec.volumeName}")
+	desk("kubectl patch pv " + volume + ` -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}'`)
+	const entry = "signed just before the deletion"
+	j.sign(s, entry)
+	desk("kubectl delete namespace guestbook --timeout=5m")
+	if out := desk("hactl backup history -n guestbook"); !strings.Contains(out, "deleted   guestbook         deployment/store") {
+		s.t.Errorf("the history lacks the deletion:\n%s", out)
+	}
+	began := time.Now()
+	s.t.Log(desk("hactl undelete --yes namespace/guestbook"))
+	took := time.Since(began)
+	j.shows(s, entry)
+	s.t.Logf("measure: undelete: %.1fs; from the command to a guestbook that answers with its data: %.1fs", took.Seconds(), time.Since(began).Seconds())
+}
