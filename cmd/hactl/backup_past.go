@@ -63,7 +63,7 @@ func backupHistoryCommand(e *env) *cli.Command {
 }
 
 func printHistory(ctx context.Context, e *env, a *past.Archive, q past.Query, asJSON bool) error {
-	const row = "%-27s  %-10v  %-8s  %-16s  %s\n" // the rows are printed as they come
+	const row = "%-27s  %-16v  %-8s  %-16s  %s\n" // rows are printed as they come; a restore makes revisions this long
 	n, out := 0, forTerminal(e)
 	begin, err := a.History(ctx, q, func(ev past.Event) error {
 		if n++; asJSON {
