@@ -145,11 +145,11 @@ var (
 	otherMaster = regexp.MustCompile(`(?m)^.*name: m[23],.*\n`)
 )
 
-// writeFile writes the README's cluster.yaml with one master, the default add-ons, the lab's mirror, and more lines.
+// writeFile writes the README's cluster.yaml with one master, the default settings, the lab's mirror, and more lines.
 func (v *vmSite) writeFile(s site, master fmt.Stringer, more ...string) {
 	readme, err := os.ReadFile(filepath.Join(clone(s.t), "README.md"))
 	s.ok(err)
-	file, _, _ := strings.Cut(otherMaster.ReplaceAllString(string(yamlBlock.FindSubmatch(readme)[1]), ""), "addons:")
+	file, _, _ := strings.Cut(otherMaster.ReplaceAllString(string(yamlBlock.FindSubmatch(readme)[1]), ""), "mastersAsNodes:")
 	file = strings.Replace(file, "10.0.0.11", master.String(), 1) + fmt.Sprintf("images: {mirror: %q}\n", images.Mirror)
 	for _, line := range more {
 		file += line + "\n"
