@@ -220,8 +220,12 @@ func TestContinuousBackup(t *testing.T) {
 	k = kubectl{c.kubectl, c.Kubeconfig()}
 	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
 	there := strings.Fields(k.eventually(t, "", "", "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
+	const slack = 3 * time.Second // a change's time is when the writer saw it
+	if len(all) == 0 || !all[0].at.Before(moment.Add(-slack)) {
+		t.Errorf("none of %d writes was before the moment", len(all))
+	}
 	for _, w := range all {
-		if has := slices.Contains(there, w.name); has && w.at.After(moment.Add(time.Second)) || !has && w.at.Before(moment.Add(-time.Second)) {
+		if has := slices.Contains(there, w.name); has && w.at.After(moment.Add(slack)) || !has && w.at.Before(moment.Add(-slack)) {
 			t.Errorf("%s was written %v after the moment; restored: %v", w.name, w.at.Sub(moment), has)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -24,9 +25,11 @@ func TestRollBackToAMoment(t *testing.T) {
 	// Whichever way an agent ends, exactly one process goes on.
 	m.shell(t, "m2", "systemctl restart hactl-agent")
 	m.shell(t, "m3", "systemctl kill --signal KILL hactl-agent")
-	stored := func(host, revision string) {
-		testwait.For(t, "revision "+revision+" on "+host, patience, func() error {
-			if o := m.run(t.Context(), host, "backup", "verify", "--to", revision); o.code != 0 {
+	stored := func(host string, revision int64) {
+		testwait.For(t, fmt.Sprintf("revision %d on %s", revision, host), patience, func() error {
+			var latest struct{ To struct{ Revision int64 } }
+			o := m.run(t.Context(), host, "backup", "verify", "-o", "json", "--to", "latest")
+			if o.code != 0 || json.Unmarshal([]byte(o.stdout), &latest) != nil || latest.To.Revision < revision {
 				return fmt.Errorf("%v", o)
 			}
 			return nil
@@ -34,12 +37,14 @@ func TestRollBackToAMoment(t *testing.T) {
 	}
 	create := func(name string) {
 		o := m.admin(t, "m1", "create", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}")
+		revision, err := strconv.ParseInt(o.stdout, 10, 64)
+		succeeds(t, err)
 		for _, n := range all {
-			stored(n, o.stdout)
+			stored(n, revision)
 		}
 	}
 	for _, n := range all {
-		stored(n, "latest")
+		stored(n, 1)
 	}
 	create("wanted")
 	for _, n := range all {

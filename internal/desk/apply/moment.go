@@ -96,7 +96,7 @@ func (m *Moment) begin(empty bool) error {
 	}
 	if empty && m.hasLived {
 		return exitcode.Errorf(exitcode.Refused, "the same command has already restored revision %d, and that cluster has made newer backups since", m.chosen.Revision).
-			WithHint("--again restores what that cluster had; --to %d repeats the earlier restore", m.chosen.Revision)
+			WithHint("--to latest --again restores what that cluster had; --to %d repeats the earlier restore", m.chosen.Revision)
 	}
 	return jsonfile.Compact.MkdirWrite(m.Memory, m.chosen)
 }

@@ -205,7 +205,7 @@ func (a *Archive) find(ctx context.Context, sel stored.Selector, at chain.Moment
 		err = exitcode.Errorf(exitcode.Failed, "there was no %s at %s", sel, r.at).WithHint("%s", historyHint(sel))
 	}
 	found := &Found{Point: r.at, State: r.state, Target: target}
-	found.Stale = r.at.Revision < at.Revision || at.Time.Sub(r.at.Time) > 3*leasePeriod || at == chain.Moment{} && r.problems != nil
+	found.Stale = r.at.Revision < at.Revision || at.Time.Sub(r.at.Time) > 3*leasePeriod || at.Revision == 0 && r.problems != nil
 	if !found.Stale {
 		r.problems = nil
 	}

@@ -343,6 +343,7 @@ func TestHowFarAStateCanBeReliedOn(t *testing.T) {
 		{"a revision in a gap", "stale", &chain.Moment{Revision: 7}, []part{early, late}},
 		{"a time in a gap", "stale", &chain.Moment{Time: minute(7)}, []part{early, late}},
 		{"a time that is known", "", &chain.Moment{Time: minute(3).Add(time.Second)}, []part{early, late}},
+		{"a time just after what can be read", "stale doubt", &chain.Moment{Time: minute(4).Add(time.Second)}, []part{early, {revision: 14, live: true, damaged: true}}},
 	} {
 		a, _ := shop.archive(t, c.parts...)
 		sel := stored.Selector{Type: "ns", Name: "shop"}
