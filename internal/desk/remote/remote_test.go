@@ -122,7 +122,7 @@ func TestFailuresAreToldApart(t *testing.T) {
 // The command is in a session of its own, as it would be on another machine.
 func TestACommandEndsWithItsConnection(t *testing.T) {
 	ended := filepath.Join(t.TempDir(), "ended")
-	cmd := exec.Command("sh", "-c", tethered(0), "sh", "sh", "-c", `trap 'kill $!; touch "$0"' TERM; sleep 3600 & echo runs; wait`, ended)
+	cmd := exec.Command("sh", "-c", tethered(0), "sh", "sh", "-c", `trap 'kill -KILL $!; touch "$0"; exit' TERM; sleep 3600 & echo runs; wait`, ended)
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
