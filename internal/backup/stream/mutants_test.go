@@ -31,7 +31,7 @@ var mutants = map[string]mutant{
 	"events need not fit their keys":     {"etcdcluster/etcdrestore/changes.go", "if !fits {", "if _ = fits; false {", "stream", "TestAdvance"},
 	"later rows of a snapshot stay":      {"etcdcluster/etcdrestore/changes.go", "err != nil || at.Main > a.base {", "err != nil {", "stream", "TestAdvance"},
 	"old rows stay":                      {"etcdcluster/etcdrestore/changes.go", "if !a.stays(e, at) {", "if false {", "stream", "TestReplayIsNoClient"},
-	"the snapshot's old rows stay":       {"etcdcluster/etcdrestore/changes.go", "a.base || !a.stays(e, at) {", "a.base {", "stream", "TestReplayIsNoClient"},
+	"the snapshot's old rows stay":       {"etcdcluster/etcdrestore/changes.go", "a.base || !a.stays(e, at) {", "a.base || false && !a.stays(e, at) {", "stream", "TestReplayIsNoClient"},
 	"new leases are not granted":         {"etcdcluster/etcdrestore/changes.go", "if v.lease != 0 {", "if false {", "stream", "TestReplayIsNoClient"},
 }
 
