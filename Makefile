@@ -192,7 +192,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 test: build kube check vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
 
 .PHONY: figures
-figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (90 min; root, Debian packages); PARTS='build failover' FIGURES_DIR=
+figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (over two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=
 	@bench/figures $(PARTS)
 
 .PHONY: bench
@@ -201,7 +201,7 @@ bench: build kube ## print the measures
 	$(GO) run ./bench/dev
 
 .PHONY: bench-failover
-bench-failover: build kube ## what nodes, pods and people notice of failures, with hactl and with a stock and a tuned control plane; writes the table in docs/benchmarks.md (at most 90 min, goes on where it stopped; root, Debian packages); BENCH='-smoke -stack tuned'
+bench-failover: build kube ## what nodes, pods and people notice of failures, with hactl and with a stock and a tuned control plane; writes the table in docs/benchmarks.md (at most 150 min, goes on where it stopped; root, Debian packages); BENCH='-smoke -stack tuned'
 	@$(KUBEBIN) peers >/dev/null
 	$(GO) run ./bench/failover -write -peers "$$($(KUBEBIN) --where peers)" $(BENCH)
 
