@@ -32,6 +32,17 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
+// clients is an idle pod on every node.
+const clients = `apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: client}
+spec:
+  selector: {matchLabels: {app: client}}
+  template:
+    metadata: {labels: {app: client}}
+    spec: {containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
+`
+
 // webAndDB is a shop. It has a web server and a client on every node, and a database whose volume is a directory that all hosts share.
 const webAndDB = `apiVersion: apps/v1
 kind: Deployment
@@ -48,15 +59,7 @@ spec:
 ---
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}
 ---
-apiVersion: apps/v1
-kind: DaemonSet
-metadata: {name: client}
-spec:
-  selector: {matchLabels: {app: client}}
-  template:
-    metadata: {labels: {app: client}}
-    spec: {containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
----
+` + clients + `---
 apiVersion: v1
 kind: PersistentVolume
 metadata: {name: shared}
