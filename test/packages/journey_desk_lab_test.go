@@ -89,6 +89,7 @@ func (j *journey) apply(s site) {
 	j.began = time.Now()
 	log := s.must("desk", atDesk(j.manual.apply))
 	s.t.Logf("measure: apply: %.1fs", time.Since(j.began).Seconds())
+	s.record(j.manual.apply, log)
 	// How often it says what it is waiting for depends on the machine's speed.
 	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ") - strings.Count(log, " is progressing ")
 	if lines > 36 || strings.Count(log, "KUBECONFIG") != 1 {

@@ -257,6 +257,7 @@ func (j *journey) powerCut(s site) {
 	s.says(other.Name(), askAPI("w1"), apiAnswers)
 	s.deploy(other.Name(), "second")
 	s.answers(other.Name(), "second")
+	j.recordLoss(s, lost)
 	s.ok(lost.PowerOn(s.t.Context()))
 	s.healthy(lost.Name())
 	s.answers(lost.Name(), "first")
