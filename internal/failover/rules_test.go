@@ -51,7 +51,7 @@ func TestTally(t *testing.T) {
 	}
 }
 
-func TestTarget(t *testing.T) {
+func TestTargetAndItsMutants(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	// Each look has the age of the renewal, its own age, and for how long the node had been silent.
 	kubelet := func(looks ...[3]time.Duration) (w Watch) {
@@ -62,7 +62,7 @@ func TestTarget(t *testing.T) {
 	}
 	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([3]time.Duration{12, 7, 2})
 	const off, traffic, fence = config.FailoverOff, config.FailoverTraffic, config.FailoverFence
-	for _, tc := range []struct {
+	cases := []struct {
 		name string
 		c    Case
 		want config.FailoverLevel
@@ -80,11 +80,30 @@ func TestTarget(t *testing.T) {
 		{"too many", Case{Verdict: Verdict{Silent: true, For: time.Hour, Held: true}, Watch: dead}, off},
 		{"no verdict", Case{Stage: traffic, Watch: dead}, traffic},
 		{"back, among too many", Case{Verdict: Verdict{Heard: true, Held: true}, Stage: fence, Watch: dead}, off},
-	} {
-		for level := traffic; level <= fence; level++ {
-			if got := tc.c.Target(level, now); got != min(tc.want, level) {
-				t.Errorf("%s, with %v: %v", tc.name, level, got)
+	}
+	mistakes := func(change func(*Case)) (all []string) {
+		for _, tc := range cases {
+			change(&tc.c)
+			for level := traffic; level <= fence; level++ {
+				if got := tc.c.Target(level, now); got != min(tc.want, level) {
+					all = append(all, fmt.Sprintf("%s, with %v: %v", tc.name, level, got))
+				}
 			}
+		}
+		return all
+	}
+	for _, mistake := range mistakes(func(*Case) {}) {
+		t.Error(mistake)
+	}
+	for name, change := range map[string]func(*Case){
+		"a node that is held is acted on":       func(c *Case) { c.Held = false },
+		"a break of 5 s is long enough":         func(c *Case) { c.For = max(c.For, EvictAfter) },
+		"silence counts during an outage":       func(c *Case) { c.Watch.fresh = true },
+		"a kubelet's renewal does not matter":   func(c *Case) { c.Watch.changed = false },
+		"maintenance is a failure like another": func(c *Case) { c.Cordoned = false },
+	} {
+		if len(mistakes(change)) == 0 {
+			t.Errorf("not caught: %s", name)
 		}
 	}
 }
