@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
@@ -15,12 +16,14 @@ import (
 
 // facts is what the status says of a Node.
 type facts struct {
-	mark    status.SilentNode // it only counts if the node is marked
-	noFence string            // why it cannot fence itself; empty: it can
+	mark     status.SilentNode // it only counts if the node is marked
+	noFence  string            // why it cannot fence itself; empty: it can
+	cordoned bool
 }
 
 func factsOf(n *corev1.Node) facts {
 	f := facts{mark: status.SilentNode{Name: n.Name, Stage: failover.StageOf(n.Spec.Taints).String(), Since: failover.MarkedAt(n.Spec.Taints).UTC()}}
+	f.cordoned = n.Spec.Unschedulable
 	if _, promised := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation]); !promised {
 		why := cmp.Or(n.Annotations[failover.ProblemAnnotation], "its fencer has promised nothing")
 		f.noFence = why[:min(len(why), 300)] // the node has written it
@@ -56,11 +59,25 @@ func (c *Controller) report() status.Failover {
 	return f
 }
 
+// maintenanceLasts is for how long a cordoned node is expected to be silent.
+const maintenanceLasts = time.Hour
+
+// missed counts the marked nodes, except those that are probably in maintenance.
+func (c *Controller) missed() (count float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		if n.marked && (!n.cordoned || c.now().Sub(n.mark.Since) > maintenanceLasts) {
+			count++
+		}
+	}
+	return count
+}
+
 // gauges has the counts of the report that alerts need.
 func (c *Controller) gauges() []prometheus.Collector {
 	return []prometheus.Collector{
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_marked", Help: "Nodes that have the taint " + failover.Taint + "."},
-			func() float64 { return float64(len(c.report().Silent)) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_marked", Help: "Nodes that have the taint " + failover.Taint + "; a cordoned one only after an hour."}, c.missed),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_unfenced", Help: "Nodes that neither they nor a hook can fence, although nodeFailover is fence."},
 			func() float64 { return float64(len(c.report().Unfenced)) }),
 	}

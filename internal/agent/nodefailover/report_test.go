@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
@@ -38,4 +41,26 @@ func TestTheReportNamesMarkedAndUnfencedNodes(t *testing.T) {
 	expect(start + "}")
 	add("a", failover.ProblemAnnotation, failover.Stopped, "") // the hook does not run for it
 	expect(start + `,"unfenced":[{"name":"a","why":"` + failover.Stopped + `"}]}`)
+}
+
+// The alert HactlNodeSilent follows this metric.
+func TestANodeInMaintenanceIsNotMissed(t *testing.T) {
+	c, registry := newCluster(t, "traffic"), prometheus.NewRegistry()
+	c.prober, c.nodes = &probe.Prober{}, map[string]node{}
+	registry.MustRegister(c.gauges()...)
+	for _, tc := range []struct {
+		cordoned bool
+		silent   time.Duration
+		want     float64
+	}{{false, time.Minute, 1}, {true, time.Minute, 0}, {true, 2 * time.Hour, 1}} {
+		const node = `{"metadata": {"name": "a"}, "spec": {"unschedulable": %v, "taints": [{"key": "hactl/silent", "value": "traffic", "timeAdded": %q}]}}`
+		c.changed("MODIFIED", fmt.Appendf(nil, node, tc.cordoned, c.time.Add(-tc.silent).Format(time.RFC3339)))
+		all, err := registry.Gather()
+		if err != nil || all[0].GetName() != "hactl_nodes_marked" || all[0].GetMetric()[0].GetGauge().GetValue() != tc.want {
+			t.Errorf("%+v: %v (%v)", tc, all, err)
+		}
+		if !c.Report().IsSilent("a") {
+			t.Errorf("%+v: the status does not name it", tc)
+		}
+	}
 }
