@@ -117,7 +117,8 @@ func (o outage) repair(since time.Time) {
 		}
 		_, _ = h.Exec(ctx, "systemctl", "kill", "-s", "CONT", "kubelet", "containerd", "hactl-fence") // some do not run
 		out, _ := h.Exec(ctx, "sh", "-c", fmt.Sprintf(`journalctl -q -o short-precise --since @%d -u hactl-fence -u hactl-agent |
-			grep -E 'fence|node/|failover|witness|watchdog device' | grep -v SIGCONT | tail -n 25`, since.Unix()))
+			grep -E 'fence|node/|failover|witness|watchdog device' | grep -v SIGCONT | tail -n 25
+			grep '"unit":"node/' /var/lib/hactl/events.jsonl | tail -n 4`, since.Unix()))
 		o.t.Logf("%s:\n%s", h.Name(), out)
 	}
 	o.ok(err)
@@ -398,6 +399,14 @@ func TestPodsLeaveALostNode(t *testing.T) {
 		o.sh(lost, "systemctl kill -s CONT containerd")
 		o.lasts(3 * time.Second)
 	})
+	o.step("a partition, with a frozen fencer", func(o outage, lost, other string) {
+		api, writers := o.api(other), o.writers()
+		o.sh(lost, "systemctl kill -s STOP hactl-fence")
+		o.ok(o.Isolate(ctx, lost, false))
+		o.moves(api, lost, time.Now(), writers)
+		o.lasts(3 * time.Second)
+	})
+	// This follows the steps that measure, because afterwards kubelets take up to a minute to watch their pods again.
 	o.step("no control plane", func(o outage, _, _ string) {
 		defer o.goOn(allPods, o.Masters...)()
 		all := func(args ...string) {
@@ -407,13 +416,6 @@ func TestPodsLeaveALostNode(t *testing.T) {
 		all("sh", "-c", "systemctl stop hactl-agent; systemctl stop --no-block hactl.target")
 		o.lasts(15 * time.Second)
 		all("sh", "-c", "systemctl kill -s KILL kube-apiserver; systemctl stop hactl.target; systemctl start hactl.target")
-	})
-	o.step("a partition, with a frozen fencer", func(o outage, lost, other string) {
-		api, writers := o.api(other), o.writers()
-		o.sh(lost, "systemctl kill -s STOP hactl-fence")
-		o.ok(o.Isolate(ctx, lost, false))
-		o.moves(api, lost, time.Now(), writers)
-		o.lasts(3 * time.Second)
 	})
 	o.step("a dead switch", func(o outage, lost, _ string) {
 		defer o.goOn(harmless, o.Masters...)()
