@@ -68,7 +68,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 	@deploy/vagrant/lxc/packages prometheus
 	@$(KUBEBIN) kwok >/dev/null
 	@$(KUBEBIN) peers >/dev/null
-	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/lease/standby ./internal/ops/adopt/plan
+	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby ./internal/ops/adopt/plan
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
