@@ -161,10 +161,10 @@ lab: build kube ## all tests on systemd hosts that have not yet passed for this 
 	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
 .PHONY: vm
-vm: ## a master and a worker with a kernel of their own, SELinux, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
+vm: ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
 	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
 	@for set in kube node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages
+	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
 
 .PHONY: conformance
 conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'

@@ -125,7 +125,7 @@ func (f *fencer) negotiate(ctx context.Context) (p failover.Promise, problem str
 	reset := f.reset
 	f.mu.Unlock()
 	if reset == 0 {
-		return p, "it has no free watchdog device, and the kernel module softdog has added none"
+		return p, "it has no free watchdog device that surely resets it in time, and the kernel module softdog has added none"
 	}
 	if text, _ := os.ReadFile(f.layout.Under("/var/lib/kubelet/config.yaml")); noPodCgroups.Match(text) {
 		return p, "its kubelet has cgroupsPerQOS: false, so pods' processes cannot be found"

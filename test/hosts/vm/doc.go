@@ -3,5 +3,5 @@
 // modules, AppArmor and SELinux, and a power cut that loses what was not synced.
 //
 // The machine is over ten times slower than its host, so it shows behaviour, never times. A lab has
-// room for one.
+// room for one. Bare needs no lab: it boots the same kernel with a single program, and has a clock of its own.
 package vm
