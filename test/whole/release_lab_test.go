@@ -1,0 +1,116 @@
+//go:build lab
+
+package whole
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/programs"
+)
+
+// newSettings is what the last release did not know.
+const newSettings = "nodeFailover: fence\naddons: {" + storageAndIngress + ", loadBalancer: {addresses: [" + address4 + "]}}\n"
+
+// aged is a cluster whose machines have hactl in /usr/local/bin, where an upgrade can replace it.
+type aged struct{ site }
+
+const installed = "/usr/local/bin/hactl"
+
+func (a aged) run(host string, args ...string) (string, error) {
+	return a.Exec(a.t.Context(), host, append([]string{"env", "HACTL_IGNORE_PREFLIGHT=DiskFsync", installed}, args...)...)
+}
+
+// configure adds to cluster.yaml, and applies it on all masters.
+func (a aged) configure(fields string) {
+	a.t.Helper()
+	a.ok(a.Each(a.Masters, func(h *hosts.Host) error {
+		_, err := h.Exec(a.t.Context(), "sh", "-c", `printf %s "$0" >>`+ConfigFile, fields)
+		if err == nil {
+			_, err = a.run(h.Name(), "bootstrap")
+		}
+		return err
+	}))
+}
+
+// serves waits until the cluster is ready, and every node's pod can look a name up.
+func (a aged) serves() {
+	a.t.Helper()
+	a.ok(a.Await(a.t.Context()))
+	for _, pod := range strings.Fields(a.kubectl("get", "pods", "-l", "app=client", "-o", "name")) {
+		a.says("10.96.0.1", "exec", pod, "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
+	}
+	a.says("w1", "top", "nodes", "w1")
+}
+
+// A cluster of the last release gets this hactl, its new settings, and a newer Kubernetes. No pod restarts meanwhile.
+func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
+	ctx, releases, ok := t.Context(), programs.Releases(), site{t: t}.ok
+	old, err := releases[len(releases)-1].Programs(ctx)
+	ok(err)
+	next, version, err := programs.Find(ctx, programs.NextPatch(programs.Kube))
+	ok(err)
+	proxy, err := images.Upstream("registry.k8s.io/kube-proxy:" + version)
+	ok(err)
+	later, err := Images("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n" + newSettings)
+	ok(err)
+	later = slices.DeleteFunc(later, func(i images.Image) bool {
+		return !slices.ContainsFunc([]string{"metallb", "traefik", "local-path"}, func(name string) bool { return strings.Contains(i.Name, name) })
+	})
+	a := aged{prepared(t, Options{Workers: 1, Spares: 1, MastersAsNodes: "schedulable", Images: append(later, proxy...),
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}, {Source: next, Target: "/opt/hactl/next"}}}})}
+	nodes := slices.Concat(a.Masters, a.Workers)
+	for _, name := range nodes {
+		a.sh(name, "cp /opt/hactl/old/hactl /opt/hactl/old/podmaster /usr/local/bin; mkdir -p /srv/kube; ln -s /opt/hactl/kube/* /srv/kube")
+	}
+	a.configure("kubernetes:\n  binDir: /srv/kube\n")
+	a.must(a.run("w1", "join", "--worker", a.must(a.run("m1", "token", "create", "--worker"))))
+	a.apply(clients)
+	a.kubectl("rollout", "status", "--timeout", Patience.String(), "daemonset/client")
+	clientsGoOn := outage{site: a.site}.goOn("^sleep 5353", nodes...)
+
+	step := func(name string, do func(a aged)) {
+		if t.Failed() {
+			return
+		}
+		t.Run(name, func(t *testing.T) {
+			a := aged{site{a.Cluster, t}}
+			do(a)
+			a.serves()
+		})
+		clientsGoOn()
+	}
+	step("hactl on the masters, which brings DNS to every node", func(a aged) {
+		a.t.Log(a.hactl("m1", "upgrade", "apply", "--hactl", "--canary", "0s", "--ignore", "Backup"))
+		a.says("4 4", "get", "-n", "kube-system", "daemonset/coredns-node", "-o", "jsonpath={.status.desiredNumberScheduled} {.status.numberReady}")
+	})
+	step("hactl on the worker, and the new settings", func(a aged) {
+		a.sh("w1", "install "+hostcluster.Hactl+" "+installed)
+		a.ok(a.Each(nodes, func(h *hosts.Host) error { return node.Watchdog(ctx, h) }))
+		a.configure(newSettings)
+		a.must(a.run("w1", "join", "--worker"))
+		for _, name := range nodes {
+			a.says(`"seconds"`, "get", "node", name, "-o", "jsonpath={.metadata.annotations.hactl/fence}")
+		}
+		a.until("the Gateway API", func() error { return a.Apply(ctx, shop) })
+		a.kubectl("rollout", "status", "--timeout", Patience.String(), "statefulset/shop")
+		applications(a).opens(address4)
+	})
+	step("Kubernetes, under a shop with volumes, an address and an ingress", func(a aged) {
+		defer outage{site: a.site}.goOn("^httpd -f", nodes...)()
+		a.t.Log(a.must(a.run("m1", "upgrade", "apply", "--from", "/opt/hactl/next", "--canary", "0s", "--ignore", "Backup")))
+		a.says("kube-proxy:"+version, "get", "-n", "kube-system", "daemonset/kube-proxy", "-o", "wide")
+		a.kubectl("rollout", "status", "--timeout", Patience.String(), "-n", "kube-system", "daemonset/kube-proxy")
+		applications(a).opens(address4)
+	})
+	if !t.Failed() {
+		a.ok(a.PowerOff(ctx, "w1"))
+		a.says(failover.Taint, "get", "node", "w1", "-o", "jsonpath={.spec.taints[*].key}")
+	}
+}
