@@ -45,7 +45,7 @@ func TestTheSummaryBeginsWithTheApplication(t *testing.T) {
 		sample{Stack: tuned, Failure: nodesPressed, App: appNoticed{FalseAlarms: figure{Value: 2}}})
 	before, _, _ := strings.Cut(summary(all), "| goal |")
 	for _, want := range []string{
-		"| until the StatefulSet's pod runs | 14 s | at least 75 s | not measured |", "| " + nodesPressed + " | false alarms | not measured | not measured | 2 |",
+		"| until the StatefulSet's pod runs | 14 s | at least 75 s | not measured | not judged", "| " + nodesPressed + " | false alarms | not measured | not measured | 2 |",
 	} {
 		if !strings.Contains(before, want) {
 			t.Errorf("%q is not in\n%s", want, before)

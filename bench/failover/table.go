@@ -86,6 +86,9 @@ func appTable(all samples) string {
 		}
 		for _, m := range appMetrics(f.name) {
 			cells, _ := m.cells(all, f.name)
+			if len(all.of(ours, f.name)) < fewestRepeats {
+				cells[len(cells)-1] = "not judged: too few repeats"
+			}
 			t, name = t+tableLine(append([]string{name, m.name}, cells...)...), ""
 		}
 	}
