@@ -406,6 +406,26 @@ func TestPodsLeaveALostNode(t *testing.T) {
 		o.moves(api, lost, time.Now(), writers)
 		o.lasts(3 * time.Second)
 	})
+	o.step("one link is cut, and then the other in one direction", func(o outage, lost, other string) {
+		third := o.Masters[(slices.Index(o.Masters, lost)+2)%3]
+		api, writers, goOn := o.api(other), o.writers(), o.goOn(allPods, o.Masters...)
+		o.ok(o.Cut(ctx, lost, other))
+		o.lasts(15 * time.Second)
+		goOn()
+		o.ok(o.CutOneWay(ctx, lost, third))
+		o.moves(api, lost, time.Now(), writers)
+		o.lasts(3 * time.Second)
+	})
+	o.step("a node sends, but hears nothing", func(o outage, lost, other string) {
+		api, writers := o.api(other), o.writers()
+		for _, m := range o.Masters {
+			if m != lost {
+				o.ok(o.CutOneWay(ctx, m, lost))
+			}
+		}
+		o.moves(api, lost, time.Now(), writers)
+		o.lasts(3 * time.Second)
+	})
 	// This follows the steps that measure, because afterwards kubelets take up to a minute to watch their pods again.
 	o.step("no control plane", func(o outage, _, _ string) {
 		defer o.goOn(allPods, o.Masters...)()
