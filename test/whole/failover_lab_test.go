@@ -347,8 +347,9 @@ func (o outage) pressure(lost, _ string) {
 	d, err := time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "30s"))
 	o.ok(err)
 	before := alarms()
-	o.sh(lost, fmt.Sprintf(`for i in $(seq 16); do timeout %[1]d yes >/dev/null & done
-		timeout %[1]d sh -c 'while dd if=/dev/zero of=/var/tmp/pressure bs=1M count=64 conv=fsync status=none; do :; done' & wait`, int(d.Seconds())))
+	// Only a unit shares the host's CPU time with the kubelet: with cgroups v1, commands from outside do not.
+	o.must(o.Exec(o.t.Context(), lost, "systemd-run", "--quiet", "--wait", "--collect", "sh", "-c", fmt.Sprintf(`for i in %[2]s; do timeout %[1]d yes >/dev/null & done
+		timeout %[1]d sh -c 'while dd if=/dev/zero of=/var/tmp/pressure bs=1M count=64 conv=fsync status=none; do :; done' & wait`, int(d.Seconds()), strings.Repeat("x ", 16))))
 	if after := alarms(); !slices.Equal(before, after) {
 		o.t.Errorf("the masters had %v events about nodes, and now have %v", before, after)
 	}
