@@ -49,7 +49,8 @@ func (a aged) serves() {
 	a.says("w1", "top", "nodes", "w1")
 }
 
-// A cluster of the last release gets this hactl, its new settings, and a newer Kubernetes. No pod restarts meanwhile.
+// A cluster of the last release gets this hactl, its new settings, and a newer Kubernetes, and is restored.
+// No pod restarts meanwhile.
 func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	ctx, releases, ok := t.Context(), programs.Releases(), site{t: t}.ok
 	old, err := releases[len(releases)-1].Programs(ctx)
@@ -64,7 +65,9 @@ func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 		return !slices.ContainsFunc([]string{"metallb", "traefik", "local-path"}, func(name string) bool { return strings.Contains(i.Name, name) })
 	})
 	a := aged{prepared(t, Options{Workers: 1, Spares: 1, MastersAsNodes: "schedulable", Images: append(later, proxy...),
-		Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}, {Source: next, Target: "/opt/hactl/next"}}}})}
+		Lab: hosts.Config{Binds: []hosts.Bind{
+			{Source: old, Target: "/opt/hactl/old"}, {Source: next, Target: "/opt/hactl/next"}, {Source: t.TempDir(), Target: "/shared", Writable: true},
+		}}})}
 	nodes := slices.Concat(a.Masters, a.Workers)
 	for _, name := range nodes {
 		a.sh(name, "cp /opt/hactl/old/hactl /opt/hactl/old/podmaster /usr/local/bin; mkdir -p /srv/kube; ln -s /opt/hactl/kube/* /srv/kube")
@@ -108,6 +111,17 @@ func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 		a.says("kube-proxy:"+version, "get", "-n", "kube-system", "daemonset/kube-proxy", "-o", "wide")
 		a.kubectl("rollout", "status", "--timeout", Patience.String(), "-n", "kube-system", "daemonset/kube-proxy")
 		applications(a).opens(address4)
+	})
+	step("a restore, in which no node fences itself", func(a aged) {
+		shopGoesOn := outage{site: a.site}.goOn("^httpd -f", nodes...)
+		a.must(a.run("m1", "backup", "save", "/shared/prod.age"))
+		a.ok(a.Each(a.Masters, func(h *hosts.Host) error {
+			_, err := a.run(h.Name(), "restore", "--yes", "--skip-test-restore", "/shared/prod.age")
+			return err
+		}))
+		a.serves()
+		applications(a).opens(address4)
+		shopGoesOn()
 	})
 	if !t.Failed() {
 		a.ok(a.PowerOff(ctx, "w1"))
