@@ -34,6 +34,7 @@ type Cluster struct {
 	Addons       Addons       `yaml:"addons,omitdefault"`
 	Images       Images       `yaml:"images,omitempty"`
 	Proxy        Proxy        `yaml:"proxy,omitempty"`
+	Security     Security     `yaml:"security,omitempty"`
 	FrontDoor    FrontDoor    `yaml:"frontDoor"`
 	Kubernetes   Kubernetes   `yaml:"kubernetes"`
 	APIServer    APIServer    `yaml:"apiServer"`

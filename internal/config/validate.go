@@ -65,6 +65,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.ownAddons(c.Addons.Own)
 	k.images(c.Images)
 	k.proxy(c.Proxy)
+	k.security(c.Security)
 	k.frontDoor(c.FrontDoor)
 	k.virtual(c)
 	k.allAddresses(c)

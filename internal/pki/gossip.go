@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 )
@@ -19,14 +20,30 @@ const (
 	gossipBytes = 32
 )
 
-// NewGossipKey returns the content of a new GossipKeyFile: 32 random bytes in PEM.
+// The PEM header of a GossipKeyFile that marks a cluster whose security settings are strict by default. It is in this
+// file so that it reaches every master and backup with the keys, also through releases that do not know it.
+const headerDefaults, defaultsStrict = "Defaults", "strict"
+
+// StrictByDefault reports whether the keys in dir are those of a cluster that began with strict security settings. It is
+// also true if there are no keys yet.
+func StrictByDefault(dir string) bool {
+	text, err := os.ReadFile(filepath.Join(dir, GossipKeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = os.Stat(filepath.Join(dir, "ca.crt")) // kubeadm's masters have it
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	b, _ := pem.Decode(text)
+	return b != nil && b.Headers[headerDefaults] == defaultsStrict
+}
+
+// NewGossipKey returns the GossipKeyFile of a new cluster: 32 random bytes in PEM.
 func NewGossipKey() []byte {
 	key := make([]byte, gossipBytes)
 	_, _ = rand.Read(key) // it never fails: without randomness the program exits
-	return GossipKeyOf(key)
+	return pem.EncodeToMemory(&pem.Block{Type: blockGossip, Headers: map[string]string{headerDefaults: defaultsStrict}, Bytes: key})
 }
 
-// GossipKeyOf returns the content of a GossipKeyFile with the given 32 bytes.
+// GossipKeyOf returns the content of a GossipKeyFile with the given 32 bytes, for a cluster that exists already.
 func GossipKeyOf(key []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: blockGossip, Bytes: key})
 }
