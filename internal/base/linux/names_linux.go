@@ -53,6 +53,7 @@ const (
 	NLM_F_REQUEST               = unix.NLM_F_REQUEST
 	OCFS2_SUPER_MAGIC           = unix.OCFS2_SUPER_MAGIC
 	PR_SET_CHILD_SUBREAPER      = unix.PR_SET_CHILD_SUBREAPER
+	PR_SET_DUMPABLE             = unix.PR_SET_DUMPABLE
 	PR_SET_TIMERSLACK           = unix.PR_SET_TIMERSLACK
 	P_PID                       = unix.P_PID
 	RENAME_NOREPLACE            = unix.RENAME_NOREPLACE

@@ -58,6 +58,7 @@ const (
 	NLM_F_REQUEST               = 0x1
 	OCFS2_SUPER_MAGIC           = 0x7461636f
 	PR_SET_CHILD_SUBREAPER      = 0x24
+	PR_SET_DUMPABLE             = 0x4
 	PR_SET_TIMERSLACK           = 0x1d
 	P_PID                       = 0x1
 	RENAME_NOREPLACE            = 0x1
