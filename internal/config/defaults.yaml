@@ -22,6 +22,7 @@ token:
 #-   port: 22
 #-   key: ~/.ssh/id_ed25519
 #-   jump: bastion.example.com
+#-   sudoPassword: shared         # perRole: workers never get the masters' password for sudo
 
 # The machines of the control plane: 1, 3 or 5 (an even number tolerates no more
 # failures than one master fewer). name: a host name; address: an IP address.

@@ -15,13 +15,21 @@ type SSH struct {
 	Port int    `yaml:"port,omitempty"`
 	Key  string `yaml:"key,omitempty"`  // a private key's file, as for ssh -i
 	Jump string `yaml:"jump,omitempty"` // jump hosts, as for ssh -J
+	// SudoPassword is PasswordShared or PasswordPerRole; empty: the former.
+	SudoPassword string `yaml:"sudoPassword,omitempty"`
 }
+
+// The values of SSH.SudoPassword.
+const (
+	PasswordShared  = "shared"  // any machine that asks gets the same one
+	PasswordPerRole = "perRole" // workers have their own, and never get the masters'
+)
 
 // over returns s, completed with the values of common.
 func (s SSH) over(common SSH, address string) SSH {
 	return SSH{
 		Host: cmp.Or(s.Host, address), User: cmp.Or(s.User, common.User), Port: cmp.Or(s.Port, common.Port),
-		Key: cmp.Or(s.Key, common.Key), Jump: cmp.Or(s.Jump, common.Jump),
+		Key: cmp.Or(s.Key, common.Key), Jump: cmp.Or(s.Jump, common.Jump), SudoPassword: cmp.Or(s.SudoPassword, common.SudoPassword),
 	}
 }
 
@@ -86,6 +94,9 @@ func (k *checker) login(path string, s SSH) {
 	}
 	if s.Port < 0 || s.Port > 65535 {
 		k.bad(path+".port", s.Port, "must be from 1 to 65535")
+	}
+	if !slices.Contains([]string{"", PasswordShared, PasswordPerRole}, s.SudoPassword) { // it is not shown: it may be the password
+		k.bad(path+".sudoPassword", "", "must be %s or %s; the password itself is typed, or read from --sudo-password-file", PasswordShared, PasswordPerRole)
 	}
 	if strings.ContainsFunc(s.Key, unicode.IsControl) {
 		k.bad(path+".key", s.Key, "must be a file's name, on one line")
