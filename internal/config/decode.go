@@ -191,6 +191,10 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 				msg = name + " is built in: give your own add-on another name"
 			} else if near := nearest(key.Value, names); near != "" {
 				msg += "; did you mean " + near + "?"
+			} else if places := placesOf(sub); len(places) > 0 && len(places) <= 3 {
+				msg += "; did you mean " + strings.Join(places, " or ") + "?"
+			} else if v.Type() == reflect.TypeFor[OwnAddon]() && key.Value == "repo" {
+				msg += "; run helm repo add, and write chart: REPO/NAME"
 			} else {
 				msg += "; known here: " + strings.Join(names, ", ")
 			}
@@ -354,7 +358,7 @@ func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	case want == "a text" && strings.Contains(path, ".taints["):
 		want += " (KEY[=VALUE]:EFFECT)"
 	case want == "a mapping of fields" && strings.HasPrefix(path, "addons.") && strings.Count(path, ".") == 1:
-		want += ", such as {enabled: false}"
+		want += fmt.Sprintf(", such as {enabled: %t}", n.Value == "true")
 	}
 	if n.Kind == yaml.SequenceNode && len(n.Content) == 1 && want == "a text" {
 		if _, err := netip.ParseAddr(n.Content[0].Value); err == nil {

@@ -94,7 +94,10 @@ func loadFiles(read func(name string) ([]byte, error), files []string, args stri
 	if len(unread) > 0 {
 		err := &exitcode.Error{Code: exitcode.Usage, Err: errors.Join(unread...)}
 		if errors.Is(err, fs.ErrNotExist) {
-			err = err.WithHint("hactl config print-defaults > %s", files[0])
+			err = err.WithHint("hactl config init -f %s ADDRESS…", plain.Word(files[0]))
+			if strings.HasSuffix(files[0], layout.Layout{}.ConfigFile()) {
+				err = err.WithHint("hactl config print-defaults > %s", files[0])
+			}
 			if files[0] == (layout.Layout{}).ConfigFile() {
 				err.Hint += ", for a new master; on your own machine: --config cluster.yaml, if the command has that flag, or run this on a master"
 			}

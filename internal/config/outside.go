@@ -105,7 +105,7 @@ func parseRange(text string) (r AddressRange, err error) {
 	case r.First.Is4() != r.Last.Is4():
 		err = errors.New("mixes IPv4 and IPv6: give each family a range of its own")
 	case r.Last.Less(r.First):
-		err = errors.New("ends before it begins")
+		err = fmt.Errorf("ends before it begins: write %s-%s", r.Last, r.First)
 	case unusable(r.First) || unusable(r.Last):
 		err = errors.New("must be unicast addresses that other machines can reach")
 	}

@@ -31,6 +31,9 @@ func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, pat
 	case i >= 0:
 	case nearest(key.Value, builtIn) != "" && valueOf(val, "files") == nil && valueOf(val, "chart") == nil:
 		return false
+	case val.Kind != yaml.MappingNode && val.ShortTag() != "!!null" && len(placesOf(path)) > 0:
+		d.fault(key, path, "", errors.New("unknown field; indent it below the name of its add-on"))
+		return true
 	case val.Kind != yaml.MappingNode || valueOf(val, "enabled") != nil && len(val.Content) == 2:
 		d.fault(key, path, "", errors.New("unknown field; built in are "+strings.Join(builtIn, ", ")+"; for an add-on of your own, write {files: [PATH]} or {chart: PATH}"))
 		return true

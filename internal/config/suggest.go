@@ -1,6 +1,8 @@
 package config
 
 import (
+	"reflect"
+	"slices"
 	"sort"
 	"strings"
 )
@@ -30,6 +32,39 @@ func nearest(word string, candidates []string) string {
 		}
 	}
 	return best
+}
+
+// nested returns the paths that a field would have if it were indented further: those below the struct t that end in
+// the given names, with other names before or between them.
+func nested(t reflect.Type, names []string) (paths []string) {
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	for _, f := range yamlFields(t) {
+		rest := names
+		if f.key == names[0] {
+			rest = names[1:]
+		}
+		if len(rest) == 0 {
+			paths = append(paths, f.key)
+			continue
+		}
+		for _, below := range nested(f.Type, rest) {
+			paths = append(paths, f.key+"."+below)
+		}
+	}
+	return paths
+}
+
+// placesOf returns where the unknown field at path may belong: the least deep of such paths.
+func placesOf(path string) []string {
+	paths := nested(reflect.TypeFor[Cluster](), strings.Split(path, "."))
+	depth := func(path string) int { return strings.Count(path, ".") }
+	slices.SortStableFunc(paths, func(a, b string) int { return depth(a) - depth(b) })
+	if i := slices.IndexFunc(paths, func(p string) bool { return depth(p) > depth(paths[0]) }); i >= 0 {
+		return paths[:i]
+	}
+	return paths
 }
 
 // editDistance counts the insertions, deletions, replacements and swaps of neighbours that turn a
