@@ -106,6 +106,9 @@ func (l Layout) VIPTokenFile() string { return l.path("run/hactl/vip-token") }
 // EgressSocket is the proxy through which the API server reaches Services.
 func (l Layout) EgressSocket() string { return l.path("run/hactl/egress.sock") }
 
+// TunnelNodesFile lists the nodes whose tunnels a master accepts.
+func (l Layout) TunnelNodesFile() string { return l.path("etc/hactl/tunnel-nodes") }
+
 // TunnelFile tells a node where the masters accept its tunnels.
 func (l Layout) TunnelFile() string { return l.path("etc/hactl/tunnel.json") }
 
