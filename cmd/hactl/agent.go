@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/agent"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/networks"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 func agentCommand(e *env) *cli.Command {
@@ -61,6 +62,11 @@ func runAgent(c *cli.Context, e *env) error {
 		return fmt.Errorf("read the watchdog's settings: %w", err)
 	}
 	log = log.With("master", name)
+	if e.getenv("INVOCATION_ID") != "" { // under systemd, where other units must not use its view of the keys
+		if err := process.Conceal(); err != nil {
+			log.Warn("root's other processes can look into the agent", "err", err)
+		}
+	}
 	manager, err := managerOf(c, l, cluster, log)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/units/process"
 )
 
 // failurePause slows down repeated failures under systemd, whose RestartSec is short so that a
@@ -21,6 +22,11 @@ const failurePause = 2 * time.Second
 // serves hactl's metrics together with etcd's. cfg.Logger must be set. It returns as Member.Run does;
 // if underSystemd is set, it waits for failurePause before it returns that one's error.
 func RunUnit(ctx context.Context, cfg etcdconf.Config, underSystemd bool) error {
+	if underSystemd { // where other units must not use its view of the keys and the data
+		if err := process.Conceal(); err != nil {
+			cfg.Logger.Warn("root's other processes can look into the member", "err", err)
+		}
+	}
 	cfg.Registerer = prometheus.DefaultRegisterer
 	cfg.Notify = func(state string) {
 		if _, err := daemon.SdNotify(false, state); err != nil {

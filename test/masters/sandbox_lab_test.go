@@ -51,6 +51,10 @@ func TestSandboxes(t *testing.T) {
 	m.healthy(t, "m1")
 
 	m.endsWithoutTheBus(t)
+	// This is root without capabilities, as every unit is on a machine without user namespaces.
+	if o := m.command(t.Context(), "m1", "setpriv", "--bounding-set=-all", "ls", fmt.Sprintf("/proc/%d/root/", m.mainPID(t, "m1", "hactl-agent"))); !strings.Contains(o.stderr, "Permission denied") {
+		t.Errorf("the agent's view is open to root's other processes: %v", o)
+	}
 	m.shell(t, "m1", "echo x > /var/lib/hactl/rehearsal/db") // as a test restore writes it
 	for _, unit := range []string{"hactl-etcd", "hactl-lb", "kube-apiserver", "podmaster@kube-scheduler", "podmaster@kube-controller-manager", "podmaster@own", "hactl-agent"} {
 		own := unit == "podmaster@own"

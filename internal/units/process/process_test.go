@@ -40,6 +40,11 @@ func TestMain(m *testing.M) {
 			fmt.Println(err)
 			os.Exit(1)
 		}
+	case "concealer":
+		if err := concealer(); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
 	case "leaderless":
 		endFirstThread()
 	case "suspender":
