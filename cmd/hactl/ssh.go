@@ -19,7 +19,7 @@ import (
 func sshFlags() []cli.Flag {
 	return []cli.Flag{&cli.StringFlag{
 		Name: "sudo-password-file", EnvVars: []string{"HACTL_SUDO_PASSWORD_FILE"}, TakesFile: true,
-		Usage: "`FILE` whose first line is sudo's password; empty: ask if it is needed",
+		Usage: "`FILE` whose first line is sudo's password, and whose second is the workers' with ssh.sudoPassword: perRole; empty: ask if it is needed",
 	}}
 }
 
@@ -31,35 +31,42 @@ func openSSH(c *cli.Context, e *env) (*remote.Session, error) {
 func sshConfig(c *cli.Context, e *env) remote.Config {
 	cfg := remote.Config{Batch: !e.onTerminal()}
 	if file := c.String("sudo-password-file"); file != "" {
-		cfg.Password = func() (string, error) { return readPassword(e, file) }
+		cfg.Password = func() (string, error) { return readPassword(e, file, 0) }
+		cfg.WorkerPassword = func() (string, error) { return readPassword(e, file, 1) }
 	} else if in, ok := e.stdin.(*os.File); ok && e.onTerminal() {
-		cfg.Password = func() (string, error) { return askPassword(c.Context, e, int(in.Fd())) }
+		cfg.Password = func() (string, error) {
+			return askPassword(c.Context, e, int(in.Fd()), "sudo's password on the machines: ")
+		}
+		cfg.WorkerPassword = func() (string, error) {
+			return askPassword(c.Context, e, int(in.Fd()), "a worker wants a password for sudo; type the workers' own, not the masters': ")
+		}
 	}
 	return cfg
 }
 
-// readPassword sends nothing that is certainly wrong: failed attempts can lock the account on every machine.
-func readPassword(e *env, file string) (string, error) {
+// readPassword returns the file's line 0 or 1. It sends nothing that is certainly wrong: failed attempts can lock the
+// account on every machine.
+func readPassword(e *env, file string, index int) (string, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: %w", err)
 	}
-	line, _, _ := strings.Cut(lenient.Text(data), "\n")
+	line := strings.Split(lenient.Text(data)+"\n", "\n")[index]
 	switch line = strings.TrimSuffix(line, "\r"); {
 	case line == "":
-		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: the first line of %s is empty", file)
+		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: the %s line of %s is empty", []string{"first", "second (the workers')"}[index], file)
 	case line != strings.TrimSpace(line):
 		warn(e, "the password in "+file+" begins or ends with a space, which counts as a part of it")
 	}
 	return line, nil
 }
 
-func askPassword(ctx context.Context, e *env, terminal int) (string, error) {
+func askPassword(ctx context.Context, e *env, terminal int, prompt string) (string, error) {
 	state, err := term.GetState(terminal)
 	if err != nil {
 		return "", err
 	}
-	fmt.Fprint(e.stderr, "sudo's password on the machines: ")
+	fmt.Fprint(e.stderr, prompt)
 	password, err := bounded.Call(ctx, func(context.Context) ([]byte, error) { return term.ReadPassword(terminal) })
 	_ = term.Restore(terminal, state) // after Ctrl-C, echo is still off
 	fmt.Fprintln(e.stderr)

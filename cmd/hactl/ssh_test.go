@@ -15,9 +15,21 @@ func TestThePasswordFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		var said strings.Builder
-		got, err := readPassword(&env{stderr: &said}, file)
+		got, err := readPassword(&env{stderr: &said}, file, 0)
 		if got != want || (exitcode.Of(err) == exitcode.Usage) != (want == "") || strings.Contains(said.String(), "a space") != (want == "a ") {
 			t.Errorf("%q: %q, %v, %q", text, got, err, &said)
+		}
+	}
+}
+
+func TestTheWorkersPasswordIsTheSecondLine(t *testing.T) {
+	for text, want := range map[string]string{"\ufeffa\r\nb\r\n": "b", "a\nb": "b", "a\n": "", "a": "", "": ""} {
+		file := t.TempDir() + "/password"
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readPassword(&env{}, file, 1); got != want || (exitcode.Of(err) == exitcode.Usage) != (want == "") {
+			t.Errorf("%q: %q, %v", text, got, err)
 		}
 	}
 }

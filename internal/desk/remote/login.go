@@ -168,7 +168,7 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 	if strings.Contains(said, "must have a tty") {
 		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
 	}
-	password, err := h.session.password()
+	password, err := h.session.passwordFor(h.machine)
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 		return h.explain(stderr.String())
 	}
 	h.refused = exitcode.Errorf(exitcode.Refused, "%w: sudo refuses the password, or the user: %s", ErrLogin, lastLine(stderr.String())).
-		WithHint("the same command with the right password; all machines must have the same one, or need none")
+		WithHint("the same command with the right password; all machines must have the same one, or need none (ssh.sudoPassword gives the workers their own)")
 	return h.refused
 }
 

@@ -16,6 +16,8 @@ import (
 type Config struct {
 	// Password returns sudo's password. It is called at most once; nil: sudo must need none.
 	Password func() (string, error)
+	// WorkerPassword replaces Password for the workers with config.PasswordPerRole.
+	WorkerPassword func() (string, error)
 	// Batch keeps ssh from asking for passphrases and about host keys. Otherwise it asks, for one
 	// machine at a time, where it cannot log in without.
 	Batch   bool
@@ -27,7 +29,8 @@ type Session struct {
 	cfg      Config
 	dir      string     // of the control sockets
 	terminal sync.Mutex // held while the user is asked
-	password func() (string, error)
+
+	password, workerPassword func() (string, error)
 
 	mu    sync.Mutex
 	hosts map[config.Machine]*Host
@@ -47,18 +50,27 @@ func Open(cfg Config) (*Session, error) {
 	}
 	cfg.Connect = cmp.Or(cfg.Connect, 10*time.Second)
 	s := &Session{cfg: cfg, dir: dir, hosts: map[config.Machine]*Host{}, jumps: map[string]chan struct{}{}}
-	s.password = sync.OnceValues(s.askPassword)
+	s.password = sync.OnceValues(func() (string, error) { return s.ask(cfg.Password) })
+	s.workerPassword = sync.OnceValues(func() (string, error) { return s.ask(cfg.WorkerPassword) })
 	return s, nil
 }
 
-func (s *Session) askPassword() (string, error) {
-	if s.cfg.Password == nil {
+// passwordFor returns the password that m may learn. Any machine can claim that its sudo wants one.
+func (s *Session) passwordFor(m config.Machine) (string, error) {
+	if !m.Master && m.SSH.SudoPassword == config.PasswordPerRole {
+		return s.workerPassword()
+	}
+	return s.password()
+}
+
+func (s *Session) ask(password func() (string, error)) (string, error) {
+	if password == nil {
 		return "", exitcode.Errorf(exitcode.Refused, "%w: sudo needs a password, and nobody can type it", ErrLogin).
 			WithHint("the same command on a terminal, or with --sudo-password-file")
 	}
 	s.terminal.Lock()
 	defer s.terminal.Unlock()
-	return s.cfg.Password()
+	return password()
 }
 
 // Host returns the machine m. It logs in when it is first used.
