@@ -111,7 +111,7 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 	}
 	_ = os.Remove(h.socket) // of an ssh that was killed
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := h.ssh(life, mayAsk, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"}, commandLine("sh", "-c", greeting))
+	cmd := h.ssh(life, mayAsk, owning, commandLine("sh", "-c", greeting))
 	output, w := io.Pipe()
 	var stdout tail
 	c = &connection{end: end, ended: make(chan struct{})}
@@ -189,8 +189,14 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 	return h.refused
 }
 
-// shared are the options of an ssh that uses the connection.
-var shared = []string{"-o", "ControlMaster=no"}
+var (
+	// unforwarded overrides ~/.ssh/config. With the user's agent, display, Kerberos tickets, ports or a tunnel device,
+	// root on one machine would reach the others.
+	unforwarded = []string{"-a", "-x", "-k", "-o", "ClearAllForwardings=yes"}
+	// owning are the options of the ssh that holds the connection, and shared those of one that uses it.
+	owning = slices.Concat(unforwarded, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"})
+	shared = slices.Concat(unforwarded, []string{"-o", "ControlMaster=no"})
+)
 
 // ssh returns the command for an ssh that ends with ctx.
 func (h *Host) ssh(ctx context.Context, mayAsk bool, options []string, line ...string) *exec.Cmd {

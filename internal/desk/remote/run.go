@@ -108,7 +108,8 @@ func (h *Host) Forward(ctx context.Context, local, remote string) error {
 		return err
 	}
 	control := func(ctx context.Context, order string) ([]byte, error) {
-		return h.ssh(ctx, false, []string{"-O", order, "-L", local + ":" + remote}).CombinedOutput()
+		// It reads no configuration, whose forwardings it would also ask for. ClearAllForwardings would clear this one, too.
+		return h.ssh(ctx, false, []string{"-F", "/dev/null", "-O", order, "-L", local + ":" + remote}).CombinedOutput()
 	}
 	if out, err := control(ctx, "forward"); err != nil {
 		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), ending(string(out)), err)
