@@ -36,10 +36,12 @@ func tokenCommand(e *env) *cli.Command {
 				Description: "For a new cluster; on a running one, use `hactl token rotate`. Nothing is stored.\n" +
 					"Keep it readable by root only, and copy it to every machine:\n" +
 					"    (umask 077 && hactl token create > /etc/hactl/token)\n\n" +
-					"With --worker, on a master of a running cluster: a token for hactl join --worker. Several machines may use it.",
+					"With --worker, on a master of a running cluster: a token for hactl join --worker. Several machines may use it, under any name,\n" +
+					"unless --node limits it to one.",
 				Flags: []cli.Flag{
 					ttl,
 					&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "on a running master: make a token that only lets machines join as workers"},
+					&cli.StringFlag{Name: "node", Usage: "with --worker: the token only admits the node with this `NAME`, and only once"},
 					&cli.BoolFlag{Name: "discovery-file", EnvVars: []string{"HACTL_DISCOVERY_FILE"}, Usage: "with --worker: print a file for kubeadm join --discovery-file instead"},
 					rootFlag(), dryRunFlag(),
 				},
@@ -82,7 +84,7 @@ func tokenTimeoutFlag() cli.Flag {
 // tokenOptions reads the flags of any token command.
 func tokenOptions(c *cli.Context, e *env) (jointoken.Options, error) {
 	o := jointoken.Options{
-		Layout: layoutOf(c), Timeout: c.Duration("timeout"),
+		Layout: layoutOf(c), Timeout: c.Duration("timeout"), Node: c.String("node"),
 		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, proceedUnattended), Progress: e.stderr,
 	}
 	if c.Command.ArgsUsage == "" {
@@ -111,6 +113,8 @@ func tokenCreate(c *cli.Context, e *env) error {
 		return err
 	case !c.Bool("worker") && c.Bool("discovery-file"):
 		return exitcode.Errorf(exitcode.Usage, "--discovery-file only goes with --worker").WithHint("hactl token create --worker --discovery-file")
+	case c.IsSet("node") && (!c.Bool("worker") || o.Node == ""):
+		return exitcode.Errorf(exitcode.Usage, "--node needs a name, and only goes with --worker").WithHint("hactl token create --worker --node w1")
 	case !c.Bool("worker"): // nothing is stored, so a dry run is the same
 		_, err = fmt.Fprintln(e.stdout, pki.NewToken(o.Until))
 		return err
@@ -186,6 +190,9 @@ func printWorkerTokens(out io.Writer, tokens []joining.Token, now time.Time) err
 		until, left := "no end", "-"
 		if !t.Until.IsZero() {
 			until, left = t.Until.Format(time.RFC3339), max(0, t.Until.Sub(now)).Round(time.Minute).String()
+		}
+		if t.Node != "" {
+			t.Note = "only for node " + t.Node + "; " + t.Note
 		}
 		rows.Add(t.ID, until, left, t.Note)
 	}

@@ -84,6 +84,7 @@ func (c *cluster) rights(t *testing.T) {
 		c.nodeAsks(t, "first", joining)
 		c.nodeAsks(t, "renewed", []string{"--as=system:node:n1", "--as-group=system:nodes"})
 	})
+	t.Run("tokens for one node", c.oneNodeTokens)
 	t.Run("whoever reads a Secret is in the log, and its content is not", c.secretsAreLogged)
 	t.Run("what is taken away comes back", func(t *testing.T) {
 		const kept, renewal = "kubeadm:kubelet-bootstrap", "kubeadm:node-autoapprove-certificate-rotation"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/backoff"
@@ -25,8 +26,8 @@ const nodesEvery = 5 * time.Minute
 // taskPublish is what the status calls it.
 const taskPublish = "node-configuration"
 
-// Nodes publishes the part of the configuration that the cluster's nodes read, labels the nodes
-// that it names, and deletes those that leave.
+// Nodes publishes the part of the configuration that the cluster's nodes read, admits new ones, labels
+// those that it names, and deletes those that leave.
 type Nodes struct {
 	Cluster  *config.Cluster
 	Layout   layout.Layout
@@ -85,7 +86,12 @@ func (n Nodes) attend(ctx context.Context) error {
 
 // Run works until ctx ends. It logs an error once, and tries again, as before the first API
 // server serves.
-func (n Nodes) Run(ctx context.Context) error { return n.run(ctx, n.Publish, n.attend) }
+func (n Nodes) Run(ctx context.Context) error {
+	var both errgroup.Group // a join does not wait while publishing fails
+	both.Go(func() error { return n.admit(ctx) })
+	both.Go(func() error { return n.run(ctx, n.Publish, n.attend) })
+	return both.Wait()
+}
 
 func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) error) error {
 	again := backoff.Backoff{Base: time.Second, Max: time.Minute}

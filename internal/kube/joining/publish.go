@@ -203,13 +203,19 @@ type right struct {
 }
 
 // rights allow nodes, and machines with a token, to read what Publish writes, and the latter also
-// to check whether there is a node with their name.
+// to check whether there is a node with their name. Tokens for one node may also request a certificate.
 func rights() []right {
 	readers, getNodes := metav1.ObjectMeta{Name: "hactl:node-configuration"}, metav1.ObjectMeta{Name: "kubeadm:get-nodes"}
 	tokens := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: group}
 	nodes := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: "system:nodes"}
 	read := func(resource string, names ...string) []rbacv1.PolicyRule {
 		return []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{resource}, Verbs: []string{"get"}, ResourceNames: names}}
+	}
+	forOneNode := func(resource apiclient.Resource, name, kind, role string) right {
+		return right{resource, name, object{
+			"metadata": object{"name": name}, "roleRef": rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
+			"subjects": []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: "Group", Name: oneNodeGroup}},
+		}}
 	}
 	return []right{
 		{apiclient.Roles.System(), readers.Name, rbacv1.Role{ObjectMeta: readers, Rules: read("configmaps", ConfigMap, KubeletConfig, "kubeadm-config")}},
@@ -220,5 +226,8 @@ func rights() []right {
 		{apiclient.ClusterRoleBindings, getNodes.Name, rbacv1.ClusterRoleBinding{
 			ObjectMeta: getNodes, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: getNodes.Name}, Subjects: []rbacv1.Subject{tokens},
 		}},
+		forOneNode(apiclient.RoleBindings.System(), "hactl:one-node:configuration", "Role", readers.Name),
+		forOneNode(apiclient.ClusterRoleBindings, "hactl:one-node:get-nodes", "ClusterRole", getNodes.Name),
+		forOneNode(apiclient.ClusterRoleBindings, "hactl:one-node:bootstrap", "ClusterRole", "system:node-bootstrapper"),
 	}
 }

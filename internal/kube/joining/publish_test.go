@@ -113,7 +113,7 @@ func TestPublish(t *testing.T) {
 		}
 	}
 	publish()
-	if len(s.objects) != 7 {
+	if len(s.objects) != 10 {
 		t.Errorf("%d objects: %v", len(s.objects), s.writes)
 	}
 	// A worker's balancer reads this file like a master's balancer reads its own.
@@ -168,7 +168,7 @@ func TestTokens(t *testing.T) {
 	s, api := serve(t)
 	ctx := t.Context()
 	until := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
-	text, err := CreateToken(ctx, api, until, "on m1")
+	text, err := CreateToken(ctx, api, Token{Until: until, Note: "on m1"})
 	if err != nil || !tokenForm.MatchString(text) {
 		t.Fatalf("%q, %v", text, err)
 	}
@@ -195,7 +195,7 @@ func TestTokens(t *testing.T) {
 		"auth-extra-groups": []byte(group), "usage-bootstrap-authentication": []byte("true"),
 	})
 	show(namePrefix+"others", map[string][]byte{"token-id": []byte("others"), "usage-bootstrap-authentication": []byte("true")})
-	if got, err := Tokens(ctx, api); err != nil || !reflect.DeepEqual(got, []Token{{id, until, "on m1"}}) {
+	if got, err := Tokens(ctx, api); err != nil || !reflect.DeepEqual(got, []Token{{ID: id, Until: until, Note: "on m1"}}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if err := RevokeToken(ctx, api, id); err != nil {

@@ -27,6 +27,7 @@ type Options struct {
 	// Etcd is where the cluster's token is; nil: at the configured members, with this master's certificate.
 	Etcd     *etcdclient.Config
 	Until    time.Time     // when a new token expires; zero: never
+	Node     string        // the only node that a new worker token admits, once; empty: any number of any name
 	Timeout  time.Duration // for etcd and the API servers; it starts again after a question
 	DryRun   bool
 	Confirm  steps.Confirm // called before a token is invalidated

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/validation"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -21,7 +23,11 @@ import (
 )
 
 // NewTicket creates a worker join token on a master, and publishes what a worker needs to join.
-func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, until time.Time, note string) (t joining.Ticket, err error) {
+func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, until time.Time, note string) (joining.Ticket, error) {
+	return newTicket(ctx, l, cluster, joining.Token{Until: until, Note: note})
+}
+
+func newTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, token joining.Token) (t joining.Ticket, err error) {
 	ca, err := joining.ReadCA(l.PKI())
 	if err != nil {
 		return t, pki.WithHint(err)
@@ -34,14 +40,14 @@ func NewTicket(ctx context.Context, l layout.Layout, cluster *config.Cluster, un
 	// An agent publishes this too, but the machine may join before it has done so.
 	err = joining.Publish(ctx, api, cluster, ca)
 	if err == nil {
-		t.Token, err = joining.CreateToken(ctx, api, until, note)
+		t.Token, err = joining.CreateToken(ctx, api, token)
 	}
 	if err != nil {
 		return t, unreachable(l, err)
 	}
 	t.Cluster, t.CA, t.Prepares = cluster.Name, ca.Trusted, joining.SettingsOf(cluster) != nil
-	if !until.IsZero() {
-		t.Until = until.UTC().Truncate(time.Second)
+	if !token.Until.IsZero() {
+		t.Until = token.Until.UTC().Truncate(time.Second)
 	}
 	if cluster.FrontDoor.Endpoint() != "" {
 		t.Servers = append(t.Servers, cluster.EndpointAddress(config.Master{}))
@@ -58,6 +64,11 @@ func CreateWorker(ctx context.Context, o Options) (*joining.Ticket, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Node != "" {
+		if err := checkNode(ctx, o, cluster); err != nil {
+			return nil, err
+		}
+	}
 	if o.DryRun {
 		fmt.Fprintf(o.Progress, "would create a worker token for %s, valid %s\n", cluster.Name, untilWords(o.Until))
 		return nil, nil
@@ -66,8 +77,38 @@ func CreateWorker(ctx context.Context, o Options) (*joining.Ticket, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := NewTicket(ctx, o.Layout, cluster, o.Until, "hactl token create --worker, on "+host)
+	t, err := newTicket(ctx, o.Layout, cluster, joining.Token{Until: o.Until, Note: "hactl token create --worker, on " + host, Node: o.Node})
 	return &t, err
+}
+
+// checkNode refuses a token for a revoked node. A token that could not be held to the node's name is a usage error,
+// as in releases without such tokens; hactl apply then asks for an ordinary one.
+func checkNode(ctx context.Context, o Options, cluster *config.Cluster) error {
+	if len(validation.IsDNS1123Subdomain(o.Node)) > 0 {
+		return exitcode.Errorf(exitcode.Usage, "--node %q: want lower-case letters, digits, - and .", o.Node).WithHint("--node w1")
+	}
+	api, err := connect.API(o.Layout)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	revoked, err := joining.Revoked(ctx, api, o.Node)
+	anyName := false
+	if err == nil {
+		anyName, err = joining.ApprovesAnyName(ctx, api)
+	}
+	switch {
+	case err != nil:
+		return unreachable(o.Layout, err)
+	case revoked:
+		return exitcode.Errorf(exitcode.Refused, "node %s was revoked", o.Node).WithHint("give the new machine another name (docs/workers.md#a-stolen-worker)")
+	case !kube.RBAC(cluster):
+		return exitcode.Errorf(exitcode.Usage, "--node needs RBAC among the cluster's authorizers").WithHint("the same command without --node")
+	case anyName:
+		return exitcode.Errorf(exitcode.Usage, "--node would have no effect: this cluster approves any node's certificate for every bootstrap token").
+			WithHint("kubectl get clusterrolebindings -o wide | grep nodeclient; remove the group system:bootstrappers there, or leave out --node")
+	}
+	return nil
 }
 
 // listWorkers lists the workers' tokens. There are none on a machine that is not a master; if no
