@@ -28,7 +28,7 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
+var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "rejoin", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
 
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
@@ -70,6 +70,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
 			&cli.StringFlag{Name: "kube-release-url", EnvVars: []string{"HACTL_KUBE_RELEASE_URL"}, Usage: "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"},
 			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
+			&cli.StringSliceFlag{Name: "rejoin", Usage: "give worker `NAME` a token although the cluster has its node: it was reinstalled, or its certificate has expired; all: every worker (repeatable)"},
 			list("without", "leave master `NAME` alone, for example because it is down"),
 			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
 			&cli.IntFlag{Name: "parallel", Value: apply.DefaultParallel, EnvVars: []string{"HACTL_PARALLEL"}, Usage: "work on at most `N` machines at a time; new masters always start together"},
@@ -176,6 +177,22 @@ func exists(path string) bool {
 	return err == nil
 }
 
+func workersToRejoin(c *cli.Context, cluster *config.Cluster) (names []string, err error) {
+	for _, name := range c.StringSlice("rejoin") {
+		if _, listed := cluster.WorkerByName(name); listed {
+			names = append(names, name)
+			continue
+		}
+		if name != "all" {
+			return nil, exitcode.Errorf(exitcode.Usage, "--rejoin %s: the file has no such worker", plain.Word(name))
+		}
+		for _, w := range cluster.Workers {
+			names = append(names, w.Name)
+		}
+	}
+	return names, nil
+}
+
 func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Config, err error) {
 	usage := func(format string, args ...any) *exitcode.Error {
 		return exitcode.Errorf(exitcode.Usage, format, args...)
@@ -201,6 +218,10 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	case c.Int("parallel") < 1:
 		return cfg, usage("--parallel %d: want at least 1", c.Int("parallel"))
 	}
+	rejoin, err := workersToRejoin(c, cluster)
+	if err != nil {
+		return cfg, err
+	}
 	if err := cluster.CheckMasterCount(); err != nil && !c.Bool("allow-even") {
 		return cfg, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use an odd number of masters, or --allow-even")
 	}
@@ -225,7 +246,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	}
 	cfg = apply.Config{
 		Desired: plan.Desired{
-			Cluster: cluster, Without: without, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
+			Cluster: cluster, Without: without, Rejoin: rejoin, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
 			Adopt: adoptSteps[c.String("adopt")], KeepKubelets: c.Bool("keep-kubelets"),
 			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool { return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all") }),
 		},

@@ -53,6 +53,13 @@ func TestLaterDays(t *testing.T) {
 				s.t.Error("the old kubelet still runs")
 			}
 		}},
+		{"a worker that is ill gets nothing", illWorker},
+		{"a worker has lost its certificate", func(s site) {
+			s.must("w1", "systemctl stop kubelet; rm /etc/kubernetes/kubelet.conf /var/lib/kubelet/pki/kubelet-client-*")
+			s.says("m1", kubectl+"get node w1", "NotReady")
+			s.refuses(applyAll, "has no valid certificate", "--rejoin w1")
+			applies("", "--rejoin w1", "! hactl token ls | grep w1")(s)
+		}},
 		{"a worker is pruned", applies("sed -i /^workers:/d cluster.yaml", "--prune --yes", "! "+kubectl+"get node w1")},
 		{"a master loses its disk", func(s site) {
 			s.erase("m2")
@@ -64,6 +71,23 @@ func TestLaterDays(t *testing.T) {
 			s.healthy("m1")
 		}},
 	})
+}
+
+// illWorker has w1 joined again by a user whose ssh forwards an agent and a port. The last login is the mutant.
+func illWorker(s site) {
+	const (
+		tokens = kubectl + "get csr -o jsonpath='{.items[*].spec.username}' | grep -o system:bootstrap: | wc -l"
+		agent  = `eval "$(ssh-agent)"; trap 'kill $SSH_AGENT_PID; rm .ssh/config' EXIT; printf 'ForwardAgent yes\nRemoteForward 2222 127.0.0.1:22\n' >.ssh/config; `
+	)
+	before := s.must("m1", tokens)
+	s.must("w1", `systemctl stop kubelet; echo 'echo "login $SSH_AUTH_SOCK $(ss -Hltn sport = :2222)" >>/tmp/logins' >/etc/ssh/sshrc`)
+	s.must("desk", atDesk(agent+applyAll))
+	s.must("w1", "systemctl is-active kubelet && grep -q login /tmp/logins && ! grep -e agent -e 2222 /tmp/logins")
+	if after := s.must("m1", tokens); after != before {
+		s.t.Errorf("%s requests have come with a token, and %s before", after, before)
+	}
+	s.must("desk", atDesk(agent+"ssh admin@"+s.named("w1")[0].Address().String()+" true"))
+	s.must("w1", "rm /etc/ssh/sshrc; grep 'agent.*2222' /tmp/logins")
 }
 
 // TestApplyWithoutARegistry makes a cluster from an archive of images, by a command that is killed again and again.

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -64,7 +65,8 @@ type run struct {
 	result   *Result
 
 	masterToken func() ([]byte, error)
-	workerToken workerToken
+	roster      cached[roster]
+	directions  cached[joining.Ticket]
 }
 
 // Run applies the file. The Result is also valid with an error.
@@ -90,7 +92,7 @@ func (r *run) apply(ctx context.Context) (err error) {
 		}
 		defer unlock()
 	}
-	if err := r.look(ctx, listed); err != nil {
+	if err := r.look(ctx, masters, listed[len(masters):]); err != nil {
 		return err
 	}
 	if err := r.findRunningCluster(ctx); err != nil {
@@ -129,17 +131,18 @@ func (r *run) apply(ctx context.Context) (err error) {
 }
 
 // look fills the Input.
-func (r *run) look(ctx context.Context, listed []config.Machine) error {
-	if err := r.survey(ctx, listed); err != nil {
+func (r *run) look(ctx context.Context, masters, others []config.Machine) error {
+	if err := r.survey(ctx, masters); err != nil {
 		return err
 	}
 	if r.Prune { // at an address that the file has, there is another machine now
 		departed := slices.DeleteFunc(r.input.Departed(), func(old config.Machine) bool {
 			return slices.ContainsFunc(r.Cluster.Machines(), func(m config.Machine) bool { return m.Address == old.Address })
 		})
-		if err := r.survey(ctx, departed); err != nil {
-			return err
-		}
+		others = slices.Concat(others, departed)
+	}
+	if err := r.survey(ctx, r.withoutRevoked(ctx, others)); err != nil {
+		return err
 	}
 	if r.input.Lead() == "" || r.Backup != nil {
 		return nil
@@ -153,6 +156,26 @@ func (r *run) look(ctx context.Context, listed []config.Machine) error {
 	}
 	wg.Wait()
 	return context.Cause(ctx)
+}
+
+// withoutRevoked leaves out the revoked workers, and records them as down: a login would give them sudo's password. The
+// cluster may not answer, since the run may be what repairs it; a join asks again.
+func (r *run) withoutRevoked(ctx context.Context, machines []config.Machine) []config.Machine {
+	if len(machines) == 0 || !r.input.Machines[r.input.Lead()].Running {
+		return machines
+	}
+	r.add(machines)
+	nodes, err := r.readRoster(ctx, policies)
+	if err != nil {
+		r.lead().say("warning: going on without knowing which workers were revoked: %v", err)
+	}
+	return slices.DeleteFunc(slices.Clone(machines), func(m config.Machine) bool {
+		revoked := !m.Master && nodes.revoked(m.Name)
+		if revoked {
+			r.input.Machines[m.Name] = plan.Facts{Down: true, Revoked: true}
+		}
+		return revoked
+	})
 }
 
 func (r *run) add(machines []config.Machine) {
@@ -227,7 +250,6 @@ func (r *run) change(ctx context.Context) error {
 	if err := r.withCopies(ctx, r.Files.bring); err != nil {
 		return err
 	}
-	defer r.workerToken.revoke(ctx, r.lead())
 	var failed []error
 	for _, s := range r.plan.Stages {
 		err := r.runStage(ctx, s)

@@ -4,7 +4,7 @@
 //	     lock.go          survey.go                    prepare.go             tasks.go     addons.go
 //
 // apply.go has that order, machine.go and scripts/ what runs on a machine, and inputs.go reads local files.
-// adopt.go has the tasks for a kubeadm cluster.
+// join.go decides which worker gets a token, and adopt.go has the tasks for a kubeadm cluster.
 //
 // Invariants:
 //
@@ -12,4 +12,5 @@
 //   - Nothing is remembered between runs, and every task can be run again.
 //   - A run that loses the lock of a master stops, and its commands end before a lock that it can no longer renew.
 //   - Tokens and keys travel on standard input.
+//   - What a worker says about itself never gets it a token for a node that exists, except in a restore.
 package apply

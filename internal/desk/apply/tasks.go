@@ -126,16 +126,6 @@ func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) err
 	return m.do(ctx, append([]string{"upgrade", "apply", "--yes", "--steps", "2", "--from", from}, r.upgradeFlags(false)...)...)
 }
 
-func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
-	token, err := r.workerToken.get(ctx, r.lead())
-	if err != nil {
-		return err
-	}
-	args := []string{"join", "--worker", "--token-file", "-", "--name", name}
-	_, err = m.hactl(ctx, token, slices.Concat(args, r.Flags.Join, r.Flags.Preflight)...)
-	return err
-}
-
 func (r *run) kubectl() string { return path.Join(r.Cluster.Kubernetes.BinDir, "kubectl") }
 
 // drains reports whether a machine that is to leave has a node, and refuses if its pods would be lost.

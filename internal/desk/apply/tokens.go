@@ -8,7 +8,6 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
-	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -36,38 +35,4 @@ func (r *run) newMasterToken(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	return read()
-}
-
-// workerToken is the one that all workers of a run share.
-type workerToken struct {
-	mu   sync.Mutex
-	text string
-	made time.Time
-	ids  []string
-}
-
-func (w *workerToken) get(ctx context.Context, lead machine) (string, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if time.Since(w.made) < tokenTime/2 {
-		return w.text, nil
-	}
-	out, err := lead.quiet().hactl(ctx, "", "token", "create", "--worker", "--yes", "--ttl", tokenTime.String())
-	if err != nil {
-		return "", err
-	}
-	ticket, err := joining.ParseTicket(string(out))
-	if err != nil {
-		return "", err
-	}
-	id, _, _ := strings.Cut(ticket.Token, ".")
-	w.text, w.made, w.ids = ticket.String(), time.Now(), append(w.ids, id)
-	return w.text, nil
-}
-
-// revoke may fail: the tokens expire.
-func (w *workerToken) revoke(ctx context.Context, lead machine) {
-	if len(w.ids) > 0 {
-		_ = lead.quiet().do(ctx, append([]string{"token", "revoke", "--yes"}, w.ids...)...)
-	}
 }

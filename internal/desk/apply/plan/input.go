@@ -30,6 +30,7 @@ type Desired struct {
 	Images       []File
 	Backup       *Backup  // to restore; nil: none
 	Without      []string // masters that are left alone
+	Rejoin       []string // workers that get a token although the cluster has their nodes
 	Prune        bool
 	Finalize     bool   // end a minor upgrade
 	Refresh      bool   // bootstrap and join also where nothing seems to have changed
@@ -70,7 +71,8 @@ const (
 
 // Facts are what a machine has said about itself.
 type Facts struct {
-	Down bool // it has not answered, so all else is zero
+	Down    bool // it has not answered, so all else is zero
+	Revoked bool // the cluster has shut out its node, so it was not asked, and counts as Down
 
 	BootID    string
 	Arch      string            // as Go names it

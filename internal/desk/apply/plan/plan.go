@@ -182,6 +182,8 @@ func (p *planner) chooseMachines() {
 		switch down := p.Machines[m.Name].Down; {
 		case slices.Contains(p.Without, m.Name):
 			p.Skipped[m.Name] = "--without names it"
+		case p.Machines[m.Name].Revoked:
+			p.faults = append(p.faults, &Fault{m.Name, RefuseRevoked()})
 		case down && !m.Master:
 			p.Skipped[m.Name] = "it does not answer"
 		case down:

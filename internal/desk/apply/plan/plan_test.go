@@ -167,6 +167,10 @@ func TestPlans(t *testing.T) {
 			func(w *Input) { w.wantNext(); w.Finalize, w.Batch = true, 2 },
 			"upgrade-kubernetes m1; finalize m1; " + inTurn + "; upgrade-node w1 w2",
 		},
+		"a node gets its certificate before its upgrade": {func(w *Input) {
+			w.change(func(f *Facts) { f.OldKubelet, f.Current = true, false }, "w1", "w2")
+			w.Rejoin = []string{"w2"}
+		}, "join-worker w2; upgrade-node w1; upgrade-node w2"},
 		"a drained node comes first": {func(w *Input) {
 			w.change(func(f *Facts) { f.OldKubelet = true }, "w1")
 			w.Status.Maintenance = []status.Maintenance{{Machine: "w2", Reason: Reason}}

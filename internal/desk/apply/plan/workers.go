@@ -21,6 +21,8 @@ func (p *planner) joinWorkers(replace bool) {
 			t.About = "join as a worker"
 		case p.Backup != nil:
 			t.About = "connect to the restored cluster"
+		case p.needsUpgrade(m) && slices.Contains(p.Rejoin, m.Name): // the upgrade needs its certificate
+			t.About = "join again"
 		case p.needsUpgrade(m) || p.Packages.update(Hactl, f, "") != nil:
 			continue
 		case !f.Current || p.Refresh:

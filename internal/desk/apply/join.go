@@ -1,0 +1,122 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/kube/revoke"
+)
+
+// roster is what the cluster says about its nodes, as KIND/NAME. What a worker says about itself may be a lie.
+type roster []string
+
+const policies = "validatingadmissionpolicy.admissionregistration.k8s.io"
+
+func (r roster) joined(name string) bool { return slices.Contains(r, "node/"+name) }
+
+func (r roster) revoked(name string) bool {
+	return slices.Contains(r, policies+"/"+revoke.PolicyName(name))
+}
+
+func (r *run) readRoster(ctx context.Context, kinds string) (roster, error) {
+	out, err := r.lead().call(ctx, nil, "objects", r.kubectl(), kinds)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s about the cluster's nodes: %w", r.leadName(), err)
+	}
+	return strings.Fields(string(out)), nil
+}
+
+// cached is a value that all joins of a run share. A failure to get it is not remembered.
+type cached[T any] struct {
+	mu    sync.Mutex
+	value T
+	known bool
+}
+
+func (c *cached[T]) get(fetch func() (T, error)) (_ T, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.known {
+		c.value, err = fetch()
+		c.known = err == nil
+	}
+	return c.value, err
+}
+
+// joinWorker runs hactl join on a worker. It only gets a token if the cluster has no node of its name, or if the
+// user has said that the machine takes that node's place.
+func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
+	nodes, unknown := r.roster.get(func() (roster, error) { return r.readRoster(ctx, "nodes,"+policies) })
+	join := func(t joining.Ticket) error {
+		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.Flags.Join, r.Flags.Preflight)...)
+		return err
+	}
+	restored := r.Backup != nil && r.input.Machines[name].Role == plan.None // its node is from the backup
+	switch {
+	case nodes.revoked(name):
+		return plan.RefuseRevoked()
+	case unknown == nil && !nodes.joined(name) || restored || slices.Contains(r.Rejoin, name):
+		t, err := r.ticketFor(ctx, m, name)
+		if err != nil {
+			return err
+		}
+		defer r.revokeTicket(ctx, t)
+		return join(t)
+	}
+	t, err := r.directions.get(func() (joining.Ticket, error) { return r.newDirections(ctx) })
+	if err != nil {
+		return err
+	}
+	switch err = join(t); {
+	case exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "does not take the token"): // as all releases say
+		return err
+	case unknown != nil:
+		return exitcode.Errorf(exitcode.Of(unknown), "it needs a token, and may have been a node before: %w", unknown).
+			WithHint("the same command again; or with --rejoin %s, if you trust the machine", name)
+	}
+	return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, and this machine has no valid certificate for it", name).
+		WithHint("if you have reinstalled the machine, or its certificate has expired: the same command with --rejoin %s", name)
+}
+
+// ticketFor returns a ticket for one node, if the masters can make such a one.
+func (r *run) ticketFor(ctx context.Context, m machine, name string) (joining.Ticket, error) {
+	t, err := r.newTicket(ctx, "--node", name)
+	if exitcode.Of(err) != exitcode.Usage {
+		return t, err
+	}
+	m.say("warning: its token is valid for any node's name: the masters' hactl is too old, or their authorization cannot limit it")
+	return r.newTicket(ctx)
+}
+
+// newDirections returns a ticket that admits nobody. It tells a node where the masters are now.
+func (r *run) newDirections(ctx context.Context) (joining.Ticket, error) {
+	t, err := r.newTicket(ctx)
+	if err == nil {
+		r.revokeTicket(ctx, t)
+		t.Token, t.Until = "000000.0000000000000000", time.Time{} // a ticket must have one
+	}
+	return t, err
+}
+
+func (r *run) newTicket(ctx context.Context, flags ...string) (joining.Ticket, error) {
+	out, err := r.lead().quiet().hactl(ctx, "", append([]string{"token", "create", "--worker", "--yes", "--ttl", tokenTime.String()}, flags...)...)
+	if err != nil {
+		return joining.Ticket{}, err
+	}
+	return joining.ParseTicket(string(out))
+}
+
+// revokeTicket also works after Ctrl-C. It may fail: the token expires.
+func (r *run) revokeTicket(ctx context.Context, t joining.Ticket) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	id, _, _ := strings.Cut(t.Token, ".")
+	_ = r.lead().quiet().do(ctx, "token", "revoke", "--yes", id)
+}
