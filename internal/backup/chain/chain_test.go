@@ -273,10 +273,24 @@ func TestPrune(t *testing.T) {
 		}
 		notes := filepath.Join(s.dir, "changes-"+id, "0 notes.txt")
 		s.ok(os.WriteFile(notes, nil, 0o600))
-		s.ok(Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}))
+		prune := func(dryRun bool) []Pruned {
+			gone, err := Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}, dryRun)
+			s.ok(err)
+			return gone
+		}
+		announced, pieces := prune(true), map[string]int{}
+		if gone := prune(false); !slices.Equal(gone, announced) {
+			t.Errorf("%s: the dry run has announced %v, and %v are removed", name, announced, gone)
+		}
+		for _, p := range announced {
+			pieces[p.ID] = p.Pieces
+		}
 		for of, want := range map[string]int64{id: c.own, earlier: c.gone, "ffffffff": 1} {
 			left, err := List(t.Context(), FolderOf(s.target, of), 0)
 			s.ok(err)
+			if pieces[of] != 5-len(left) {
+				t.Errorf("%s: of %s, %d pieces were announced, and %d of 5 are left", name, of, pieces[of], len(left))
+			}
 			if first := append(left, Name{})[0].First; first != want || want != 0 && int64(len(left)) != (51-want)/10 {
 				t.Errorf("%s: of %s, %d pieces are left, from revision %d; want %d", name, of, len(left), first, want)
 			}

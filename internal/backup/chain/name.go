@@ -44,7 +44,10 @@ func parseName(text string) (Name, bool) {
 }
 
 // FolderOf returns where a destination has the pieces that go with the backups of this ID.
-func FolderOf(t backup.Target, id string) backup.Folder { return t.Folder("changes-" + id) }
+func FolderOf(t backup.Target, id string) backup.Folder { return t.Folder(FolderName(id)) }
+
+// FolderName returns the name of that folder.
+func FolderName(id string) string { return "changes-" + id }
 
 // List returns the pieces that end at the revision from or later, in that order.
 func List(ctx context.Context, f backup.Folder, from int64) (all []Name, err error) {

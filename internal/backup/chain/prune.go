@@ -25,14 +25,28 @@ const week = 7 * 24 * time.Hour
 // deleteWait is how long the removal of one piece may take.
 const deleteWait = time.Minute
 
-// Prune removes the owner's pieces in t that none of the backups in all needs.
-func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entry, o backup.Owner) error {
+// Pruned sums up the pieces that Prune removes from one folder. There may be thousands.
+type Pruned struct {
+	ID     string // of the cluster that wrote them
+	Pieces int
+	Last   Name
+}
+
+// Prune removes the owner's pieces in t that none of the backups in all needs. In a dry run it only reports them.
+func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entry, o backup.Owner, dryRun bool) (gone []Pruned, err error) {
 	own := wholeOf(all, o.ID)
 	if len(own) == 0 {
-		return nil
+		return nil, nil
 	}
-	if err := removeBefore(ctx, FolderOf(t, o.ID), r.oldest(own, o.Wanted)); err != nil {
+	remove := func(id string, before int64) error {
+		p, err := removeBefore(ctx, FolderOf(t, id), before, dryRun)
+		if p.ID = id; p.Pieces > 0 && err == nil {
+			gone = append(gone, p)
+		}
 		return err
+	}
+	if err := remove(o.ID, r.oldest(own, o.Wanted)); err != nil {
+		return nil, err
 	}
 	for _, id := range o.Earlier {
 		// The cluster that had the id may still run, as after a practice restore.
@@ -40,16 +54,15 @@ func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entr
 		if len(theirs) == 0 || theirs[0].Made.After(long) {
 			continue
 		}
-		f := FolderOf(t, id)
-		since, err := List(ctx, f, theirs[0].Revision)
+		since, err := List(ctx, FolderOf(t, id), theirs[0].Revision)
 		if err == nil && !slices.ContainsFunc(since, func(n Name) bool { return n.Time.After(long) }) {
-			err = removeBefore(ctx, f, math.MaxInt64)
+			err = remove(id, math.MaxInt64)
 		}
 		if err != nil {
-			return err
+			return gone, err
 		}
 	}
-	return nil
+	return gone, nil
 }
 
 // Span is how far back a chain reaches.
@@ -74,12 +87,16 @@ func wholeOf(all []backup.Entry, id string) []backup.Entry {
 }
 
 // removeBefore removes the pieces that end before the revision.
-func removeBefore(ctx context.Context, f backup.Folder, revision int64) error {
+func removeBefore(ctx context.Context, f backup.Folder, revision int64, dryRun bool) (p Pruned, err error) {
 	g, removing := errgroup.WithContext(ctx)
 	g.SetLimit(ahead)
-	err := f.Names(ctx, "", func(text string) bool {
+	err = f.Names(ctx, "", func(text string) bool {
 		n, ours := parseName(text)
-		if ours && n.Last < revision {
+		old := ours && n.Last < revision
+		if old {
+			p.Pieces, p.Last = p.Pieces+1, n
+		}
+		if old && !dryRun {
 			g.Go(func() error {
 				ctx, cancel := context.WithTimeout(removing, deleteWait)
 				defer cancel()
@@ -87,10 +104,10 @@ func removeBefore(ctx context.Context, f backup.Folder, revision int64) error {
 				return err
 			})
 		}
-		return removing.Err() == nil && (!ours || n.Last < revision)
+		return removing.Err() == nil && (!ours || old)
 	})
 	if failed := g.Wait(); failed != nil {
-		return failed
+		return p, failed
 	}
-	return err
+	return p, err
 }

@@ -244,7 +244,8 @@ func (j *Job) prune(ctx context.Context, t backup.Target) ([]string, error) {
 	if err != nil {
 		return nil, err // it knows which backups must stay
 	}
-	return Prune(ctx, t, j.cfg.Cluster.Etcd.Backup, owner, false)
+	names, _, err := Prune(ctx, t, j.cfg.Cluster.Etcd.Backup, owner, false)
+	return names, err
 }
 
 // newSpool creates a file without a name, which disappears with the program.

@@ -82,12 +82,12 @@ func List(ctx context.Context, t backup.Target) ([]backup.Entry, error) {
 	return withTimeout(ctx, t, t.List)
 }
 
-// Prune removes the owner's backups that need not be kept from t, and returns their names. In a
-// dry run it only returns them. It also removes the changes that are no longer needed.
-func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.Owner, dryRun bool) ([]string, error) {
+// Prune removes the owner's backups that need not be kept from t, and the changes that are no longer needed. It
+// returns the backups' names and a summary of the changes. In a dry run it only returns them.
+func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.Owner, dryRun bool) ([]string, []chain.Pruned, error) {
 	all, err := List(ctx, t)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	keep := backup.Keep{Last: b.Keep, Hourly: b.Hourly, Daily: b.Daily, Weekly: b.Weekly}
 	var gone []string
@@ -95,20 +95,17 @@ func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.O
 		if !dryRun {
 			_, err := withTimeout(ctx, t, func(ctx context.Context) (struct{}, error) { return struct{}{}, t.Delete(ctx, e.Name) })
 			if err != nil {
-				return gone, err
+				return gone, nil, err
 			}
 		}
 		gone = append(gone, e.Name)
 	}
-	if dryRun {
-		return gone, nil
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, pruneChainFor, fmt.Errorf("%s: old changes could not be removed within %v", t, pruneChainFor))
 	defer cancel()
-	_, err = bounded.Call(ctx, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, chain.Retention{Keep: b.Keep, Every: b.Every}.Prune(ctx, t, all, owner)
+	changes, err := bounded.Call(ctx, func(ctx context.Context) ([]chain.Pruned, error) {
+		return chain.Retention{Keep: b.Keep, Every: b.Every}.Prune(ctx, t, all, owner, dryRun)
 	})
-	return gone, err
+	return gone, changes, err
 }
 
 // pruneChainFor is enough for a day of pieces in a distant bucket. The next prune continues.

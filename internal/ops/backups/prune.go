@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -18,7 +19,7 @@ type PruneOptions struct {
 	Confirm steps.Confirm
 }
 
-// Prune lists the backups that the configuration does not keep, asks, and removes them.
+// Prune lists the backups and the pieces of the continuous backup that the configuration does not keep, asks, and removes them.
 func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
 	if err := c.checkQuorum(ctx); err != nil {
 		return err
@@ -28,12 +29,13 @@ func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
 		return err
 	}
 	targets := configured(c.cluster, c.cfg.Layout)
-	prune := func(dryRun bool) (total int, failed error) {
+	prune := func(dryRun bool) (total, pieces int, failed error) {
 		for i := range targets {
 			t := &targets[i]
 			var names []string
+			var changes []chain.Pruned
 			if t.err == nil {
-				names, t.err = job.Prune(ctx, t.Target, c.cluster.Etcd.Backup, owner, dryRun)
+				names, changes, t.err = job.Prune(ctx, t.Target, c.cluster.Etcd.Backup, owner, dryRun)
 			}
 			total, failed = total+len(names), errors.Join(failed, t.err)
 			for _, name := range names {
@@ -41,19 +43,30 @@ func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
 					c.say("%s/%s", t.Target, name)
 				}
 			}
+			for _, p := range changes {
+				if pieces += p.Pieces; dryRun {
+					c.say("%s/%s: %d pieces, with the changes until %s", t.Target, chain.FolderName(p.ID), p.Pieces, p.Last.Time.UTC().Format(time.RFC3339))
+				}
+			}
 		}
-		return total, failed
+		return total, pieces, failed
 	}
-	total, err := prune(true)
-	if total == 0 || o.DryRun {
-		c.say("%d to remove; nothing was changed", total)
+	and := func(pieces int) string {
+		if pieces == 0 {
+			return ""
+		}
+		return fmt.Sprintf(", and %d pieces of the continuous backup", pieces)
+	}
+	total, pieces, err := prune(true)
+	if total+pieces == 0 || o.DryRun {
+		c.say("%d to remove%s; nothing was changed", total, and(pieces))
 		return err
 	}
-	if yes, err := o.Confirm(fmt.Sprintf("Remove these %d backups?", total)); err != nil || !yes {
+	if yes, err := o.Confirm(fmt.Sprintf("Remove these %d backups%s?", total, and(pieces))); err != nil || !yes {
 		return err
 	}
-	total, err = prune(false)
-	c.say("%d removed", total)
+	total, pieces, err = prune(false)
+	c.say("%d removed%s", total, and(pieces))
 	return err
 }
 
