@@ -180,9 +180,10 @@ func (p *pass) explain(ctx context.Context, it *item, err error) error {
 	}
 	switch allowed := (p.Recreate || p.previews && it.disposable()) && p.consents(r.loss); {
 	case (holdsData(it.Ref) || len(r.loss.claims) > 0) && (!allowed || p.Prune != addons.PruneAll):
-		return fmt.Errorf("%w; to replace it, and lose its data: --recreate --prune all", err)
+		return fmt.Errorf("%w; to replace it, and lose its data: %s", err,
+			p.advice("--recreate --prune all", "hactl addon rm "+p.Name+" --prune all, which deletes all of the add-on's data"))
 	case !allowed:
-		return fmt.Errorf("%w; to replace it: --recreate", err)
+		return fmt.Errorf("%w; to replace it: --recreate%s", err, p.advice("", " "+p.Name))
 	}
 	return r
 }

@@ -117,16 +117,25 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 			return err // it moves here
 		}
 		if it.shared = stageOf(it.Ref) == namespaces; !it.shared {
-			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two")
+			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two" +
+				p.advice("", "; if that add-on has a new name, run hactl addon rm OLD --prune none, and add --take-over "+p.Name))
 		}
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
 	case p.BuiltIn:
 		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
 	default:
-		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
+		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with " + p.advice("--adopt", "--take-over "+p.Name))
 	}
 	return nil
+}
+
+// advice chooses between the words for hactl addon and those for hactl apply, whose flags differ.
+func (p *pass) advice(byHand, fromFile string) string {
+	if p.FromFile {
+		return fromFile
+	}
+	return byHand
 }
 
 // bareNamespace reports whether the item only asks that a namespace exists, as --create-namespace does.

@@ -205,7 +205,7 @@ func TestRefusalsFindTheirLines(t *testing.T) {
 		"admission webhook denied the request":                          "1 admission webhook denied the request",
 	} {
 		var got []string
-		for _, f := range locate(set.Objects[0], reason) {
+		for _, f := range locate(set.Objects[0], reason, "use --namespace with --create-namespace") {
 			got = append(got, fmt.Sprint(f.Line, " ", strings.TrimPrefix(f.Message, "Deployment web: ")))
 		}
 		if strings.Join(got, "|") != want {

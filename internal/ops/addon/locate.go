@@ -21,8 +21,9 @@ var fieldPath = regexp.MustCompile(`(\.?[a-zA-Z][\w.\-/]*(?:\[[^\]]*\][\w.\-/]*)
 // goValue is how server-side apply prints a value of the wrong type.
 var goValue = regexp.MustCompile(`&value\.valueUnstructured\{Value:(.*)\}`)
 
-// locate turns the API server's refusal of an object into a fault for each field that it is about.
-func locate(o manifest.Object, reason string) (faults manifest.Faults) {
+// locate turns the API server's refusal of an object into a fault for each field that it is about. createNamespace
+// tells the user how to have a missing namespace created.
+func locate(o manifest.Object, reason, createNamespace string) (faults manifest.Faults) {
 	matches := fieldPath.FindAllStringSubmatchIndex(reason, -1)
 	for i, m := range matches {
 		end := len(reason)
@@ -41,7 +42,7 @@ func locate(o manifest.Object, reason string) (faults manifest.Faults) {
 	case strings.Contains(reason, "has no kind"):
 		faults = append(faults, o.Fault("kind", reason))
 	case reason == fmt.Sprintf("namespaces %q not found", o.GetNamespace()):
-		faults = append(faults, o.Fault("metadata.namespace", reason+": add it to the manifests, or use --namespace with --create-namespace"))
+		faults = append(faults, o.Fault("metadata.namespace", reason+": add it to the manifests, or "+createNamespace))
 	case strings.Contains(reason, "illegal base64"):
 		eachString(o.Object, "", func(path, text string) {
 			if _, err := base64.StdEncoding.DecodeString(text); err != nil && (strings.HasPrefix(path, "data.") || strings.HasPrefix(path, "binaryData.")) {

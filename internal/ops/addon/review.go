@@ -69,7 +69,7 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 	if err != nil {
 		return nil, spec, err
 	}
-	if err := refusals(changes, files); err != nil {
+	if err := s.refusals(changes, files); err != nil {
 		return nil, spec, err
 	}
 	if i := slices.IndexFunc(changes, func(c applier.Change) bool { return c.Rival != "" }); i >= 0 {
@@ -104,7 +104,11 @@ func unified(before, after string) string {
 }
 
 // refusals returns an error that lists all objects that the API server refuses, with their lines if they are from files.
-func refusals(changes []applier.Change, files *manifest.Set) error {
+func (s *session) refusals(changes []applier.Change, files *manifest.Set) error {
+	createNamespace := "use --namespace with --create-namespace"
+	if s.fromFile {
+		createNamespace = "set addons." + s.Name + ".namespace"
+	}
 	var faults manifest.Faults
 	var others []string
 	seen := map[addons.Ref]manifest.Object{}
@@ -119,7 +123,7 @@ func refusals(changes []applier.Change, files *manifest.Set) error {
 		if first, twice := seen[c.Ref]; twice { // Dedupe cannot know which kinds have namespaces
 			faults = append(faults, o.Fault("", fmt.Sprintf("is also defined at %s:%d", first.File, first.Line)))
 		} else if c.Action == applier.Refused {
-			faults = append(faults, locate(o, c.Reason)...)
+			faults = append(faults, locate(o, c.Reason, createNamespace)...)
 		}
 		seen[c.Ref] = o
 	}

@@ -66,7 +66,7 @@ func Sync(ctx context.Context, l layout.Layout, q Request, progress io.Writer) (
 	}
 	return connected(o, func(s *session) (*Reply, error) {
 		r, err := s.sync(ctx, q)
-		return r, s.inTermsOfApply(s.explain(err))
+		return r, s.explain(err)
 	})
 }
 
@@ -192,7 +192,7 @@ func (s *session) carry(ctx context.Context, before addons.Addon, stored []*unst
 	spec := before.Spec
 	s.edit(enabled, &spec)
 	changes, err := s.dryRun(ctx, spec, wanted)
-	if err = cmp.Or(err, refusals(changes, files)); err != nil {
+	if err = cmp.Or(err, s.refusals(changes, files)); err != nil {
 		return err
 	}
 	var carried []string
@@ -258,18 +258,4 @@ func (s *session) submit(ctx context.Context, q Request, before addons.Addon, fi
 func NotFromFile(name string) error {
 	return exitcode.Errorf(exitcode.Refused, "the cluster has an add-on %s that was applied with hactl addon apply", name).
 		WithHint("another name in cluster.yaml; or --take-over %s, to replace it", name)
-}
-
-// inTermsOfApply replaces the flags that a refusal suggests by those of hactl apply.
-func (s *session) inTermsOfApply(err error) error {
-	if coded, ok := errors.AsType[*exitcode.Error](err); ok && (coded.Code == exitcode.Usage || coded.Code == exitcode.Refused) {
-		coded.Err = errors.New(strings.NewReplacer(
-			"with --adopt", "with --take-over "+s.Name,
-			"--recreate --prune all", "hactl addon rm "+s.Name+" --prune all, which deletes all of the add-on's data",
-			"remove it from one of the two", "remove it from one of the two; if that add-on has a new name, run hactl addon rm OLD --prune none, and add --take-over "+s.Name,
-			"it: --recreate", "it: --recreate "+s.Name,
-			"use --namespace with --create-namespace", "set addons."+s.Name+".namespace",
-		).Replace(coded.Err.Error()))
-	}
-	return err
 }
