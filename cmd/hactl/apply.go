@@ -82,7 +82,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("allow-even", "accept an even number of masters"),
 			text("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
 			yes("ssh", "on a master: act on all machines, although the file has no ssh section"),
-			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap or join may take on a machine; if it is set, also an add-on, which otherwise has 10m"},
+			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap or join may take on a machine; if it is set, also the drain for a node's upgrade, its return, and an add-on, which otherwise have 10m"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
@@ -254,7 +254,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		Caution: confirmer(c, e, proceedUnattended),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Join: pass("timeout"), Restore: pass("again"),
-			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Adopt: pass("timeout", "reason"), Addon: pass("reason"),
+			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Maintenance: pass("timeout"), Adopt: pass("timeout", "reason"), Addon: pass("reason"),
 			ReleaseURL: c.String("kube-release-url"),
 		},
 	}

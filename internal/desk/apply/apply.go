@@ -46,9 +46,9 @@ type Config struct {
 
 // Flags are passed to the commands on the machines.
 type Flags struct {
-	Preflight, Bootstrap, Join, Restore, Upgrade, Drain, Adopt, Addon []string
-	Ignore                                                            []string // the names of pre-upgrade checks
-	ReleaseURL                                                        string   // a mirror of Kubernetes' releases; empty: the official one
+	Preflight, Bootstrap, Join, Restore, Upgrade, Drain, Maintenance, Adopt, Addon []string
+	Ignore                                                                         []string // the names of pre-upgrade checks
+	ReleaseURL                                                                     string   // a mirror of Kubernetes' releases; empty: the official one
 }
 
 // DefaultParallel is the default of Config.Parallel.

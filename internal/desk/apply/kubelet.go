@@ -63,7 +63,7 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 		return err
 	}
 	lead := machine{r.lead().host, m.progress}
-	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, []string{t.Machine})
+	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, r.Flags.Maintenance, []string{t.Machine})
 	if err := lead.do(ctx, begin...); err != nil {
 		return err
 	}
@@ -76,5 +76,5 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.Flags.Join, r.Flags.Preflight)...); err != nil {
 		return err
 	}
-	return lead.do(ctx, "maintenance", "end", "--yes", t.Machine)
+	return lead.do(ctx, slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})...)
 }

@@ -41,24 +41,24 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 	const (
 		mirror = "https://mirror.example.com/release"
 		get    = "install hactl.deb; kube get --from=" + mirror + " --kubelet v1.37.4"
-		drain  = "; maintenance begin w1; install node.deb; systemctl try-restart kubelet; join --worker"
+		drain  = "; maintenance begin --timeout=1h w1; install node.deb; systemctl try-restart kubelet; join --worker"
 	)
 	for name, c := range map[string]struct {
 		diary
 		url, want string
 		fails     bool
 	}{
-		"all goes well":        {diary{help: "--kubelet"}, mirror, get + drain + " --kubelet v1.37.4; maintenance end w1", false},
+		"all goes well":        {diary{help: "--kubelet"}, mirror, get + drain + " --kubelet v1.37.4; maintenance end --timeout=1h w1", false},
 		"the download fails":   {diary{help: "--kubelet", fails: "kube get"}, mirror, get, true},
-		"the drain fails":      {diary{help: "--kubelet", fails: "begin"}, mirror, get + "; maintenance begin w1", true},
+		"the drain fails":      {diary{help: "--kubelet", fails: "begin"}, mirror, get + "; maintenance begin --timeout=1h w1", true},
 		"the kubelet fails":    {diary{help: "--kubelet", fails: "join"}, mirror, get + drain + " --kubelet v1.37.4", true},
-		"its hactl is too old": {diary{}, mirror, "install hactl.deb" + drain + "; maintenance end w1", false},
+		"its hactl is too old": {diary{}, mirror, "install hactl.deb" + drain + "; maintenance end --timeout=1h w1", false},
 		"a password":           {diary{help: "--kubelet"}, "https://ada:secret@mirror.example.com", "install hactl.deb", true},
 	} {
 		m := machine{host: &c.diary, progress: io.Discard}
 		r := &run{machines: map[string]machine{"m1": m}}
 		r.Cluster, r.Flags.ReleaseURL = &config.Cluster{Masters: []config.Master{{Name: "m1"}}}, c.url
-		r.input.Desired = r.Desired
+		r.input.Desired, r.Flags.Maintenance = r.Desired, []string{"--timeout=1h"}
 		err := r.upgradeNode(t.Context(), m, plan.Task{
 			Machine: "w1", Action: plan.UpgradeNode, Kubelet: "v1.37.4", Download: true,
 			Packages: []plan.Package{{Name: plan.Hactl, File: plan.File{Path: "hactl.deb"}}, {Name: plan.Node, File: plan.File{Path: "node.deb"}}},
