@@ -37,7 +37,7 @@ func configCommand(e *env) *cli.Command {
 				Name:      "validate",
 				Usage:     "check the configuration and report all errors",
 				ArgsUsage: "[FILE [DROP-IN…]]",
-				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins. Exit code 2 if it is not valid.\n" +
+				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins, or else ./cluster.yaml. Exit code 2 if it is not valid.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
@@ -106,8 +106,12 @@ func noArguments(c *cli.Context) error {
 
 func configValidate(c *cli.Context, e *env) error {
 	l, files := layoutOf(c), c.Args().Slice()
-	if c.IsSet("config") {
-		files = slices.Concat([]string{c.String("config")}, contexts.Context{File: c.String("config")}.DropIns(), files)
+	file := c.String("config")
+	if file == "" && len(files) == 0 && l.Root == "" && !exists(e.machine.ConfigFile()) && exists("cluster.yaml") {
+		file = "cluster.yaml" // as for hactl apply
+	}
+	if file != "" || c.IsSet("config") {
+		files = slices.Concat([]string{file}, contexts.Context{File: file}.DropIns(), files)
 	}
 	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: etcddata.MayHaveIntent(l.State())})
 	if err != nil {

@@ -18,7 +18,7 @@ func imageCommand(e *env) *cli.Command {
 	selecting := func(more ...cli.Flag) []cli.Flag {
 		return append([]cli.Flag{
 			rootFlag(),
-			&cli.StringFlag{Name: "config", TakesFile: true, Usage: "read `FILE` instead of the machine's cluster.yaml"},
+			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "read `FILE` instead of the machine's cluster.yaml"},
 			&cli.StringSliceFlag{Name: "addon", Usage: "also the images of the built-in add-on `NAME`, if cluster.yaml does not turn it on"},
 			&cli.StringFlag{Name: "kube", Usage: "the images for Kubernetes `VERSION`, before an upgrade; empty: kubernetes.version"},
 		}, more...)
