@@ -32,6 +32,10 @@ func TestOnlyANewClusterIsStrictByDefault(t *testing.T) {
 	if _, err := EnsureSecrets(old, prod()); err != nil {
 		t.Fatal(err)
 	}
+	damaged := with(SecretsFromDir(kubeadm.PKI(), ""))
+	if err := os.WriteFile(filepath.Join(damaged.PKI(), pki.GossipKeyFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for name, tc := range map[string]struct {
 		l    layout.Layout
 		want string
@@ -40,6 +44,7 @@ func TestOnlyANewClusterIsStrictByDefault(t *testing.T) {
 		"the first master": {first, config.Strict},
 		"one that joined":  {with(secrets, nil), config.Strict},
 		"a restored one":   {restored, config.Strict},
+		"a damaged key":    {damaged, config.Strict},
 		"kubeadm's":        {kubeadm, config.Legacy},
 		"an older cluster": {old, config.Legacy},
 	} {

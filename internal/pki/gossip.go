@@ -25,7 +25,7 @@ const (
 const headerDefaults, defaultsStrict = "Defaults", "strict"
 
 // StrictByDefault reports whether the keys in dir are those of a cluster that began with strict security settings. It is
-// also true if there are no keys yet.
+// also true if there are no keys yet, or they cannot be read.
 func StrictByDefault(dir string) bool {
 	text, err := os.ReadFile(filepath.Join(dir, GossipKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -33,7 +33,7 @@ func StrictByDefault(dir string) bool {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	b, _ := pem.Decode(text)
-	return b != nil && b.Headers[headerDefaults] == defaultsStrict
+	return b == nil || b.Headers[headerDefaults] == defaultsStrict
 }
 
 // NewGossipKey returns the GossipKeyFile of a new cluster: 32 random bytes in PEM.
