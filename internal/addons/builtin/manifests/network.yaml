@@ -8,6 +8,31 @@ rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
 ---
+# Every node has a token of this account, and the API server writes that node's name into it. A change of the status
+# can also change the metadata, and NodeRestriction only checks kubelets.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: hactl-flannel}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], resources: [nodes/status], operations: [UPDATE]}]
+  matchConditions:
+    - {name: flannel, expression: "request.userInfo.username == 'system:serviceaccount:kube-system:flannel'"}
+  validations:
+    - expression: "request.userInfo.?extra[?'authentication.kubernetes.io/node-name'].orValue([]) == [object.metadata.name]"
+      reason: Forbidden
+      message: flannel may only change the node that its pod runs on
+    - expression: >-
+        object.metadata.?labels == oldObject.metadata.?labels && object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+      reason: Forbidden
+      message: flannel may only change a node's annotations and status
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: hactl-flannel}
+spec: {policyName: hactl-flannel, validationActions: [Deny]}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: flannel, namespace: kube-system}
