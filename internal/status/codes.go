@@ -82,6 +82,7 @@ const (
 	CodeServicesUnreachable = "services-unreachable" // an API server cannot reach a webhook or an aggregated API
 	CodeAPIServiceDown      = "apiservice-down"      // an aggregated API is not available
 	CodePodAccess           = "pod-access"           // hactl-pods does not work on a node
+	CodeLegacySecurity      = "legacy-security"      // a security setting is that of earlier releases, and cluster.yaml does not say so
 	CodeTelemetry           = "telemetry"            // an agent cannot ship its master's logs, or renew an add-on's certificate
 
 	CodeNodeSilent   = "node-silent"   // a majority of the masters does not hear a node

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 func (j *judge) masters() {
@@ -229,6 +231,14 @@ func (j *judge) watchdog(m *Master) {
 			hint = j.hint.process(m.Name, "hactl-agent")
 		case CodeTelemetry:
 			hint = "kubectl -n hactl-" + n.Name + " get pods -o wide"
+			if n.Name == config.AddonMetrics {
+				hint = j.hint.process(m.Name, "hactl-agent")
+			}
+		case CodeLegacySecurity:
+			if !slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+				j.add(Warning, n.Code, n.Name, "once every master runs this release, write strict (or legacy) in cluster.yaml; docs/security.md says what changes", "%s", n.Text)
+			}
+			continue
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
 		case CodeAdmissionBlocked, CodeServingCertificates:

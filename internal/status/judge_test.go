@@ -272,6 +272,11 @@ var rules = []struct {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: TaskPodAccess, Code: CodePodAccess, Text: "w1, w2"}}}
 		}
 	}, Healthy, []string{"pod-access hactl-pods"}},
+	{"legacy security settings, which every agent reports", 3, func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "security", Code: CodeLegacySecurity, Text: "security.configMaps"}}}
+		}
+	}, Healthy, []string{"legacy-security security"}},
 	{"a dead webhook, which every agent reports", 3, func(r *Report) {
 		for i := range r.Masters {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "role-bindings", Code: CodeAdmissionBlocked, Text: "webhook dead is in the way"}}}

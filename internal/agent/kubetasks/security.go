@@ -1,0 +1,80 @@
+package kubetasks
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/protect"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// protectEvery is the pause between two checks of the policy for ConfigMaps.
+const protectEvery = time.Minute
+
+// Security keeps the policy for ConfigMaps as security.configMaps says, and reports if that is
+// legacy although cluster.yaml does not say so.
+type Security struct {
+	Cluster  *config.Cluster
+	Layout   layout.Layout
+	Member   *clientv3.Client // connected to this master's member
+	Troubles *Troubles
+	Logger   *slog.Logger
+}
+
+// Run works until ctx ends.
+func (s Security) Run(ctx context.Context) error {
+	effective := master.SecurityOf(s.Layout, s.Cluster)
+	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster.Security, effective))
+	repeat(ctx, protectEvery, func(ctx context.Context) error {
+		if !etcdconn.HasLeader(ctx, s.Member) {
+			return errors.New("etcd has no leader")
+		}
+		if !etcdconn.Leads(ctx, s.Member) { // the masters' configurations differ while a changed one is being copied
+			return nil
+		}
+		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))
+		if err != nil {
+			return err
+		}
+		defer api.Close()
+		return protect.Set(ctx, api, effective.ConfigMaps == config.Strict)
+	}, func(err error) { s.Logger.Warn("the policy for ConfigMaps could not be checked", "err", err) })
+	return nil
+}
+
+// undecided reports a setting that is legacy by default, in a sentence that earlier releases can print, too.
+func undecided(written, effective config.Security) error {
+	if written.ConfigMaps == "" && effective.ConfigMaps == config.Legacy {
+		return errors.New("whoever may write ConfigMaps in kube-system can take over the nodes, because security.configMaps is legacy in an older or adopted cluster")
+	}
+	return nil
+}
+
+// repeat runs task at once, and after each pause until ctx ends. It tries again sooner after an error, and warns
+// if that differs from the previous one.
+func repeat(ctx context.Context, pause time.Duration, task func(context.Context) error, warn func(error)) {
+	again, last := backoff.Backoff{Base: time.Second, Max: 10 * time.Second}, ""
+	for wait := time.Duration(0); sleep.For(ctx, wait); {
+		err := task(ctx)
+		if err == nil || ctx.Err() != nil {
+			again.Reset()
+			wait, last = pause, ""
+			continue
+		}
+		if err.Error() != last {
+			warn(err)
+		}
+		wait, last = again.Next(), err.Error()
+	}
+}

@@ -1,0 +1,41 @@
+package kubetasks
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+)
+
+func TestOnlyALegacyDefaultIsReported(t *testing.T) {
+	for _, tc := range []struct {
+		written, effective string
+		want               bool
+	}{
+		{"", config.Legacy, true}, {"", config.Strict, false}, {config.Legacy, config.Legacy, false}, {config.Strict, config.Strict, false},
+	} {
+		if err := undecided(config.Security{ConfigMaps: tc.written}, config.Security{ConfigMaps: tc.effective}); (err != nil) != tc.want {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}
+
+func TestAFailedTaskIsRepeatedSoonAndWarnsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
+		defer cancel()
+		runs, warnings := 0, 0
+		repeat(ctx, time.Hour, func(context.Context) error {
+			if runs++; runs < 4 {
+				return errors.New("connection refused")
+			}
+			return nil
+		}, func(error) { warnings++ })
+		if runs != 5 || warnings != 1 {
+			t.Errorf("%d runs and %d warnings, want 5 and 1", runs, warnings)
+		}
+	})
+}
