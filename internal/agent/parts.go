@@ -71,6 +71,9 @@ func (a *Agent) list() []supervise.Part {
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log}.Run)
 	add("nodes", a.nodes.Run)
 	add("security", kubetasks.Security{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: a.troubles, Logger: log}.Run)
+	if c.Tunnels() {
+		add("tunnel-nodes", kubetasks.TunnelNodes{Layout: l, Logger: log}.Run)
+	}
 	if a.failover != nil {
 		add("node-failover", a.failover.Run)
 	}

@@ -3,6 +3,7 @@
 //	Bindings     maintains the role bindings that nodes and administrators need
 //	Nodes        publishes the nodes' configuration, labels them, and deletes those that have left
 //	Security     keeps the admission policy for the ConfigMaps that machines follow
+//	TunnelNodes  lists the nodes whose tunnels this master accepts
 //	Approver     approves kubelets' serving certificates
 //	StartCheck   names the webhook that keeps this master's API server from starting
 //	ServiceCheck finds webhooks and aggregated APIs that this master cannot reach

@@ -16,7 +16,7 @@
 //     only for the ranges.
 //   - A master takes tunnels only from nodes, one from each, and requests only from its API
 //     server and from other masters.
-//   - A tunnel ends when its peer's certificate is no longer trusted.
+//   - A tunnel ends when its peer's certificate is no longer trusted, or its node is deleted or revoked (nodes.go).
 //   - Connections through a silent node, or to a pod whose machine is silent, are closed within
 //     seconds, so that the API server dials again.
 //

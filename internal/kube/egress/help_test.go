@@ -113,6 +113,7 @@ type master struct {
 	*Proxy
 	ca           *authority
 	cert, socket string
+	nodes        string // the list, which is missing at first
 	address      netip.AddrPort
 	files        [2]*os.File
 	stop         func()
@@ -123,7 +124,7 @@ type master struct {
 func newMaster(t *testing.T, ca *authority, times timing) *master {
 	dir := must(os.MkdirTemp("", "egress")) // a test's own is too long for a socket
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	m := &master{ca: ca, cert: write(filepath.Join(dir, "apiserver.pem"), ca.forMaster()), socket: filepath.Join(dir, "s")}
+	m := &master{ca: ca, cert: write(filepath.Join(dir, "apiserver.pem"), ca.forMaster()), socket: filepath.Join(dir, "s"), nodes: filepath.Join(dir, "nodes")}
 	unix := must(net.ListenUnix("unix", &net.UnixAddr{Name: m.socket}))
 	defer unix.Close()
 	unix.SetUnlinkOnClose(false)
@@ -137,7 +138,7 @@ func newMaster(t *testing.T, ca *authority, times timing) *master {
 }
 
 func (m *master) start(t *testing.T, times timing) {
-	p := must(NewProxy(ProxyConfig{Ranges: testRanges, Cert: m.cert, Key: m.cert, CA: m.ca.file, Logger: quiet, timing: times, Others: m.listOthers}))
+	p := must(NewProxy(ProxyConfig{Ranges: testRanges, Cert: m.cert, Key: m.cert, CA: m.ca.file, Nodes: m.nodes, Logger: quiet, timing: times, Others: m.listOthers}))
 	unix, tcp := must(net.FileListener(m.files[0])).(*net.UnixListener), must(net.FileListener(m.files[1]))
 	m.Proxy, m.stop = p, background(t, func(ctx context.Context) { p.Run(ctx, unix, tcp) })
 }

@@ -23,6 +23,8 @@ type ProxyConfig struct {
 	// Cert and Key are the files of the API server's serving certificate, CA that of the cluster's CAs.
 	// All are read again when they change.
 	Cert, Key, CA string
+	// Nodes is the file that WriteNodes writes. It is read for each new tunnel, and again while one is open.
+	Nodes string
 	// Others returns where the other masters accept tunnels. It is only called while this one has none.
 	Others   func() []string
 	Registry prometheus.Registerer // nil: no metrics

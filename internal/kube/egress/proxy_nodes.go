@@ -36,6 +36,13 @@ func (p *Proxy) serveTLS(ctx context.Context, raw net.Conn) {
 
 // serveNode keeps a node's tunnel in the pool while it lasts, or turns the node away.
 func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
+	member := func() error { return checkMember(p.cfg.Nodes, node) }
+	if err := member(); err != nil {
+		p.metrics.refused.Inc()
+		p.cfg.Logger.Debug("a tunnel is refused", "node", node, "err", err)
+		_ = writeVerdict(w, minWait) // a new node may be about to register
+		return
+	}
 	s := &slot{node: node, local: hostOf(w.RemoteAddr()) == hostOf(w.LocalAddr()), link: newLink(w)}
 	if wait := p.admit(s); wait > 0 {
 		_ = writeVerdict(w, wait) // without it the node asks again sooner
@@ -46,7 +53,7 @@ func (p *Proxy) serveNode(ctx context.Context, w *wire, node string) {
 	err := s.link.start(ctx, p.cfg.timing)
 	if err == nil {
 		p.cfg.Logger.Info("a tunnel is open", "node", node)
-		err = w.hold(ctx, p.cfg.timing.recheck, p.cas)
+		err = w.hold(ctx, p.cfg.timing.recheck, p.cas, member)
 	}
 	if ctx.Err() == nil {
 		p.cfg.Logger.Info("a tunnel is closed", "node", node, "err", err)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,4 +107,42 @@ func TestStrangersDoNotKeepNodesOut(t *testing.T) {
 	}
 	eventually(t, "silent connections closed", cap(ended)-maxHandshakesPerHost, func() int { return len(ended) })
 	m.join(t, "w1", blackHole)
+}
+
+func TestADeletedOrRevokedNodeCarriesNothing(t *testing.T) {
+	t.Parallel()
+	m, p := newMaster(t, newAuthority(t), patient), newPod(t, nil)
+	turnedAway := func(name string) bool {
+		n := node(t, m.ca, name, blackHole)
+		n.timing = n.timing.orDefaults()
+		w, wait, err := n.connect(t.Context(), m.address.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = w.Close()
+		return wait > 0
+	}
+	must(0, WriteNodes(m.nodes, []string{"w1", "w22"}))
+	m.join(t, "w1", p.dial)
+	conn := hold(t, m)
+	if !turnedAway("w2") {
+		t.Error("a node that is not in the list is accepted")
+	}
+
+	must(0, WriteNodes(m.nodes, nil))
+	wantClosed(t, conn)
+	m.await(t, 0)
+	if !turnedAway("w1") {
+		t.Error("the node comes back")
+	}
+
+	must(0, errors.Join(os.Remove(m.nodes), os.Mkdir(m.nodes, 0o700)))
+	if !turnedAway("w1") {
+		t.Error("the node is accepted while the list cannot be read")
+	}
+
+	must(0, os.Remove(m.nodes)) // the mutant, which is also a master whose agent is not upgraded yet
+	if turnedAway("w2") {
+		t.Error("a node is refused without a list")
+	}
 }

@@ -133,7 +133,7 @@ func (t *Tunnels) serve(ctx context.Context, w *wire) error {
 	}
 	srv.Protocols, srv.HTTP2 = t.timing.http2()
 	_ = srv.Serve(&single{wire: w}) // it returns at once, and goes on serving w
-	return w.hold(ctx, t.timing.recheck, cas)
+	return w.hold(ctx, t.timing.recheck, cas, func() error { return nil })
 }
 
 // single is a listener that has one connection.

@@ -85,9 +85,9 @@ func (w *wire) Close() error {
 	return w.tls.NetConn().Close()
 }
 
-// hold returns why the tunnel has to end: the wire is closed, ctx has ended, or the peer's certificate
-// has expired or its CA is no longer among cas.
-func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509.Certificate) error {
+// hold returns why the tunnel has to end: the wire is closed, ctx has ended, the peer's certificate
+// has expired or its CA is no longer among cas, or allowed returns an error.
+func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509.Certificate, allowed func() error) error {
 	chains := w.tls.ConnectionState().VerifiedChains
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -100,6 +100,9 @@ func (w *wire) hold(ctx context.Context, every time.Duration, cas func() []*x509
 		case now := <-tick.C:
 			if !trusted(chains, cas(), now) {
 				return fmt.Errorf("the certificate of %s is no longer trusted", chains[0][0].Subject)
+			}
+			if err := allowed(); err != nil {
+				return err
 			}
 		}
 	}

@@ -185,7 +185,7 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 // keyPaths are the certificates and keys, the files that hactl wrote beside them, and an adoption's copies.
 func keyPaths(l layout.Layout) []string {
 	paths := append(keyDirs(l), pki.Kubeconfigs(l.Kubernetes())...)
-	paths = append(paths, kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone(), l.AppliedFiles())
+	paths = append(paths, kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone(), l.AppliedFiles(), l.TunnelNodesFile())
 	return append(paths, kube.OwnFiles(l)...)
 }
 

@@ -32,7 +32,7 @@ func Master(ctx context.Context, c *config.Cluster, self config.Master, l layout
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	proxy, err := egress.NewProxy(egress.ProxyConfig{
-		Ranges: c.TunnelRanges(), Registry: registry, Logger: log, Others: func() []string { return others(c, self, l) },
+		Ranges: c.TunnelRanges(), Nodes: l.TunnelNodesFile(), Registry: registry, Logger: log, Others: func() []string { return others(c, self, l) },
 		Cert: filepath.Join(l.PKI(), "apiserver.crt"), Key: filepath.Join(l.PKI(), "apiserver.key"), CA: filepath.Join(l.PKI(), "ca.crt"),
 	})
 	if err != nil {
