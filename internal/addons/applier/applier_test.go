@@ -17,6 +17,7 @@ import (
 func TestApplier(t *testing.T) {
 	s := startServer(t)
 	t.Run("safety", func(t *testing.T) { safety(t, s) })
+	t.Run("a CA from a Secret", func(t *testing.T) { caFromSecret(s.world(t, nil)) }) // alone: its APIService is not available
 	for name, run := range map[string]func(*world){
 		"order":                 inOrder,
 		"drift":                 drift,

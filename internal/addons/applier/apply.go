@@ -59,7 +59,9 @@ func (p *pass) apply(ctx context.Context, items []*item) error {
 		if i > 0 && stageOf(items[i-1].Ref) == definitions && stageOf(it.Ref) != definitions {
 			p.establish(ctx, items[:i])
 		}
-		if it.err != nil || it.shared || p.finished(it) || it.live == nil && stageOf(it.Ref) == webhooks && !p.canServe(it, items[:i]) {
+		// The pods of an earlier release have no certificate from the CA, so verifying begins when they are replaced.
+		begins := it.live == nil && stageOf(it.Ref) == webhooks || it.lacksCA
+		if it.err != nil || it.shared || p.finished(it) || begins && !p.canServe(it, items[:i]) || it.lacksCA && !it.newCA {
 			continue
 		}
 		it.err = p.converge(ctx, it)

@@ -108,7 +108,7 @@ func (it *item) theirs(f pair) bool {
 
 // noteRepair records that a write has changed an item from before, unless its generation is still being applied.
 func (p *pass) noteRepair(it *item, before *unstructured.Unstructured) {
-	if p.inventory.Applied != p.Generation || it.expires() && before != nil || slices.ContainsFunc(p.repairs, func(r addons.Repair) bool { return r.Ref == it.Ref }) {
+	if p.inventory.Applied != p.Generation || it.newCA && before != nil || it.expires() && before != nil || slices.ContainsFunc(p.repairs, func(r addons.Repair) bool { return r.Ref == it.Ref }) {
 		return
 	}
 	r := addons.Repair{Ref: it.Ref}

@@ -29,6 +29,10 @@ type item struct {
 	live   *unstructured.Unstructured // nil: it does not exist
 	shared bool                       // a namespace that exists and is not this add-on's: it is used as it is
 	err    error                      // why it cannot be applied; a claimed if it is somebody else's
+
+	// These two are only set for an object with annotationCAFrom.
+	lacksCA bool // live has no caBundle
+	newCA   bool // want has another one than live
 }
 
 // ownershipError is the error for an object that is somebody else's.
@@ -62,6 +66,9 @@ func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured
 			return nil, it.err
 		}
 		items[i], seen[it.Ref] = it, true
+	}
+	for _, it := range items {
+		p.injectCA(it, items)
 	}
 	slices.SortStableFunc(items, func(a, b *item) int { return order(a.Ref, b.Ref) })
 	return items, nil

@@ -104,7 +104,7 @@ func (p *pass) run(ctx context.Context) ([]*item, error) {
 	rest := slices.DeleteFunc(slices.Clone(p.inventory.Objects), func(r addons.Ref) bool { return done[r] })
 	applied := p.Generation
 	if slices.ContainsFunc(items, func(it *item) bool {
-		return it.live == nil && stageOf(it.Ref) == webhooks || it.live != nil && it.live.GetDeletionTimestamp() != nil
+		return it.live == nil && stageOf(it.Ref) == webhooks || it.lacksCA || it.live != nil && it.live.GetDeletionTimestamp() != nil
 	}) {
 		applied = p.inventory.Applied // one still waits for its pods, or for its predecessor to go
 	}

@@ -69,6 +69,9 @@ func Render(name string, c *config.Cluster) ([]*unstructured.Unstructured, error
 	if len(faults) > 0 {
 		return nil, errors.Join(faults...)
 	}
+	if name == config.AddonMetrics {
+		keepOwnCertificate(objects)
+	}
 	return objects, addChecksums(objects)
 }
 

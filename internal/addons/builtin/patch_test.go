@@ -33,6 +33,16 @@ func TestPatchesApplyInOrder(t *testing.T) {
 	}
 }
 
+func TestMetricsServerIsVerifiedUnlessItHasAnotherCertificate(t *testing.T) {
+	for arg, want := range map[string]string{"--kubelet-insecure-tls": MetricsSecret, "--tls-cert-file=/own/tls.crt": "", "--cert-dir=/own": ""} {
+		c := cluster(t, "")
+		c.Addons.Metrics.Patches = []config.Patch{patchOf("Deployment/metrics-server", "[{op: add, path: /spec/template/spec/containers/0/args/-, value: "+arg+"}]")}
+		if got := find(t, rendered(t, config.AddonMetrics, c), "APIService/v1beta1.metrics.k8s.io").GetAnnotations()["hactl.dev/ca-from"]; got != want {
+			t.Errorf("with %s the CA comes from %q, want %q", arg, got, want)
+		}
+	}
+}
+
 // broken has patches of CoreDNS's Deployment, and what is said about them.
 var broken = map[string]string{
 	"":                                       "must be a mapping",

@@ -25,6 +25,9 @@ const (
 	CollectorHost    = CollectorService + "." + LoggingNamespace + ".svc" // the name in its certificate
 )
 
+// MetricsSecret, in kube-system, is like CertificateSecret for the add-on metrics. MetricsHost is the name in its certificate.
+const MetricsSecret, MetricsHost = "metrics-server-certificate", "metrics-server.kube-system.svc"
+
 // collectorConfig is a template, like a manifest. The collector expands ${…} in it, which is why
 // package config allows no dollar sign in the values.
 //

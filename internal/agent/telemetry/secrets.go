@@ -3,6 +3,7 @@ package telemetry
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/cert"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -24,15 +26,20 @@ import (
 // keepEvery is the pause between two checks of a Secret that was in order.
 const keepEvery = time.Minute
 
-// secret is a Secret with a pod's certificate and key, and etcd's CA, by which the pod knows the agents.
+// secret is a Secret with a pod's certificate and key, and a CA.
 type secret struct {
-	namespace, subject string
-	renew              func(s *pki.Store, subject string, have pki.Pair) (pki.Pair, error)
+	namespace, name, subject string
+	renew                    func(s *pki.Store, subject string, have pki.Pair) (pki.Pair, error)
+	ca                       string // etcd's, by which the pod knows the agents; or the issuer, by which API servers know the pod
 }
 
+// The values of secret.ca, which are files in the directory of keys.
+const etcdCA, issuerCA = "etcd/ca.crt", "ca.crt"
+
 var (
-	collectorSecret = secret{builtin.LoggingNamespace, builtin.CollectorHost, (*pki.Store).RenewServer}
-	readerSecret    = secret{builtin.MonitoringNamespace, "hactl-monitoring", (*pki.Store).RenewReader}
+	collectorSecret = secret{builtin.LoggingNamespace, builtin.CertificateSecret, builtin.CollectorHost, (*pki.Store).RenewServer, etcdCA}
+	readerSecret    = secret{builtin.MonitoringNamespace, builtin.CertificateSecret, "hactl-monitoring", (*pki.Store).RenewReader, etcdCA}
+	metricsSecret   = secret{metav1.NamespaceSystem, builtin.MetricsSecret, builtin.MetricsHost, (*pki.Store).RenewServer, issuerCA}
 )
 
 // keeper returns the task that keeps the Secret valid.
@@ -47,7 +54,7 @@ func (s secret) keeper(l layout.Layout) func(context.Context, func(error)) {
 			if ctx.Err() != nil {
 				return
 			}
-			report(err)
+			report(apiclient.Ignore(err, http.StatusNotFound)) // in an upgrade the Secret comes last
 			if pause = keepEvery; err != nil {
 				pause = checkEvery
 			}
@@ -57,20 +64,12 @@ func (s secret) keeper(l layout.Layout) func(context.Context, func(error)) {
 
 // keep writes the Secret's data if it is missing, due, or from before a rotation.
 func (s secret) keep(ctx context.Context, api *apiclient.Client, pkiDir string) error {
-	path := apiclient.Secrets.In(s.namespace).Named(builtin.CertificateSecret)
+	path := apiclient.Secrets.In(s.namespace).Named(s.name)
 	var have corev1.Secret
 	if err := api.Do(ctx, http.MethodGet, path, nil, &have); err != nil {
-		return fmt.Errorf("read Secret %s/%s: %w", s.namespace, builtin.CertificateSecret, err)
+		return fmt.Errorf("read Secret %s/%s: %w", s.namespace, s.name, err)
 	}
-	store, err := pki.New(pki.Config{Dir: pkiDir})
-	if err != nil {
-		return err
-	}
-	pair, err := s.renew(store, s.subject, pki.Pair{Cert: have.Data["tls.crt"], Key: have.Data["tls.key"]})
-	if err != nil {
-		return err
-	}
-	ca, err := os.ReadFile(filepath.Join(pkiDir, "etcd", "ca.crt"))
+	pair, ca, err := s.contents(pkiDir, pki.Pair{Cert: have.Data["tls.crt"], Key: have.Data["tls.key"]})
 	if err != nil {
 		return err
 	}
@@ -83,7 +82,34 @@ func (s secret) keep(ctx context.Context, api *apiclient.Client, pkiDir string) 
 	// With the resourceVersion, only the first of several masters writes.
 	patch := map[string]any{"metadata": metav1.ObjectMeta{ResourceVersion: have.ResourceVersion}, "data": data}
 	if err := api.Do(ctx, http.MethodPatch, path, patch, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
-		return fmt.Errorf("write Secret %s/%s: %w", s.namespace, builtin.CertificateSecret, err)
+		return fmt.Errorf("write Secret %s/%s: %w", s.namespace, s.name, err)
 	}
 	return nil
+}
+
+// contents returns have or its successor, and the CA.
+func (s secret) contents(pkiDir string, have pki.Pair) (pair pki.Pair, ca []byte, err error) {
+	if s.ca == issuerCA && pki.Elsewhere(pkiDir, "ca.key") {
+		pair, err = selfSigned(s.subject, have)
+		return pair, pair.Cert, err
+	}
+	store, err := pki.New(pki.Config{Dir: pkiDir})
+	if err != nil {
+		return pair, nil, err
+	}
+	if pair, err = s.renew(store, s.subject, have); err != nil {
+		return pair, nil, err
+	}
+	ca, err = os.ReadFile(filepath.Join(pkiDir, s.ca))
+	return pair, ca, err
+}
+
+// selfSigned is for masters that cannot sign with the cluster's CA. It returns have if that is valid for another year.
+func selfSigned(host string, have pki.Pair) (pair pki.Pair, err error) {
+	const year = 365 * 24 * time.Hour
+	if old, err := tls.X509KeyPair(have.Cert, have.Key); err == nil && time.Until(old.Leaf.NotAfter) > year {
+		return have, nil
+	}
+	pair.Cert, pair.Key, err = cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: host, MaxAge: 10 * year})
+	return pair, err
 }

@@ -60,6 +60,7 @@ func (t *Telemetry) Run(ctx context.Context) error {
 		{config.AddonLogging, "renew the collectors' certificate", collectorSecret.keeper(t.Layout)},
 		{config.AddonLogging, "ship this master's logs", t.ship},
 		{config.AddonMonitoring, "renew Prometheus' certificate", readerSecret.keeper(t.Layout)},
+		{config.AddonMetrics, "renew metrics-server's certificate", metricsSecret.keeper(t.Layout)},
 	})
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -131,4 +132,75 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 			t.Errorf("%s lacks the new CA", s.namespace)
 		}
 	}
+}
+
+// An API server that trusts the Secret's CA accepts its certificate, whatever happens to the cluster's CA.
+func TestMetricsServerCanBeVerified(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	newCA := func() (dir string, ca []byte) {
+		dir = t.TempDir()
+		store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
+		must(err)
+		_, err = store.EnsureCAs()
+		must(err)
+		ca, err = os.ReadFile(filepath.Join(dir, "ca.crt"))
+		must(err)
+		return dir, ca
+	}
+	held := &secretServer{}
+	server := httptest.NewServer(held)
+	defer server.Close()
+	verifies := func(ca []byte) error {
+		pair, err := tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"])
+		must(err)
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(ca)
+		_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: "metrics-server.kube-system.svc"})
+		return err
+	}
+	keep := func(when, dir string, issuer []byte) {
+		t.Helper()
+		before := held.writes
+		for range 2 {
+			must(metricsSecret.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
+		}
+		if held.writes != before+1 {
+			t.Errorf("%s: %d writes, want one", when, held.writes-before)
+		}
+		if err := verifies(held.secret.Data["ca.crt"]); err != nil {
+			t.Errorf("%s: %v", when, err)
+		}
+		if err := verifies(issuer); issuer != nil && err != nil {
+			t.Errorf("%s: it is not from the current CA: %v", when, err)
+		}
+	}
+	oldDir, old := newCA()
+	nextDir, next := newCA()
+	keep("at first", oldDir, old)
+	for _, dir := range []string{oldDir, nextDir} {
+		must(os.WriteFile(filepath.Join(dir, "ca.crt"), slices.Concat(old, next), 0o644))
+	}
+	keep("with both CAs", oldDir, old)
+	keep("once the new CA signs", nextDir, next)
+	must(os.WriteFile(filepath.Join(nextDir, "ca.crt"), next, 0o644))
+	keep("without the old CA", nextDir, next)
+	if verifies(old) == nil {
+		t.Error("the old CA still verifies it")
+	}
+	otherDir, other := newCA()
+	keep("after a restore with other keys", otherDir, other)
+
+	elsewhere := t.TempDir()
+	must(os.WriteFile(filepath.Join(elsewhere, "ca.crt"), old, 0o644))
+	store, err := pki.New(pki.Config{Dir: elsewhere, Cluster: "prod"})
+	must(err)
+	_, err = store.EnsureCAs()
+	must(err)
+	held.secret.Data = nil
+	keep("without the CA's key", elsewhere, nil)
 }

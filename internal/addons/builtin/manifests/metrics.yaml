@@ -31,6 +31,11 @@ rules:
   - {apiGroups: [metrics.k8s.io], resources: [nodes, pods], verbs: [get, list, watch]}
 ---
 apiVersion: v1
+kind: Secret
+metadata: {name: metrics-server-certificate, namespace: kube-system} # the agents fill it
+type: Opaque
+---
+apiVersion: v1
 kind: Service
 metadata:
   name: metrics-server
@@ -97,17 +102,23 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: tmp, mountPath: /tmp}
+            - {name: certificate, mountPath: /tmp, readOnly: true}
       volumes:
-        - {name: tmp, emptyDir: {}}
+        # It finds these names in --cert-dir, and follows their changes. So patches that repeat the args need no new flag.
+        - name: certificate
+          secret:
+            secretName: metrics-server-certificate
+            items: [{key: tls.crt, path: apiserver.crt}, {key: tls.key, path: apiserver.key}]
 ---
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
-metadata: {name: v1beta1.metrics.k8s.io}
+metadata:
+  name: v1beta1.metrics.k8s.io
+  annotations: {hactl.dev/ca-from: metrics-server-certificate}
 spec:
   group: metrics.k8s.io
   version: v1beta1
   service: {name: metrics-server, namespace: kube-system, port: 443}
-  insecureSkipTLSVerify: true # each pod signs its own certificate
+  insecureSkipTLSVerify: true # the applier replaces this by the CA in the annotation's Secret
   groupPriorityMinimum: 100
   versionPriority: 100
