@@ -54,6 +54,9 @@ func TestClusterContents(t *testing.T) {
 	}
 	defer c.api.Close()
 
+	t.Run("who can do what", c.whoCanDoWhat)
+	t.Run("the policy for ConfigMaps is repaired", c.policyIsRepaired)
+	t.Run("only registered nodes may open tunnels", c.tunnelNodes)
 	t.Run("a node does not shed its taint by leaving", c.taintStays)
 	t.Run("a revoked node stays out", c.revokedNodeStaysOut)
 	t.Run("serving certificates, with 100 large nodes", c.servingCertificates)
