@@ -76,8 +76,9 @@ upgrade: build kube ## from each release's programs to these, under load
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
 
 .PHONY: rotate
-rotate: build kube ## each key and CA that can be changed, under load (25 min)
-	$(GO) test -tags e2e,upgrade -count=1 -timeout 90m -run '^TestRotate' ./test/e2e
+rotate: build kube ## each key and CA that can be changed, under load, and CAs that expire (50 min)
+	$(GO) test -tags e2e,upgrade -count=1 -timeout 150m -run '^TestRotate|^TestRenewCAs' ./test/e2e
+	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutants' ./internal/ops/rotate
 
 .PHONY: year
 year: build kube ## the clock of a cluster moves by more than a year, and certificates are renewed by themselves (3 min)

@@ -42,6 +42,19 @@ func certCommand(e *env) *cli.Command {
 				},
 				Action: func(c *cli.Context) error { return certRenew(c, e) },
 			},
+			{
+				Name:      "renew-ca",
+				Usage:     "give CAs that have expired, or will within a year, new certificates for the same keys",
+				ArgsUsage: "[FILE…]",
+				Description: "Run it on every master. It needs no running cluster. The agent then restarts the components: on one master at a\n" +
+					"time, or at once if the CA had expired. FILE is a new certificate for a CA that hactl cannot sign itself.",
+				Flags: []cli.Flag{
+					rootFlag(), dryRunFlag(), jsonFlag("text"),
+					&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; default: the name in its certificates"},
+				},
+				Action: func(c *cli.Context) error { return certRenewCA(c, e) },
+			},
+			certRotateAllCommand(e),
 			certRotateCACommand(e),
 			certRotateTokensCommand(e),
 			certRevokeNodeCommand(e),
@@ -124,12 +137,49 @@ func certRenew(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Usage, "--due picks the certificates itself").WithHint("hactl cert renew --due, or hactl cert renew [--new-keys] [NAME…]")
 	}
 	changes, err := cert.Renew(o)
+	printChanges(e.stderr, changes, o.DryRun)
+	return err
+}
+
+func printChanges(w io.Writer, changes []pki.Change, dryRun bool) {
 	would := ""
-	if o.DryRun {
+	if dryRun {
 		would = " (dry run: nothing was changed)"
 	}
 	for _, ch := range changes {
-		fmt.Fprintf(e.stderr, "%s: %s%s\n", ch.File, ch.Why, would)
+		fmt.Fprintf(w, "%s: %s%s\n", ch.File, ch.Why, would)
 	}
-	return err
+}
+
+// renewCAReport is `cert renew-ca -o json`: a contract, see docs/reference/json.md.
+type renewCAReport struct {
+	DryRun bool     `json:"dryRun"`
+	Files  []string `json:"files"`
+}
+
+const afterRenewingCAs = `Run the same command on the other masters. The agents restart the components. Then:
+  kubeconfigs   get new ones: hactl kubeconfig
+  nodes         if the Kubernetes CA had expired: hactl bootstrap on masters; hactl join --worker TOKEN on workers
+  pods          restart those that use the API: kubectl rollout restart`
+
+func certRenewCA(c *cli.Context, e *env) error {
+	o := cert.Options{Layout: layoutOf(c), Master: c.String("name"), DryRun: c.Bool("dry-run"), Progress: e.stderr}
+	changes, err := cert.RenewCAs(o, c.Args().Slice())
+	printChanges(e.stderr, changes, o.DryRun)
+	switch {
+	case err != nil:
+		return err
+	case len(changes) == 0:
+		fmt.Fprintln(e.stderr, "Nothing was changed: no CA needs a new certificate.")
+	case !o.DryRun:
+		fmt.Fprintln(e.stderr, afterRenewingCAs)
+	}
+	if !asJSON(c) {
+		return nil
+	}
+	report := renewCAReport{DryRun: o.DryRun, Files: []string{}}
+	for _, ch := range changes {
+		report.Files = append(report.Files, ch.File)
+	}
+	return writeJSON(e.stdout, report)
 }

@@ -20,7 +20,7 @@ import (
 // --yes, and is recorded as an event on the master where it was typed.
 var changing = []string{
 	"apply", "addon apply", "addon disable", "addon enable", "addon rm",
-	"backup prune", "backup save", "bootstrap", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
+	"backup prune", "backup save", "bootstrap", "cert renew", "cert renew-ca", "cert revoke-node", "cert rotate-all", "cert rotate-ca", "cert rotate-sa",
 	"dev down", "dev drill run", "dev kill", "dev pause", "dev recover", "dev resume", "dev start", "dev stop", "dev up", "drill run",
 	"etcd alarm disarm", "etcd alarm repair", "etcd defrag", "etcd member add", "etcd member promote", "etcd member remove",
 	"etcd member replace", "etcd move-leader", "join", "lb drain", "lb undrain", "leave", "recover", "reset", "restore",

@@ -36,7 +36,7 @@ Generated from 'hactl --help' by 'go test ./cmd/hactl -run TestCommandReference 
 |---|---|
 | Changes | Commands that change a cluster take '--dry-run', '--yes' and '--reason'. |
 | Confirmation | On a terminal, a command that destroys something asks first, unless '--yes' is given. |
-| Scripts | Without a terminal and without '--yes', such a command is refused (exit code 3). Exceptions: 'adopt', 'leave', 'token rotate', 'token revoke ID' and 'upgrade apply' proceed; 'secrets rotate' and 'cert rotate-ca', 'rotate-sa' and 'revoke-node' only print their plan. |
+| Scripts | Without a terminal and without '--yes', such a command is refused (exit code 3). Exceptions: 'adopt', 'leave', 'token rotate', 'token revoke ID' and 'upgrade apply' proceed; 'secrets rotate' and 'cert rotate-all', 'rotate-ca', 'rotate-sa' and 'revoke-node' only print their plan. |
 | Environment | A flag's variable is shown in brackets. hactl warns on stderr when 'HACTL_YES' or 'HACTL_FORCE' overrides a safeguard. |
 | Spellings | 'ls' is also 'list', and 'rm' is also 'remove'. |
 | Dev cluster | On a machine with no configuration, state or logs of a real master or worker, commands use the dev cluster ('HACTL_DEV_DIR', or the default one) and say so on stderr. They act on its first running master, or on that of '--name'. These commands never do: %s. Nor does 'backup ls' with a destination. |

@@ -71,6 +71,19 @@ func certRotateCACommand(e *env) *cli.Command {
 	}
 }
 
+func certRotateAllCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name:        "rotate-all",
+		Usage:       "replace every key that a lost or stolen master knew",
+		Description: rotateHelp + "\nRemove the lost master first. The command takes about 90 minutes, most of which pods need to renew their tokens.",
+		Flags: append(rotateFlags(3*time.Hour), &cli.BoolFlag{
+			Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
+			Usage: "do not wait for pods; those that use the API fail until you restart them",
+		}),
+		Action: func(c *cli.Context) error { return runRotation(c, e, rotate.All) },
+	}
+}
+
 // rotateFlags are common to the commands that change a key which all masters share.
 func rotateFlags(timeout time.Duration) []cli.Flag {
 	return []cli.Flag{

@@ -33,7 +33,7 @@ const (
 // Store reads and changes the add-ons of a cluster.
 type Store struct {
 	client *clientv3.Client
-	key    []byte
+	keys   [][]byte // the gossip keys; the first is in use
 	sealer *pki.Sealer
 	guards []clientv3.Cmp // each write depends on them
 }
@@ -45,7 +45,7 @@ func NewStore(client *clientv3.Client, gossipKey []byte) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{client: client, key: gossipKey, sealer: sealer}, nil
+	return &Store{client: client, keys: slices.Collect(slices.Chunk(gossipKey, 32)), sealer: sealer}, nil
 }
 
 // While returns a Store whose Update returns ErrChanged once key is no longer at that revision.
@@ -127,7 +127,7 @@ func (s *Store) Objects(ctx context.Context, r Record) ([]*unstructured.Unstruct
 		value = kv.Value
 	}
 	objects, text, err := unpack(value, s.sealer)
-	if err == nil && (len(objects) == 0 || s.digest(text, objects) != r.Digest) {
+	if err == nil && (len(objects) == 0 || !slices.ContainsFunc(s.keys, func(key []byte) bool { return digest(key, text, objects) == r.Digest })) {
 		err = errors.New("they are not those that were stored")
 	}
 	if err != nil {
@@ -137,13 +137,48 @@ func (s *Store) Objects(ctx context.Context, r Record) ([]*unstructured.Unstruct
 }
 
 // digest identifies objects. If they are encrypted it is keyed, so that it helps nobody to guess a password.
-func (s *Store) digest(text []byte, objects []*unstructured.Unstructured) string {
+func digest(key, text []byte, objects []*unstructured.Unstructured) string {
 	h := sha256.New()
 	if hasSecret(objects) {
-		h = hmac.New(sha256.New, s.key)
+		h = hmac.New(sha256.New, key)
 	}
 	h.Write(text)
 	return hex.EncodeToString(h.Sum(nil)[:12])
+}
+
+// Reseal encrypts all add-ons that have Secrets with the gossip key that is in use. Their generations stay, so
+// nothing is applied again. It leaves alone what it cannot read, and what changes meanwhile.
+func (s *Store) Reseal(ctx context.Context) error {
+	all, err := s.List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, a := range all {
+		objects, err := s.Objects(ctx, a.Record)
+		switch {
+		case a.Err != nil, errors.Is(err, ErrUnreadable), errors.Is(err, ErrChanged):
+			continue
+		case err != nil:
+			return err
+		}
+		value, digest, err := s.encode(objects)
+		if err != nil {
+			return err
+		}
+		if digest == a.Digest { // it has no Secrets, or the key is the same
+			continue
+		}
+		a.Digest = digest
+		record, err := json.Marshal(a.Record)
+		if err == nil {
+			_, err = s.client.Txn(ctx).If(at(keyWanted+a.Name, a.revision)).
+				Then(clientv3.OpPut(keyObjects+a.Name, string(value)), clientv3.OpPut(keyWanted+a.Name, string(record))).Commit()
+		}
+		if err != nil {
+			return fmt.Errorf("write add-on %s to etcd: %w", a.Name, err)
+		}
+	}
+	return nil
 }
 
 // Update creates or changes an add-on in one transaction, and returns its record. With nil objects it
@@ -198,7 +233,7 @@ func (s *Store) readable(ctx context.Context, r Record) bool {
 	return !errors.Is(err, ErrUnreadable)
 }
 
-func (s *Store) encode(objects []*unstructured.Unstructured) (value []byte, digest string, err error) {
+func (s *Store) encode(objects []*unstructured.Unstructured) (value []byte, sum string, err error) {
 	if objects == nil {
 		return nil, "", nil
 	}
@@ -206,7 +241,7 @@ func (s *Store) encode(objects []*unstructured.Unstructured) (value []byte, dige
 	if err == nil && hasSecret(objects) {
 		value, err = s.sealer.Seal(value)
 	}
-	return value, s.digest(text, objects), err
+	return value, digest(s.keys[0], text, objects), err
 }
 
 // current returns the record that an update begins with. One that brings objects may create the add-on.

@@ -68,6 +68,7 @@ func TestStore(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	for name, run := range map[string]func(fixture){
 		"generations": generations, "disarm": disarm, "the largest add-on": largest, "count": count, "Secrets": encrypted, "newer and damaged": newerAndDamaged, "fence": fence,
+		"a new gossip key": resealed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := NewStore(client, bytes.Repeat([]byte{1}, 32))
@@ -207,4 +208,22 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+}
+
+func resealed(f fixture) {
+	secret := list(object("Secret", "login", map[string]any{"word": "c2VjcmV0"}))
+	sealed, open := f.put("sealed", secret, nil), f.put("open", list(object("ConfigMap", "c", nil)), nil)
+	next, err := NewStore(f.client, append(bytes.Repeat([]byte{2}, 32), f.keys[0]...))
+	f.is(err, nil)
+	f.is(next.Reseal(f.Context()), nil)
+	next, err = NewStore(f.client, next.keys[0]) // an older release reads only the first key
+	f.is(err, nil)
+	for _, r := range []Record{sealed, open} {
+		now := f.get(r.Name).Record
+		if _, err := next.Objects(f.Context(), now); err != nil || now.Generation != r.Generation {
+			f.Errorf("%s has generation %d: %v", r.Name, now.Generation, err)
+		}
+	}
+	_, err = f.Objects(f.Context(), f.get("sealed").Record)
+	f.is(err, ErrUnreadable)
 }

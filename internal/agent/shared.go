@@ -33,7 +33,8 @@ type shared struct {
 	isSpare      bool // this machine has no member, and waits for a lost master
 	underSystemd bool
 
-	key          []byte // the gossip key
+	ring         pki.Keyring
+	key          []byte // its keys, for the records in etcd
 	registry     *prometheus.Registry
 	events       *event.Recorder
 	host         *master.Host
@@ -74,7 +75,8 @@ func newShared(cfg Config) (*shared, error) {
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), observe.NewAddons(s.etcd.Cluster))
 	report.RegisterVIP(s.registry, c.FrontDoor, s.self)
 	keys.RegisterCAExpiry(s.registry, store)
-	s.key, err = store.ReadGossipKey()
+	s.ring, err = store.ReadKeyring()
+	s.key = s.ring.Joined()
 	return s, err
 }
 

@@ -50,7 +50,9 @@ import (
 // argument, and that is a local variable here, so a wrong order does not compile.
 func wire(s *shared) (*Agent, error) {
 	c, l, log, record := s.Cluster, s.Layout, s.Logger, s.events.Record
-	gossip, err := peers.NewGossip(peers.GossipConfig{Cluster: c, Self: s.self, Key: s.key, Balancer: s.balancer, Logger: log, Registerer: s.registry})
+	gossip, err := peers.NewGossip(peers.GossipConfig{
+		Cluster: c, Self: s.self, Key: s.ring.Active[0], Accepted: s.ring.Active[1:], Balancer: s.balancer, Logger: log, Registerer: s.registry,
+	})
 	if err != nil {
 		return nil, err
 	}

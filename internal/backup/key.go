@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -21,6 +23,26 @@ func NewRecoveryKey(cluster string) ([]byte, error) {
 		return nil, err
 	}
 	return fmt.Appendf(nil, "# Opens every backup of the cluster %s. Keep it somewhere other than the masters.\n%s\n", cluster, id), nil
+}
+
+// formerKey begins the lines of a key file with the keys that it has replaced. They are comments, so that no
+// program, and no older hactl, encrypts a backup to them.
+const formerKey = "# former key: "
+
+// WithFormerKeys returns the key file text with the keys that only the file old has, so that it opens their backups, too.
+func WithFormerKeys(text, old []byte) []byte {
+	for _, key := range keyForm.FindAll(old, -1) {
+		if !bytes.Contains(text, key) {
+			text = fmt.Appendf(slices.Clip(text), "%s%s\n", formerKey, key)
+		}
+	}
+	return text
+}
+
+// Supersedes reports whether the key file next comes from a rotation, and has the current key of the file old.
+func Supersedes(next, old []byte) bool {
+	key := keyForm.Find(old)
+	return key != nil && bytes.Contains(next, key) && bytes.Contains(next, []byte(formerKey))
 }
 
 // ReadIdentities reads a key file: the recovery key, or one of age-keygen. Its errors do not
@@ -44,6 +66,20 @@ var keyForm = regexp.MustCompile(`(?i)AGE-SECRET-KEY-1[0-9A-Z]{58}`)
 // paper. Its errors do not contain the key.
 func ParseIdentities(data []byte) ([]age.Identity, error) {
 	text := lenient.Text(data)
+	ids, err := currentIdentities(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, rest := range strings.Split(text, formerKey)[1:] {
+		if id, err := age.ParseX25519Identity(keyForm.FindString(rest)); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
+
+// currentIdentities is ParseIdentities without the former keys.
+func currentIdentities(text string) ([]age.Identity, error) {
 	var lines strings.Builder
 	for line := range strings.Lines(text) {
 		lines.WriteString(strings.TrimSpace(line) + "\n")
@@ -86,10 +122,11 @@ func whyNoKey(squeezed string) string {
 }
 
 // Recipients returns the keys to which backups are encrypted: those that belong to the private
-// keys in recovery (as for ParseIdentities), and those in texts (age1…).
+// keys in recovery (but not to its former keys), and those in texts (age1…).
 func Recipients(recovery []byte, texts []string) ([]age.Recipient, error) {
 	var to []age.Recipient
-	ids, err := ParseIdentities(recovery)
+	current, _, _ := strings.Cut(lenient.Text(recovery), formerKey)
+	ids, err := currentIdentities(current)
 	if err != nil {
 		return nil, fmt.Errorf("the recovery key: %w", err)
 	}

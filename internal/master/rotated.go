@@ -8,6 +8,8 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 // RotatedKey is a key that differs between two sets of one cluster's secrets.
@@ -33,9 +35,10 @@ func RotatedKeys(l layout.Layout, s rendezvous.Secrets) ([]RotatedKey, error) {
 		{inPKI("ca."), RotatedKey{KubernetesRotation, "the Kubernetes CA", "hactl cert rotate-ca kubernetes"}},
 		{inPKI("etcd/ca."), RotatedKey{EtcdCARotation, "etcd's CA", "hactl cert rotate-ca etcd"}},
 		{inPKI("front-proxy-ca."), RotatedKey{FrontProxyRotation, "the front proxy's CA", "hactl cert rotate-ca front-proxy"}},
+		{inPKI(pki.GossipKeyFile), RotatedKey{rotation.Gossip, "the gossip key and the backups' key", "hactl cert rotate-all, which includes all others"}},
 	} {
 		if slices.ContainsFunc(secretFiles(), func(name string) bool {
-			return strings.HasPrefix(name, k.prefix) && have[name] != nil && !bytes.Equal(have[name], s[name])
+			return strings.HasPrefix(name, k.prefix) && have[name] != nil && !bytes.Equal(have[name], s[name]) && !pki.SameCAs(have[name], s[name])
 		}) {
 			rotated = append(rotated, k.RotatedKey)
 		}

@@ -52,12 +52,21 @@ func Install(l layout.Layout, o rotation.Spec) (wrote []string, err error) {
 	if err := completeReplacements(l); err != nil {
 		return nil, err
 	}
-	wrote, err = o.Install(func(name string) ([]byte, error) { return os.ReadFile(l.Under(name)) }, func(name string, data []byte) error {
+	write := func(name string, data []byte) error {
 		if public(name) {
 			return atomicfile.Write(l.Under(name), data, 0o644)
 		}
 		return pki.ReplaceSecret(l.Under(name), newCopy(l, name), data)
-	})
+	}
+	wrote, err = o.Install(func(name string) ([]byte, error) { return os.ReadFile(l.Under(name)) }, write)
+	if errors.Is(err, rotation.ErrEdited) { // a CA that was renewed since the rotation began counts as unchanged
+		wrote, err = o.Install(func(name string) ([]byte, error) {
+			if former, _ := pki.RenewedFrom(l.Under(name)); former != nil {
+				return former, nil
+			}
+			return os.ReadFile(l.Under(name))
+		}, write)
+	}
 	if errors.Is(err, rotation.ErrEdited) {
 		err = fmt.Errorf("%w; copy it from one of them", err)
 	}

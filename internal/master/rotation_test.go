@@ -5,8 +5,11 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
@@ -75,5 +78,28 @@ func TestAnIncompleteSecretIsReplaced(t *testing.T) {
 	}
 	if _, err := os.Stat(newCopy(l, name)); err == nil {
 		t.Error("its copy is still there")
+	}
+}
+
+// A backup whose CAs have expired is restored with the certificates that the masters get by renewing them. A rotation
+// that began before the renewal goes on.
+func TestRenewedCAs(t *testing.T) {
+	l, backup := newSecrets(t)
+	decade := time.Now().AddDate(10, 0, 1)
+	store, err := pki.New(pki.Config{Dir: l.PKI(), Now: func() time.Time { return decade }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if files, err := RenewExpiredCAs(l, backup, time.Now()); err != nil || len(files) > 0 || CheckSecrets(l, backup) != nil {
+		t.Errorf("valid CAs: %v, %v", files, err)
+	}
+	stages, err := store.ChangeCA("etcd/ca")
+	_, err2 := store.RenewCAs()
+	files, err3 := RenewExpiredCAs(layout.Layout{Root: t.TempDir()}, backup, decade)
+	if err := errors.Join(err, err2, err3, CheckSecrets(l, backup)); err != nil || len(files) != 3 {
+		t.Errorf("expired CAs: %v, %v", files, err)
+	}
+	if wrote, err := Install(l, BeginPKI(stages)); err != nil || len(wrote) != 1 {
+		t.Errorf("the rotation wrote %v: %v", wrote, err)
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -31,9 +33,36 @@ var ErrForeignSecrets = errors.New("this machine holds another cluster's keys")
 var ErrEarlierSecrets = errors.New("this machine holds older or newer keys of this cluster")
 
 // SameCluster reports whether a and b belong to the same cluster, even if keys were rotated: the
-// gossip key never changes.
+// gossip key's file keeps all former keys.
 func SameCluster(a, b rendezvous.Secrets) bool {
-	return len(GossipKeyIn(a)) > 0 && bytes.Equal(GossipKeyIn(a), GossipKeyIn(b))
+	these, _ := pki.ParseKeyring(GossipKeyIn(a)) // a damaged file has no keys
+	those, _ := pki.ParseKeyring(GossipKeyIn(b))
+	return these.Shares(those)
+}
+
+// RenewExpiredCAs gives the expired CAs in s, a backup's secrets, the certificates that hactl cert renew-ca would
+// give them, and returns their files. For CAs that only their owners can renew, it takes this machine's certificates.
+func RenewExpiredCAs(l layout.Layout, s rendezvous.Secrets, now time.Time) (files []string, err error) {
+	set := casOf(s)
+	if set.Check() != nil {
+		return nil, nil //nolint:nilerr // whoever installs them says what is wrong
+	}
+	renewed, err := set.Renewed(now)
+	if err != nil {
+		for name := range set {
+			if own, _ := os.ReadFile(l.Under(inPKI(name))); pki.SameCAs(own, set[name]) {
+				set[name] = own
+			}
+		}
+		renewed, err = set.Renewed(now)
+	}
+	maps.Copy(set, renewed)
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if !bytes.Equal(s[inPKI(name)], set[name]) {
+			s[inPKI(name)], files = set[name], append(files, name)
+		}
+	}
+	return files, err
 }
 
 // secretFiles lists the files that all masters share, relative to the root: the CAs, the gossip

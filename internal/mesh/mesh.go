@@ -36,6 +36,8 @@ type Config struct {
 	Cluster string // the label; clusters with different names never mix
 	Bind    string // IP:PORT to listen on and to advertise, UDP and TCP
 	Key     []byte // 16, 24 or 32 bytes, the same on all nodes
+	// Accepted are further keys with which other nodes may encrypt, while Key is being replaced.
+	Accepted [][]byte
 	// Peers are the addresses (IP:PORT) of known nodes. Connections from other addresses cannot
 	// crowd theirs out.
 	Peers []string
@@ -84,7 +86,10 @@ func (c Config) Library() (*memberlist.Config, error) {
 	m.Name, m.Label = c.Name, c.Cluster
 	m.BindAddr, m.BindPort = addr.Addr().String(), int(addr.Port())
 	m.AdvertiseAddr, m.AdvertisePort = m.BindAddr, m.BindPort
-	m.SecretKey = c.Key
+	var err error
+	if m.Keyring, err = memberlist.NewKeyring(c.Accepted, c.Key); err != nil {
+		return nil, err
+	}
 	m.GossipVerifyIncoming, m.GossipVerifyOutgoing = true, true
 	m.EnableCompression = false // the messages are small
 	m.ProbeInterval, m.ProbeTimeout = ProbeEvery, ProbeTimeout

@@ -302,7 +302,7 @@ func (s *Store) authority(name string) (*authority, error) {
 			WithHint("set the clock: timedatectl")
 	case now.After(cert.NotAfter):
 		return nil, exitcode.Errorf(exitcode.Refused, "%s cannot be used: it expired on %s", certFile, cert.NotAfter.UTC().Format(time.RFC3339)).
-			WithHint("check the clock; if it is right, the CA needs a new certificate: see docs/certificates.md")
+			WithHint("check the clock; if it is right, run hactl cert renew-ca on every master")
 	}
 	return &authority{name: name, cert: cert, key: key}, nil
 }

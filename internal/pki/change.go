@@ -59,7 +59,7 @@ func (s *Store) ChangeCA(file string) (Stages, error) {
 	retiring, err := parseKey(set[file+".key"])
 	if errors.Is(err, errElsewhere) {
 		return Stages{}, exitcode.Errorf(exitcode.Refused, "%s: %w", s.file(file+".key"), err).
-			WithHint("its owner signs new certificates: hactl cert renew; for the CA's own, see docs/certificates.md")
+			WithHint("its owner signs new certificates: hactl cert renew; for the CA's own: hactl cert renew-ca FILE")
 	} else if err != nil {
 		return Stages{}, broken(s.file(file+".key"), err)
 	}

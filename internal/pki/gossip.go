@@ -72,18 +72,24 @@ func (s *Store) EnsureGossipKey() (created bool, err error) {
 	return true, s.write(s.file(GossipKeyFile), NewGossipKey(), 0o600)
 }
 
-// ReadGossipKey returns the 32 bytes of the key, or fs.ErrNotExist, wrapped, if there is none.
+// ReadGossipKey returns the 32 bytes of the key, followed by those of any others (Keyring.Joined).
 func (s *Store) ReadGossipKey() ([]byte, error) {
+	ring, err := s.ReadKeyring()
+	return ring.Joined(), err
+}
+
+// ReadKeyring reads the GossipKeyFile. It returns fs.ErrNotExist, wrapped, if there is none.
+func (s *Store) ReadKeyring() (Keyring, error) {
 	path := s.file(GossipKeyFile)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "read the gossip's key: %w", err).
+		return Keyring{}, exitcode.Errorf(exitcode.Failed, "read the gossip's key: %w", err).
 			WithHint("copy %s from another master", path)
 	}
-	key, err := ParseGossipKey(text)
+	ring, err := ParseKeyring(text)
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "read the gossip's key: %s: %w", path, err).
+		return Keyring{}, exitcode.Errorf(exitcode.Failed, "read the gossip's key: %s: %w", path, err).
 			WithHint("copy it from another master")
 	}
-	return key, nil
+	return ring, nil
 }

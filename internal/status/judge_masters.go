@@ -123,7 +123,11 @@ func (j *judge) certificates(m *Master) {
 			"%s of %s cannot be read: %s", files(broken), m.Name, broken[0].Error)
 	}
 	if len(expired) > 0 {
-		j.add(LevelDegraded, CodeCertificateExpired, object, renew,
+		hint := renew
+		if slices.ContainsFunc(expired, func(c *Certificate) bool { return caNames[c.File] != "" && !c.NotAfter.After(j.r.Time) }) {
+			hint = j.hint.hactl(m.Name, "cert renew-ca")
+		}
+		j.add(LevelDegraded, CodeCertificateExpired, object, hint,
 			"%s of %s expired, or is not valid yet", files(expired), m.Name)
 	}
 	for _, g := range []struct {
@@ -176,7 +180,7 @@ func (j *judge) gossip(m *Master) {
 var keyChanges = map[string]string{
 	"secrets": "secrets rotate --yes", "service-accounts": "cert rotate-sa --yes",
 	"etcd": "cert rotate-ca etcd --yes", "front-proxy": "cert rotate-ca front-proxy --yes",
-	"kubernetes": "cert rotate-ca kubernetes --yes",
+	"kubernetes": "cert rotate-ca kubernetes --yes", "gossip": "cert rotate-all --yes",
 }
 
 // blocked reports the ports that masters cannot reach, combined for each machine. It omits

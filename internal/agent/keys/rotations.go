@@ -52,7 +52,7 @@ type Rotations struct {
 }
 
 // Parts returns a part for each thing that can be rotated. One returns supervise.ErrExit if the
-// agent itself has to read a new CA.
+// agent itself has to read a new CA or key.
 func (r *Rotations) Parts() []supervise.Part {
 	return []supervise.Part{
 		r.part(master.EncryptionRotation, r.applyEncryption),
@@ -60,6 +60,8 @@ func (r *Rotations) Parts() []supervise.Part {
 		r.part(master.EtcdCARotation, r.applyEtcdCA),
 		r.part(master.FrontProxyRotation, r.applyFrontProxyCA),
 		r.part(master.KubernetesRotation, r.applyKubernetesCA),
+		r.part(rotation.Gossip, r.applyGossip),
+		{Name: "follow-renewed-cas", Run: r.followRenewals},
 	}
 }
 
@@ -78,13 +80,22 @@ func (r *Rotations) part(what string, apply func(context.Context, rotation.Spec)
 				err = apply(ctx, o)
 			}
 			if errors.Is(err, errRestartAgent) {
-				r.Logger.Info("a CA has changed: restarting the agent")
+				r.restartAgent(ctx)
 				end(supervise.ErrExit)
 			}
 			return err
 		})
 		return context.Cause(ctx)
 	}}
+}
+
+// restartAgent ends this process, unless the supervisor does not answer. An agent that ends by itself
+// counts as a failure, and status warns of several.
+func (r *Rotations) restartAgent(ctx context.Context) {
+	r.Logger.Info("a CA or key has changed: restarting the agent")
+	if err := r.Manager.Restart(ctx, master.Agent, false); err != nil && ctx.Err() == nil {
+		r.Logger.Warn("could not ask for a restart: the agent ends instead", "err", err)
+	}
 }
 
 // Notices reports rotations that were started on this master, and seem to have been forgotten.
@@ -101,11 +112,13 @@ func (r *Rotations) install(ctx context.Context, what string, o rotation.Spec) e
 	}
 	wrote, err := master.Install(r.Layout, o)
 	if len(wrote) > 0 {
-		r.Record(event.Event{
-			Source: sourceRotation, Unit: what, Action: string(o.Stage), Reason: "ordered on " + o.By, Detail: strings.Join(wrote, ", "), Result: event.ResultOf(err),
-		})
+		r.recordStage(what, o, strings.Join(wrote, ", "), err)
 	}
 	return err
+}
+
+func (r *Rotations) recordStage(what string, o rotation.Spec, files string, err error) {
+	r.Record(event.Event{Source: sourceRotation, Unit: what, Action: string(o.Stage), Reason: "ordered on " + o.By, Detail: files, Result: event.ResultOf(err)})
 }
 
 // applyEncryption returns an error while this master's API server does not encrypt Secrets with

@@ -27,6 +27,7 @@ type GossipConfig struct {
 	Cluster    *config.Cluster
 	Self       config.Master
 	Key        []byte
+	Accepted   [][]byte   // further keys, during a rotation
 	Balancer   *lb.Client // this master's
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -44,7 +45,7 @@ func NewGossip(cfg GossipConfig) (*Gossip, error) {
 	c, g := cfg.Cluster, &Gossip{cfg: cfg}
 	g.announced = g.meta()
 	node := gossip.Config{
-		Name: cfg.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(cfg.Self), Key: cfg.Key, Meta: g.announced,
+		Name: cfg.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(cfg.Self), Key: cfg.Key, Accepted: cfg.Accepted, Meta: g.announced,
 		Logger: cfg.Logger, Registerer: cfg.Registerer,
 	}
 	for _, m := range c.Masters {

@@ -210,10 +210,10 @@ func (c *Chain) filesAt(r Revision, files map[string][]byte) (_ map[string][]byt
 		if e.Type != mvccpb.Event_PUT || !rotation.IsOrder(string(e.Kv.Key)) {
 			continue
 		}
-		key, err := pki.ParseGossipKey(files[path.Join(layout.Layout{}.PKI(), pki.GossipKeyFile)[1:]])
+		ring, err := pki.ParseKeyring(files[path.Join(layout.Layout{}.PKI(), pki.GossipKeyFile)[1:]])
 		var order *rotation.Spec
 		if err == nil {
-			order, err = rotation.OpenOrder(key, c.base.Cluster, string(e.Kv.Key), e.Kv.Value)
+			order, err = rotation.OpenOrder(ring.Joined(), c.base.Cluster, string(e.Kv.Key), e.Kv.Value)
 		}
 		if err != nil {
 			return nil, false, unusable(fmt.Errorf("%w: the keys at revision %d: %w", backup.ErrDamaged, r.Number, err), r.Number-1)

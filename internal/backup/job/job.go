@@ -84,11 +84,15 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 	if err != nil {
 		return none, err
 	}
-	to, err := backup.Recipients(recovery, j.cfg.Cluster.Etcd.Backup.Recipients)
+	files, err := j.cfg.Files()
 	if err != nil {
 		return none, err
 	}
-	files, err := j.cfg.Files()
+	// If a rotation has just begun, the files may have new keys, which the old recovery key must not reveal.
+	if next, err := ReadRecoveryKey(j.cfg.Layout); err == nil {
+		recovery = next
+	}
+	to, err := backup.Recipients(recovery, j.cfg.Cluster.Etcd.Backup.Recipients)
 	if err != nil {
 		return none, err
 	}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -396,5 +397,43 @@ func TestOneRecoveryKey(t *testing.T) {
 	}
 	if _, err := KeepRecoveryKey(gone, anew, layout.Layout{Root: t.TempDir()}); err == nil {
 		t.Error("without etcd and file there is a key")
+	}
+}
+
+// A rotation begins while a backup reads the files, which then have keys that a former master must not get.
+func TestTheOldRecoveryKeyOpensOnlyOldBackups(t *testing.T) {
+	b := newBench(t)
+	var before, after bytes.Buffer
+	_, err := b.job.Write(t.Context(), &before)
+	old, err2 := ReadRecoveryKey(b.cfg.Layout)
+	next, err3 := backup.NewRecoveryKey("prod")
+	next = backup.WithFormerKeys(next, old)
+	b.cfg.Files = func() (map[string][]byte, error) { return nil, WriteRecoveryKey(b.cfg.Layout, next) }
+	_, err4 := New(b.cfg).Write(t.Context(), &after)
+	if err := errors.Join(err, err2, err3, err4); err != nil {
+		t.Fatal(err)
+	}
+	opens := func(key []byte, archive bytes.Buffer) bool {
+		ids, err := backup.ParseIdentities(bytes.ReplaceAll(key, []byte("\n"), []byte("\r\n")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := backup.NewReader(&archive, ids...)
+		if err == nil {
+			r.Close()
+		}
+		return err == nil
+	}
+	if got := []bool{opens(old, before), opens(old, after), opens(next, before), opens(next, after)}; !slices.Equal(got, []bool{true, false, true, true}) {
+		t.Errorf("the old key opens the old and the new backup, and the new key does: %v", got)
+	}
+	if key, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout); err != nil || !bytes.Equal(key, next) {
+		t.Errorf("the old key in etcd has replaced the new one: %v", err)
+	}
+	err = errors.Join(b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.KeyTaken = time.Now() }), b.cfg.Ledger.ReplaceRecoveryKey(t.Context(), next))
+	key, err2 := KeepRecoveryKey(t.Context(), b.cfg.Ledger, layout.Layout{Root: t.TempDir()})
+	state, err3 := b.cfg.Ledger.State(t.Context())
+	if err := errors.Join(err, err2, err3); err != nil || !bytes.Equal(key, next) || !state.KeyTaken.IsZero() {
+		t.Errorf("a new master gets the old key, or nobody is told to save the new one: %v", err)
 	}
 }

@@ -198,7 +198,6 @@ func ReadRecoveryKey(l layout.Layout) ([]byte, error) {
 // KeepRecoveryKey reads the cluster's recovery key from etcd, and stores a copy on this master.
 // If etcd does not answer, it returns the existing copy.
 func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout) ([]byte, error) {
-	path := recoveryKeyFile(files)
 	have, readErr := ReadRecoveryKey(files)
 	ctx, cancel := context.WithTimeout(ctx, etcdWait)
 	defer cancel()
@@ -208,12 +207,20 @@ func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout)
 		return have, nil //nolint:nilerr // without etcd the copy is good enough
 	case err != nil:
 		return nil, errors.Join(err, readErr)
-	case bytes.Equal(key, have):
-		return key, nil
-	case have != nil: // it may be the only one that opens older backups
-		if err := os.Rename(path, path+time.Now().UTC().Format(".before-20060102T150405Z")); err != nil {
-			return nil, fmt.Errorf("move the old recovery key aside: %w", err)
+	case bytes.Equal(key, have), backup.Supersedes(have, key): // in a rotation, etcd gets the new key last
+		return have, nil
+	}
+	return key, WriteRecoveryKey(files, key)
+}
+
+// WriteRecoveryKey replaces this master's copy of the recovery key. It keeps the old one beside it, because that
+// may be the only one that opens older backups.
+func WriteRecoveryKey(l layout.Layout, key []byte) error {
+	path := recoveryKeyFile(l)
+	if have, err := ReadRecoveryKey(l); err == nil && !bytes.Equal(have, key) {
+		if err := atomicfile.Write(path+time.Now().UTC().Format(".before-20060102T150405Z"), have, 0o600); err != nil {
+			return fmt.Errorf("keep the old recovery key: %w", err)
 		}
 	}
-	return key, atomicfile.MkdirWrite(path, key, 0o600, 0o700)
+	return atomicfile.MkdirWrite(path, key, 0o600, 0o700)
 }

@@ -162,6 +162,17 @@ func (l *Ledger) RecoveryKey(ctx context.Context, have []byte) ([]byte, error) {
 	}
 }
 
+// ReplaceRecoveryKey makes key the cluster's recovery key. If that is a change, nobody has saved it yet.
+func (l *Ledger) ReplaceRecoveryKey(ctx context.Context, key []byte) error {
+	if have, err := l.RecoveryKey(ctx, key); err != nil || slices.Equal(have, key) {
+		return err
+	}
+	if err := l.Update(ctx, func(s *State) { s.KeyTaken = time.Time{} }); err != nil {
+		return err
+	}
+	return etcdrecord.Key[[]byte]{KV: l.client, Name: recoveryKey, What: "the recovery key", Encode: l.sealer.Seal}.Put(ctx, key)
+}
+
 // State returns the results of the last backups; the zero State if there were none.
 func (l *Ledger) State(ctx context.Context) (State, error) {
 	s, _, err := read(ctx, l.client)

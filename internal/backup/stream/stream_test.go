@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"context"
 	cryptorand "crypto/rand"
 	"encoding/binary"
@@ -33,6 +34,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/test/etcdtest"
 )
 
@@ -438,4 +441,29 @@ func TestTimeline(t *testing.T) {
 	if n := len(line); n > 2*maxSamples || n < maxSamples {
 		t.Errorf("it has %d samples", n)
 	}
+}
+
+// No writer runs while the gossip key changes. The next one catches up, and its chain can still be read.
+func TestANewGossipKeyIsInTheChainInTime(t *testing.T) {
+	s := newSite(t, 1, etcdtest.Options{})
+	const file = "etc/kubernetes/pki/hactl/gossip.key"
+	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	s.keys.Files = map[string][]byte{file: pki.GossipKeyOf(old)}
+	writer := s.start(s.etcd.Members[0])
+	s.await("a writer", current)
+	s.stored(s.put("/registry/a", "1"))
+	writer.stop()
+	s.keys.Files = map[string][]byte{file: pki.Keyring{Active: [][]byte{next}, Retired: [][]byte{old}}.Marshal()}
+	for i, what := range []string{rotation.Gossip, "etcd"} {
+		key := layout.KeyRotations + what + "/"
+		sealer, err := pki.NewSealer([][]byte{old, next}[i], "rotation of cluster prod", key)
+		s.ok(err)
+		value, err := sealer.Seal([]byte(`{"stage":"issue"}`))
+		s.ok(err)
+		s.put(key+"order", string(value))
+	}
+	s.start(s.etcd.Members[0])
+	want := s.state()
+	s.stored(s.put("/registry/a", "2"))
+	s.restores(s.full()[0], s.target, want)
 }

@@ -8,14 +8,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
 // term is a Writer while it reads changes and stores them. Only keepBase and the uploads run beside it.
@@ -208,6 +211,9 @@ func (t *term) add(ctx context.Context, r chain.Revision) error {
 	r.Time = t.timeline.seen(r.Number, time.Now())
 	if t.filesAt != 0 && r.Number > t.filesAt {
 		r.Files, t.filesAt = t.files, 0
+	}
+	if slices.ContainsFunc(r.Events, func(e *mvccpb.Event) bool { return rotation.IsGossipOrder(string(e.Kv.Key)) }) {
+		r.Files = t.keys.Files // unlike other keys, a new gossip key is not in etcd, and the next revisions need it
 	}
 	if t.draft == nil {
 		header := chain.Header{ID: t.id, Began: t.began.Load(), Previous: t.digest, Kubernetes: t.keys.Kubernetes, Leases: map[int64]int64{}}

@@ -27,14 +27,16 @@ const (
 	conflictShown = time.Minute
 )
 
-// Config says who this node is and which peers it looks for. All but Peers, Meta, RejoinEvery,
-// LeaveTimeout, Logger and Registerer are required.
+// Config says who this node is and which peers it looks for. All but Peers, Accepted, Meta,
+// RejoinEvery, LeaveTimeout, Logger and Registerer are required.
 type Config struct {
 	Name    string // the master's name, unique in the cluster
 	Cluster string // the cluster's name; clusters with different names never mix
 	Bind    string // IP:PORT to listen on and to advertise, UDP and TCP
 	Key     []byte // 16, 24 or 32 bytes, the same on all masters: the contents of pki.GossipKeyFile
 	Peers   []Seed // the configured masters; this one may be among them
+
+	Accepted [][]byte // see mesh.Config
 
 	Meta Meta // what the others are told about this node until SetMeta is called
 
@@ -83,7 +85,7 @@ func (c Config) validate() error {
 
 func (c Config) mesh(n *Node) mesh.Config {
 	m := mesh.Config{
-		Name: c.Name, Cluster: c.Cluster, Bind: c.Bind, Key: c.Key, PushPullEvery: pushPullEvery,
+		Name: c.Name, Cluster: c.Cluster, Bind: c.Bind, Key: c.Key, Accepted: c.Accepted, PushPullEvery: pushPullEvery,
 		Logger: c.Logger.With("master", c.Name), Wrap: c.wrap,
 	}
 	for _, p := range c.Peers {

@@ -368,3 +368,11 @@ func TestConfigIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// Masters at neighbouring stages of a rotation see each other.
+func TestNodesWithTwoKeys(t *testing.T) {
+	nodes, next := newNodes(t, 2, nil), bytes.Repeat([]byte{8}, 32)
+	nodes[0].cfg.Accepted = [][]byte{next}
+	nodes[1].cfg.Key, nodes[1].cfg.Accepted = next, [][]byte{key}
+	startAll(nodes)
+}

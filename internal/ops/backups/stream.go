@@ -83,6 +83,13 @@ func (c *Client) streamKeys(ctx context.Context) (k stream.Keys, err error) {
 			return k, err
 		}
 	}
+	if k.Files, err = master.BackupFiles(l, cluster); err != nil {
+		return k, err
+	}
+	// If a rotation has just begun, the files may have new keys, which the old recovery key must not reveal.
+	if next, err := job.ReadRecoveryKey(l); err == nil {
+		recovery = next
+	}
 	if k.Identities, err = backup.ParseIdentities(recovery); err != nil {
 		return k, err
 	}
@@ -90,8 +97,7 @@ func (c *Client) streamKeys(ctx context.Context) (k stream.Keys, err error) {
 		return k, err
 	}
 	k.Kubernetes = job.WrittenBy(cluster, l)
-	k.Files, err = master.BackupFiles(l, cluster)
-	return k, err
+	return k, nil
 }
 
 // saveBase makes a full backup with the present configuration.

@@ -72,6 +72,23 @@ func Renew(o Options) (changes []pki.Change, err error) {
 	return changes, pki.WithHint(err)
 }
 
+// RenewCAs renews the CAs that have expired, or will within a year, and then the certificates that end with them.
+// files contain CAs' certificates that their owners have issued again. It returns the changes that it has made even if
+// it fails.
+func RenewCAs(o Options, files []string) ([]pki.Change, error) {
+	store, err := o.store(nil)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := store.RenewCAs(files...)
+	if err != nil || o.DryRun {
+		return changes, pki.WithHint(err)
+	}
+	o.Due = true
+	more, err := Renew(o)
+	return append(changes, more...), err
+}
+
 // renewNamed reissues Names, or everything; host may be nil.
 func (o Options) renewNamed(host *master.Host) ([]pki.Change, error) {
 	store, err := o.store(host)

@@ -75,6 +75,21 @@ const archiveSuffix = ".tar.zst.age"
 // Open opens a source, and reads everything but etcd's data. Of machine it uses Layout, File and
 // Progress.
 func Open(ctx context.Context, machine converge.Config, from From) (*Source, error) {
+	s, err := openSource(ctx, machine, from)
+	if err != nil {
+		return nil, err
+	}
+	renewed, err := master.RenewExpiredCAs(machine.Layout, s.Secrets, time.Now())
+	if len(renewed) > 0 {
+		s.warn("the backup has CAs that have expired. They get new certificates for the same keys: " + strings.Join(renewed, ", "))
+	}
+	if err != nil {
+		s.warn(fmt.Sprintf("in the backup, %v. Before a restore, put a new certificate for the same subject and key into %s on every master", err, machine.Layout.PKI()))
+	}
+	return s, nil
+}
+
+func openSource(ctx context.Context, machine converge.Config, from From) (*Source, error) {
 	s := &Source{from: from, name: from.Backup, progress: cmp.Or(machine.Progress, io.Discard)}
 	if from.To != "" {
 		if err := s.readBackup(ctx, machine, nil); err != nil {

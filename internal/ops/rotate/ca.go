@@ -59,12 +59,15 @@ var changeable = map[string]struct{ file, plan string }{
 // CA replaces the CA that Options.CA names. Kubernetes' takes a second call, after users have done their
 // part.
 func CA(ctx context.Context, opts Options) (Report, error) {
-	name, pause := opts.CA, opts.Pause
-	ca, known := changeable[name]
-	if !known {
+	if _, known := changeable[opts.CA]; !known {
 		return Report{}, exitcode.Errorf(exitcode.Usage, "want the name of one CA").WithHint("hactl cert rotate-ca kubernetes, etcd, or front-proxy")
 	}
-	learn := LearnTime
+	return caKey(opts).run(ctx, opts)
+}
+
+func caKey(opts Options) key {
+	name, pause := opts.CA, opts.Pause
+	ca, learn := changeable[name], LearnTime
 	if name == master.KubernetesRotation && pause != nil { // its only pause is between the two calls
 		learn, pause = *pause, nil
 	}
@@ -97,7 +100,7 @@ func CA(ctx context.Context, opts Options) (Report, error) {
 			}
 			return oldKubelets(ctx, r, until, time.Now())
 		},
-	}.run(ctx, opts)
+	}
 }
 
 // LearnTime is how long pods may take to trust an added CA: their kubelet delivers the file

@@ -20,7 +20,7 @@ type Options struct {
 	// Pause is how long others get to learn the new key; nil: the default, or that with which the
 	// rotation began.
 	Pause *time.Duration
-	// AtOnce, for ServiceAccounts, drops the old key without waiting for its tokens to be replaced.
+	// AtOnce, for ServiceAccounts and All, drops the old key without waiting for its tokens to be replaced.
 	AtOnce  bool
 	Timeout time.Duration
 
@@ -43,6 +43,9 @@ type Report struct {
 	Stage       rotation.Stage `json:"stage"` // empty: the key was never changed
 	Renewed     int            `json:"renewed"`
 	TookSeconds float64        `json:"tookSeconds"`
+	// Steps and Left are only set by All.
+	Steps []Step   `json:"steps,omitempty"`
+	Left  []string `json:"left,omitempty"` // to the user, in words
 }
 
 // key is what differs between the rotations.
@@ -55,6 +58,8 @@ type key struct {
 	pause *time.Duration // see rotation.Rotation
 	// oneCall says that exit code 0 means a finished rotation, so a pause beyond the timeout is an error.
 	oneCall bool
+	afresh  bool   // see rotation.Rotation
+	batch   string // see rotation.Spec
 }
 
 // run shows the plan and, if it is confirmed, does the rotation.
@@ -112,10 +117,11 @@ func (k key) order(ctx context.Context, r *session) (o rotation.Spec, resumed bo
 	if err := r.ready(ctx); err != nil {
 		return o, false, err
 	}
-	if last != nil && last.Stage != rotation.Done {
+	if last != nil && last.Stage != rotation.Done && !k.afresh {
 		return *last, true, nil
 	}
 	o, err = k.begin(r)
+	o.Batch = k.batch
 	return o, false, err
 }
 
@@ -128,13 +134,12 @@ func (k key) move(ctx context.Context, r *session) error {
 	if err := r.connect(&o); err != nil {
 		return err
 	}
-	say := func(text string) { fmt.Fprintf(r.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text) }
 	err = rotation.Rotation{
-		Store: r.store, Masters: r.participants, By: r.self, Say: say, Pause: k.pause,
+		Store: r.store, Masters: r.participants, By: r.self, Say: r.say, Pause: k.pause, Afresh: k.afresh,
 		Begin: func() (rotation.Spec, error) { return o, nil },
 		Renew: func(ctx context.Context, o rotation.Spec) (string, error) { return k.renew(ctx, r, o) },
 	}.Run(ctx)
-	return k.outcome(err, say)
+	return k.outcome(err, r.say)
 }
 
 // outcome reports how a run of the rotation has ended, and returns the command's error.

@@ -27,7 +27,9 @@ Users, workers and pods need nothing. If you keep copies of encryption.yaml outs
 backups contain the old key, and can be restored.`
 
 // Secrets encrypts every Secret in etcd with a new key. Nothing is restarted.
-func Secrets(ctx context.Context, opts Options) (Report, error) {
+func Secrets(ctx context.Context, opts Options) (Report, error) { return secretsKey().run(ctx, opts) }
+
+func secretsKey() key {
 	var written rewrite.Secrets
 	var clean int64 // the etcd revision since which every Secret uses the new key
 	return key{
@@ -53,7 +55,7 @@ func Secrets(ctx context.Context, opts Options) (Report, error) {
 			}
 			return fmt.Sprintf("%d Secrets were rewritten; waiting for etcd to compact the old versions", written.Written), nil
 		},
-	}.run(ctx, opts)
+	}
 }
 
 // encryptAll rewrites the Secrets that are not encrypted as the order wants.

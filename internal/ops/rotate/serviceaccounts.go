@@ -32,6 +32,10 @@ const tokenLife = 25 * time.Hour
 // ServiceAccounts signs service account tokens with a new key. Unless Options.AtOnce is set, it takes a
 // second call, a day later, to drop the old one.
 func ServiceAccounts(ctx context.Context, opts Options) (Report, error) {
+	return tokenKey(opts).run(ctx, opts)
+}
+
+func tokenKey(opts Options) key {
 	return key{
 		pause: opts.Pause,
 		what:  master.TokenRotation, plan: tokensPlan, done: "only tokens of the new key are accepted",
@@ -52,7 +56,7 @@ func ServiceAccounts(ctx context.Context, opts Options) (Report, error) {
 			}
 			return "", oldTokens(ctx, r, o.Used.Add(tokenLife), time.Now())
 		},
-	}.run(ctx, opts)
+	}
 }
 
 // oldTokens returns a rotation.PostponedError while tokens of the old key may be in use.

@@ -30,6 +30,8 @@ type session struct {
 	cluster *config.Cluster
 	what    string // the rotation's name in etcd
 	self    string
+	key     []byte         // the gossip key
+	seen    *status.Report // by the last call of ready
 	etcd    *clientv3.Client
 	store   *rotation.Store
 	report  Report
@@ -41,21 +43,28 @@ func open(o Options, what string) (*session, error) {
 	if ondisk.Exists(o.Layout.AdoptionFile()) && !o.committed {
 		return nil, exitcode.Errorf(exitcode.Refused, "with a new key, hactl adopt undo could not give this cluster back to kubeadm").WithHint("hactl adopt commit, on every master")
 	}
-	r := &session{Options: o, what: what, began: time.Now()}
-	var err error
+	r := &session{Options: o, began: time.Now(), report: Report{Rotation: what}}
+	return r, r.reopen(what)
+}
+
+// reopen reads the configuration and the keys, and connects for the rotation what.
+func (r *session) reopen(what string) (err error) {
 	if r.cluster, err = config.Load(r.Layout); err != nil {
-		return nil, err
+		return err
 	}
 	for r.self = range collect.Locals(r.cluster, r.Layout) {
 	}
-	r.report = Report{Rotation: what, Cluster: r.cluster.Name, Masters: r.cluster.MasterNames()}
-	return r, r.connect(nil)
+	r.what, r.report.Cluster, r.report.Masters = what, r.cluster.Name, r.cluster.MasterNames()
+	return r.connect(nil)
+}
+
+func (r *session) say(text string) {
+	fmt.Fprintf(r.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text)
 }
 
 // connect connects to etcd, whose servers may already have certificates from the CAs in o.
-func (r *session) connect(o *rotation.Spec) error {
-	key, err := connect.GossipKey(r.Layout)
-	if err != nil {
+func (r *session) connect(o *rotation.Spec) (err error) {
+	if r.key, err = connect.GossipKey(r.Layout); err != nil {
 		return err
 	}
 	tlsConfig, err := master.EtcdTLS(r.Layout)
@@ -73,7 +82,7 @@ func (r *session) connect(o *rotation.Spec) error {
 	if r.etcd, err = etcdclient.New(etcdclient.Config{Endpoints: r.cluster.EtcdClientURLs(), TLS: tlsConfig}); err != nil {
 		return err
 	}
-	r.store, err = rotation.NewStore(r.etcd, key, r.cluster.Name, r.what)
+	r.store, err = rotation.NewStore(r.etcd, r.key, r.cluster.Name, r.what)
 	return err
 }
 
@@ -116,6 +125,7 @@ func (r *session) ready(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		r.seen = report
 		away, lost := absent(report), report.Lost()
 		if len(away) == 0 {
 			return nil

@@ -52,6 +52,22 @@ type Spec struct {
 	Cluster uint64    `json:"cluster"` // etcd's cluster ID, which changes when etcd is restored
 	At      time.Time `json:"at"`      // when the spec was written, by the clock of By
 	By      string    `json:"by"`      // the master on which the command ran
+	// Batch identifies the rotation of all keys that has begun this one.
+	Batch string `json:"batch,omitempty"`
+
+	// The rotation Gossip has no Files, because the old gossip key decrypts its specs. KeyID identifies the new key.
+	// At Trust, Handovers has a Handover for each master, by name, that only this master can decrypt (pki.SealFor).
+	KeyID     string            `json:"keyID,omitempty"`
+	Handovers map[string][]byte `json:"handovers,omitempty"`
+}
+
+// Gossip is the name of the rotation that replaces the gossip key and the backups' key.
+const Gossip = "gossip"
+
+// Handover has the new keys of that rotation.
+type Handover struct {
+	Gossip   []byte `json:"gossip"`
+	Recovery []byte `json:"recovery"` // the content of pki.RecoveryKeyFile
 }
 
 // pausing reports whether the rotation must wait for others, although all masters have confirmed o.
@@ -88,7 +104,7 @@ func (o Spec) reopened(cluster uint64) Spec {
 func (o Spec) Advance() Spec {
 	next := Spec{
 		Stage: stages[min(slices.Index(stages, o.Stage)+1, len(stages)-1)],
-		Round: rand.Text(), Files: o.Files, Past: o.Past, Cluster: o.Cluster,
+		Round: rand.Text(), Files: o.Files, Past: o.Past, Cluster: o.Cluster, Batch: o.Batch, KeyID: o.KeyID,
 	}
 	if next.Stage == Issue && o.Overlap {
 		next.Pause, next.Overlap = o.Pause, true

@@ -71,7 +71,10 @@ func IsOrder(key string) bool {
 	return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, "/order")
 }
 
-// OpenOrder decodes the value of such a key, without etcd.
+// IsGossipOrder reports whether etcd's key has the Spec of the rotation Gossip.
+func IsGossipOrder(key string) bool { return key == prefix+Gossip+"/order" }
+
+// OpenOrder decodes the value of a key for which IsOrder holds, without etcd.
 func OpenOrder(gossipKey []byte, cluster, key string, value []byte) (*Spec, error) {
 	s, err := NewStore(nil, gossipKey, cluster, path.Base(path.Dir(key)))
 	if err != nil {

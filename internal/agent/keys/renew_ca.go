@@ -1,0 +1,101 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/internal/units/process"
+)
+
+// renewalsEvery is the pause between two checks for a CA that hactl cert renew-ca has renewed.
+const renewalsEvery = 5 * time.Second
+
+// followRenewals restarts what has read a CA's certificate before it was renewed, until ctx ends.
+func (r *Rotations) followRenewals(ctx context.Context) error {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	applied := map[string]time.Time{}
+	_ = supervise.Every(ctx, renewalsEvery, func(ctx context.Context) error { // it ends with ctx
+		err := r.applyRenewals(ctx, applied, time.Now())
+		if errors.Is(err, errRestartAgent) {
+			r.restartAgent(ctx)
+			end(supervise.ErrExit)
+		}
+		return err
+	}, func(why string) { r.Logger.Warn("a renewed CA is not in use yet", "err", why) })
+	return context.Cause(ctx)
+}
+
+// applyRenewals returns an error while a process uses a CA's former certificate. applied has the expiry of each
+// former certificate that is known to be out of use.
+func (r *Rotations) applyRenewals(ctx context.Context, applied map[string]time.Time, now time.Time) error {
+	for _, ca := range []struct {
+		file  string
+		vital bool // without it, nobody can find out whether the cluster can spare a unit
+		apply func(context.Context, rotation.Spec) error
+	}{{"etcd/ca.crt", true, r.applyEtcdCA}, {"ca.crt", true, r.applyKubernetesCA}, {"front-proxy-ca.crt", false, r.applyFrontProxyCA}} {
+		former, expiry := pki.RenewedFrom(filepath.Join(r.Layout.PKI(), ca.file))
+		if former == nil || applied[ca.file].Equal(expiry) {
+			continue
+		}
+		if ca.vital && now.After(expiry) {
+			if err := r.restartAtOnce(ctx, ca.file); err != nil {
+				return err
+			}
+		}
+		if err := ca.apply(ctx, rotation.Spec{}); err != nil {
+			return err
+		}
+		applied[ca.file] = expiry
+	}
+	return nil
+}
+
+// restartAtOnce restarts the units that started before the CA in file was renewed, and asks nobody: with the expired
+// certificate, they cannot make or accept a connection.
+func (r *Rotations) restartAtOnce(ctx context.Context, file string) error {
+	renewal := file + pki.BeforeRenewal
+	renewed, err := r.lastChange([]string{renewal})
+	if err != nil {
+		return err
+	}
+	if err := r.renewCertificates(ctx); err != nil {
+		return err
+	}
+	states, err := r.Manager.Units(ctx)
+	if err != nil {
+		return err
+	}
+	readers := []string{master.APIServer}
+	if file == "etcd/ca.crt" {
+		readers = append(readers, master.Etcd, master.VIP)
+	}
+	for _, name := range r.singletons() {
+		readers = append(readers, master.Podmaster+name)
+	}
+	// A unit may become active only when other masters have been renewed. Its restart goes on without this agent.
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	var restarts sync.WaitGroup
+	for _, s := range states {
+		if began, err := process.Started(s.MainPID); err != nil || began.After(renewed) || !slices.Contains(readers, s.Name) {
+			continue
+		}
+		r.Logger.Info("restarting a unit whose CA had expired", "unit", s.Name)
+		restarts.Go(func() {
+			if err := r.Manager.Restart(ctx, s.Name, false); err != nil {
+				r.Logger.Warn("a unit is not active yet after its restart", "unit", s.Name, "err", err)
+			}
+		})
+	}
+	restarts.Wait()
+	return r.checkStartedAfter(renewal)
+}
