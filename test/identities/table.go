@@ -19,7 +19,15 @@ type claim struct {
 var table = []row{
 	{who: "root on a master, or its disk"},
 	{who: "the right to create privileged or `hostPath` pods, if masters are nodes"},
-	{who: "a former master"},
+	{ // The mutants are in internal/ops/rotate.
+		who: "a former master",
+		can: []claim{{text: "open old backups", tests: []string{"internal/backup/job.TestTheOldRecoveryKeyOpensOnlyOldBackups"}}},
+		cannot: []claim{
+			{text: "after that command, use etcd, the agents or the API", tests: []string{"test/e2e.TestRotateAll"}},
+			{text: "decrypt the new keys", tests: []string{"internal/agent/keys.TestOnlyMastersGetTheNewGossipKey"}},
+			{text: "open new backups", tests: []string{"internal/backup/job.TestTheOldRecoveryKeyOpensOnlyOldBackups"}},
+		},
+	},
 	{
 		who: "a valid control-plane join token, and a configured master's address",
 		can: []claim{{text: "fetch the CAs' keys", tests: []string{"internal/mesh/rendezvous.TestSecretsAreHandedOver"}}},
