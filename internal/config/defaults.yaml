@@ -22,6 +22,7 @@ token:
 #-   port: 22
 #-   key: ~/.ssh/id_ed25519
 #-   jump: bastion.example.com
+#-   sudoPassword: shared         # perRole: workers never get the masters' password for sudo
 
 # The machines of the control plane: 1, 3 or 5 (an even number tolerates no more
 # failures than one master fewer). name: a host name; address: an IP address.
@@ -61,6 +62,12 @@ masters:
 # systemd, or kubelet: kube-apiserver, kube-scheduler and kube-controller-manager are
 # static pods. Masters must then be nodes.
 #- supervisor: systemd
+
+# strict or legacy. The default is strict, except in a cluster that was adopted, or
+# created by a release without these fields.
+#- security:
+#-   configMaps: strict           # only cluster administrators write the ConfigMaps that machines follow
+#-   singletons: strict           # your singletons and hooks are kept from the cluster's keys
 
 # The built-in add-ons. With hactl/v1, the first four are on by default.
 #- addons:

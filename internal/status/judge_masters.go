@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 func (j *judge) masters() {
@@ -121,7 +123,11 @@ func (j *judge) certificates(m *Master) {
 			"%s of %s cannot be read: %s", files(broken), m.Name, broken[0].Error)
 	}
 	if len(expired) > 0 {
-		j.add(LevelDegraded, CodeCertificateExpired, object, renew,
+		hint := renew
+		if slices.ContainsFunc(expired, func(c *Certificate) bool { return caNames[c.File] != "" && !c.NotAfter.After(j.r.Time) }) {
+			hint = j.hint.hactl(m.Name, "cert renew-ca")
+		}
+		j.add(LevelDegraded, CodeCertificateExpired, object, hint,
 			"%s of %s expired, or is not valid yet", files(expired), m.Name)
 	}
 	for _, g := range []struct {
@@ -174,7 +180,7 @@ func (j *judge) gossip(m *Master) {
 var keyChanges = map[string]string{
 	"secrets": "secrets rotate --yes", "service-accounts": "cert rotate-sa --yes",
 	"etcd": "cert rotate-ca etcd --yes", "front-proxy": "cert rotate-ca front-proxy --yes",
-	"kubernetes": "cert rotate-ca kubernetes --yes",
+	"kubernetes": "cert rotate-ca kubernetes --yes", "gossip": "cert rotate-all --yes",
 }
 
 // blocked reports the ports that masters cannot reach, combined for each machine. It omits
@@ -229,6 +235,14 @@ func (j *judge) watchdog(m *Master) {
 			hint = j.hint.process(m.Name, "hactl-agent")
 		case CodeTelemetry:
 			hint = "kubectl -n hactl-" + n.Name + " get pods -o wide"
+			if n.Name == config.AddonMetrics {
+				hint = j.hint.process(m.Name, "hactl-agent")
+			}
+		case CodeLegacySecurity:
+			if !slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+				j.add(Warning, n.Code, n.Name, "once every master runs this release, write strict (or legacy) in cluster.yaml; docs/security.md says what changes", "%s", n.Text)
+			}
+			continue
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
 		case CodeAdmissionBlocked, CodeServingCertificates:

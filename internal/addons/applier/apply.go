@@ -59,7 +59,9 @@ func (p *pass) apply(ctx context.Context, items []*item) error {
 		if i > 0 && stageOf(items[i-1].Ref) == definitions && stageOf(it.Ref) != definitions {
 			p.establish(ctx, items[:i])
 		}
-		if it.err != nil || it.shared || p.finished(it) || it.live == nil && stageOf(it.Ref) == webhooks && !p.canServe(it, items[:i]) {
+		// The pods of an earlier release have no certificate from the CA, so verifying begins when they are replaced.
+		begins := it.live == nil && stageOf(it.Ref) == webhooks || it.lacksCA
+		if it.err != nil || it.shared || p.finished(it) || begins && !p.canServe(it, items[:i]) || it.lacksCA && !it.newCA {
 			continue
 		}
 		it.err = p.converge(ctx, it)
@@ -180,9 +182,10 @@ func (p *pass) explain(ctx context.Context, it *item, err error) error {
 	}
 	switch allowed := (p.Recreate || p.previews && it.disposable()) && p.consents(r.loss); {
 	case (holdsData(it.Ref) || len(r.loss.claims) > 0) && (!allowed || p.Prune != addons.PruneAll):
-		return fmt.Errorf("%w; to replace it, and lose its data: --recreate --prune all", err)
+		return fmt.Errorf("%w; to replace it, and lose its data: %s", err,
+			p.advice("--recreate --prune all", "hactl addon rm "+p.Name+" --prune all, which deletes all of the add-on's data"))
 	case !allowed:
-		return fmt.Errorf("%w; to replace it: --recreate", err)
+		return fmt.Errorf("%w; to replace it: --recreate%s", err, p.advice("", " "+p.Name))
 	}
 	return r
 }

@@ -29,6 +29,10 @@ type item struct {
 	live   *unstructured.Unstructured // nil: it does not exist
 	shared bool                       // a namespace that exists and is not this add-on's: it is used as it is
 	err    error                      // why it cannot be applied; a claimed if it is somebody else's
+
+	// These two are only set for an object with annotationCAFrom.
+	lacksCA bool // live has no caBundle
+	newCA   bool // want has another one than live
 }
 
 // ownershipError is the error for an object that is somebody else's.
@@ -62,6 +66,9 @@ func (p *pass) observe(ctx context.Context, objects []*unstructured.Unstructured
 			return nil, it.err
 		}
 		items[i], seen[it.Ref] = it, true
+	}
+	for _, it := range items {
+		p.injectCA(it, items)
 	}
 	slices.SortStableFunc(items, func(a, b *item) int { return order(a.Ref, b.Ref) })
 	return items, nil
@@ -117,16 +124,25 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 			return err // it moves here
 		}
 		if it.shared = stageOf(it.Ref) == namespaces; !it.shared {
-			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two")
+			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two" +
+				p.advice("", "; if that add-on has a new name, run hactl addon rm OLD --prune none, and add --take-over "+p.Name))
 		}
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
 	case p.BuiltIn:
 		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
 	default:
-		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with --adopt")
+		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with " + p.advice("--adopt", "--take-over "+p.Name))
 	}
 	return nil
+}
+
+// advice chooses between the words for hactl addon and those for hactl apply, whose flags differ.
+func (p *pass) advice(byHand, fromFile string) string {
+	if p.FromFile {
+		return fromFile
+	}
+	return byHand
 }
 
 // bareNamespace reports whether the item only asks that a namespace exists, as --create-namespace does.

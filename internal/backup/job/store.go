@@ -82,12 +82,12 @@ func List(ctx context.Context, t backup.Target) ([]backup.Entry, error) {
 	return withTimeout(ctx, t, t.List)
 }
 
-// Prune removes the owner's backups that need not be kept from t, and returns their names. In a
-// dry run it only returns them. It also removes the changes that are no longer needed.
-func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.Owner, dryRun bool) ([]string, error) {
+// Prune removes the owner's backups that need not be kept from t, and the changes that are no longer needed. It
+// returns the backups' names and a summary of the changes. In a dry run it only returns them.
+func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.Owner, dryRun bool) ([]string, []chain.Pruned, error) {
 	all, err := List(ctx, t)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	keep := backup.Keep{Last: b.Keep, Hourly: b.Hourly, Daily: b.Daily, Weekly: b.Weekly}
 	var gone []string
@@ -95,20 +95,17 @@ func Prune(ctx context.Context, t backup.Target, b config.Backup, owner backup.O
 		if !dryRun {
 			_, err := withTimeout(ctx, t, func(ctx context.Context) (struct{}, error) { return struct{}{}, t.Delete(ctx, e.Name) })
 			if err != nil {
-				return gone, err
+				return gone, nil, err
 			}
 		}
 		gone = append(gone, e.Name)
 	}
-	if dryRun {
-		return gone, nil
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, pruneChainFor, fmt.Errorf("%s: old changes could not be removed within %v", t, pruneChainFor))
 	defer cancel()
-	_, err = bounded.Call(ctx, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, chain.Retention{Keep: b.Keep, Every: b.Every}.Prune(ctx, t, all, owner)
+	changes, err := bounded.Call(ctx, func(ctx context.Context) ([]chain.Pruned, error) {
+		return chain.Retention{Keep: b.Keep, Every: b.Every}.Prune(ctx, t, all, owner, dryRun)
 	})
-	return gone, err
+	return gone, changes, err
 }
 
 // pruneChainFor is enough for a day of pieces in a distant bucket. The next prune continues.
@@ -201,7 +198,6 @@ func ReadRecoveryKey(l layout.Layout) ([]byte, error) {
 // KeepRecoveryKey reads the cluster's recovery key from etcd, and stores a copy on this master.
 // If etcd does not answer, it returns the existing copy.
 func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout) ([]byte, error) {
-	path := recoveryKeyFile(files)
 	have, readErr := ReadRecoveryKey(files)
 	ctx, cancel := context.WithTimeout(ctx, etcdWait)
 	defer cancel()
@@ -211,12 +207,20 @@ func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout)
 		return have, nil //nolint:nilerr // without etcd the copy is good enough
 	case err != nil:
 		return nil, errors.Join(err, readErr)
-	case bytes.Equal(key, have):
-		return key, nil
-	case have != nil: // it may be the only one that opens older backups
-		if err := os.Rename(path, path+time.Now().UTC().Format(".before-20060102T150405Z")); err != nil {
-			return nil, fmt.Errorf("move the old recovery key aside: %w", err)
+	case bytes.Equal(key, have), backup.Supersedes(have, key): // in a rotation, etcd gets the new key last
+		return have, nil
+	}
+	return key, WriteRecoveryKey(files, key)
+}
+
+// WriteRecoveryKey replaces this master's copy of the recovery key. It keeps the old one beside it, because that
+// may be the only one that opens older backups.
+func WriteRecoveryKey(l layout.Layout, key []byte) error {
+	path := recoveryKeyFile(l)
+	if have, err := ReadRecoveryKey(l); err == nil && !bytes.Equal(have, key) {
+		if err := atomicfile.Write(path+time.Now().UTC().Format(".before-20060102T150405Z"), have, 0o600); err != nil {
+			return fmt.Errorf("keep the old recovery key: %w", err)
 		}
 	}
-	return key, atomicfile.MkdirWrite(path, key, 0o600, 0o700)
+	return atomicfile.MkdirWrite(path, key, 0o600, 0o700)
 }

@@ -111,7 +111,7 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 	}
 	_ = os.Remove(h.socket) // of an ssh that was killed
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := h.ssh(life, mayAsk, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"}, commandLine("sh", "-c", greeting))
+	cmd := h.ssh(life, mayAsk, owning, commandLine("sh", "-c", greeting))
 	output, w := io.Pipe()
 	var stdout tail
 	c = &connection{end: end, ended: make(chan struct{})}
@@ -168,7 +168,7 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 	if strings.Contains(said, "must have a tty") {
 		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
 	}
-	password, err := h.session.password()
+	password, err := h.session.passwordFor(h.machine)
 	if err != nil {
 		return err
 	}
@@ -185,12 +185,18 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 		return h.explain(stderr.String())
 	}
 	h.refused = exitcode.Errorf(exitcode.Refused, "%w: sudo refuses the password, or the user: %s", ErrLogin, lastLine(stderr.String())).
-		WithHint("the same command with the right password; all machines must have the same one, or need none")
+		WithHint("the same command with the right password; all machines must have the same one, or need none (ssh.sudoPassword gives the workers their own)")
 	return h.refused
 }
 
-// shared are the options of an ssh that uses the connection.
-var shared = []string{"-o", "ControlMaster=no"}
+var (
+	// unforwarded overrides ~/.ssh/config. With the user's agent, display, Kerberos tickets, ports or a tunnel device,
+	// root on one machine would reach the others.
+	unforwarded = []string{"-a", "-x", "-k", "-o", "ClearAllForwardings=yes"}
+	// owning are the options of the ssh that holds the connection, and shared those of one that uses it.
+	owning = slices.Concat(unforwarded, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"})
+	shared = slices.Concat(unforwarded, []string{"-o", "ControlMaster=no"})
+)
 
 // ssh returns the command for an ssh that ends with ctx.
 func (h *Host) ssh(ctx context.Context, mayAsk bool, options []string, line ...string) *exec.Cmd {
