@@ -154,7 +154,7 @@ func TestRotateAll(t *testing.T) {
 }
 
 func rotateAll(t *testing.T, masters int) {
-	c := newCluster(t, "127.0.40.0")
+	c := newCluster(t, fmt.Sprintf("127.0.%d.0", 40+masters))
 	c.up(t, "--masters", fmt.Sprint(masters), "--drop-in", tempFile(t, "more.yaml",
 		"apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\netcd: {backup: {continuous: true, to: ['dir:///var/backups/hactl']}}\n"))
 	c.waitHealthy(t)
@@ -220,7 +220,7 @@ func rotateAll(t *testing.T, masters int) {
 		t.Errorf("after the next theft, the command would leave keys out: %v", r)
 	}
 	c.must(t, "addon", "diff", "login", "--root", m1)
-	t.Log(c.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", m1, "dir:///var/backups/hactl/"+filepath.Base(bases[0])))
+	t.Log(c.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", m1, "dir://"+bases[0]))
 
 	c.must(t, "dev", "down")
 	if r := c.must(t, "restore", oldBackup, "--identity", former.backupsKey, "--root", m1, "--name", "m1", "--yes"); !strings.Contains(r.stderr, "hactl cert rotate-all") {
@@ -294,7 +294,7 @@ func (c *cluster) renewCAs(t *testing.T, between func(m string)) {
 func TestRenewCAs(t *testing.T) {
 	for _, masters := range []int{1, 3} {
 		t.Run(fmt.Sprint(masters), func(t *testing.T) {
-			c, began := newCluster(t, "127.0.41.0"), time.Now()
+			c, began := newCluster(t, fmt.Sprintf("127.0.%d.0", 44+masters)), time.Now()
 			c.up(t, "--masters", fmt.Sprint(masters))
 			m1, file := c.root("m1"), filepath.Join(t.TempDir(), "old.age")
 			c.answer(t, admin, "create", "secret", "generic", "kept")
