@@ -25,8 +25,11 @@ const (
 	CollectorHost    = CollectorService + "." + LoggingNamespace + ".svc" // the name in its certificate
 )
 
-// MetricsSecret, in kube-system, is like CertificateSecret for the add-on metrics. MetricsHost is the name in its certificate.
-const MetricsSecret, MetricsHost = "metrics-server-certificate", "metrics-server.kube-system.svc"
+// The names that the add-on metrics shares with the agents.
+const (
+	MetricsSecret = "metrics-server-certificate"     // in kube-system; it is like CertificateSecret
+	MetricsHost   = "metrics-server.kube-system.svc" // the name in its certificate
+)
 
 // collectorConfig is a template, like a manifest. The collector expands ${…} in it, which is why
 // package config allows no dollar sign in the values.
