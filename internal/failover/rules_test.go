@@ -31,7 +31,7 @@ func TestTally(t *testing.T) {
 		return h
 	}
 	hears := Hearing{Heard: []string{"a"}}
-	for _, tc := range []struct {
+	cases := []struct {
 		name     string
 		hearings []Hearing
 		marked   []string
@@ -44,9 +44,21 @@ func TestTally(t *testing.T) {
 		{"a marked node counts", []Hearing{silent(2, "a"), silent(2, "a")}, []string{"b"}, Verdict{Silent: true, For: 2, Held: true}},
 		{"a tie changes nothing", []Hearing{hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true}},
 		{"it is back", []Hearing{hears, hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true, Heard: true}},
-	} {
-		if got := Tally(tc.hearings, 3, 3, tc.marked)["a"]; got != tc.want {
-			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+	}
+	mistakes := func(masters, nodes int) (all []string) {
+		for _, tc := range cases {
+			if got := Tally(tc.hearings, masters, nodes, tc.marked)["a"]; got != tc.want {
+				all = append(all, fmt.Sprintf("%s: %+v, want %+v", tc.name, got, tc.want))
+			}
+		}
+		return all
+	}
+	for _, mistake := range mistakes(3, 3) {
+		t.Error(mistake)
+	}
+	for mutant, found := range map[string][]string{"one master is a majority": mistakes(1, 3), "the limit is two thirds": mistakes(3, 6)} {
+		if len(found) == 0 {
+			t.Errorf("not caught: %s", mutant)
 		}
 	}
 }
