@@ -8,7 +8,7 @@ GOLANGCI ?= v2.15.0
 TOOLS    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)
 KUBEBIN  := $(GO) run ./tools/kubebin
-TAGS     := e2e,upgrade,alerts,lab,vm,faults,systemd,browser,prometheus
+TAGS     := e2e,upgrade,alerts,lab,vm,cilium,faults,systemd,browser,prometheus
 
 # One way of compiling for all but the race detector, which needs cgo: what one
 # target has compiled, the others find in the cache.
@@ -165,6 +165,11 @@ vm: ## a master and a worker with a kernel of their own, SELinux, watchdog devic
 	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
 	@for set in kube node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
+
+.PHONY: cilium
+cilium: ## the manual's recipe for Cilium on systemd hosts, without and with kube-proxy, each with a power cut (12 min, and Cilium's build once; root, Debian packages, micromamba)
+	@for set in kube node cni addons cilium; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) test -tags lab,cilium -count=1 -timeout 40m -v -run '^TestCilium$$' ./test/packages
 
 .PHONY: conformance
 conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'

@@ -35,10 +35,10 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
 the oldest tested release), between and betweennode (the release before), addons,
-optional, collector and victorialogs (those in the lab's images), conformance
-(Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and oldetcd (stock
-etcd), containerd (version 2) or s3 (an S3 server). It is built from source once
-and kept in the cache.
+optional, collector, victorialogs and cilium (those in the lab's images),
+conformance (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and
+oldetcd (stock etcd), containerd (version 2) or s3 (an S3 server). It is built
+from source once and kept in the cache.
 
   HACTL_KUBE_BIN=DIR           use the programs in DIR (HACTL_NODE_BIN and so on alike)
   KUBE=release                 download the official Kubernetes release instead
@@ -129,6 +129,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.Collector(root)
 	case "victorialogs":
 		return programs.VictoriaLogs(root)
+	case "cilium":
+		return programs.Cilium(root)
 	case "conformance":
 		return programs.Conformance(root)
 	case "kubeadm":
@@ -144,6 +146,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, optional, collector, victorialogs, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, optional, collector, victorialogs, cilium, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
 	}
 }

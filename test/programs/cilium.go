@@ -1,0 +1,49 @@
+package programs
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+)
+
+const cilium = "github.com/cilium/cilium"
+
+// Cilium is the set of programs in the lab's images of Cilium, under their names there. CI does not build it.
+func Cilium(root string) (Set, error) {
+	module := filepath.Join(root, "test", "images", "cilium")
+	version, err := required(module, cilium)
+	return Set{
+		Name: "cilium", Module: module, Version: version,
+		Tags:    "osusergo,ipam_provider_operator,grpcnotrace",
+		LDFlags: "-X '" + cilium + "/pkg/version.ciliumVersion=" + strings.TrimPrefix(version, "v") + " lab undated'", // with commit and date
+		// Like Collector, it is not optimized, which saves minutes.
+		Flags: []string{"-gcflags=all=-N -l -dwarf=false", "-gcflags=std="},
+		Programs: []Program{
+			{Name: "cilium-agent", Package: cilium + "/daemon"},
+			{Name: "cilium-operator-generic", Package: cilium + "/operator"},
+			{Name: "cilium-cni", Package: cilium + "/plugins/cilium-cni"},
+			{Name: "cilium-dbg", Package: cilium + "/cilium-dbg"},
+			{Name: "cilium-health-responder", Package: cilium + "/cilium-health/responder"},
+			{Name: "cilium-mount", Package: cilium + "/tools/mount"},
+			{Name: "cilium-sysctlfix", Package: cilium + "/tools/sysctlfix"},
+		},
+	}, err
+}
+
+// CiliumSource returns the directory of Cilium's module, which also has its chart and its BPF programs, and its version.
+func CiliumSource(ctx context.Context) (dir, version string, err error) {
+	root, err := FindRoot(".")
+	if err != nil {
+		return "", "", err
+	}
+	set, err := Cilium(root)
+	if err != nil {
+		return "", "", err
+	}
+	store, err := New(Config{})
+	if err != nil {
+		return "", "", err
+	}
+	dir, err = store.Source(ctx, set, cilium)
+	return dir, set.Version, err
+}
