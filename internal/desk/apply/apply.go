@@ -149,12 +149,15 @@ func (r *run) look(ctx context.Context, masters, others []config.Machine) error 
 	}
 	var wg sync.WaitGroup
 	r.input.Claims = r.localClaims(ctx)
-	wg.Go(func() { r.input.Status = r.status(ctx) })
+	var report *status.Report // both calls read the Input, so it is only written afterwards
+	wg.Go(func() { report = r.status(ctx) })
+	out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json") // etcd may be what is to be repaired
+	wg.Wait()
+	r.input.Status = report
 	var upgrades control.Report
-	if out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json"); json.Unmarshal(out, &upgrades) == nil { // etcd may be what is to be repaired
+	if json.Unmarshal(out, &upgrades) == nil {
 		r.input.Upgrade, r.input.AwaitsFinalize = upgrades.Upgrade, upgrades.AwaitsFinalize
 	}
-	wg.Wait()
 	return context.Cause(ctx)
 }
 
