@@ -62,7 +62,7 @@ func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	later, err := Images("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n" + newSettings)
 	ok(err)
 	later = slices.DeleteFunc(later, func(i images.Image) bool {
-		return !slices.ContainsFunc([]string{"metallb", "traefik", "local-path"}, func(name string) bool { return strings.Contains(i.Name, name) })
+		return !slices.ContainsFunc([]string{"metallb", "traefik", "local-path", "busybox:1"}, func(name string) bool { return strings.Contains(i.Name, name) })
 	})
 	a := aged{prepared(t, Options{Workers: 1, Spares: 1, MastersAsNodes: "schedulable", Images: append(later, proxy...),
 		Lab: hosts.Config{Binds: []hosts.Bind{
