@@ -197,7 +197,7 @@ func TestNewKubeletRefuses(t *testing.T) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
-	k, err := NewKubelet(KubeletConfig{URL: server.URL, Manifest: good})
+	k, err := NewKubelet(KubeletConfig{URL: server.URL, Manifest: good, Timeout: time.Minute}) // reading the system's CAs can take a second
 	if err != nil {
 		t.Fatal(err)
 	}
