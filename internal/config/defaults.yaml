@@ -64,9 +64,10 @@ masters:
 #- supervisor: systemd
 
 # strict or legacy. The default is strict, except in a cluster that was adopted, or
-# created by a release without this field.
+# created by a release without these fields.
 #- security:
 #-   configMaps: strict           # only cluster administrators write the ConfigMaps that machines follow
+#-   singletons: strict           # your singletons and hooks are kept from the cluster's keys
 
 # The built-in add-ons. With hactl/v1, the first four are on by default.
 #- addons:

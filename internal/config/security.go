@@ -13,10 +13,14 @@ const (
 type Security struct {
 	// ConfigMaps is Strict if only cluster administrators may write the ConfigMaps that machines follow.
 	ConfigMaps string `yaml:"configMaps,omitempty"`
+	// Singletons is Strict if users' singletons and hooks are kept from the cluster's keys.
+	Singletons string `yaml:"singletons,omitempty"`
 }
 
 func (k *checker) security(s Security) {
-	if !slices.Contains([]string{"", Strict, Legacy}, s.ConfigMaps) {
-		k.bad("security.configMaps", s.ConfigMaps, "must be %s or %s", Strict, Legacy)
+	for _, f := range []struct{ name, value string }{{"configMaps", s.ConfigMaps}, {"singletons", s.Singletons}} {
+		if !slices.Contains([]string{"", Strict, Legacy}, f.value) {
+			k.bad("security."+f.name, f.value, "must be %s or %s", Strict, Legacy)
+		}
 	}
 }

@@ -14,5 +14,5 @@ func SecurityOf(l layout.Layout, c *config.Cluster) config.Security {
 	if pki.StrictByDefault(l.PKI()) {
 		def = config.Strict
 	}
-	return config.Security{ConfigMaps: cmp.Or(c.Security.ConfigMaps, def)}
+	return config.Security{ConfigMaps: cmp.Or(c.Security.ConfigMaps, def), Singletons: cmp.Or(c.Security.Singletons, def)}
 }

@@ -49,13 +49,12 @@ func TestOnlyANewClusterIsStrictByDefault(t *testing.T) {
 		"an older cluster": {old, config.Legacy},
 	} {
 		c := prod()
-		if got := SecurityOf(tc.l, c); got != (config.Security{ConfigMaps: tc.want}) {
+		if got := SecurityOf(tc.l, c); got != (config.Security{ConfigMaps: tc.want, Singletons: tc.want}) {
 			t.Errorf("%s: %+v, want %s", name, got, tc.want)
 		}
-		for _, c.Security.ConfigMaps = range []string{config.Legacy, config.Strict} {
-			if got := SecurityOf(tc.l, c); got != c.Security {
-				t.Errorf("%s: %+v, although the file says %+v", name, got, c.Security)
-			}
+		c.Security = config.Security{ConfigMaps: config.Legacy, Singletons: config.Strict}
+		if got := SecurityOf(tc.l, c); got != c.Security {
+			t.Errorf("%s: %+v, although the file says %+v", name, got, c.Security)
 		}
 	}
 }
