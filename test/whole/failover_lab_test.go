@@ -237,9 +237,13 @@ const (
 	harmless = `^/podwork serve|^sleep 5353`
 )
 
-// goOn returns a function that fails the test if the programs are no longer the same.
+// goOn returns a function that fails the test if the programs are no longer the same. At least one must run now.
 func (o outage) goOn(pattern string, names ...string) func() {
+	o.t.Helper()
 	before := o.programs(pattern, names...)
+	if !slices.ContainsFunc(before, func(host string) bool { return !strings.HasSuffix(host, ": ") }) {
+		o.t.Fatalf("no process on %s matches %q", strings.Join(names, ", "), pattern)
+	}
 	return func() {
 		o.t.Helper()
 		if after := o.programs(pattern, names...); !slices.Equal(before, after) {
