@@ -134,7 +134,8 @@ func (m *masters) command(ctx context.Context, host string, argv ...string) outc
 	o := outcome{host: host, command: strings.Join(argv, " "), code: -1}
 	began := time.Now()
 	defer func() { o.took = time.Since(began) }()
-	cmd, err := m.Command(ctx, host, argv...)
+	// All hosts share one disk, whose speed says nothing about any of them.
+	cmd, err := m.Command(ctx, host, append([]string{"env", "HACTL_IGNORE_PREFLIGHT=DiskFsync"}, argv...)...)
 	if err != nil {
 		o.stderr = err.Error()
 		return o
