@@ -1,4 +1,4 @@
-# The two that matter: `make up` and `make test`. CI runs `make test` and `make journey`.
+# The two that matter: `make up` and `make test`. CI runs `make lint`, `make test` and `make journey`.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -53,7 +53,7 @@ check: lint unit ## the quick loop: format, vet, lint, layers, unit tests with t
 
 # The linter's govet is go vet, so that neither it nor the tests' own run is needed.
 .PHONY: lint
-lint: $(LINT)
+lint: $(LINT) ## format, vet and lint, on the code of all build tags
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$bad" || { echo "$$bad"; echo "run: gofmt -w on these" >&2; exit 1; }
 	$(LINT) run --build-tags $(TAGS) ./...
 
@@ -195,7 +195,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 	deploy/vagrant/validate
 
 .PHONY: test
-test: build kube check vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
+test: build kube unit vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
 
 .PHONY: figures
 figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (over two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=
