@@ -57,9 +57,10 @@ lint: $(LINT) ## format, vet and lint, on the code of all build tags
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$bad" || { echo "$$bad"; echo "run: gofmt -w on these" >&2; exit 1; }
 	$(LINT) run --build-tags $(TAGS) ./...
 
+# With the race detector, each process would sleep for a second before it exits, and the tests start hundreds.
 .PHONY: unit
 unit:
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
 	$(GO) test -vet=off -count=1 ./test/macos # a type check, which the race detector would only slow down
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
