@@ -113,11 +113,12 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 ./test/faults/... # most of them wait
 
-# By one command, which runs several at once: each waits most of the time.
+# By one command, which runs several at once: each waits most of the time. The attacks on the balancer are left to
+# `make faults` and the nightly; internal/lb has a quick test for each.
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
-	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/adopt/divert ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m -skip '^Test(Attacks|Liars)$$' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/adopt/divert ./internal/status/dashboard ./internal/addons/monitoring
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures

@@ -28,7 +28,7 @@ type fault struct {
 	graceful bool
 }
 
-// nobodyNotices kills each process of each master in turn, then stops and starts each master, while
+// nobodyNotices kills each kind of process in turn, then stops and starts each master, while
 // clients read and write through the front door. A request may only fail if it was in progress, on an
 // older connection, when a process was killed. An orderly stop is no excuse.
 // Two processes of a singleton never work at the same time, no acknowledged write is lost, and none
@@ -55,11 +55,11 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 		}
 		t.Logf("%s %s: %s", f.at.Format("15:04:05.000"), what, strings.TrimSpace(r.stderr))
 	}
-	for _, m := range c.masters(t) {
-		for _, proc := range []string{
-			"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent",
-			"podmaster@kube-scheduler", "podmaster@kube-controller-manager",
-		} {
+	for _, proc := range []string{
+		"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent",
+		"podmaster@kube-scheduler", "podmaster@kube-controller-manager",
+	} {
+		for _, m := range c.victims(t, proc) {
 			do("kill "+m+" "+proc, "dev", "kill", m, proc)
 			c.waitHealthy(t)
 		}
@@ -97,6 +97,21 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	for _, s := range streams {
 		s.checkWrites(t)
 	}
+}
+
+// victims returns the masters on which a process is killed: all with HACTL_FAULT_LONG, and otherwise one. That is the
+// holder for a podmaster, and otherwise a follower, since the drills kill etcd's leader.
+func (c *cluster) victims(t *testing.T, process string) []string {
+	t.Helper()
+	all := c.masters(t)
+	if os.Getenv("HACTL_FAULT_LONG") != "" {
+		return all
+	}
+	if singleton, is := strings.CutPrefix(process, "podmaster@"); is {
+		return []string{c.holder(t, singleton)}
+	}
+	rep, _ := c.status(t)
+	return []string{all[(slices.Index(all, rep.Etcd.Leader)+1)%len(all)]}
 }
 
 var killedPIDs = regexp.MustCompile(`sent SIGKILL to ([\d, ]+)`)
