@@ -195,10 +195,19 @@ func (c *Controller) Witness(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return witness.Serve(ctx, ln, c.witnesses.Trust, c.terms)
+	return witness.Serve(ctx, ln, c.witnesses.Trust, c)
 }
 
-func (c *Controller) terms(name string) (failover.Promise, bool) {
+// Gone implements witness.Master.
+func (c *Controller) Gone(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, listed := c.nodes[name]
+	return c.complete && !listed
+}
+
+// Terms implements witness.Master.
+func (c *Controller) Terms(name string) (failover.Promise, bool) {
 	var masters []failover.Witness
 	for _, m := range c.Voters() {
 		masters = append(masters, failover.Witness{Address: m.WitnessAddress()})

@@ -13,8 +13,16 @@ import (
 	"github.com/hactl/hactl/internal/failover"
 )
 
-// Serve is a witness until ctx ends. terms is nil except on masters; it returns false while it does not know the nodes.
-func Serve(ctx context.Context, ln net.Listener, t *Trust, terms func(node string) (failover.Promise, bool)) error {
+// Master is what a master knows, unlike a node.
+type Master interface {
+	// Terms returns the witnesses that a node should name, or false while the nodes are not known.
+	Terms(node string) (failover.Promise, bool)
+	// Gone reports whether the cluster is known to have no such node, as after its deletion or revocation.
+	Gone(node string) bool
+}
+
+// Serve is a witness until ctx ends. master is nil on a node.
+func Serve(ctx context.Context, ln net.Listener, t *Trust, master Master) error {
 	var mu sync.Mutex
 	ledger, began := failover.Ledger{}, time.Now()
 	server := &http.Server{
@@ -25,7 +33,7 @@ func Serve(ctx context.Context, ln net.Listener, t *Trust, terms func(node strin
 	handle := func(pattern string, forNodes bool, answer func(node string, r *http.Request) (any, bool)) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			node := nodeOf(r.TLS.PeerCertificates[0])
-			if (node != "") != forNodes {
+			if (node != "") != forNodes || forNodes && master != nil && master.Gone(node) {
 				w.WriteHeader(http.StatusForbidden)
 			} else if v, ok := answer(node, r); !ok {
 				w.WriteHeader(http.StatusServiceUnavailable)
@@ -45,8 +53,8 @@ func Serve(ctx context.Context, ln net.Listener, t *Trust, terms func(node strin
 		defer mu.Unlock()
 		return ledger.Quiet(r.PathValue("node"), time.Since(began)), true
 	})
-	if terms != nil {
-		handle("GET /terms", true, func(node string, _ *http.Request) (any, bool) { return terms(node) })
+	if master != nil {
+		handle("GET /terms", true, func(node string, _ *http.Request) (any, bool) { return master.Terms(node) })
 	}
 	server.Handler = mux
 	defer server.Close() // no connection may outlive its ledger

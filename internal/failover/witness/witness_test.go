@@ -54,9 +54,11 @@ func (a authority) node(name string) *Trust {
 
 func (a authority) master() *Trust { return a.issue(x509.ExtKeyUsageServerAuth, "kube-apiserver") }
 
-func (a authority) serve(t *Trust, node string) failover.Witness {
+func (a authority) serve(t *Trust, node string) failover.Witness { return a.serveAs(t, node, nil) }
+
+func (a authority) serveAs(t *Trust, node string, master Master) failover.Witness {
 	ln, ended := must(net.Listen("tcp", "127.0.0.1:0")), make(chan error)
-	go func() { ended <- Serve(a.tb.Context(), ln, t, nil) }()
+	go func() { ended <- Serve(a.tb.Context(), ln, t, master) }()
 	a.tb.Cleanup(func() { must(0, <-ended) })
 	return failover.Witness{Node: node, Address: ln.Addr().String()}
 }
@@ -91,6 +93,27 @@ func TestOnlyTheRightMachinesAreBelieved(t *testing.T) {
 		if err := ca.client(tc.from).Vouch(t.Context(), tc.to); (err == nil) != tc.ok {
 			t.Errorf("%s: %v", tc.name, err)
 		}
+	}
+}
+
+// lacking is a master whose list of nodes lacks one.
+type lacking string
+
+func (lacking) Terms(string) (failover.Promise, bool) { return failover.Promise{}, true }
+
+func (l lacking) Gone(node string) bool { return node == string(l) }
+
+// The mutant is a master that has not learnt of the deletion.
+func TestAMasterRefusesANodeThatIsGone(t *testing.T) {
+	ca := newAuthority(t)
+	n1 := ca.client(ca.node("n1"))
+	for master, answers := range map[lacking]bool{"n1": false, "n2": true} {
+		w := ca.serveAs(ca.master(), "", master)
+		_, err := n1.Terms(t.Context(), w)
+		if vouch := n1.Vouch(t.Context(), w); (err == nil) != answers || (vouch == nil) != answers {
+			t.Errorf("without %s: the terms: %v; the heartbeat: %v", master, err, vouch)
+		}
+		must(0, ca.client(ca.master()).ask(t.Context(), w, http.MethodGet, "/quiet/n1", new(time.Duration)))
 	}
 }
 
