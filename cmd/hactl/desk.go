@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/dev"
+	"github.com/hactl/hactl/internal/kube/revoke"
 )
 
 const contextEnv = "HACTL_CONTEXT"
@@ -85,8 +87,13 @@ func onMaster(c *cli.Context, e *env, last string, do func(relay.Target, *remote
 		if i < 0 {
 			return exitcode.Errorf(exitcode.Usage, "%s lists no machine %q", selected.File, via)
 		}
-		h = s.Host(all[i])
-		if err = target.Verify(c.Context, h, via); err != nil {
+		if h = s.Host(all[i]); !all[i].Master {
+			err = refuseRevoked(c, e, target, s, via)
+		}
+		if err == nil {
+			err = target.Verify(c.Context, h, via)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", via, err)
 		}
 	} else if h, err = target.Pick(c.Context, s, last); err != nil {
@@ -94,4 +101,18 @@ func onMaster(c *cli.Context, e *env, last string, do func(relay.Target, *remote
 	}
 	fmt.Fprintf(e.stderr, "using %s of context %s\n", h.Name(), selected.Name)
 	return do(target, s, h)
+}
+
+// refuseRevoked precedes the login to a worker. It only warns if the cluster does not answer, which may be the very
+// reason for looking at that worker.
+func refuseRevoked(c *cli.Context, e *env, target relay.Target, s *remote.Session, worker string) error {
+	switch revoked, err := target.Revoked(c.Context, s, worker); {
+	case revoked:
+		return revoke.Refusal()
+	case c.Context.Err() != nil:
+		return context.Cause(c.Context)
+	case err != nil:
+		warn(e, fmt.Sprintf("going on without knowing whether %s was revoked: %v", worker, err))
+	}
+	return nil
 }

@@ -66,6 +66,21 @@ func TestAContextActsOnlyOnItsCluster(t *testing.T) {
 	d.want(0, "h2\n", "events")
 }
 
+// The mutant is the same worker while the cluster does not answer.
+func TestViaDoesNotLogInToARevokedWorker(t *testing.T) {
+	d := newDesk(t, `[ "$1" = maintenance ] && echo '{"machines": [], "revoked": ["w1"]}' || echo "$REMOTE_HOST"`)
+	d.write("prod.yaml", clusterAt("h")+"workers: [{name: w1, address: 192.0.2.11, ssh: {host: stolen}}, {name: w2, address: 192.0.2.12, ssh: {host: own}}]\n")
+	d.want(0, "own\n", "status", "--via", "w2")
+	t.Setenv("REMOTE_DOWN", "stolen") // so a login would end with another code
+	d.want(exitcode.Refused, "", "status", "--via", "w1")
+	d.want(exitcode.Refused, "", "logs", "--name", "w1")
+
+	t.Setenv("REMOTE_DOWN", "h1 h2 h3")
+	if out, said, err := d.runWithStderr(t.Context(), "", "status", "--via", "w1"); err != nil || out != "stolen\n" || !strings.Contains(said, "without knowing whether w1 was revoked") {
+		t.Errorf("without masters: %q, %q, %v", out, said, err)
+	}
+}
+
 func TestApplyLeavesAContextItsCluster(t *testing.T) {
 	d := newDesk(t, `[ "$1" != kubeconfig ] || cat "$DESK/printed"`)
 	printed, err := pki.Kubeconfig{Cluster: "prod", User: "ada", Server: "https://k8s.test", CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}.Marshal()

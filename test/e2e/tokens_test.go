@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/internal/ops/maintenance"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -141,7 +143,11 @@ func (c *cluster) oneNodeTokens(t *testing.T) {
 		if r := c.run(t.Context(), append(create, "stolen")...); r.code != exitcode.Refused {
 			t.Error(r)
 		}
-		const kind = "validatingadmissionpolicy.admissionregistration.k8s.io" // as hactl apply asks for it, and reads it
+		var listed maintenance.Listing
+		if out := c.must(t, "maintenance", "ls", "--all", "-o", "json", "--root", m1).stdout; json.Unmarshal([]byte(out), &listed) != nil || !slices.Contains(listed.Revoked, "stolen") {
+			t.Errorf("hactl lists %s", out)
+		}
+		const kind = "validatingadmissionpolicy.admissionregistration.k8s.io" // as an older master is asked for it
 		if got := c.answer(t, superAdmin, "get", "nodes,"+kind, "-o", "name"); !slices.Contains(strings.Fields(got), kind+"/"+revoke.PolicyName("stolen")) {
 			t.Errorf("kubectl lists %s", got)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/status"
@@ -64,9 +65,10 @@ type run struct {
 	board    *board
 	result   *Result
 
-	masterToken func() ([]byte, error)
-	roster      cached[roster]
-	directions  cached[joining.Ticket]
+	rosterBefore roster.Roster // at the survey
+	masterToken  func() ([]byte, error)
+	roster       cached[roster.Roster] // for the joins, which follow the masters' upgrade
+	directions   cached[joining.Ticket]
 }
 
 // Run applies the file. The Result is also valid with an error.
@@ -115,6 +117,7 @@ func (r *run) apply(ctx context.Context) (err error) {
 			r.result.Changed = false // the real run would be refused, too
 		}
 		stop()
+		err = errors.Join(err, r.foreseeRejoins())
 	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
 	} else if r.result.Health == status.Down {
@@ -168,12 +171,12 @@ func (r *run) withoutRevoked(ctx context.Context, machines []config.Machine) []c
 		return machines
 	}
 	r.add(machines)
-	nodes, err := r.readRoster(ctx, policies)
-	if err != nil {
+	var err error
+	if r.rosterBefore, err = r.readRoster(ctx); err != nil {
 		r.lead().say("warning: going on without knowing which workers were revoked: %v", err)
 	}
 	return slices.DeleteFunc(slices.Clone(machines), func(m config.Machine) bool {
-		revoked := !m.Master && nodes.revoked(m.Name)
+		revoked := !m.Master && r.rosterBefore.Refuses(m.Name)
 		if revoked {
 			r.input.Machines[m.Name] = plan.Facts{Down: true, Revoked: true}
 		}

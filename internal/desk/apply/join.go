@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,27 +11,17 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/revoke"
 )
 
-// roster is what the cluster says about its nodes, as KIND/NAME. What a worker says about itself may be a lie.
-type roster []string
-
-const policies = "validatingadmissionpolicy.admissionregistration.k8s.io"
-
-func (r roster) joined(name string) bool { return slices.Contains(r, "node/"+name) }
-
-func (r roster) revoked(name string) bool {
-	return slices.Contains(r, policies+"/"+revoke.PolicyName(name))
-}
-
-func (r *run) readRoster(ctx context.Context, kinds string) (roster, error) {
-	out, err := r.lead().call(ctx, nil, "objects", r.kubectl(), kinds)
+func (r *run) readRoster(ctx context.Context) (roster.Roster, error) {
+	nodes, err := roster.Ask(ctx, r.lead().host, r.Cluster.Kubernetes.BinDir)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s about the cluster's nodes: %w", r.leadName(), err)
+		err = fmt.Errorf("ask %s about the cluster's nodes: %w", r.leadName(), err)
 	}
-	return strings.Fields(string(out)), nil
+	return nodes, err
 }
 
 // cached is a value that all joins of a run share. A failure to get it is not remembered.
@@ -53,16 +44,20 @@ func (c *cached[T]) get(fetch func() (T, error)) (_ T, err error) {
 // joinWorker runs hactl join on a worker. It only gets a token if the cluster has no node of its name, or if the
 // user has said that the machine takes that node's place.
 func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
-	nodes, unknown := r.roster.get(func() (roster, error) { return r.readRoster(ctx, "nodes,"+policies) })
+	nodes, unknown := r.roster.get(func() (roster.Roster, error) { return r.readRoster(ctx) })
+	f, isNew := r.input.Machines[name], unknown == nil && !nodes.Has(name)
+	if errors.Is(unknown, roster.ErrTooOld) { // if it cannot even list the nodes, only the machine's word is left
+		isNew, unknown = !nodes.Has(name) && (nodes.Nodes != nil || f.Uncertified), nil
+	}
 	join := func(t joining.Ticket) error {
 		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.Flags.Join, r.Flags.Preflight)...)
 		return err
 	}
-	restored := r.Backup != nil && r.input.Machines[name].Role == plan.None // its node is from the backup
+	restored := r.Backup != nil && f.Role == plan.None // its node is from the backup
 	switch {
-	case nodes.revoked(name):
-		return plan.RefuseRevoked()
-	case unknown == nil && !nodes.joined(name) || restored || slices.Contains(r.Rejoin, name):
+	case nodes.Refuses(name):
+		return revoke.Refusal()
+	case isNew || restored || slices.Contains(r.Rejoin, name):
 		t, err := r.ticketFor(ctx, m, name)
 		if err != nil {
 			return err
@@ -81,8 +76,25 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 		return exitcode.Errorf(exitcode.Of(unknown), "it needs a token, and may have been a node before: %w", unknown).
 			WithHint("the same command again; or with --rejoin %s, if you trust the machine", name)
 	}
+	return needsRejoin(name)
+}
+
+func needsRejoin(name string) error {
 	return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, and this machine has no valid certificate for it", name).
 		WithHint("if you have reinstalled the machine, or its certificate has expired: the same command with --rejoin %s", name)
+}
+
+// foreseeRejoins returns, for a dry run, the errors of the workers that would get no token although they need one.
+func (r *run) foreseeRejoins() error {
+	var faults []error
+	for _, t := range r.plan.Tasks() {
+		_, worker := r.Cluster.WorkerByName(t.Machine)
+		joins := worker && r.Backup == nil && (t.Action == plan.JoinWorker || t.Action == plan.UpgradeNode)
+		if joins && r.input.Machines[t.Machine].Uncertified && r.rosterBefore.Has(t.Machine) && !slices.Contains(r.Rejoin, t.Machine) {
+			faults = append(faults, fault(t.Machine, needsRejoin(t.Machine)))
+		}
+	}
+	return errors.Join(faults...)
 }
 
 // ticketFor returns a ticket for one node, if the masters can make such a one.

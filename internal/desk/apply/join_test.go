@@ -1,27 +1,38 @@
 package apply
 
 import (
+	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/internal/ops/maintenance"
+	"github.com/hactl/hactl/internal/status"
 )
 
 // admission is a master m1 and a worker w1, which is about to be joined.
 type admission struct {
 	hasNode, revoked bool      // what the cluster says about w1
 	silent           bool      // it says nothing
-	oldMaster        bool      // its hactl has no --node
+	oldMaster        bool      // its hactl has no --node, and does not list revocations; no master has kubectl
+	oldestMaster     bool      // nor does it list nodes
 	role             plan.Role // what w1 says about itself
 	uncertified      bool      // w1 has no valid certificate
 	interrupted      bool      // the user ends the run during the join
@@ -51,18 +62,14 @@ func (a admitted) Run(ctx context.Context, c remote.Command) error {
 		return ctx.Err()
 	case has("survey") && a.master:
 		fmt.Fprintln(c.Stdout, `facts {"role": "master", "cluster": "prod", "name": "m1", "running": true}`+"\nsystemd\nend")
+	case has("survey") && a.uncertified:
+		fmt.Fprintln(c.Stdout, "systemd\nnode-certificate\nend")
 	case has("survey"):
 		fmt.Fprintln(c.Stdout, "systemd\nend")
-	case has("objects") && a.silent:
-		return &remote.ExitError{Code: 1, Stderr: "connection refused"}
-	case has("objects"):
-		fmt.Fprintf(c.Stdout, "node/w10\n%s/%s\n", policies, revoke.PolicyName("w10"))
-		if a.hasNode {
-			fmt.Fprintln(c.Stdout, "node/w1")
-		}
-		if a.revoked {
-			fmt.Fprintln(c.Stdout, policies+"/"+revoke.PolicyName("w1"))
-		}
+	case has("maintenance"):
+		return a.list(c)
+	case has("--kubeconfig"):
+		return &remote.ExitError{Code: 127} // there is no kubectl
 	case has("--node") && a.oldMaster:
 		return &remote.ExitError{Code: exitcode.Usage, Stderr: "unknown flag --node"}
 	case has("create"):
@@ -92,6 +99,26 @@ func (a admitted) Run(ctx context.Context, c remote.Command) error {
 	return nil
 }
 
+func (a *admission) list(c remote.Command) error {
+	switch {
+	case a.silent:
+		return &remote.ExitError{Code: exitcode.Unreachable, Stderr: "connection refused"}
+	case a.oldestMaster:
+		return &remote.ExitError{Code: exitcode.Usage, Stderr: "unknown command"}
+	}
+	l := maintenance.Listing{Machines: []status.Maintenance{{Machine: "w11"}}, Revoked: []string{"w10"}}
+	if a.hasNode {
+		l.Machines = append(l.Machines, status.Maintenance{Machine: "w1"})
+	}
+	if a.revoked {
+		l.Revoked = append(l.Revoked, "w1")
+	}
+	if a.oldMaster {
+		l.Revoked = nil
+	}
+	return json.NewEncoder(c.Stdout).Encode(l)
+}
+
 func (a *admission) run(t *testing.T) *run {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
@@ -104,7 +131,7 @@ func (a *admission) run(t *testing.T) *run {
 		cfg.Backup = &plan.Backup{}
 	}
 	r := running(cfg, "")
-	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role}, map[string][]string{}
+	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role, Uncertified: a.uncertified}, map[string][]string{}
 	return r
 }
 
@@ -133,11 +160,14 @@ func TestTheClusterDecidesWhoGetsAToken(t *testing.T) {
 		"a node in a restore":            {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
 		"an empty machine in a restore":  {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
 		"a revoked node":                 {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
-		"a revoked node, by all means":   {&admission{revoked: true, rejoin: true, restore: true, oldMaster: true}, "", "was revoked"},
+		"a revoked node, by all means":   {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
 		"no answer":                      {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},
 		"no answer, and a node":          {&admission{silent: true, role: plan.Worker}, "nobody", ""},
 		"Ctrl-C during the join":         {&admission{interrupted: true}, "w1", ""},
 		"an old master, and a node":      {&admission{oldMaster: true, hasNode: true, role: plan.Worker}, "nobody", ""},
+		"an old master, an empty node":   {&admission{oldMaster: true, hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"the oldest master, and a node":  {&admission{oldMaster: true, oldestMaster: true, role: plan.Worker}, "nobody", ""},
+		"the oldest master, a new one":   {&admission{oldMaster: true, oldestMaster: true, uncertified: true}, "anybody", "warning: its token"},
 		"an old master, a new machine":   {&admission{oldMaster: true}, "anybody", "warning: its token is valid for any node's name"},
 	} {
 		if err := c.join(t); err != nil {
@@ -170,6 +200,7 @@ func TestTokenMutants(t *testing.T) {
 	}
 }
 
+// The mutant is the same worker, in a cluster that has not revoked it.
 func TestApplyDoesNotLogInToARevokedWorker(t *testing.T) {
 	for _, revoked := range []bool{true, false} {
 		a := &admission{revoked: revoked}
@@ -184,9 +215,62 @@ func TestApplyDoesNotLogInToARevokedWorker(t *testing.T) {
 	}
 }
 
-func TestObjectsFindsAKubectl(t *testing.T) {
-	m := fakePrograms(t, map[string]string{"kubectl": `echo "$*"`})
-	if out, err := m.call(t.Context(), nil, "objects", "/missing/kubectl", "nodes"); err != nil || !strings.Contains(string(out), "get nodes -o name") {
-		t.Errorf("%s, %v", out, err)
+func TestADryRunForeseesWhoMustRejoin(t *testing.T) {
+	for name, c := range map[string]struct {
+		*admission
+		refused bool
+	}{
+		"a new machine":           {&admission{uncertified: true}, false},
+		"a reinstalled machine":   {&admission{hasNode: true, uncertified: true}, true},
+		"the same, with --rejoin": {&admission{hasNode: true, uncertified: true, rejoin: true}, false},
+		"a node of kubeadm's":     {&admission{hasNode: true}, false},
+		"a restore":               {&admission{hasNode: true, uncertified: true, restore: true}, false},
+	} {
+		r := c.run(t)
+		all := r.Cluster.Machines()
+		if err := r.look(t.Context(), all[:1], all[1:]); err != nil {
+			t.Fatal(err)
+		}
+		r.plan.Stages = []plan.Stage{{Tasks: []plan.Task{{Machine: "w1", Action: plan.JoinWorker}}}}
+		foreseen, happens := r.foreseeRejoins(), c.join(t)
+		if (foreseen != nil) != c.refused || exitcode.HintOf(foreseen) != exitcode.HintOf(happens) {
+			t.Errorf("%s: the dry run says %v, and the join %v", name, foreseen, happens)
+		}
+	}
+}
+
+func TestTheSurveyJudgesTheKubeletsCertificate(t *testing.T) {
+	_, key, _ := ed25519.GenerateKey(nil)
+	pair := func(lasts time.Duration) string {
+		cert := &x509.Certificate{NotAfter: time.Now().Add(lasts)}
+		der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key}))
+	}
+	for name, c := range map[string]struct {
+		kubeconfig, pair string
+		uncertified      bool
+	}{
+		"no kubeconfig":  {"", pair(time.Hour), true},
+		"no certificate": {"client-certificate: pair.pem", "", true},
+		"a valid one":    {"client-certificate: pair.pem", pair(time.Hour), false},
+		"an expired one": {"client-certificate: pair.pem", pair(-time.Hour), true},
+		"one elsewhere":  {"client-certificate-data: abc", pair(-time.Hour), false},
+	} {
+		args := append(shell("survey")[:4], "node_certificate", "kubelet.conf", "pair.pem")
+		cmd := exec.Command(args[0], args[1:]...)
+		cmd.Dir = t.TempDir()
+		for file, text := range map[string]string{"kubelet.conf": c.kubeconfig, "pair.pem": c.pair} {
+			if text != "" && os.WriteFile(filepath.Join(cmd.Dir, file), []byte(text), 0o600) != nil {
+				t.Fatal("cannot write", file)
+			}
+		}
+		out, err := cmd.Output()
+		f, err2 := parseSurvey(append(out, "end\n"...))
+		if sent := decode(strings.TrimPrefix(string(out), "node-certificate ")); err != nil || err2 != nil || f.Uncertified != c.uncertified || bytes.Contains(sent, []byte("KEY-")) {
+			t.Errorf("%s: uncertified: %v, %v, %v: %s", name, f.Uncertified, err, err2, sent)
+		}
 	}
 }

@@ -92,7 +92,7 @@ func (r *Result) fail(err error) error {
 		return err
 	}
 	text := "nothing was changed"
-	if r.Changed {
+	if r.Changed && !r.DryRun {
 		text = "not all is done; the same command continues"
 	}
 	var lines []string

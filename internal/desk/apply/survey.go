@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -56,6 +59,7 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 		Role: plan.Role(own.Role), Cluster: own.Cluster, Name: own.Name, Left: own.Left, Unfinished: own.Unfinished, Adopting: own.Adopting,
 		Running: own.Running, Current: own.Current, Config: own.ParseConfig(), DropIns: own.DropIns, Emulated: own.Emulated,
 	}
+	f.Uncertified = has("node-certificate") && !lasts(decode(said["node-certificate"]))
 	version := func(key string) string { return strings.TrimPrefix(said[key], "Kubernetes ") }
 	f.Kubelets = plan.Kubelets{Own: version("own-kubelet"), Downloaded: version("downloaded-kubelet"), Packaged: version("packaged-kubelet"), OldHactl: has("old-hactl")}
 	if words := strings.Fields(said["containerd"]); len(words) > 2 && !own.OtherRuntime { // its name, its module, its version
@@ -104,6 +108,16 @@ func evidence(said map[string]string) facts.Evidence {
 		e.BalancerReady, e.Reasons = true, s.Reasons
 	}
 	return e
+}
+
+// lasts reports whether text begins with a certificate that has not expired.
+func lasts(text []byte) bool {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return false
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	return err == nil && time.Now().Before(cert.NotAfter)
 }
 
 func decode(text string) []byte {

@@ -21,23 +21,26 @@ import (
 // ownReason begins the reason of each maintenance that this package begins.
 const ownReason = "hactl reboot"
 
-// list returns all masters and nodes of the cluster, each with its maintenance, if it is in one.
-func (r *run) list(ctx context.Context) ([]status.Maintenance, error) {
+// listing is what hactl maintenance ls prints.
+type listing struct {
+	Cluster  string
+	Machines []status.Maintenance // all masters and nodes, each with its maintenance, if it is in one
+	Revoked  []string             // an older hactl leaves them out, but their nodes are deleted, too
+}
+
+func (r *run) list(ctx context.Context) (*listing, error) {
 	out, err := r.ask(ctx, "", callLimit, "ls", "--all", "-o", "json")
 	if err != nil {
 		return nil, err
 	}
-	var l struct {
-		Cluster  string
-		Machines []status.Maintenance
-	}
+	var l listing
 	if err := json.Unmarshal(out, &l); err != nil {
 		return nil, fmt.Errorf("read what hactl maintenance ls has printed: %w", err)
 	}
 	if l.Cluster != r.Cluster.Name {
 		return nil, exitcode.Errorf(exitcode.Refused, "these are the masters of cluster %q, not of %s", l.Cluster, r.Cluster.Name).WithHint("correct the addresses in cluster.yaml")
 	}
-	return l.Machines, nil
+	return &l, nil
 }
 
 // maintenance begins or ends that of m. While no master reaches the cluster, as after the reboot of the only

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/kube/revoke"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -26,8 +27,11 @@ func (r *run) survey(ctx context.Context) (machines []*machine, leftOut []string
 	}
 	var later []*machine
 	for _, c := range chosen {
+		if !c.Master && revoke.Among(known.Revoked, c.Name) { // a login would give it sudo's password
+			return nil, nil, fmt.Errorf("nothing was changed: %s: %w", c.Name, revoke.Refusal())
+		}
 		m := &machine{Machine: c, host: r.Host(c), outcome: Outcome{Name: c.Name, Result: pending}}
-		if m.begun, err = inMaintenance(known, m.Name); err != nil {
+		if m.begun, err = inMaintenance(known.Machines, m.Name); err != nil {
 			return nil, nil, err
 		}
 		if m.begun { // where the last run stopped comes first: no other master could go down, and no further worker should
@@ -38,7 +42,7 @@ func (r *run) survey(ctx context.Context) (machines []*machine, leftOut []string
 	}
 	machines = append(machines, later...)
 	leftOut = []string{}
-	for _, k := range known {
+	for _, k := range known.Machines {
 		if len(r.Machines) == 0 && !slices.Contains(names(machines), k.Machine) {
 			leftOut = append(leftOut, k.Machine)
 			r.say(k.Machine, "is left out: cluster.yaml does not name it")

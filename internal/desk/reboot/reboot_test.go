@@ -387,3 +387,25 @@ func TestRulesAndTheirMutants(t *testing.T) {
 		}
 	}
 }
+
+// Its node is still listed, as if a finalizer kept it. The mutant is a cluster that does not tell of the revocation.
+func TestRebootDoesNotLogInToARevokedWorker(t *testing.T) {
+	for _, revoked := range []string{"w2", "w20"} {
+		story(t, revoked, func(t *testing.T, w *world) {
+			var loggedIn atomic.Bool
+			w.revoked, w.around = []string{revoked}, func(_ context.Context, host, _ string, _ remote.Command, do func() error) error {
+				loggedIn.CompareAndSwap(false, host == "w2")
+				return do()
+			}
+			if revoked == "w2" {
+				expect(t, w, Options{}, exitcode.Refused, "w2: its node was revoked", "00000")
+				expect(t, w, Options{Machines: []string{"w1"}}, exitcode.OK, "", "00010")
+			} else {
+				expect(t, w, Options{}, exitcode.OK, "", "11111")
+			}
+			if loggedIn.Load() == (revoked == "w2") {
+				t.Errorf("logged in to w2: %v", loggedIn.Load())
+			}
+		})
+	}
+}

@@ -31,6 +31,7 @@ type world struct {
 	boxes    map[string]*box
 	records  map[string]string // the reason of each maintenance
 	calls    []string          // "HOST: WHAT", except looks
+	revoked  []string
 	harm     []string
 	mostAway int
 }
@@ -186,7 +187,7 @@ func (h host) maintenance(ctx context.Context, what string, c remote.Command) er
 			}
 			all = append(all, m)
 		}
-		return json.NewEncoder(c.Stdout).Encode(map[string]any{"cluster": h.name, "machines": all})
+		return json.NewEncoder(c.Stdout).Encode(map[string]any{"cluster": h.name, "machines": all, "revoked": h.revoked})
 	case "begin":
 		if other := h.needed(name); other != "" {
 			return exitcode.Errorf(exitcode.Refused, "%s may not go down: %s is away", name, other).WithHint("hactl status")

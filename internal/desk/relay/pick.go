@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 )
 
 // headStart is how long the first machine is tried alone.
@@ -44,6 +45,19 @@ func (t Target) Pick(ctx context.Context, s *remote.Session, last string) (*remo
 	}
 	t.trust(records[i])
 	return s.Host(masters[i]), nil
+}
+
+// Revoked asks a master whether the node was revoked.
+func (t Target) Revoked(ctx context.Context, s *remote.Session, node string) (bool, error) {
+	master, err := t.Pick(ctx, s, "")
+	if err != nil {
+		return false, err
+	}
+	nodes, err := roster.Ask(ctx, master, t.Cluster.Kubernetes.BinDir)
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", master.Name(), err)
+	}
+	return nodes.Refuses(node), nil
 }
 
 // first returns the index of a machine for which try succeeds. It tries them in order, and after headStart all

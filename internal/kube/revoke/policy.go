@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -19,6 +21,8 @@ type object = map[string]any
 
 const (
 	userPrefix = "system:node:"
+	// policyPrefix begins the name of each policy.
+	policyPrefix = "hactl-revoked-node-"
 	// refusal is the policy's message.
 	refusal = "this node was revoked with hactl cert revoke-node"
 	// checkEvery is the pause between two checks of an API server.
@@ -28,11 +32,33 @@ const (
 // PolicyName returns the name of the ValidatingAdmissionPolicy that denies the node's writes, and of
 // its binding.
 func PolicyName(node string) string {
-	const prefix = "hactl-revoked-node-"
-	if len(prefix+node) > validation.DNS1123SubdomainMaxLength {
-		return fmt.Sprintf("%s%x", prefix, sha256.Sum256([]byte(node)))
+	if len(policyPrefix+node) > validation.DNS1123SubdomainMaxLength {
+		return fmt.Sprintf("%s%x", policyPrefix, sha256.Sum256([]byte(node)))
 	}
-	return prefix + node
+	return policyPrefix + node
+}
+
+// List returns the revoked nodes, and never nil. A name that is too long for its policy's name is listed as its hash.
+func List(ctx context.Context, api *apiclient.Client) ([]string, error) {
+	policies, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, apiclient.AdmissionPolicies, nil)
+	nodes := []string{}
+	for _, p := range policies {
+		if node, ok := strings.CutPrefix(p.Metadata.Name, policyPrefix); ok {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes, apiclient.Ignore(err, http.StatusNotFound) // without that API no node can be revoked
+}
+
+// Among reports whether a result of List has the node.
+func Among(revoked []string, node string) bool {
+	return slices.Contains(revoked, strings.TrimPrefix(PolicyName(node), policyPrefix))
+}
+
+// Refusal returns the error of a command that is to log in to a revoked node's machine.
+func Refusal() error {
+	return exitcode.Errorf(exitcode.Refused, "its node was revoked with hactl cert revoke-node").
+		WithHint("take it out of cluster.yaml, and give the new machine another name (docs/workers.md#a-stolen-worker)")
 }
 
 // deny creates the policy and its binding, unless they exist.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/kube/revoke"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 )
@@ -13,6 +14,8 @@ import (
 type Listing struct {
 	Cluster  string               `json:"cluster"`
 	Machines []status.Maintenance `json:"machines"`
+	// Revoked is only listed with the machines in service. Commands on the administrator's machine ask for it before they log in to a worker.
+	Revoked []string `json:"revoked,omitzero"`
 }
 
 // List returns the machines in maintenance. With inService, the other masters and nodes follow, without a state.
@@ -32,6 +35,9 @@ func (s *session) list(ctx context.Context, inService bool) (*Listing, error) {
 	nodes, err := drain.Nodes(ctx, s.api)
 	if err != nil {
 		return nil, s.unreachable(fmt.Errorf("list the nodes: %w", err))
+	}
+	if l.Revoked, err = revoke.List(ctx, s.api); err != nil {
+		return nil, s.unreachable(fmt.Errorf("list the revoked nodes: %w", err))
 	}
 	add := func(name, role string) {
 		if _, listed := all.Of(name); !listed {

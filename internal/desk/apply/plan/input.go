@@ -98,6 +98,8 @@ type Facts struct {
 	Current    bool
 	Running    bool // a master's units are active
 	OldKubelet bool // the one that runs is no longer the installed one
+	// Uncertified means that its kubelet has no certificate, or one that has expired.
+	Uncertified bool
 
 	Config     *config.Cluster // a master's cluster.yaml; nil: none that can be read
 	DropIns    bool

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/revoke"
 )
 
 // Action is what a Task does. The words are part of the JSON.
@@ -183,7 +184,7 @@ func (p *planner) chooseMachines() {
 		case slices.Contains(p.Without, m.Name):
 			p.Skipped[m.Name] = "--without names it"
 		case p.Machines[m.Name].Revoked:
-			p.faults = append(p.faults, &Fault{m.Name, RefuseRevoked()})
+			p.faults = append(p.faults, &Fault{m.Name, revoke.Refusal()})
 		case down && !m.Master:
 			p.Skipped[m.Name] = "it does not answer"
 		case down:

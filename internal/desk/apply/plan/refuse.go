@@ -27,12 +27,6 @@ func (p *planner) refuse(machine, hint, format string, args ...any) {
 
 func (p *planner) err() error { return errors.Join(p.faults...) }
 
-// RefuseRevoked returns the error for a worker in the file whose node was revoked.
-func RefuseRevoked() error {
-	return exitcode.Errorf(exitcode.Refused, "its node was revoked with hactl cert revoke-node").
-		WithHint("take it out of the file, and give the new machine another name (docs/workers.md#a-stolen-worker)")
-}
-
 const resetHint = "correct the file; or, if nobody needs what is on that machine: hactl reset there"
 
 // refuseStrangers refuses machines that are not what the file takes them for.

@@ -23,6 +23,7 @@ survey() {
 	echo "imported $(ls $cache/imported 2>/dev/null | tr '\n' ' ')"
 	sed -n 's/^ *image: .*kube-apiserver[^:]*:\([^@"]*\).*/kubeadm \1/p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null
 	(cd /etc/hactl/applied && sha256sum auth.json ca.crt proxy-login) 2>/dev/null | sed 's/^/copy /'
+	node_certificate /etc/kubernetes/kubelet.conf /var/lib/kubelet/pki/kubelet-client-current.pem
 	file ca /etc/kubernetes/pki/ca.crt
 	case $(readlink "$1/kube-apiserver") in
 	v*/*) echo "kubernetes $(dirname "$(readlink "$1/kube-apiserver")")" ;;
@@ -37,6 +38,15 @@ survey() {
 }
 
 file() { [ ! -f "$2" ] || echo "$1 $(base64 <"$2" | tr -d '\n')"; }
+
+# node_certificate KUBECONFIG FILE leaves out the key. It prints nothing if the kubelet keeps its certificate elsewhere.
+node_certificate() {
+	if [ ! -f "$1" ]; then
+		echo node-certificate
+	elif grep -qF "$2" "$1"; then
+		echo "node-certificate $(sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$2" 2>/dev/null | base64 | tr -d '\n')"
+	fi
+}
 
 # evidence is for a machine whose hactl is missing, or too old to report its facts.
 evidence() {
