@@ -29,7 +29,9 @@ func openSSH(c *cli.Context, e *env) (*remote.Session, error) {
 }
 
 func sshConfig(c *cli.Context, e *env) remote.Config {
-	cfg := remote.Config{Batch: !e.onTerminal()}
+	cfg := remote.Config{Batch: !e.onTerminal(), Exposed: func(worker string) {
+		warn(e, "the worker "+worker+" gets the masters' sudo password; set ssh.sudoPassword to perRole, or to shared if you trust the workers")
+	}}
 	if file := c.String("sudo-password-file"); file != "" {
 		cfg.Password = func() (string, error) { return readPassword(e, file, 0) }
 		cfg.WorkerPassword = func() (string, error) { return readPassword(e, file, 1) }

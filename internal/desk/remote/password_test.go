@@ -27,7 +27,8 @@ func TestAPasswordCanBeKeptToTheMasters(t *testing.T) {
 		"explicitly trusted": {config.PasswordShared, nil, "masters"},
 	} {
 		t.Chdir(t.TempDir())
-		s, err := Open(Config{Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second})
+		warned := ""
+		s, err := Open(Config{Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second, Exposed: func(w string) { warned += w }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,6 +38,8 @@ func TestAPasswordCanBeKeptToTheMasters(t *testing.T) {
 				t.Errorf("%s: %s has got %q, want %q: %v", name, m.name, got, m.want, err)
 			}
 		}
-		s.Close()
+		if s.Close(); (warned == "w1") != (c.setting == "") || warned != "w1" && warned != "" {
+			t.Errorf("%s: warned of %q", name, warned)
+		}
 	}
 }

@@ -18,6 +18,8 @@ type Config struct {
 	Password func() (string, error)
 	// WorkerPassword replaces Password for the workers with config.PasswordPerRole.
 	WorkerPassword func() (string, error)
+	// Exposed is called before the first worker gets Password, unless its settings say that it may. It can be nil.
+	Exposed func(worker string)
 	// Batch keeps ssh from asking for passphrases and about host keys. Otherwise it asks, for one
 	// machine at a time, where it cannot log in without.
 	Batch   bool
@@ -31,6 +33,7 @@ type Session struct {
 	terminal sync.Mutex // held while the user is asked
 
 	password, workerPassword func() (string, error)
+	exposed                  sync.Once
 
 	mu    sync.Mutex
 	hosts map[config.Machine]*Host
@@ -60,7 +63,11 @@ func (s *Session) passwordFor(m config.Machine) (string, error) {
 	if !m.Master && m.SSH.SudoPassword == config.PasswordPerRole {
 		return s.workerPassword()
 	}
-	return s.password()
+	password, err := s.password()
+	if err == nil && !m.Master && m.SSH.SudoPassword == "" && s.cfg.Exposed != nil {
+		s.exposed.Do(func() { s.cfg.Exposed(m.Name) })
+	}
+	return password, err
 }
 
 func (s *Session) ask(password func() (string, error)) (string, error) {
