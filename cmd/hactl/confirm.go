@@ -58,7 +58,7 @@ func overrides(c *cli.Context, e *env, flag string) bool {
 
 // warnIfForwarded warns of such a switch before it is sent to a master, which cannot tell where it came from.
 func warnIfForwarded(c *cli.Context, e *env, flag string) {
-	if slices.Contains([]string{"yes", "force", "delete-unmanaged"}, flag) {
+	if slices.Contains([]string{"yes", "force", "delete-unmanaged", "at-once"}, flag) {
 		overrides(c, e, flag)
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 // onlyOnLinux are the commands, each with its subcommands, that work on the machine where they are typed.
 var onlyOnLinux = []string{
-	"agent", "bootstrap", "cert", "dev", "egress", "etcd", "facts", "fence", "image import", "join", "lb", "leave", "preflight", "recover", "reset",
+	"agent", "bootstrap", "cert ls", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
+	"dev", "egress", "etcd", "facts", "fence", "image import", "join", "lb", "leave", "preflight", "recover", "reset",
 	"restore", "secrets", "singleton", "support", "token ls", "token revoke", "token rotate", "vip", "watchdog",
 }
 

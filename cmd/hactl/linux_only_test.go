@@ -26,6 +26,8 @@ func TestOnlyOnLinux(t *testing.T) {
 		{"darwin", "etcd member list", true},
 		{"darwin", "token ls", true},
 		{"darwin", "token create", false},
+		{"darwin", "cert renew", true},
+		{"darwin", "cert renew-ca", false},
 		{"darwin", "status", false},
 		{"darwin", "apply", false},
 		{"linux", "bootstrap", false},

@@ -23,7 +23,7 @@ import (
 
 var (
 	// relayed are the commands, with their subcommands, that run on a master when they are typed on the administrator's machine.
-	relayed = []string{"addon", "backup", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade"}
+	relayed = []string{"addon", "backup", "cert renew-ca", "cert rotate-all", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade"}
 	// notRelayed are those among them that agents run, or that need no cluster.
 	notRelayed = []string{"addon sync", "backup copy", "backup stream", "drill list", "upgrade work"}
 )
@@ -37,7 +37,7 @@ var errRelayed = errors.New("")
 // relayFromDesk makes a command run on a master if onDesk says so.
 func relayFromDesk(e *env, path string, command *cli.Command) {
 	top, _, _ := strings.Cut(path, " ")
-	if len(command.Subcommands) > 0 || !slices.Contains(relayed, top) || slices.Contains(notRelayed, path) {
+	if len(command.Subcommands) > 0 || !among(relayed, path) || slices.Contains(notRelayed, path) {
 		return
 	}
 	own, action := command.Flags, command.Action
@@ -169,6 +169,13 @@ func carryFiles(c *cli.Context, e *env, command string, job *relay.Job) (args []
 		if here, _ := there(c.Args().First()); isFile && (here || !isName) {
 			return nil, exitcode.Errorf(exitcode.Usage, "a backup on this machine is read here, which takes its key").
 				WithHint("hactl %s --identity KEY FILE, without --context; hactl backup key prints the key", command)
+		}
+	case "cert renew-ca":
+		if c.String("via") == "" {
+			return nil, exitcode.Errorf(exitcode.Usage, "the command renews the CAs of one master").WithHint("run it with --via MASTER, once for each master")
+		}
+		if slices.ContainsFunc(args, func(file string) bool { return !path.IsAbs(file) }) {
+			return nil, exitcode.Errorf(exitcode.Usage, "files on this machine are not copied to a master").WithHint("copy them there, and give their absolute paths")
 		}
 	case "drill run":
 		name := "hactl-drill-" + path.Base(c.Args().First()) + time.Now().UTC().Format("-20060102T150405Z") + ".html"
