@@ -267,7 +267,7 @@ func parse(data map[string]string) (*config.Cluster, error) {
 func (r *run) askCluster(ctx context.Context) (string, error) {
 	who, err := asNode(r.cfg.Layout)
 	joined := err == nil
-	if joined && r.cfg.Ticket != nil && !sameCA(who.CA, r.cfg.Ticket.CA) {
+	if joined && r.cfg.Ticket != nil && !sameCA(who.CA, r.cfg.Ticket.CA) && !pki.SameCAs(who.CA, r.cfg.Ticket.CA) {
 		return "", exitcode.Errorf(exitcode.Refused, "this machine is a node of another cluster").WithHint("to leave that cluster: hactl reset; then run the same command again")
 	}
 	if !joined {
@@ -361,9 +361,20 @@ func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 	if _, master := n.Labels[joining.ControlPlane]; master && r.record.Configured {
 		return nil // it is this master's own, from a backup or from before a reset
 	}
-	if ready, _ := n.ready(); ready {
+	if ready, _ := n.ready(); ready && !r.ownsName() {
 		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, which is ready: another machine", r.record.Node).
 			WithHint("--name OTHER; or, if that node is a former installation of this machine: kubectl delete node %s", r.record.Node)
 	}
 	return nil
+}
+
+// ownsName reports whether the kubelet has had a certificate for this node's name from the ticket's CA. After that CA
+// had expired, the node still counts as ready for a while, because no controller could run.
+func (r *run) ownsName() bool {
+	c, err := credentialOf(r.cfg.Layout, "kubelet")
+	if err != nil {
+		return false
+	}
+	pair, err := tls.X509KeyPair(c.Cert, c.Key)
+	return err == nil && pair.Leaf.Subject.CommonName == "system:node:"+r.record.Node && pki.SameCAs(c.CA, r.cfg.Ticket.CA)
 }
