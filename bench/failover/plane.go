@@ -64,7 +64,7 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	shape := whole.Options{Workers: 1, Config: clusterSettings(name, o.application), Lab: hosts.Config{
+	shape := whole.Options{Workers: 1, MastersAsNodes: "none", Config: clusterSettings(name, o.application), Lab: hosts.Config{
 		Packages: []string{"haproxy", "keepalived", "socat", "strace"},
 		Binds:    []hosts.Bind{{Source: peers, Target: peersDir}},
 	}}

@@ -104,7 +104,7 @@ func inCluster(ctx context.Context, lab string, f func(*whole.Cluster) error) er
 		}
 		return f(c)
 	}
-	c, err := whole.Up(ctx, whole.Options{Workers: 2})
+	c, err := whole.Up(ctx, whole.Options{Workers: 2, MastersAsNodes: "none"})
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ import (
 
 // The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)

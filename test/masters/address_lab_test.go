@@ -19,7 +19,7 @@ import (
 // command runs again. Then one master's disk is copied to another machine, where no command may
 // harm the original. This is about etcd's members: API servers do not run.
 func TestMembersMoveAndAreCopied(t *testing.T) {
-	m, at, all := up(t, 4), map[string]string{}, []string{"m1", "m2", "m3"}
+	m, at, all := up(t, 4, controlPlaneOnly), map[string]string{}, []string{"m1", "m2", "m3"}
 	for _, h := range m.Hosts() {
 		at[h.Name()] = h.Address().String()
 	}
@@ -95,7 +95,9 @@ func (m *masters) configureAt(t *testing.T, at map[string]string, more string, n
 	t.Helper()
 	text := m.configText(t, names...) + more
 	for _, h := range m.Hosts() {
-		text = strings.ReplaceAll(text, "address: "+h.Address().String()+"}", "address: "+at[h.Name()]+"}")
+		if address, moved := at[h.Name()]; moved {
+			text = strings.ReplaceAll(text, "address: "+h.Address().String()+"}", "address: "+address+"}")
+		}
 	}
 	for _, h := range m.Hosts() {
 		if s, err := h.Status(t.Context()); err != nil {

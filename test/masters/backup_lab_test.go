@@ -19,7 +19,7 @@ import (
 // The agents make backups on schedule, one for the whole cluster, and restore one as a test, in memory:
 // the folder on the disk has no room for it here. Status reports what would be missing in an emergency.
 func TestBackupsOnSchedule(t *testing.T) {
-	m, all := up(t, 3), []string{"m1", "m2", "m3"}
+	m, all := up(t, 3, controlPlaneOnly), []string{"m1", "m2", "m3"}
 	at := map[string]string{}
 	for _, h := range m.Hosts() {
 		at[h.Name()] = h.Address().String()

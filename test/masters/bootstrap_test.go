@@ -19,7 +19,7 @@ import (
 // Three machines become a cluster by the same command, run on all at the same time. Running it
 // again changes nothing.
 func TestThreeAtOnce(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)
@@ -48,7 +48,7 @@ func TestThreeAtOnce(t *testing.T) {
 
 // No machine founds the cluster without the late one; then all continue.
 func TestOneIsLate(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	var wg sync.WaitGroup
@@ -86,7 +86,7 @@ func (m *masters) at(t *testing.T, host, step string) error {
 // Each machine is killed at each entry of its journal, and the same command continues. In the end
 // there is one cluster of three masters.
 func TestKilledAtEachStep(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	kills := map[string][]string{}
@@ -121,7 +121,7 @@ func TestKilledAtEachStep(t *testing.T) {
 
 // Machines that must not form a cluster do not, and say why.
 func TestRefusals(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 

@@ -41,7 +41,7 @@ func TestCloudInit(t *testing.T) {
 	succeeds(t, node.Equip(t.Context(), &cfg))
 	image, err := node.Image(t.Context(), t.TempDir())
 	succeeds(t, err)
-	m := start(t, cfg)
+	m := start(t, cfg, controlPlaneOnly)
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, h := range m.Names() {

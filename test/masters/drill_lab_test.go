@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -19,12 +18,13 @@ import (
 // killed and the agent that should repair it is gone. Afterwards everything that others need to
 // understand the cluster is still there. `-run '^TestDrills$/^kill'` runs some of the drills.
 func TestDrills(t *testing.T) {
-	m := upWith(t, hosts.Config{Packages: []string{"nftables"}})
+	m := up(t, 3)
 	// One drill fills m2's disk, so m2 gets a small one of its own.
 	m.shell(t, "m2", "mkdir -p /var/lib/hactl && mount -t tmpfs -o size=640m,mode=700 tmpfs /var/lib/hactl")
 	m.configure(t, three...)
 	m.bootstrap(t, three, "--ignore-preflight", "DiskFsync,DiskSpace") // all hosts share one disk
 	m.healthy(t, three...)
+	m.addonsReady(t)
 
 	for _, f := range drill.Faults() {
 		t.Run(f.Name, func(t *testing.T) {

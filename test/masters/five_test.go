@@ -18,7 +18,7 @@ import (
 // the cluster goes on from the other two. Then they become three and one again. They are
 // written to all the time, except while three are lost.
 func TestFiveMasters(t *testing.T) {
-	m := up(t, 5)
+	m := up(t, 5, controlPlaneOnly)
 	one, three := []string{"m1"}, []string{"m1", "m2", "m3"}
 	five := append(slices.Clone(three), "m4", "m5")
 	m.configure(t, three...)

@@ -46,8 +46,11 @@ func (m *masters) killedAt(t *testing.T, host, at string, args ...string) bool {
 // A master leaves, and is killed at each entry of its journal; after one of them its units start
 // again. Then it is erased, killed at each entry, and joins again. The others do not notice.
 func TestKilledWhileLeaving(t *testing.T) {
-	m := shared(t)
+	m := up(t, 3, controlPlaneOnly)
 	all, others := []string{"m1", "m2", "m3"}, []string{"m1", "m2"}
+	m.configure(t, all...)
+	m.bootstrap(t, all)
+	m.healthy(t, all...)
 	// The master that leaves has every role that there is to hand over.
 	m.giveAll(t, "m3")
 	w := m.writer(t, others...)

@@ -19,7 +19,7 @@ var three = []string{"m1", "m2", "m3"}
 func TestSuites(t *testing.T) {
 	for _, suite := range []string{"bullseye", "trixie"} {
 		t.Run(suite, func(t *testing.T) {
-			m := upWith(t, hosts.Config{Suite: suite})
+			m := upWith(t, hosts.Config{Suite: suite}, controlPlaneOnly)
 			t.Logf("systemd %s", m.shell(t, "m1", "systemctl --version | head -1").stdout)
 			m.configure(t, three...)
 			m.bootstrap(t, three)
@@ -67,7 +67,7 @@ func (m *masters) everywhere(t *testing.T) []outcome {
 // /tmp and /var mounted noexec. hactl names the ports that a firewall blocks, before the cluster is
 // founded and after, and the rules that preflight prints open them.
 func TestHardenedHosts(t *testing.T) {
-	m := upWith(t, hosts.Config{Packages: []string{"nftables"}})
+	m := upWith(t, hosts.Config{Packages: []string{"nftables"}}, controlPlaneOnly)
 	m.configure(t, three...)
 	rules := ""
 	for line := range strings.Lines(m.must(t, "m1", "preflight", "--firewall").stdout) {
@@ -121,7 +121,7 @@ func TestHardenedHosts(t *testing.T) {
 // Masters that reach each other over IPv6 only, hosts with a second network card, and host names in
 // capitals.
 func TestOtherNetworks(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	at := map[string]string{}
 	for i, n := range three {
 		address := fmt.Sprintf("fd00:245::1%d", i+1)

@@ -19,7 +19,9 @@ import (
 
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 const (
@@ -31,7 +33,16 @@ const (
 )
 
 // masters adds assertions to a cluster.
-type masters struct{ *hostcluster.Cluster }
+type masters struct {
+	*hostcluster.Cluster
+	whole *whole.Cluster // the same hosts; nil with controlPlaneOnly
+}
+
+// option asks for another cluster than the default one, whose masters are nodes and run the add-ons.
+type option int
+
+// controlPlaneOnly is a cluster of hactl/v1alpha1, on hosts that have no kubelet unless the test installs one.
+const controlPlaneOnly option = 1
 
 // succeeds ends the test if err is not nil.
 func succeeds(t *testing.T, err error) {
@@ -41,28 +52,33 @@ func succeeds(t *testing.T, err error) {
 	}
 }
 
-// up brings up n hosts with hactl, Kubernetes' programs and the same token, but without a
-// configuration.
-func up(t *testing.T, n int) *masters {
+// up brings up n hosts with hactl, Kubernetes' programs and the same token. The test has yet to
+// configure them.
+func up(t *testing.T, n int, options ...option) *masters {
 	t.Helper()
-	return upWith(t, hosts.Config{Hosts: n})
+	return upWith(t, hosts.Config{Hosts: n}, options...)
 }
 
 // upWith is like up, but with the caller's configuration of the lab.
-func upWith(t *testing.T, cfg hosts.Config) *masters {
+func upWith(t *testing.T, cfg hosts.Config, options ...option) *masters {
 	t.Helper()
-	m := start(t, cfg)
+	m := start(t, cfg, options...)
 	t.Cleanup(func() { m.end(t) })
 	m.giveToken(t)
 	return m
 }
 
 // start boots hosts that see hactl and Kubernetes' programs. The caller ends them.
-func start(t *testing.T, cfg hosts.Config) *masters {
+func start(t *testing.T, cfg hosts.Config, options ...option) *masters {
 	t.Helper()
-	c, err := hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg)
+	if slices.Contains(options, controlPlaneOnly) {
+		c, err := hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg)
+		succeeds(t, err)
+		return &masters{Cluster: c}
+	}
+	c, err := whole.Prepare(t.Context(), whole.Options{Masters: cfg.Hosts, Lab: cfg})
 	succeeds(t, err)
-	return &masters{c}
+	return &masters{c.Cluster, c}
 }
 
 func (m *masters) giveToken(t *testing.T) {
@@ -103,13 +119,16 @@ func (m *masters) admin(t *testing.T, host string, args ...string) outcome {
 // configure writes the configuration with the named masters to every host that is on.
 func (m *masters) configure(t *testing.T, names ...string) {
 	t.Helper()
-	succeeds(t, m.Configure(t.Context(), names...))
+	m.configureAt(t, nil, "", names...)
 }
 
 func (m *masters) configText(t *testing.T, names ...string) string {
 	t.Helper()
 	text, err := m.Config(names...)
 	succeeds(t, err)
+	if m.whole != nil {
+		text = strings.Replace(text, "hactl/v1alpha1\n", fmt.Sprintf("hactl/v1\nimages: {mirror: %q}\n", images.Mirror), 1)
+	}
 	return text
 }
 
@@ -198,7 +217,7 @@ func (m *masters) bootstrap(t *testing.T, names []string, args ...string) {
 }
 
 // healthy waits until `hactl status` reports a healthy cluster of exactly these masters on each of
-// them, and exactly one process of each singleton runs.
+// them, exactly one process of each singleton runs, and the masters' nodes are ready.
 func (m *masters) healthy(t *testing.T, names ...string) {
 	t.Helper()
 	began := time.Now()
@@ -215,7 +234,18 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 		})
 	}
 	m.oneOfEach(t)
+	if m.whole != nil {
+		for _, n := range names {
+			testwait.For(t, "the node "+n, patience, func() error { return m.node(t, n) })
+		}
+	}
 	t.Logf("measure: healthy after %.1fs more", time.Since(began).Seconds())
+}
+
+// addonsReady waits until all nodes and all pods of the add-ons are ready.
+func (m *masters) addonsReady(t *testing.T) {
+	t.Helper()
+	succeeds(t, m.whole.Await(t.Context()))
 }
 
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // While clients write, a cluster grows from one master to three. Then a master leaves and returns, one
@@ -75,6 +78,10 @@ func (m *masters) bootstrapJoin(t *testing.T, host string) {
 // wipe erases a host as if it had a new disk, except for the files that its user would write again.
 func (m *masters) wipe(t *testing.T, host string) {
 	t.Helper()
+	if m.whole != nil {
+		m.replaceDisk(t, host)
+		return
+	}
 	o := m.command(t.Context(), host, "sh", "-c", "rm -rf /etc/systemd/system/*hactl* /etc/systemd/system/kube-apiserver* /etc/systemd/system/podmaster* /etc/kubernetes /var/lib/hactl/*")
 	if o.code != 0 {
 		t.Fatal(o)
@@ -85,6 +92,20 @@ func (m *masters) wipe(t *testing.T, host string) {
 	if o := m.command(t.Context(), host, "sh", "-c", "rm -rf /etc/kubernetes /var/lib/hactl/*"); o.code != 0 {
 		t.Fatal(o)
 	}
+}
+
+// replaceDisk gives a node a new disk, with only cluster.yaml and the token on it.
+func (m *masters) replaceDisk(t *testing.T, host string) {
+	t.Helper()
+	const token = "/etc/hactl/token"
+	text, secret := m.read(t, host, whole.ConfigFile), m.read(t, host, token)
+	h, err := m.Named(host)
+	succeeds(t, err)
+	succeeds(t, h.Erase(t.Context()))
+	m.powerOn(t, host)
+	succeeds(t, node.Adapt(t.Context(), h))
+	m.write(t, host, whole.ConfigFile, string(text), 0o644)
+	m.write(t, host, token, string(secret), 0o600)
 }
 
 // Masters are rebooted one by one, then one loses its power, then all at once; nothing that was
@@ -121,12 +142,13 @@ func TestPower(t *testing.T) {
 	t.Logf("measure: all back and healthy: %.1fs", time.Since(began).Seconds())
 	m.frontDoors(t, all...)
 	w.lost(t)
+	m.addonsReady(t)
 }
 
 // Each unit is restarted and the others do not notice; the front door refuses no client. An
 // installed kubelet runs too, and systemd has no complaint about the units.
 func TestUnits(t *testing.T) {
-	m := up(t, 1)
+	m := up(t, 1, controlPlaneOnly)
 	m.configure(t, "m1")
 	m.write(t, "m1", "/etc/systemd/system/kubelet.service", "[Service]\nExecStart=/usr/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n", 0o644)
 	m.bootstrap(t, []string{"m1"})

@@ -37,7 +37,7 @@ const (
 // A member whose data are damaged is rebuilt by its master's agent, while clients write.
 func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3) // not the shared cluster: a member is rebuilt at most once a day
+	m := up(t, 3, controlPlaneOnly) // not the shared cluster: a member is rebuilt at most once a day
 	m.configure(t, names...)
 	m.bootstrap(t, names, "--ignore-preflight", "DiskFsync") // all hosts share one disk
 	m.healthy(t, names...)
@@ -55,7 +55,7 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 // repaired, it is a master like the others again.
 func TestAHostBeyondHelp(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	m.configure(t, names...)
 	m.bootstrap(t, names)
 	m.healthy(t, names...)

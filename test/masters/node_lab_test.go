@@ -19,7 +19,7 @@ func upWithWorker(t *testing.T, cfg hosts.Config) *masters {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := upWith(t, cfg)
+	m := upWith(t, cfg, controlPlaneOnly)
 	m.shell(t, "w1", "rm -r /etc/hactl")
 	if err := node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}); err != nil {
 		t.Fatal(err)

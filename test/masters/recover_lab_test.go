@@ -84,7 +84,7 @@ func TestTheSurvivorWorksAlone(t *testing.T) {
 		t.Error("the API server was not restarted with its new flag")
 	}
 
-	m.must(t, "m1", "join", "--timeout", "2m")
-	m.must(t, "m2", "join", "--timeout", "2m")
+	m.must(t, "m1", "join", "--timeout", "5m")
+	m.must(t, "m2", "join", "--timeout", "5m")
 	m.healthy(t, all...)
 }

@@ -24,7 +24,7 @@ const (
 // master returns and is kept out. In the end the first one restores without the others, which then
 // return together, as a quorum of the old cluster.
 func TestRestore(t *testing.T) {
-	m := up(t, 4)
+	m := up(t, 4, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)

@@ -18,7 +18,7 @@ import (
 // A restore that was a mistake is undone as docs/disaster.md says, each step on all masters before the
 // next one. What was written after the backup is there again, although the keys were rotated in between.
 func TestUndoARestore(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)

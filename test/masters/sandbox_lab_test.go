@@ -15,7 +15,7 @@ import (
 // renewed while it runs. Only the API server, the agent and the user's own programs can write to the
 // folder of the audit log. The balancer keeps its settings.
 func TestSandboxes(t *testing.T) {
-	m := up(t, 1)
+	m := up(t, 1, controlPlaneOnly)
 	m.configure(t, "m1")
 	// A singleton that the user added, and another one for which the user has opened everything.
 	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/own.yaml", "singletons:\n- {name: kube-scheduler}\n- {name: kube-controller-manager}\n"+

@@ -15,7 +15,7 @@ import (
 // without refusing a client. If the units themselves change, the balancers restart, and still
 // refuse nobody. In the end, the front door's address moves from master to master.
 func TestANewAddressAndNewChecks(t *testing.T) {
-	m, at, all := up(t, 3), map[string]string{}, []string{"m1", "m2", "m3"}
+	m, at, all := up(t, 3, controlPlaneOnly), map[string]string{}, []string{"m1", "m2", "m3"}
 	for _, h := range m.Hosts() {
 		at[h.Name()] = h.Address().String()
 	}
@@ -78,7 +78,7 @@ func TestANewAddressAndNewChecks(t *testing.T) {
 // The agent restarts when the configuration is edited. Such restarts are no failures: status does
 // not warn about them, however many there are.
 func TestEditsAreNoFailures(t *testing.T) {
-	m := up(t, 1)
+	m := up(t, 1, controlPlaneOnly)
 	m.configure(t, "m1")
 	m.bootstrap(t, []string{"m1"})
 	for _, every := range []string{"2s", "3s", "4s"} {
@@ -99,7 +99,7 @@ func TestEditsAreNoFailures(t *testing.T) {
 }
 
 func TestARenamedSingletonRunsOnce(t *testing.T) {
-	m := up(t, 1)
+	m := up(t, 1, controlPlaneOnly)
 	for _, name := range []string{"first", "second"} {
 		m.configureAt(t, map[string]string{"m1": m.Host(1).Address().String()},
 			"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: "+name+", command: [/bin/sleep, 9d]}]\n", "m1")

@@ -15,7 +15,7 @@ import (
 // running is the cluster that the last caller of shared has left; nil if there is none.
 var running *masters
 
-// shared returns three healthy masters with the default configuration, for a test that leaves them
+// shared returns the default cluster of three healthy masters, for a test that leaves them
 // so. The next such test gets the same cluster, with its history, unless this one fails. The test
 // must have no parallel subtests: while it waits for them, go would start the next one.
 func shared(t *testing.T) *masters {
@@ -35,7 +35,8 @@ func shared(t *testing.T) *masters {
 	if fresh {
 		m.giveToken(t)
 		m.configure(t, three...)
-		m.bootstrap(t, three, "--ignore-preflight", "DiskFsync") // all hosts share one disk
+		m.bootstrap(t, three)
+		m.addonsReady(t)
 	}
 	m.healthy(t, three...)
 	return m

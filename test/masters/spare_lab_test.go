@@ -16,7 +16,7 @@ import (
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a
 // test, and nothing that was written is lost. The lost master comes back as the next spare.
 func TestASpareReplacesALostMaster(t *testing.T) {
-	m := m4StandsReady(t)
+	m := m4StandsReady(t, controlPlaneOnly)
 	m.powerOff(t, "m4")
 	m.powerOn(t, "m4")
 	m.standsReady(t, "m4")
@@ -90,9 +90,9 @@ func TestASpareIsToldToTakeAPlace(t *testing.T) {
 var oneDisk = []string{"--ignore-preflight", "DiskFsync"}
 
 // m4StandsReady brings up three masters, and a fourth host as their spare.
-func m4StandsReady(t *testing.T) *masters {
+func m4StandsReady(t *testing.T, options ...option) *masters {
 	t.Helper()
-	m := up(t, 4)
+	m := up(t, 4, options...)
 	text := strings.Replace(m.configText(t, "m1", "m2", "m3", "m4"), "name: m4,", "name: m4, spare: true,", 1) +
 		"etcd: {replaceAfter: 5m, backup: {every: 2m, keep: 5}}\n"
 	for _, h := range m.Hosts() {

@@ -15,7 +15,7 @@ import (
 
 // Warm schedulers work in their units' sandbox, and one takes over when the holder loses its power.
 func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	for _, n := range all {
 		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+"kubernetes: {schedulerStandby: warm}\n", 0o644)

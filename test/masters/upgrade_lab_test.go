@@ -95,7 +95,7 @@ func upgradable(t *testing.T, withNode bool) (m *masters, before, between string
 		node.EquipWith(&cfg, filepath.Join(old, "kubelet"))
 		m = upWithWorker(t, cfg)
 	} else {
-		m = upWith(t, cfg)
+		m = upWith(t, cfg, controlPlaneOnly)
 	}
 	text := m.configText(t, three...) + fmt.Sprintf("kubernetes: {version: %s, binDir: %s} # ours\n", before, kubeDir)
 	for _, n := range three {

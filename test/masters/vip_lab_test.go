@@ -33,7 +33,7 @@ const (
 // A running cluster gets a virtual IP, which survives failures, and is removed. test/faults/vip has more
 // failures, and IPv6.
 func TestVirtualIP(t *testing.T) {
-	m := up(t, 3)
+	m := up(t, 3, controlPlaneOnly)
 	apply := func(more string) {
 		t.Helper()
 		for _, n := range three {
@@ -112,7 +112,7 @@ func TestVirtualIP(t *testing.T) {
 
 // A cluster has a virtual IP from the start. Its holder reboots, is upgraded and leaves, and no write fails.
 func TestVirtualIPDuringPlannedWork(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}})
+	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}}, controlPlaneOnly)
 	for _, n := range three {
 		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir+" && cp /opt/hactl/before/hactl /opt/hactl/bin/podmaster /usr/local/bin")
 		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+withVIP+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)

@@ -38,7 +38,7 @@ func TestWorker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := upWith(t, cfg)
+	m := upWith(t, cfg, controlPlaneOnly)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.shell(t, "w1", "rm -r /etc/hactl") // no configuration and no master's token

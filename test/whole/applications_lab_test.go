@@ -86,7 +86,7 @@ func TestApplications(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := own(t, Options{
-		Masters: 1, Workers: 2, Spares: 1, DualStack: true, Lab: hosts.Config{Packages: []string{"bird2"}},
+		Masters: 1, Workers: 2, MastersAsNodes: "none", Spares: 1, DualStack: true, Lab: hosts.Config{Packages: []string{"bird2"}},
 		Config: "addons: {metrics: {enabled: false}, " + storageAndIngress + "}\n",
 		Images: slices.DeleteFunc(lab, func(i images.Image) bool { return !strings.Contains(i.Name, "metallb") }),
 	})

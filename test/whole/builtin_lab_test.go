@@ -25,7 +25,7 @@ addons:
 
 // One cluster with dual stack and its own domain, whose nodes come one by one.
 func TestBuiltinAddons(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Workers: 2, DualStack: true, Kubernetes: []string{"clusterDomain: example.test"}, Config: patchedAddons})
+	s := prepared(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none", DualStack: true, Kubernetes: []string{"clusterDomain: example.test"}, Config: patchedAddons})
 	s.ok(s.Bootstrap(t.Context(), "m1"))
 	for _, step := range []struct {
 		name string

@@ -25,7 +25,7 @@ type Options struct {
 	Masters int // m1, m2, …; default 3
 	Workers int // w1, w2, …
 	Spares  int // s1, s2, …: equipped like the others, but not in cluster.yaml
-	// MastersAsNodes is that field of cluster.yaml; default: none if there are workers.
+	// MastersAsNodes is that field of cluster.yaml; empty: hactl's default.
 	MastersAsNodes string
 	// DualStack gives machines, pods and Services IPv6 addresses, too.
 	DualStack bool
@@ -157,7 +157,6 @@ func (c *Cluster) file(o Options) string {
 	text := "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters:\n" + machines(c.Masters)
 	if len(c.Workers) > 0 {
 		text += "workers:\n" + machines(c.Workers)
-		o.MastersAsNodes = cmp.Or(o.MastersAsNodes, "none")
 	}
 	if o.MastersAsNodes != "" {
 		text += "mastersAsNodes: " + o.MastersAsNodes + "\n"

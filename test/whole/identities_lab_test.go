@@ -12,7 +12,7 @@ import (
 
 // TestIdentities has the rows of package identities that need real nodes, and then tries the others.
 func TestIdentities(t *testing.T) {
-	s := own(t, Options{Masters: 1, Workers: 2})
+	s := own(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none"})
 	t.Run("metrics-server is verified", func(t *testing.T) { metricsServerIsVerified(site{s.Cluster, t}) })
 	t.Run("a deleted or revoked node has no tunnel", func(t *testing.T) { onlyMembersHaveTunnels(site{s.Cluster, t}) })
 	t.Run("the API", func(t *testing.T) {

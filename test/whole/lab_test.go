@@ -39,7 +39,7 @@ func shared(t *testing.T) site {
 	s := site{running, t}
 	if running == nil {
 		var err error
-		s.Cluster, err = Up(t.Context(), Options{Workers: 2, Config: WithoutGrafana})
+		s.Cluster, err = Up(t.Context(), Options{Workers: 2, MastersAsNodes: "none", Config: WithoutGrafana})
 		s.ok(err)
 		running = s.Cluster
 	}
