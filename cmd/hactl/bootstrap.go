@@ -134,16 +134,12 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 		fmt.Fprintln(e.stderr, "warning: your own add-ons in the file are not applied: keep them in a file outside /etc/hactl, for hactl apply -f FILE --ssh")
 	}
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
-	reason := converge.Reconfigure
-	if rollout.StartedByUpgrade(e.getenv) {
-		reason = converge.Upgrade
-	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	result, err := bootstrap.RunWith(ctx, cfg, membership.Request{
 		Without: c.StringSlice("without"), JoinOnly: join, InPlaceOf: c.String("in-place-of"), LostFor: c.Duration("lost-for"),
 		AsSpare: journal.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore},
-	}, reason)
+	}, converge.Wanted{KeepAddons: rollout.StartedByUpgrade(e.getenv)})
 	if err != nil {
 		return etcdadmin.Explain(err)
 	}

@@ -15,7 +15,7 @@ import (
 // Rejoin makes this machine a new member of the running cluster. The data of its previous member, if any, is
 // not started but moved aside.
 func Rejoin(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
-	r := &run{membership.New(cfg, membership.Request{}, converge.Repair)}
+	r := &run{membership.New(cfg, membership.Request{}, converge.Wanted{KeepAddons: true, NodeOptional: true})}
 	if err := r.Identify(); err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (r *run) startOver(ctx context.Context) (string, error) {
 // Install installs the configuration, the binaries and the unit files on a machine on which none of these
 // units runs, as for an adoption. It neither enables nor starts them.
 func Install(ctx context.Context, cfg converge.Config) error {
-	r := &run{membership.New(cfg, membership.Request{}, converge.Reconfigure)}
+	r := &run{membership.New(cfg, membership.Request{}, converge.Wanted{})}
 	if err := r.Identify(); err != nil {
 		return err
 	}

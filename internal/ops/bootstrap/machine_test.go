@@ -34,7 +34,7 @@ func (m *machine) run(ctx context.Context, req membership.Request, until string)
 func (m *machine) runWith(ctx context.Context, cfg converge.Config, req membership.Request, until string) (result *converge.Result, err error) {
 	err = hosttest.Interrupt(until, func(hook func(step, state string)) (err error) {
 		cfg.Journaled = hook
-		result, err = RunWith(ctx, m.config(cfg), req, converge.Reconfigure)
+		result, err = RunWith(ctx, m.config(cfg), req, converge.Wanted{})
 		return err
 	})
 	return result, err

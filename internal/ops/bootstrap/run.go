@@ -18,7 +18,7 @@ import (
 
 // Run is hactl bootstrap without any request about this machine's place in the cluster.
 func Run(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
-	return RunWith(ctx, cfg, membership.Request{}, converge.Reconfigure)
+	return RunWith(ctx, cfg, membership.Request{}, converge.Wanted{})
 }
 
 // run is a command in progress.
@@ -26,11 +26,11 @@ type run struct{ *membership.Candidate }
 
 // RunWith makes this machine a master, or returns the reason why it cannot. It runs every step each
 // time; a step whose work is done already notices that. ctx limits the time.
-func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, reason converge.Reason) (*converge.Result, error) {
+func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, wanted converge.Wanted) (*converge.Result, error) {
 	if planned, err := membership.Discover(ctx, cfg, req); planned != nil || err != nil {
 		return planned, err
 	}
-	r := &run{membership.New(cfg, req, reason)}
+	r := &run{membership.New(cfg, req, wanted)}
 	if err := r.Identify(); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (r *run) preparation() []steps.Step {
 
 // Steps lists the names of Run's steps in order.
 func Steps() []string {
-	r := &run{membership.New(converge.Config{}, membership.Request{}, converge.Reconfigure)}
+	r := &run{membership.New(converge.Config{}, membership.Request{}, converge.Wanted{})}
 	return steps.Names(append(r.preparation(), r.Goal(r.intent)(r.Master)...))
 }
 

@@ -79,7 +79,7 @@ func (m *Master) previewDisables(ctx context.Context) ([]string, error) {
 
 // ConfirmAddons asks before the first step if the configuration disables essential add-ons.
 func (m *Master) ConfirmAddons(ctx context.Context) error {
-	if m.Confirm == nil || m.keepsAddons() {
+	if m.Confirm == nil || m.Wanted.KeepAddons {
 		return nil
 	}
 	disabled, _ := m.previewDisables(ctx)
@@ -91,7 +91,7 @@ func (m *Master) confirmDisabling(names []string) error {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return !slices.Contains(config.EssentialAddons(), name) || slices.Contains(m.mayDisable, name)
 	})
-	if len(names) == 0 || m.keepsAddons() {
+	if len(names) == 0 || m.Wanted.KeepAddons {
 		return nil
 	}
 	yes, err := m.Confirm.Ask("%s disables add-ons that running pods need. Delete %s from cluster %s?", m.File, steps.List(names), m.Cluster.Name)

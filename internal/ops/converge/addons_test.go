@@ -12,7 +12,7 @@ import (
 // confirmationFaults returns what goes wrong when a run is told something else.
 func confirmationFaults(mutate func(*Master)) (faults []string) {
 	for name, c := range map[string]struct {
-		reason            Reason
+		wanted            Wanted
 		disabled, allowed string
 		yes, refused      bool
 		questions         int
@@ -20,8 +20,8 @@ func confirmationFaults(mutate func(*Master)) (faults []string) {
 		"yes":           {disabled: "network dns metrics", yes: true, allowed: "network dns", questions: 1},
 		"no":            {disabled: "kube-proxy", refused: true, questions: 2},
 		"not essential": {disabled: "metrics"},
-		"an upgrade":    {reason: Upgrade, disabled: "dns", yes: true},
-		"a restore":     {reason: Restore, disabled: "dns", yes: true},
+		"an upgrade":    {wanted: Wanted{KeepAddons: true}, disabled: "dns", yes: true},
+		"a restore":     {wanted: Wanted{KeepAddons: true, NodeOptional: true, FromBackup: true}, disabled: "dns", yes: true},
 	} {
 		questions, disabled := 0, strings.Fields(c.disabled)
 		confirm := func(question string) (bool, error) {
@@ -31,7 +31,7 @@ func confirmationFaults(mutate func(*Master)) (faults []string) {
 			return c.yes, nil
 		}
 		r := New(Config{Confirm: confirm})
-		r.Cluster, r.Reason = config.DefaultV1(), c.reason
+		r.Cluster, r.Wanted = config.DefaultV1(), c.wanted
 		mutate(r)
 		for range 2 { // before the first step, and in the step serve
 			if err := r.confirmDisabling(disabled); (exitcode.Of(err) == exitcode.Refused) != c.refused {
@@ -51,19 +51,11 @@ func TestDisablingEssentialAddonsIsConfirmed(t *testing.T) {
 	}
 	for name, mutate := range map[string]func(*Master){
 		"nobody is asked":                    func(r *Master) { r.Confirm = nil },
-		"an upgrade is a user's command":     func(r *Master) { r.Reason = instead(r.Reason, Upgrade) },
-		"a restore is an ordinary bootstrap": func(r *Master) { r.Reason = instead(r.Reason, Restore) },
+		"an upgrade is a user's command":     func(r *Master) { r.Wanted.KeepAddons = r.Wanted.FromBackup },
+		"a restore is an ordinary bootstrap": func(r *Master) { r.Wanted.KeepAddons = r.Wanted.KeepAddons && !r.Wanted.FromBackup },
 	} {
 		if len(confirmationFaults(mutate)) == 0 {
 			t.Errorf("not caught: %s", name)
 		}
 	}
-}
-
-// instead mistakes one reason for Reconfigure.
-func instead(reason, mistaken Reason) Reason {
-	if reason == mistaken {
-		return Reconfigure
-	}
-	return reason
 }

@@ -62,30 +62,23 @@ func Restarted(units ...string) Goal {
 	}
 }
 
-// Reason says why a master converges, and so what may hold it up. Each one includes those before it.
-type Reason int
-
-const (
-	// Reconfigure applies the configuration. It disables an essential add-on if Confirm agrees.
-	Reconfigure Reason = iota
-	// Upgrade restarts the units with new programs. It asks nothing, and keeps the essential add-ons.
-	Upgrade
-	// Repair brings a control plane back, which no node may keep it from: the node's faults only warn, and
+// Wanted is what a command wants of the master besides what the configuration says. The zero value wants nothing else.
+type Wanted struct {
+	// KeepAddons means that the essential add-ons stay, even if the configuration disables them. So nobody is asked.
+	KeepAddons bool
+	// NodeOptional means that the control plane is wanted even without its node. The node's faults only warn, and
 	// Kubernetes' components first run under systemd.
-	Repair
-	// Restore starts from other data. Neither the version of Kubernetes that ran here nor the state of a
-	// running kubelet counts any more, and the caller keeps a copy of the previous configuration.
-	Restore
-)
-
-func (m *Master) keepsAddons() bool { return m.Reason >= Upgrade }
-func (m *Master) repairs() bool     { return m.Reason >= Repair }
+	NodeOptional bool
+	// FromBackup means that the data and the configuration are a backup's. Neither the version of Kubernetes that ran
+	// here nor the state of a running kubelet counts any more, and the caller keeps a copy of the previous configuration.
+	FromBackup bool
+}
 
 // Run is a whole command that converges a machine which is a master already. It first waits for any
-// other command that changes this machine. Nobody is there to be asked, so it counts as an upgrade.
+// other command that changes this machine. Nobody is there to be asked, so the add-ons stay.
 func Run(ctx context.Context, cfg Config, goal Goal) error {
 	m := New(cfg)
-	m.Reason = Upgrade
+	m.Wanted.KeepAddons = true
 	if err := m.awaitJournal(ctx); err != nil {
 		return err
 	}

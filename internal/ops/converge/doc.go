@@ -18,7 +18,7 @@
 //   - The journal lists the unit before its file changes, and until it has restarted. So every step can be
 //     run again, and an interrupted command forgets no restart.
 //   - A restart waits for its turn in turn.go, which asks package restart.
-//   - [Reason] has all that a repair or a restore does differently.
+//   - [Wanted] has all that an upgrade, a repair or a restore wants differently.
 //
 // stop.go is the way back. The package does not change etcd's members or data (packages membership and restore).
 package converge

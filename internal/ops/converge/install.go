@@ -42,7 +42,7 @@ func (m *Master) installFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if m.Reason != Restore { // a restore makes its own copies
+	if !m.Wanted.FromBackup { // a restore makes its own copies
 		kept, err := atomicfile.KeepIfOther(to, text)
 		if err != nil {
 			return err

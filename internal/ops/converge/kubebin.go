@@ -16,7 +16,7 @@ import (
 // kubeSource returns kubernetes.binDir, and the directory with the binaries that this machine will
 // run. managed is false if bootstrap must leave binDir as it is.
 func (m *Master) kubeSource(ctx context.Context) (bin binaries.Bin, source string, managed bool) {
-	member := m.Phase() == rendezvous.Member && m.Reason != Restore
+	member := m.Phase() == rendezvous.Member && !m.Wanted.FromBackup
 	if bin, managed = preflight.KubeBin(m.Layout, m.Cluster, member); !managed {
 		return bin, bin.Dir, false
 	}

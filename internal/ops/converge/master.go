@@ -35,7 +35,7 @@ type Master struct {
 	Journal *journal.Journal // set by Begin or OpenJournal
 	Result  Result
 
-	Reason   Reason
+	Wanted   Wanted
 	WasSpare bool     // this machine was a spare before the command
 	Provides []string // files that this machine lacks, and that the command will write
 

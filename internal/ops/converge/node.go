@@ -34,10 +34,7 @@ type NodeRequest struct {
 	Cluster *config.Cluster
 	Self    config.Master
 	Runner  *steps.Runner // for progress
-	// Repair says that the command brings a control plane back, which must not wait for pods.
-	Repair bool
-	// Restored says that the cluster's data was replaced, so that a running kubelet is out of date.
-	Restored bool
+	Wanted  Wanted
 }
 
 // priorityHost is a units.Host that can protect services from pods.
@@ -54,7 +51,7 @@ func (m *Master) prioritize(ctx context.Context) (err error) {
 	}
 	p := systemd.Priority{Cores: runtime.NumCPU()}
 	if p.Memory, err = m.Node.Reserved(m.Cluster); err != nil {
-		if m.repairs() {
+		if m.Wanted.NodeOptional {
 			return nil // Apply finds the same error
 		}
 		return err
@@ -73,12 +70,12 @@ func (m *Master) prioritize(ctx context.Context) (err error) {
 	})
 }
 
-// nodeWithin is how long a repair waits for the master's node to register.
+// nodeWithin is how long an optional node may take to register.
 const nodeWithin = 2 * time.Minute
 
 func (m *Master) applyNode(ctx context.Context) (string, error) {
-	req := NodeRequest{Cluster: m.Cluster, Self: m.Self, Runner: m.Runner, Repair: m.repairs(), Restored: m.Reason == Restore}
-	if !req.Repair {
+	req := NodeRequest{Cluster: m.Cluster, Self: m.Self, Runner: m.Runner, Wanted: m.Wanted}
+	if !m.Wanted.NodeOptional {
 		return m.Node.Apply(ctx, req)
 	}
 	short, cancel := context.WithTimeout(ctx, nodeWithin)
@@ -95,7 +92,7 @@ func (m *Master) checkNode(ctx context.Context, ignore []string) (*preflight.Rep
 	if m.Node == nil {
 		return nil, nil
 	}
-	if !m.repairs() && !m.WasSpare {
+	if !m.Wanted.NodeOptional && !m.WasSpare {
 		return m.Node.Check(ctx, m.Cluster, ignore)
 	}
 	report, _ := m.Node.Check(ctx, m.Cluster, []string{preflight.All}) // Apply finds the same error

@@ -23,9 +23,9 @@ func (brokenNode) Apply(context.Context, NodeRequest) (string, error) {
 }
 
 func TestABrokenNodeHoldsUpNoRepair(t *testing.T) {
-	for name, reason := range map[string]Reason{"bootstrap": Reconfigure, "upgrade": Upgrade, "repair": Repair, "restore": Restore} {
-		r, repair := New(Config{Node: brokenNode{}}), name == "repair" || name == "restore"
-		r.Reason = reason
+	for name, wanted := range map[string]Wanted{"bootstrap": {}, "upgrade": {KeepAddons: true}, "repair": {NodeOptional: true}} {
+		r, repair := New(Config{Node: brokenNode{}}), name == "repair"
+		r.Wanted = wanted
 		if report, err := r.checkNode(t.Context(), nil); err != nil || report.Ready != repair {
 			t.Errorf("%s: checks: %+v, %v", name, report, err)
 		}

@@ -27,7 +27,7 @@ func (m *Master) supervised(ctx context.Context) (*config.Cluster, error) {
 	if !m.Cluster.StaticPods() || m.podsWork {
 		return m.Cluster, nil
 	}
-	if in, err := m.inPods(); err != nil || in && !m.repairs() && !m.startsKubelet(ctx) {
+	if in, err := m.inPods(); err != nil || in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx) {
 		return m.Cluster, err
 	}
 	c := *m.Cluster
@@ -67,7 +67,7 @@ func (m *Master) moveIntoPods(ctx context.Context) (note string, err error) {
 	}
 	m.Say("trying whether the kubelet starts a static pod")
 	if err := m.tryPod(ctx); err != nil {
-		if m.repairs() && ctx.Err() == nil {
+		if m.Wanted.NodeOptional && ctx.Err() == nil {
 			return "; " + err.Error() + "; to continue: hactl bootstrap", nil
 		}
 		return "", err

@@ -87,9 +87,7 @@ func TestAMasterOnlyUsesAKubeletThatWorks(t *testing.T) {
 		"a repair's last step":   {installed: plain, repair: true, tried: true, wants: true},
 	} {
 		r := New(Config{Host: withAPIServer{text: c.installed, kubelet: c.kubelet}, Node: c.node})
-		if c.repair {
-			r.Reason = Repair
-		}
+		r.Wanted.NodeOptional = c.repair
 		r.Cluster, r.podsWork = config.Default(), c.tried
 		withKubelet(r.Cluster)
 		if got, err := r.supervised(t.Context()); err != nil || got.StaticPods() != c.wants || !r.Cluster.StaticPods() {

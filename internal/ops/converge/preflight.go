@@ -61,7 +61,7 @@ func (m *Master) Check(ctx context.Context, seen []rendezvous.Seen) error {
 	if c.facts == nil {
 		f := preflight.Gather(ctx, preflight.Config{
 			Cluster: m.Cluster, Name: m.Self.Name, Layout: m.Layout, Hactl: m.Hactl, Podmaster: m.Podmaster,
-			Restoring: m.Reason == Restore,
+			Restoring: m.Wanted.FromBackup,
 		})
 		f.Refusals = slices.DeleteFunc(f.Refusals, m.providesMissingFile)
 		var err error

@@ -31,7 +31,7 @@ const listenTime = mesh.StreamTimeout + 2*time.Second
 // Discover stores the list of masters if the configuration leaves it to discovery. It returns a Result
 // only for a dry run, which cannot go on without the list.
 func Discover(ctx context.Context, cfg converge.Config, req Request) (planned *converge.Result, err error) {
-	c := New(cfg, req, converge.Reconfigure)
+	c := New(cfg, req, converge.Wanted{})
 	if c.Cluster, err = local.LoadConfig(c.File, cfg.Layout); err != nil || c.Cluster.Discovery == nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-func candidate(cfg converge.Config) *Candidate { return New(cfg, Request{}, converge.Reconfigure) }
+func candidate(cfg converge.Config) *Candidate { return New(cfg, Request{}, converge.Wanted{}) }
 
 func testCluster() *config.Cluster {
 	c := config.Default()

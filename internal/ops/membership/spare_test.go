@@ -146,9 +146,9 @@ func TestSpareReplacesOnlyALostMaster(t *testing.T) {
 }
 
 func TestToReplaceAMasterIsARepair(t *testing.T) {
-	for lost, want := range map[string]converge.Reason{"": converge.Reconfigure, m2: converge.Repair} {
-		if got := New(converge.Config{}, Request{InPlaceOf: lost}, converge.Reconfigure).Reason; got != want {
-			t.Errorf("in place of %q: reason %d, want %d", lost, got, want)
+	for lost, want := range map[string]converge.Wanted{"": {}, m2: {KeepAddons: true, NodeOptional: true}} {
+		if got := New(converge.Config{}, Request{InPlaceOf: lost}, converge.Wanted{}).Wanted; got != want {
+			t.Errorf("in place of %q: %+v, want %+v", lost, got, want)
 		}
 	}
 }

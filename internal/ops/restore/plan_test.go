@@ -94,3 +94,10 @@ func TestAnAdoptionsSettingsAreNotRestored(t *testing.T) {
 		t.Errorf("drop-ins: %v, %v; want own.yaml", got, err)
 	}
 }
+
+func TestNoNodeAndNoQuestionHoldsUpARestore(t *testing.T) {
+	got := (&run{session: newSession(Options{}), src: &Source{}}).newOnline().master.Wanted
+	if !got.FromBackup || !got.KeepAddons || !got.NodeOptional {
+		t.Errorf("%+v", got)
+	}
+}

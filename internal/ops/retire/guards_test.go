@@ -132,7 +132,7 @@ func TestACopyDoesNotLeaveForTheOriginal(t *testing.T) {
 		t.Errorf("the members: %v, %v", ms, err)
 	}
 	// Bootstrap also refuses, whatever the configuration says; reset is allowed.
-	r := membership.New(cfg, membership.Request{}, converge.Reconfigure)
+	r := membership.New(cfg, membership.Request{}, converge.Wanted{})
 	r.Cluster, r.Self = l.Cluster, l.Self
 	own, err := local.ReadState(cfg.Layout, r.Cluster)
 	if err != nil {

@@ -147,9 +147,9 @@ func (r *run) becomeNode(ctx context.Context, req converge.NodeRequest) (string,
 		return "", err
 	}
 	// Only a new master waits for pods: they must not hold up a repair, an upgrade or a change of settings.
-	r.record.Checked = r.record.Checked || req.Repair
+	r.record.Checked = r.record.Checked || req.Wanted.NodeOptional
 	r.registerOnly = r.record.Checked || !r.settings.Network
-	r.restart = req.Restored
+	r.restart = req.Wanted.FromBackup
 	if _, err := asNode(r.cfg.Layout); err != nil {
 		if err := r.issueTicket(ctx); err != nil {
 			return "", err
