@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
-	"github.com/hactl/hactl/internal/units/process"
 )
 
 // renewalsEvery is the pause between two checks for a CA that hactl cert renew-ca has renewed.
@@ -62,16 +60,7 @@ func (r *Rotations) applyRenewals(ctx context.Context, applied map[string]time.T
 // restartAtOnce restarts the units that started before the CA in file was renewed, and asks nobody: with the expired
 // certificate, they cannot make or accept a connection.
 func (r *Rotations) restartAtOnce(ctx context.Context, file string) error {
-	renewal := file + pki.BeforeRenewal
-	renewed, err := r.lastChange([]string{renewal})
-	if err != nil {
-		return err
-	}
 	if err := r.renewCertificates(ctx); err != nil {
-		return err
-	}
-	states, err := r.Manager.Units(ctx)
-	if err != nil {
 		return err
 	}
 	readers := []string{master.APIServer}
@@ -81,21 +70,9 @@ func (r *Rotations) restartAtOnce(ctx context.Context, file string) error {
 	for _, name := range r.singletons() {
 		readers = append(readers, master.Podmaster+name)
 	}
-	// A unit may become active only when other masters have been renewed. Its restart goes on without this agent.
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	var restarts sync.WaitGroup
-	for _, s := range states {
-		if began, err := process.Started(s.MainPID); err != nil || began.After(renewed) || !slices.Contains(readers, s.Name) {
-			continue
-		}
-		r.Logger.Info("restarting a unit whose CA had expired", "unit", s.Name)
-		restarts.Go(func() {
-			if err := r.Manager.Restart(ctx, s.Name, false); err != nil {
-				r.Logger.Warn("a unit is not active yet after its restart", "unit", s.Name, "err", err)
-			}
-		})
+	renewal := file + pki.BeforeRenewal
+	if err := r.reread(ctx, converge.Fresh{Broken: readers}, renewal); err != nil {
+		return err
 	}
-	restarts.Wait()
 	return r.checkStartedAfter(renewal)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/testwait"
@@ -71,7 +72,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.restarted = nil
-		if err := r.restartSingletons(t.Context(), []string{"ca.crt"}, "stopped", "standby", "holder"); err != nil || !slices.Equal(m.restarted, c.want) {
+		if err := r.reread(t.Context(), converge.Fresh{Singletons: []string{"stopped", "standby", "holder"}}, "ca.crt"); err != nil || !slices.Equal(m.restarted, c.want) {
 			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)
 		}
 	}

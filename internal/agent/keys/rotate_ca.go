@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/units/process"
@@ -29,7 +30,7 @@ func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Spec) error {
 	for _, name := range r.singletons() { // podmaster itself is a client of etcd
 		units = append(units, master.Podmaster+name)
 	}
-	if err := r.restartOutdated(ctx, []string{file}, units...); err != nil {
+	if err := r.reread(ctx, converge.Fresh{Units: units}, file); err != nil {
 		return err
 	}
 	return r.checkStartedAfter(file)
@@ -61,7 +62,7 @@ func (r *Rotations) applyFrontProxyCA(ctx context.Context, _ rotation.Spec) erro
 	if err := r.renewCertificates(ctx); err != nil {
 		return err
 	}
-	if err := r.restartOutdated(ctx, []string{file}, master.APIServer); err != nil || r.IsSpare {
+	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil || r.IsSpare {
 		return err
 	}
 	text, err := os.ReadFile(filepath.Join(r.Layout.PKI(), file))

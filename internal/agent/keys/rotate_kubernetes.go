@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
@@ -37,10 +38,10 @@ func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Spec) erro
 		// CA before the next stage, so until then they need not know it.
 		singletons = r.singletons()
 	}
-	if err := r.restartSingletons(ctx, []string{file, pki.SignerFile}, singletons...); err != nil {
+	if err := r.reread(ctx, converge.Fresh{Singletons: singletons}, file, pki.SignerFile); err != nil {
 		return err
 	}
-	if err := r.restartOutdated(ctx, []string{file}, master.APIServer); err != nil {
+	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil {
 		return err
 	}
 	if err := r.checkStartedAfter(file); err != nil || r.IsSpare {

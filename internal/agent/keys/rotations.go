@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/status"
@@ -140,10 +141,10 @@ func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Spec) error 
 // applyTokens returns an error while a process uses other keys for service accounts' tokens than
 // the files have. The controller manager signs the tokens that are stored in Secrets.
 func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Spec) error {
-	if err := r.restartOutdated(ctx, []string{"sa.key", "sa.pub"}, master.APIServer); err != nil {
+	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, "sa.key", "sa.pub"); err != nil {
 		return err
 	}
-	return r.restartSingletons(ctx, []string{"sa.key"}, config.KubeControllerManager)
+	return r.reread(ctx, converge.Fresh{Singletons: []string{config.KubeControllerManager}}, "sa.key")
 }
 
 // forgotten is how long both keys may be valid before the user is reminded: rotating the service

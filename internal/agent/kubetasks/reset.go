@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -39,7 +40,7 @@ func (c *CacheReset) Run(ctx context.Context) error {
 		if e, ok := etcddata.LastExchange(state); ok && e != handled {
 			ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 			defer cancel()
-			restarted, err := master.DropCache(ctx, c.Manager, e)
+			restarted, err := converge.Processes{Manager: c.Manager}.DropCache(ctx, e)
 			if restarted {
 				c.Record(cacheRestart("etcd's data was replaced", err))
 			}

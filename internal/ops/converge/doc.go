@@ -12,6 +12,9 @@
 //	serve      wait until clients are served               serve.go, addons.go
 //	node       become a node, as mastersAsNodes says       node.go, pods.go
 //
+// Rotation and recovery replace keys or data, and no unit file. They only need the last part of this, the restarts, and
+// get it from [Processes].
+//
 // Where the rules are:
 //
 //   - A unit is restarted if its file changes. fingerprint.go makes the file change with what the program reads.

@@ -2,8 +2,11 @@ package converge
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"time"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/restart"
@@ -42,6 +45,27 @@ func (m *Master) turn(ctx context.Context, name string) (release func(), err err
 		lock.Release()
 		_ = client.Close()
 	}, nil
+}
+
+// lockWait is how long an agent waits for another master's restart before the user is told.
+const lockWait = 5 * time.Second
+
+// turn is that of an agent. It asks the same rule under the same lock, but returns the reason instead of waiting, so
+// that a rotation can show it. due is when the restart became necessary.
+func (p Processes) turn(ctx context.Context, unit string, due time.Time) (release func(), err error) {
+	lock, err := restart.TryFor(ctx, p.Etcd, lockWait)
+	if err != nil {
+		return nil, fmt.Errorf("%s has to be restarted: %w", unit, err)
+	}
+	if pressure.Postpone(ctx, due) != nil {
+		lock.Release()
+		return nil, fmt.Errorf("%s has to be restarted, once this machine is less busy or a minute has passed", unit)
+	}
+	if err := p.Safety.May(ctx, restart.PartOf(unit), restart.Planned); err != nil {
+		lock.Release()
+		return nil, fmt.Errorf("%s has to be restarted: %w", unit, err)
+	}
+	return lock.Release, nil
 }
 
 func (m *Master) membersView(ctx context.Context) (restart.View, error) {

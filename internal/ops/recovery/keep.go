@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -132,7 +133,7 @@ func (r *run) dropCache(ctx context.Context) error {
 	if !supervises || !exchanged {
 		return nil
 	}
-	if _, err := master.DropCache(ctx, m, e); err != nil {
+	if _, err := (converge.Processes{Manager: m}).DropCache(ctx, e); err != nil {
 		return err
 	}
 	host, err := master.New(r.Cluster, r.Self, r.Layout, master.Binaries{})
