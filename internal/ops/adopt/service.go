@@ -27,15 +27,17 @@ type object = map[string]any
 // setServicePort returns nil once it finds nothing to change: an API server may be copying the old port.
 func setServicePort(ctx context.Context, api *apiclient.Client, port int) (pending error) {
 	for _, o := range []struct {
-		path, field string
-		ports       func(object) any
+		resource apiclient.Resource
+		field    string
+		ports    func(object) any
 	}{ // the Endpoints come first, since API servers copy them to the slice
-		{"/api/v1/namespaces/default/endpoints/kubernetes", "port", func(o object) any { return first(o["subsets"])["ports"] }},
-		{"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes", "port", func(o object) any { return o["ports"] }},
-		{"/api/v1/namespaces/default/services/kubernetes", "targetPort", func(o object) any { spec, _ := o["spec"].(object); return spec["ports"] }},
+		{apiclient.Endpoints, "port", func(o object) any { return first(o["subsets"])["ports"] }},
+		{apiclient.EndpointSlices, "port", func(o object) any { return o["ports"] }},
+		{apiclient.Services, "targetPort", func(o object) any { spec, _ := o["spec"].(object); return spec["ports"] }},
 	} {
 		var have object
-		if err := api.Do(ctx, http.MethodGet, o.path, nil, &have); err != nil {
+		path := o.resource.In("default").Named("kubernetes")
+		if err := api.Do(ctx, http.MethodGet, path, nil, &have); err != nil {
 			return fmt.Errorf("read the kubernetes Service: %w", err)
 		}
 		switch https := first(o.ports(have)); {
@@ -43,7 +45,7 @@ func setServicePort(ctx context.Context, api *apiclient.Client, port int) (pendi
 			return errors.New("the kubernetes Service has no endpoint yet")
 		case https[o.field] != float64(port):
 			https[o.field], pending = port, fmt.Errorf("the kubernetes Service changes to port %d", port)
-			if err := api.Write(ctx, http.MethodPut, o.path, have, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
+			if err := api.Write(ctx, http.MethodPut, path, have, nil); err != nil && !apiclient.Is(err, http.StatusConflict) {
 				return fmt.Errorf("change the kubernetes Service: %w", err)
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -113,12 +113,12 @@ func askCluster(ctx context.Context, l layout.Layout, f *plan.Facts) error {
 		return err
 	}
 	defer api.Close()
-	var settings struct{ Data map[string]string }
-	if err := api.Do(ctx, http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/kubeadm-config", nil, &settings); err != nil {
+	var settings corev1.ConfigMap
+	if err := api.Get(ctx, apiclient.ConfigMaps.System(), "kubeadm-config", &settings); err != nil {
 		return fmt.Errorf("read the ConfigMap kubeadm-config: %w", err)
 	}
 	f.Kubeadm = settings.Data["ClusterConfiguration"]
-	if f.Mirrors, err = apiclient.List[plan.Pod](ctx, api, "/api/v1/namespaces/kube-system/pods", url.Values{"labelSelector": {"tier=control-plane"}}); err != nil {
+	if f.Mirrors, err = apiclient.List[plan.Pod](ctx, api, apiclient.Pods.System(), url.Values{"labelSelector": {"tier=control-plane"}}); err != nil {
 		return fmt.Errorf("list the control plane's pods: %w", err)
 	}
 	_, own := manifestOf(f.Manifests, plan.Etcd)
