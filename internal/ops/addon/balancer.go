@@ -14,9 +14,8 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // nodeBalancer is where built-in DaemonSets reach the API, unless a patch says otherwise.
@@ -24,9 +23,9 @@ const nodeBalancer = "127.0.0.1"
 
 // kubeadmsProxy returns the kubeconfig that kubeadm has given its kube-proxy; empty: there is none.
 func kubeadmsProxy(ctx context.Context, l layout.Layout) (string, error) {
-	api, err := kube.API(l.Kubeconfig("super-admin"))
+	api, err := connect.API(l)
 	if err != nil {
-		return "", pki.WithHint(err)
+		return "", err
 	}
 	defer api.Close()
 	var settings corev1.ConfigMap

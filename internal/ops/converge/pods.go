@@ -11,10 +11,10 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/internal/kube/podwait"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
 )
@@ -97,7 +97,7 @@ func (m *Master) tryPod(ctx context.Context) error {
 
 // explainPods warns of what keeps this master's pods from running, until ctx ends.
 func (m *Master) explainPods(ctx context.Context) {
-	api, err := kube.API(m.Layout.Kubeconfig("super-admin"))
+	api, err := connect.API(m.Layout)
 	if err != nil {
 		return // the trial does not need the API
 	}

@@ -8,10 +8,9 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // A recovery copies one member's data to all others, so that member must not be the damaged one. A
@@ -33,8 +32,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 	if err != nil || len(f.Left) < 2 {
 		return f, err
 	}
-	files := etcdconf.ClientFiles(r.Layout)
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+	conf, err := master.EtcdTLS(r.Layout)
 	if err != nil {
 		return f, err
 	}

@@ -14,7 +14,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/mounts"
@@ -25,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -415,12 +415,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return "", err
 	}
-	files := etcdconf.ClientFiles(r.Layout)
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		return "", err
-	}
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf})
+	client, err := connect.Etcd(r.Layout, r.etcd.ClientURL)
 	if err != nil {
 		return "", err
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/master"
 )
 
 // askTimeout is how long one master may take to answer: it reads its log, which can have several
@@ -33,8 +32,7 @@ var errSilent = errors.New("the host does not answer")
 // Survey asks all masters at the same time what data they have: their agents, and etcd if it
 // serves. locals are the masters whose files are on this machine, which it reads directly.
 func Survey(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[string]layout.Layout) ([]Master, error) {
-	files := etcdconf.ClientFiles(l)
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+	conf, err := master.EtcdTLS(l)
 	if err != nil {
 		return nil, err
 	}
