@@ -14,42 +14,33 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
-
-func orFatal[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
-}
 
 // Masters renew their CAs at different times, without talking to each other, and end with the same files.
 func TestMastersRenewCAsAlike(t *testing.T) {
 	first, clock := newStore(t, t.TempDir())
 	conf := t.TempDir()
 	mustEnsure(t, first, conf)
-	before := orFatal(first.ReadCAs())(t)
+	before := must.Get(first.ReadCAs())(t)
 	second, later := newStore(t, t.TempDir())
-	orFatal(second.WriteCAs(before))(t)
-	if changes := orFatal(first.RenewCAs())(t); len(changes) > 0 {
+	must.Get(second.WriteCAs(before))(t)
+	if changes := must.Get(first.RenewCAs())(t); len(changes) > 0 {
 		t.Errorf("new CAs were renewed: %v", changes)
 	}
 
 	clock.t, later.t = start.Add(caLifetime-30*24*time.Hour), start.Add(caLifetime+400*24*time.Hour)
 	mustEnsure(t, first, conf)
-	leaf := orFatal(readCerts(first.file("apiserver.crt")))(t)[0]
+	leaf := must.Get(readCerts(first.file("apiserver.crt")))(t)[0]
 	if _, err := second.EnsureCAs(); !strings.Contains(exitcode.HintOf(err), "renew-ca") {
 		t.Errorf("an expired CA: %v", err)
 	}
 	for _, s := range []*Store{first, second} {
-		if changes, again := orFatal(s.RenewCAs())(t), orFatal(s.RenewCAs())(t); len(changes) != 3 || len(again) != 0 {
+		if changes, again := must.Get(s.RenewCAs())(t), must.Get(s.RenewCAs())(t); len(changes) != 3 || len(again) != 0 {
 			t.Fatalf("changed %v, and then %v", changes, again)
 		}
 	}
-	a, b := orFatal(first.ReadCAs())(t), orFatal(second.ReadCAs())(t)
+	a, b := must.Get(first.ReadCAs())(t), must.Get(second.ReadCAs())(t)
 	for name := range a {
 		if !bytes.Equal(a[name], b[name]) || bytes.Equal(a[name], before[name]) == strings.HasSuffix(name, ".crt") {
 			t.Errorf("%s differs between the masters, or is a changed key, or an unchanged certificate", name)
@@ -68,7 +59,7 @@ func TestMastersRenewCAsAlike(t *testing.T) {
 	}
 	mustEnsure(t, second, t.TempDir())
 
-	stages := orFatal(first.ChangeCA("ca"))(t)
+	stages := must.Get(first.ChangeCA("ca"))(t)
 	if err := os.WriteFile(first.file("ca.crt"), stages.Alone["ca.crt"], 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -80,13 +71,13 @@ func TestMastersRenewCAsAlike(t *testing.T) {
 // An intermediate CA must not become self-signed, so its issuer has to renew it.
 func TestRenewAnIntermediateCA(t *testing.T) {
 	s, clock := newStore(t, t.TempDir())
-	rootKey, key, other := orFatal(rsa.GenerateKey(rand.Reader, 2048))(t), orFatal(newKey())(t), orFatal(newKey())(t)
+	rootKey, key, other := must.Get(rsa.GenerateKey(rand.Reader, 2048))(t), must.Get(newKey())(t), must.Get(newKey())(t)
 	issue := func(name string, public any, years int, isCA bool) string {
 		tmpl := &x509.Certificate{
 			SerialNumber: big.NewInt(int64(years)), Subject: pkix.Name{CommonName: name}, NotBefore: start, NotAfter: start.AddDate(years, 0, 0),
 			IsCA: isCA, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 		}
-		der := orFatal(x509.CreateCertificate(rand.Reader, tmpl, &x509.Certificate{Subject: pkix.Name{CommonName: "root"}}, public, rootKey))(t)
+		der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, &x509.Certificate{Subject: pkix.Name{CommonName: "root"}}, public, rootKey))(t)
 		file := filepath.Join(t.TempDir(), "ca.crt")
 		if err := os.WriteFile(file, encodeCert(der), 0o600); err != nil {
 			t.Fatal(err)
@@ -112,7 +103,7 @@ func TestRenewAnIntermediateCA(t *testing.T) {
 		}
 	}
 	good := issue("ours", key.Public(), 9, true)
-	if changes, again := orFatal(s.RenewCAs(good))(t), orFatal(s.RenewCAs(good))(t); len(changes) != 1 || len(again) != 0 {
+	if changes, again := must.Get(s.RenewCAs(good))(t), must.Get(s.RenewCAs(good))(t); len(changes) != 1 || len(again) != 0 {
 		t.Errorf("changed %v, and then %v", changes, again)
 	}
 	mustEnsure(t, s, t.TempDir())
