@@ -29,6 +29,6 @@ var limits = []limit{
 	{"drill: the cluster recovers", 3 * time.Minute, apiStart, "internal/drill/session/run.go", "recoveryTimeout"},
 	{"upgrade: one part of a master", 5 * time.Minute, masterUpgrade, "internal/ops/upgrade/rollout/runner.go", "changeTimeout"},
 	{"upgrade: the previous master recovers", 2 * time.Minute, apiStart, "internal/ops/upgrade/rollout/run.go", "healthyWithin"},
-	{"rotation: one restart", 5 * time.Minute, masterUpgrade, "internal/agent/keys/restart.go", "restartTime"},
+	{"rotation: one restart", 5 * time.Minute, masterUpgrade, "internal/ops/converge/processes.go", "restartTime"},
 	{"`hactl cert rotate-sa`, `rotate-ca`", time.Hour, rotation, "cmd/hactl/rotate.go", "rotateFlags"},
 }
