@@ -48,7 +48,7 @@ func TestThreeAtOnce(t *testing.T) {
 
 // No machine founds the cluster without the late one; then all continue.
 func TestOneIsLate(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	var wg sync.WaitGroup
@@ -86,7 +86,7 @@ func (m *masters) at(t *testing.T, host, step string) error {
 // Each machine is killed at each entry of its journal, and the same command continues. In the end
 // there is one cluster of three masters.
 func TestKilledAtEachStep(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	kills := map[string][]string{}

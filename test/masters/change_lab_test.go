@@ -13,7 +13,7 @@ import (
 // servers and members restart, never two of a kind at the same time, and no client that opens a new
 // connection notices.
 func TestAChangedConfigurationEverywhereAtOnce(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)

@@ -76,7 +76,7 @@ func TestKubelet(t *testing.T) {
 	began := time.Now()
 	m.write(t, "m1", "/root/nodes.yaml", nodesMayJoin, 0o600)
 	m.kubectlOn(t, "m1", "apply", "-f", "/root/nodes.yaml")
-	m.nodeReady(t, began)
+	m.nodeReady(t, "m1", began)
 	m.podRuns(t)
 	t.Logf("measure: a node that is ready and runs its pod: %.1fs", time.Since(began).Seconds())
 	// The master's own agent has approved the kubelet's serving certificate.
@@ -100,7 +100,7 @@ func TestKubelet(t *testing.T) {
 	booted := time.Now()
 	m.nodeUnitsRun(t)
 	m.healthy(t, "m1")
-	m.nodeReady(t, booted)
+	m.nodeReady(t, "m1", booted)
 	m.podRuns(t)
 
 	m.shell(t, "m1", "rm "+node.StaticPods+"/work.yaml")
@@ -129,23 +129,23 @@ func (m *masters) nodeUnitsRun(t *testing.T) {
 	}
 }
 
-// nodeReady waits until the API reports the node as ready, and the kubelet has renewed its lease
-// after since.
-func (m *masters) nodeReady(t *testing.T, since time.Time) {
+// nodeReady waits until the API reports a master's node as ready, and the kubelet has renewed its lease
+// after since. The condition alone outlasts a kubelet, and comes back with a backup.
+func (m *masters) nodeReady(t *testing.T, name string, since time.Time) {
 	t.Helper()
-	testwait.For(t, "a node that is ready", patience, func() error {
-		return errors.Join(m.node(t, "m1"), m.renewed(t, "m1", "m1", since))
+	testwait.For(t, "the node "+name+" to be ready", patience, func() error {
+		return errors.Join(m.node(t, name), m.renewed(t, name, name, since))
 	})
 }
 
-// node returns an error unless the node is ready.
+// node returns an error unless a master's node is ready.
 func (m *masters) node(t *testing.T, name string) error {
 	var n struct {
 		Status struct {
 			Conditions []struct{ Type, Status, Message string }
 		}
 	}
-	if err := m.object(t, "m1", &n, "node", name); err != nil {
+	if err := m.object(t, name, &n, "node", name); err != nil {
 		return err
 	}
 	for _, c := range n.Status.Conditions {

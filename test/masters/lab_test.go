@@ -153,7 +153,7 @@ func (m *masters) command(ctx context.Context, host string, argv ...string) outc
 	o := outcome{host: host, command: strings.Join(argv, " "), code: -1}
 	began := time.Now()
 	defer func() { o.took = time.Since(began) }()
-	// All hosts share one disk, whose speed says nothing about any of them.
+	// All hosts share one disk, whose speed says nothing about any of them. The flag replaces this variable.
 	cmd, err := m.Command(ctx, host, append([]string{"env", "HACTL_IGNORE_PREFLIGHT=DiskFsync"}, argv...)...)
 	if err != nil {
 		o.stderr = err.Error()
@@ -236,7 +236,7 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 	m.oneOfEach(t)
 	if m.whole != nil {
 		for _, n := range names {
-			testwait.For(t, "the node "+n, patience, func() error { return m.node(t, n) })
+			m.nodeReady(t, n, began)
 		}
 	}
 	t.Logf("measure: healthy after %.1fs more", time.Since(began).Seconds())

@@ -37,9 +37,9 @@ const (
 // A member whose data are damaged is rebuilt by its master's agent, while clients write.
 func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3, controlPlaneOnly) // not the shared cluster: a member is rebuilt at most once a day
+	m := up(t, 3) // not the shared cluster: a member is rebuilt at most once a day
 	m.configure(t, names...)
-	m.bootstrap(t, names, "--ignore-preflight", "DiskFsync") // all hosts share one disk
+	m.bootstrap(t, names)
 	m.healthy(t, names...)
 	w := m.writer(t, "m1", "m2")
 	began := time.Now()

@@ -87,4 +87,5 @@ func TestTheSurvivorWorksAlone(t *testing.T) {
 	m.must(t, "m1", "join", "--timeout", "5m")
 	m.must(t, "m2", "join", "--timeout", "5m")
 	m.healthy(t, all...)
+	m.addonsReady(t)
 }

@@ -82,4 +82,6 @@ func TestRollBackToAMoment(t *testing.T) {
 	}
 	create("after-the-restore")
 	t.Log(m.must(t, "m1", "backup", "verify", "--restore", "--to", "latest"))
+	m.healthy(t, all...)
+	m.addonsReady(t)
 }

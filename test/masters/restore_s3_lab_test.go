@@ -71,6 +71,7 @@ func TestRestoreFromABucket(t *testing.T) {
 	m.healthy(t, all...)
 	past.progress(t, "with all masters back")
 	past.judge(t)
+	m.addonsReady(t)
 }
 
 // saved makes a backup in the configured place, once no other is being made, and returns its name.

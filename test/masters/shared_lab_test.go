@@ -36,9 +36,9 @@ func shared(t *testing.T) *masters {
 		m.giveToken(t)
 		m.configure(t, three...)
 		m.bootstrap(t, three)
-		m.addonsReady(t)
 	}
 	m.healthy(t, three...)
+	m.addonsReady(t)
 	return m
 }
 

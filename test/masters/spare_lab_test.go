@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
@@ -79,6 +80,7 @@ func TestASpareIsToldToTakeAPlace(t *testing.T) {
 		t.Errorf("voters %v after m4 was told to take the place of m1", v)
 	}
 	m.wellAgain(t, "m3")
+	m.nodeReady(t, "m4", time.Now())
 	m.frontDoors(t, "m2", "m3", "m4")
 	m.oneOfEach(t)
 	w.progress(t, "with the spare in the place of the lost master")
