@@ -107,9 +107,10 @@ func (r *run) ticketFor(ctx context.Context, m machine, name string) (joining.Ti
 	return r.newTicket(ctx)
 }
 
-// newDirections returns a ticket that admits nobody. It tells a node where the masters are now.
+// newDirections returns a ticket that admits nobody. It tells a node where the masters are now. Its token is in a
+// Secret for a moment, which a node's pods may be able to read, so it is not good for a real node's name either.
 func (r *run) newDirections(ctx context.Context) (joining.Ticket, error) {
-	t, err := r.newTicket(ctx)
+	t, err := r.ticketFor(ctx, r.lead().quiet(), "nobody.invalid")
 	if err == nil {
 		r.revokeTicket(ctx, t)
 		t.Token, t.Until = "000000.0000000000000000", time.Time{} // a ticket must have one

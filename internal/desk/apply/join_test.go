@@ -41,6 +41,7 @@ type admission struct {
 	ca       []byte
 	valid    map[string]string // by token ID: whom it admits
 	made     int
+	anyName  bool // a token for any name has existed
 	cancel   context.CancelFunc
 	got      string // whom the token that w1 has got admits; empty: it got no ticket
 	loggedIn bool   // on w1
@@ -78,6 +79,7 @@ func (a admitted) Run(ctx context.Context, c remote.Command) error {
 		if a.valid[id] = "anybody"; has("--node") {
 			a.valid[id] = c.Args[len(c.Args)-1]
 		}
+		a.anyName = a.anyName || a.valid[id] == "anybody"
 		fmt.Fprintln(c.Stdout, joining.Ticket{Cluster: "prod", Token: id + ".0123456789abcdef", Servers: []string{"10.0.0.11:6443"}, CA: a.ca})
 	case has("revoke"):
 		delete(a.valid, c.Args[len(c.Args)-1])
@@ -143,6 +145,9 @@ func (a *admission) join(t *testing.T) error {
 	err := r.joinWorker(ctx, machine{r.machines["w1"].host, &a.said}, "w1")
 	if len(a.valid) > 0 {
 		t.Errorf("these tokens are left: %v", a.valid)
+	}
+	if a.anyName && !a.oldMaster {
+		t.Error("a token for any name was made")
 	}
 	return err
 }
