@@ -185,3 +185,13 @@ func TestSettingsThatWouldDoNothingGetAWarning(t *testing.T) {
 		}
 	}
 }
+
+// On a worker, their tokens would give that worker's root more than its own node.
+func TestControllersWithWideRightsPreferAMaster(t *testing.T) {
+	for addon, workload := range map[string]string{config.AddonStorage: "Deployment/local-path-provisioner", config.AddonLoadBalancer: "Deployment/controller"} {
+		affinity, _ := json.Marshal(podIn(t, find(t, rendered(t, addon, cluster(t, "")), workload)).Affinity)
+		if text := string(affinity); !strings.Contains(text, `{"key":"node-role.kubernetes.io/control-plane","operator":"Exists"}`) || strings.Contains(text, "required") {
+			t.Errorf("%s has the affinity %s", workload, text)
+		}
+	}
+}

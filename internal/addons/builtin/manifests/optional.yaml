@@ -10,10 +10,15 @@ metadata:
     pod-security.kubernetes.io/warn: privileged
 {{- end}}
 
-{{/* controller: fields of the only pod of a controller, which soon leaves a node that is lost. */}}
+{{/* controller: fields of the only pod of a controller, which soon leaves a node that is lost. Its token reaches
+beyond its node, so it prefers a master, whose root can do everything anyway. */}}
 {{define "controller" -}}
       priorityClassName: system-cluster-critical
       nodeSelector: {kubernetes.io/os: linux}
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - {weight: 100, preference: {matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]}}
       securityContext: {runAsNonRoot: true, runAsUser: 65534, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
       tolerations:
         - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
