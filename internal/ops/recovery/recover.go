@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/mounts"
@@ -24,7 +25,6 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -415,7 +415,11 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return "", err
 	}
-	client, err := connect.Etcd(r.Layout, r.etcd.ClientURL)
+	conf, err := etcdTLS(r.Layout)
+	if err != nil {
+		return "", err
+	}
+	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf})
 	if err != nil {
 		return "", err
 	}
