@@ -40,7 +40,7 @@ func (c *CacheReset) Run(ctx context.Context) error {
 		if e, ok := etcddata.LastExchange(state); ok && e != handled {
 			ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 			defer cancel()
-			restarted, err := converge.Processes{Manager: c.Manager}.DropCache(ctx, e)
+			restarted, err := converge.DropCache(ctx, c.Manager, e)
 			if restarted {
 				c.Record(cacheRestart("etcd's data was replaced", err))
 			}

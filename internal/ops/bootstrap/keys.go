@@ -15,7 +15,7 @@ import (
 // Rejoin makes this machine a new member of the running cluster. The data of its previous member, if any, is
 // not started but moved aside.
 func Rejoin(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
-	r := &run{membership.New(cfg, membership.Request{}, converge.Wanted{KeepAddons: true, NodeOptional: true})}
+	r := &run{membership.New(cfg, membership.Request{}, converge.Wanted{}.AsRepair())}
 	if err := r.Identify(); err != nil {
 		return nil, err
 	}

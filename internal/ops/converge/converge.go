@@ -74,6 +74,12 @@ type Wanted struct {
 	FromBackup bool
 }
 
+// AsRepair adds what every command wants that brings a control plane back: no question and no node holds it up.
+func (w Wanted) AsRepair() Wanted {
+	w.KeepAddons, w.NodeOptional = true, true
+	return w
+}
+
 // Run is a whole command that converges a machine which is a master already. It first waits for any
 // other command that changes this machine. Nobody is there to be asked, so the add-ons stay.
 func Run(ctx context.Context, cfg Config, goal Goal) error {

@@ -29,12 +29,10 @@ const (
 	atOnceTime = 30 * time.Second
 )
 
-// Processes are those of a master whose keys or data have been replaced. Its unit files stay as they are, and the time
+// Processes are those of a master whose keys have been replaced. Its unit files stay as they are, and the time
 // at which a process started shows whether it is outdated. So no journal is needed, and no command is locked out.
 type Processes struct {
-	Manager units.Manager
-
-	// DropCache does not need the remaining fields.
+	Manager        units.Manager
 	Etcd           *clientv3.Client // for the restart lock
 	Safety         *restart.Probes  // decides whether the cluster can do without a unit
 	APIServerReady health.Check
@@ -141,8 +139,8 @@ func (p Processes) restartAtOnce(ctx context.Context, broken []string) {
 
 // DropCache restarts the master's API server if it ran before the exchange e, and reports whether it
 // did. One that has another history in its cache is killed: it must not finish its requests.
-func (p Processes) DropCache(ctx context.Context, e etcddata.Exchange) (bool, error) {
-	all, err := p.Manager.Units(ctx)
+func DropCache(ctx context.Context, m units.Manager, e etcddata.Exchange) (bool, error) {
+	all, err := m.Units(ctx)
 	if err != nil {
 		return false, fmt.Errorf("restart %s: %w", master.APIServer, err)
 	}
@@ -151,11 +149,11 @@ func (p Processes) DropCache(ctx context.Context, e etcddata.Exchange) (bool, er
 	case i < 0:
 		return false, nil
 	case e.OtherHistory:
-		err = p.Manager.Signal(ctx, master.APIServer, syscall.SIGKILL) // its supervisor starts it again
+		err = m.Signal(ctx, master.APIServer, syscall.SIGKILL) // its supervisor starts it again
 	case all[i].Active == units.Deactivating:
 		return false, nil // somebody is stopping it
 	default:
-		err = p.Manager.Restart(ctx, master.APIServer, false)
+		err = m.Restart(ctx, master.APIServer, false)
 	}
 	if err != nil && !errors.Is(err, units.ErrNotRunning) {
 		return true, fmt.Errorf("restart %s: %w", master.APIServer, err)

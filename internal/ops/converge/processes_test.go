@@ -58,7 +58,7 @@ func TestAnOutdatedProcessRestartsInItsTurn(t *testing.T) {
 		t.Errorf("a stopped unit and a fresh one: restarted %v, %v", manager.restarted, err)
 	}
 	if err := p.Converge(t.Context(), Fresh{Since: time.Now().Add(time.Minute), Units: []string{master.APIServer}}); err == nil || len(manager.restarted) > 0 {
-		t.Errorf("an outdated one that the cluster needs: restarted %v, %v", manager.restarted, err)
+		t.Errorf("an outdated one without a turn: restarted %v, %v", manager.restarted, err)
 	}
 	if err := p.restartInTurn(t.Context(), master.APIServer, longAgo); !errors.Is(err, other) || !strings.Contains(err.Error(), "no other API server") || locked() {
 		t.Errorf("the only ready API server: %v; the lock is taken: %v", err, locked())

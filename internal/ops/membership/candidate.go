@@ -65,13 +65,13 @@ type Candidate struct {
 	shown           map[string]string // the differences of other configurations that were shown, by machine
 }
 
-// New returns the machine that cfg describes. Neither a question nor its node holds up one that replaces a lost master.
+// New returns the machine that cfg describes. To replace a lost master is a repair, whatever else is wanted.
 func New(cfg converge.Config, req Request, wanted converge.Wanted) *Candidate {
 	c := &Candidate{Master: converge.New(cfg), Request: req, shown: map[string]string{}}
 	c.Terms = Terms{Key: c.tokenKey, Stranger: "a machine responds that has another token, or another cluster name"}
 	c.Wanted, c.Companions = wanted, c.companions
 	if req.InPlaceOf != "" {
-		c.Wanted.KeepAddons, c.Wanted.NodeOptional = true, true
+		c.Wanted = wanted.AsRepair()
 	}
 	if req.Witnesses == nil {
 		c.Witnesses = func(ctx context.Context, cluster *config.Cluster) api.Witnesses {

@@ -133,7 +133,7 @@ func (r *run) dropCache(ctx context.Context) error {
 	if !supervises || !exchanged {
 		return nil
 	}
-	if _, err := (converge.Processes{Manager: m}).DropCache(ctx, e); err != nil {
+	if _, err := converge.DropCache(ctx, m, e); err != nil {
 		return err
 	}
 	host, err := master.New(r.Cluster, r.Self, r.Layout, master.Binaries{})

@@ -66,7 +66,7 @@ type online struct {
 func (r *run) newOnline() *online {
 	machine := r.Machine
 	machine.File = r.configFile
-	wanted := converge.Wanted{FromBackup: true, KeepAddons: true, NodeOptional: true}
+	wanted := converge.Wanted{FromBackup: true}.AsRepair()
 	o := &online{run: r, master: membership.New(machine, membership.Request{Without: r.Without}, wanted)}
 	o.master.Provides = r.files.Missing
 	o.master.Terms = membership.Terms{Key: o.rendezvousKey, Stranger: "a master is running", Restores: r.src.ID}
