@@ -100,9 +100,10 @@ func (m *Member) ending() bool {
 
 // interceptors returns the interceptors for all calls, with the outermost first.
 func (m *Member) interceptors() []grpc.ServerOption {
+	leases := keyguard.Leases{Config: m.cfg, Server: m.Server} // before the detour, which uses the member's own certificate
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, keyguard.New(m.cfg, m.Server), m.detour.Unary, m.repeat.Unary),
-		grpc.ChainStreamInterceptor(m.admitStream, m.detour.Stream),
+		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, leases.Unary, keyguard.New(m.cfg, m.Server), m.detour.Unary, m.repeat.Unary),
+		grpc.ChainStreamInterceptor(m.admitStream, leases.Stream, m.detour.Stream),
 	}
 }
 

@@ -13,7 +13,8 @@
 //	standin   standIn        another member answers the API server    backstop; relay
 //	                         while its own is down (ADR 24)
 //	keyguard  always on      only API servers write Kubernetes'       the list of requests that write
-//	                         keys (ADR 16)                            keys
+//	                         keys (ADR 16); some clients reach only   keys
+//	                         leases (ADR 48)
 //	relay     -              forwards calls, for detour and standin   the errors after which etcd's
 //	                                                                  client repeats a write
 //	backstop  -              two listeners at one address, for        Linux prefers the more specific

@@ -76,14 +76,17 @@ func writtenByTxn(r *etcdserverpb.TxnRequest) []wire.KeyRange {
 	return out
 }
 
-func deleted(r *etcdserverpb.DeleteRangeRequest) wire.KeyRange {
-	switch end := string(r.RangeEnd); end {
+func deleted(r *etcdserverpb.DeleteRangeRequest) wire.KeyRange { return span(r.Key, r.RangeEnd) }
+
+// span returns the keys that a request's key and range_end stand for.
+func span(key, rangeEnd []byte) wire.KeyRange {
+	switch end := string(rangeEnd); end {
 	case "":
-		return wire.OneKey(r.Key)
+		return wire.OneKey(key)
 	case "\x00":
-		return wire.KeyRange{From: string(r.Key), To: ""}
+		return wire.KeyRange{From: string(key), To: ""}
 	default:
-		return wire.KeyRange{From: string(r.Key), To: end}
+		return wire.KeyRange{From: string(key), To: end}
 	}
 }
 

@@ -8,6 +8,9 @@ func (r KeyRange) Meets(o KeyRange) bool {
 	return (o.To == "" || r.From < o.To) && (r.To == "" || o.From < r.To)
 }
 
+// Contains reports whether all keys of o are in r, which must have an end.
+func (r KeyRange) Contains(o KeyRange) bool { return r.From <= o.From && o.To != "" && o.To <= r.To }
+
 // Below returns the keys that begin with dir and a slash.
 func Below(dir string) KeyRange { return KeyRange{dir + "/", dir + "0"} } // "0" follows "/"
 

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -108,11 +109,14 @@ func MemberName(cluster api.Cluster, id types.ID) string {
 }
 
 // ClientName returns the common name in the verified certificate of a call's client, or "".
-func ClientName(ctx context.Context) string {
+func ClientName(ctx context.Context) string { return ClientSubject(ctx).CommonName }
+
+// ClientSubject returns the subject of the verified certificate of a call's client. It is empty without one.
+func ClientSubject(ctx context.Context) pkix.Name {
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.VerifiedChains) > 0 {
-			return info.State.VerifiedChains[0][0].Subject.CommonName
+			return info.State.VerifiedChains[0][0].Subject
 		}
 	}
-	return ""
+	return pkix.Name{}
 }
