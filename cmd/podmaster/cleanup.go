@@ -57,6 +57,9 @@ func (o *options) cleanup(token int64, unit *systemd.Target) json.RawMessage {
 			o.log.Debug("cannot write the cleanup record for the unit's ExecStopPost=", "err", err)
 		}
 	}
+	if o.tls.KeyFile == etcdlock.KeyOnStdin {
+		return nil // the supervisor has no key, since the command could look into it
+	}
 	return b
 }
 

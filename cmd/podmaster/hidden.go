@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease/singleton"
 	"github.com/hactl/hactl/internal/lease/standby"
+	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
@@ -36,6 +37,7 @@ func hiddenMain(args []string) (err error, done bool) {
 	case singleton.GateArg:
 		return singleton.GateMain(), true
 	case stoppedArg:
+		_ = process.Conceal() // it may have the key, while the command still runs; the lock is released all the same
 		ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
 		defer cancel()
 		return stopped(ctx), true

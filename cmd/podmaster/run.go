@@ -45,6 +45,15 @@ func run(c *cli.Context, e *env, cluster string) error {
 	if o.droppedQuickTTL > 0 {
 		o.log.Warn("PODMASTER_QUICK_TTL does not fit the other settings, and is not used", "quick-ttl", o.droppedQuickTTL)
 	}
+	if o.tls.KeyFile == etcdlock.KeyOnStdin { // the command must not get at it
+		if err := process.Conceal(); err != nil {
+			return err
+		}
+		var stop func()
+		c.Context, stop = etcdlock.UntilDeleted(c.Context, o.tls.KeyFile, o.log)
+		defer stop()
+		e.stdin = nil
+	}
 	// Descendants of the command that outlive a killed supervisor become our children.
 	if err := process.BecomeSubreaper(); err != nil {
 		return err

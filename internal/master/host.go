@@ -121,12 +121,13 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 		return units.Unit{}, err
 	}
 	s.TTL = h.ttl(s)
+	cert, key := h.leaseClient(len(s.Command) > 0)
 	args := []string{
 		h.programs.Podmaster,
 		"--etcd-servers", strings.Join(h.etcdServers(), ","),
 		"--etcd-cafile", filepath.Join(h.layout.PKI(), "etcd/ca.crt"),
-		"--etcd-certfile", filepath.Join(h.layout.PKI(), "etcd/healthcheck-client.crt"),
-		"--etcd-keyfile", filepath.Join(h.layout.PKI(), "etcd/healthcheck-client.key"),
+		"--etcd-certfile", cert,
+		"--etcd-keyfile", key,
 		"--key", s.Name,
 		"--whoami", h.self.Name,
 		"--ttl", s.TTL.String(),
@@ -159,6 +160,17 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 		WatchdogSec: s.TTL - s.TTL/6,
 		After:       []string{Balancer}, StopTimeout: 30 * time.Second,
 	}, nil
+}
+
+// leaseClient returns the files with which a unit holds its lease. A unit that runs the user's programs
+// keeps hactl's own certificate unless security.singletons is strict, because these may use it.
+func (h *Host) leaseClient(runsUsers bool) (cert, key string) {
+	if runsUsers && SecurityOf(h.layout, h.config).Singletons != config.Strict || pki.LacksLeases(h.layout.PKI()) {
+		own := filepath.Join(h.layout.PKI(), "etcd/healthcheck-client")
+		return own + ".crt", own + ".key"
+	}
+	both := filepath.Join(h.layout.PKI(), pki.LeasesFile)
+	return both, both
 }
 
 // loneTTL replaces the default TTL of Kubernetes' components on the only master. Nobody waits to take

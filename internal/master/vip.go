@@ -15,6 +15,9 @@ const VIP = config.VIPUnit
 func (h *Host) VIPUnit() units.Unit {
 	u := h.hactl(VIP, "virtual IP, on one master at a time", 10*time.Second, "vip")
 	u.After, u.LogFile = []string{Balancer}, h.layout.LogFile(VIP)
-	u.StopTimeout += h.config.FrontDoor.VIPHooks.Limit()
+	hooks := h.config.FrontDoor.VIPHooks
+	u.StopTimeout += hooks.Limit()
+	cert, key := h.leaseClient(len(hooks.Take)+len(hooks.Release) > 0)
+	u.Env = []string{"HACTL_VIP_CERTFILE=" + cert, "HACTL_VIP_KEYFILE=" + key} // an older hactl would not start with flags
 	return u
 }

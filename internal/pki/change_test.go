@@ -40,7 +40,7 @@ func TestChangeCA(t *testing.T) {
 		file string
 		want []int // files written in each stage
 	}{
-		{"etcd/ca", []int{0, 0, 6, 0}}, {"front-proxy-ca", []int{0, 0, 1, 0}},
+		{"etcd/ca", []int{0, 0, 7, 0}}, {"front-proxy-ca", []int{0, 0, 1, 0}},
 		// Kubeconfigs for people contain the CA. The API server's certificate comes last, when the
 		// old one is dropped.
 		{"ca", []int{0, 2, 6, 3}},

@@ -4,6 +4,7 @@
 //	ca ─────────────── apiserver · apiserver-kubelet-client · admin, scheduler, controller-manager .conf
 //	etcd/ca ────────── etcd/server · etcd/peer · etcd/healthcheck-client · apiserver-etcd-client
 //	        └───────── hactl/agent · hactl/admin            (O=hactl:masters)
+//	                   hactl/podmaster                      (O=hactl:leases)
 //	front-proxy-ca ─── front-proxy-client
 //	sa.key, sa.pub ─── service account tokens
 //	hactl/gossip.key ─ the masters' gossip

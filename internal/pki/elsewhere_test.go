@@ -131,6 +131,26 @@ func TestACAWhoseKeyIsElsewhere(t *testing.T) {
 	}
 }
 
+// An upgrade does not wait for the owner of etcd's CA, but a new master asks for all certificates at once.
+func TestAnOlderMasterNeedsNoNewSignature(t *testing.T) {
+	s, _ := newStore(t, t.TempDir())
+	conf := t.TempDir()
+	ensureAsked(s, conf)
+	remove(t, s.file(leafLeases+".crt"), s.file(leafLeases+".key"), s.file(LeasesFile))
+	if LacksLeases(s.dir) {
+		t.Error("it does without the certificate although it can sign one")
+	}
+	put(t, s.file("etcd/ca.key"), elsewhere)
+	if changes, errs := ensureAsked(s, conf); errs[0] != nil || len(changes) > 0 || !LacksLeases(s.dir) {
+		t.Errorf("an older master: %v, %v", changes, errs)
+	}
+	remove(t, s.file("etcd/healthcheck-client.crt"))
+	ensureAsked(s, conf)
+	if _, err := os.Stat(s.file(RequestsDir + "/" + request(leafLeases) + ".csr")); err != nil {
+		t.Errorf("a new master does not ask for it: %v", err)
+	}
+}
+
 // An answer that does not match the request is rejected.
 func TestAWrongCertificateIsRejected(t *testing.T) {
 	s, _ := newStore(t, t.TempDir())

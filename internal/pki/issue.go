@@ -29,11 +29,14 @@ func (s *Store) EnsureLeaves(l Leaves) ([]Change, error) {
 	changes, err := s.ensureSigner()
 	errs := []error{err}
 	for _, spec := range specs {
+		if spec.name == leafLeases && s.skipsLeases() {
+			continue
+		}
 		made, err := s.ensureLeaf(spec, l.Learned || spec.name != leafAPIServer)
 		changes = append(changes, made...)
 		errs = append(errs, err)
 	}
-	return changes, errors.Join(errs...)
+	return changes, errors.Join(append(errs, s.joinLeases())...)
 }
 
 // ensureSigner keeps the certificate of the current Kubernetes CA in a separate file: while that

@@ -45,7 +45,7 @@ const leafAPIServer = "apiserver"
 // leafNames lists all certificates of a master, by file name without extension.
 var leafNames = []string{
 	leafAPIServer, "apiserver-kubelet-client", "apiserver-etcd-client", "front-proxy-client",
-	"etcd/server", "etcd/peer", "etcd/healthcheck-client", "hactl/agent", "hactl/admin",
+	"etcd/server", "etcd/peer", "etcd/healthcheck-client", "hactl/agent", "hactl/admin", leafLeases,
 	"scheduler", "controller-manager",
 }
 
@@ -100,6 +100,7 @@ func (l Leaves) specs() ([]leaf, error) {
 		{"etcd/healthcheck-client", caEtcd, org("hactl-etcd-client"), clientOnly, nil, false},
 		{"hactl/agent", caEtcd, org(l.Self.Name, OrgMasters), bothWays, own, false},
 		{"hactl/admin", caEtcd, org("hactl-admin", OrgMasters), clientOnly, nil, false},
+		{leafLeases, caEtcd, org("hactl-etcd-client", "hactl:leases"), clientOnly, nil, false},
 	}
 	for _, u := range users {
 		if u.program {

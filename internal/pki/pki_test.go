@@ -120,11 +120,11 @@ func TestEnsureMakesTheWholeSetOnce(t *testing.T) {
 	for _, f := range leafNames {
 		want = append(want, "pki/"+f+".key", "pki/"+f+".crt")
 	}
-	want = append(want, "pki/"+SignerFile)
+	want = append(want, "pki/"+SignerFile, "pki/"+LeasesFile)
 	if got := slices.Sorted(maps.Keys(first)); !slices.Equal(got, sorted(want)) {
 		t.Errorf("files %v\nwant %v", got, sorted(want))
 	}
-	if len(changes) != len(want) {
+	if len(changes) != len(want)-1 { // LeasesFile counts as a part of its certificate
 		t.Errorf("%d changes told, %d files made: %v", len(changes), len(want), changes)
 	}
 	if again := mustEnsure(t, s, conf); len(again) > 0 {
@@ -151,7 +151,7 @@ func TestModes(t *testing.T) {
 			switch {
 			case d.IsDir():
 				want = 0o700
-			case strings.HasSuffix(path, ".key") || strings.HasSuffix(path, ".conf"):
+			case strings.HasSuffix(path, ".key") || strings.HasSuffix(path, ".conf") || strings.HasSuffix(path, LeasesFile):
 				want = 0o600
 			}
 			if err == nil && fi.Mode().Perm() != want {
@@ -197,6 +197,7 @@ func TestContentOfTheCertificates(t *testing.T) {
 		"etcd/server":              {"etcd/ca", "CN=m1", "server client", own},
 		"etcd/peer":                {"etcd/ca", "CN=m1", "server client", own},
 		"etcd/healthcheck-client":  {"etcd/ca", "CN=hactl-etcd-client", "client", nil},
+		"hactl/podmaster":          {"etcd/ca", "CN=hactl-etcd-client,O=hactl:leases", "client", nil},
 		"hactl/agent":              {"etcd/ca", "CN=m1,O=hactl:masters", "server client", own},
 		"hactl/admin":              {"etcd/ca", "CN=hactl-admin,O=hactl:masters", "client", nil},
 		"scheduler":                {"ca", "CN=system:kube-scheduler", "client", nil},

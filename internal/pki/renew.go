@@ -64,7 +64,7 @@ func (s *Store) Renew(r Renewal) ([]Change, error) {
 		changes = append(changes, made...)
 		errs = append(errs, err)
 	}
-	return changes, errors.Join(errs...)
+	return changes, errors.Join(append(errs, s.joinLeases())...)
 }
 
 // picks reports whether a certificate or kubeconfig is selected. Selecting a program's kubeconfig

@@ -57,6 +57,11 @@ type Service struct {
 	// Writes, Reads and Hidden are paths from the configuration that the service must be able to
 	// write, must be able to read, and must not see unless its command line names them.
 	Writes, Reads, Hidden []string
+	// Key is a file that only its main process may read. If its options or its environment name the file, a host
+	// may pass it as standard input, and name that instead.
+	Key string
+	// Trusted says that it is a user's singleton which may control the machine and use admin.conf.
+	Trusted bool
 	// Plugins says that it connects to sockets which the administrator's programs create in /run.
 	Plugins bool
 	// Socket has addresses that the host keeps open while the service restarts; nil: none.

@@ -1,11 +1,13 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,10 +29,22 @@ import (
 // RunUnit is the unit hactl-vip. It takes part in moving c's virtual IP until ctx ends, with cluster.yaml's
 // settings, the master's balancer, and its supervisor's watchdog.
 func RunUnit(ctx context.Context, c *config.Cluster, self config.Master, l layout.Layout, log *slog.Logger) error {
+	// The unit of an older release names no files.
 	dir := filepath.Join(l.PKI(), "etcd")
-	conf, err := pki.ClientTLS(pki.Files{
-		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
-	})
+	files := pki.Files{
+		Cert: cmp.Or(os.Getenv("HACTL_VIP_CERTFILE"), filepath.Join(dir, "healthcheck-client.crt")),
+		Key:  cmp.Or(os.Getenv("HACTL_VIP_KEYFILE"), filepath.Join(dir, "healthcheck-client.key")),
+		CA:   filepath.Join(dir, "ca.crt"),
+	}
+	if files.Key == etcdlock.KeyOnStdin { // hooks do not inherit it
+		if err := process.Conceal(); err != nil {
+			return err
+		}
+		var stop func()
+		ctx, stop = etcdlock.UntilDeleted(ctx, files.Key, log)
+		defer stop()
+	}
+	conf, err := pki.ClientTLS(files)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ const day = 24 * time.Hour
 // leaves are the master's certificates that expire within a year.
 var leaves = []string{
 	"apiserver", "apiserver-kubelet-client", "apiserver-etcd-client", "front-proxy-client", "scheduler", "controller-manager",
-	"etcd/server", "etcd/peer", "etcd/healthcheck-client", "hactl/agent", "hactl/admin",
+	"etcd/server", "etcd/peer", "etcd/healthcheck-client", "hactl/podmaster", "hactl/agent", "hactl/admin",
 }
 
 // TestAYear moves the clocks of a cluster forward by more than a year, in steps. Without any other

@@ -12,7 +12,7 @@ import (
 )
 
 // Each unit on a real host sees exactly the keys that docs/security.md lists, even after these were
-// renewed while it runs. Only the API server, the agent and the user's own programs can write to the
+// renewed while it runs. Only the API server and the agent can write to the
 // folder of the audit log. The balancer keeps its settings.
 func TestSandboxes(t *testing.T) {
 	m := up(t, 1, controlPlaneOnly)
@@ -57,12 +57,11 @@ func TestSandboxes(t *testing.T) {
 	}
 	m.shell(t, "m1", "echo x > /var/lib/hactl/rehearsal/db") // as a test restore writes it
 	for _, unit := range []string{"hactl-etcd", "hactl-lb", "kube-apiserver", "podmaster@kube-scheduler", "podmaster@kube-controller-manager", "podmaster@own", "hactl-agent"} {
-		own := unit == "podmaster@own"
 		for _, test := range []string{
 			"-e /run/dbus/system_bus_socket", "-e /run/containerd/there", "-e /var/lib/kubelet/there",
 			"$(stat -c %a /run/systemd/private) != 0", "$(stat -c %a /run/docker.sock) != 0", // systemd puts a node there that nobody can open
 		} {
-			if reaches, may := m.inside(t, unit, "test "+test).code == 0, own || unit == "hactl-agent"; reaches != may {
+			if reaches, may := m.inside(t, unit, "test "+test).code == 0, unit == "hactl-agent"; reaches != may {
 				t.Errorf("%s: %s: %v, want %v", unit, test, reaches, may)
 			}
 		}
@@ -72,7 +71,7 @@ func TestSandboxes(t *testing.T) {
 			}
 		}
 		writes := m.inside(t, unit, "touch /var/log/hactl/planted").code == 0
-		if may := unit == "kube-apiserver" || unit == "hactl-agent" || own; writes != may {
+		if may := unit == "kube-apiserver" || unit == "hactl-agent"; writes != may {
 			t.Errorf("%s may write beside the audit log: %v, want %v", unit, writes, may)
 		}
 	}

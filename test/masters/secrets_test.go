@@ -13,6 +13,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -72,6 +74,7 @@ func TestSecretsAreHidden(t *testing.T) {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
+	c.Security.Singletons = config.Strict
 	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
 	programs := master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"}
 	all := keyFiles(t, c, programs)
@@ -102,6 +105,65 @@ func TestSecretsAreHidden(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Only the user's programs in a legacy cluster get the certificate that can write add-ons, and only its singletons
+// reach systemd, admin.conf and the member's snapshots.
+func TestWhoHasTheFullEtcdKey(t *testing.T) {
+	l := layout.Layout{}
+	for _, c := range []struct {
+		setting string
+		hook    []string
+		want    []string
+	}{
+		{config.Strict, []string{"/bin/hook"}, nil},
+		{config.Legacy, nil, []string{"podmaster@own"}},
+		{config.Legacy, []string{"/bin/hook"}, []string{"hactl-vip", "podmaster@own"}},
+	} {
+		var has []string
+		for unit, text := range leaseUnits(t, c.setting, c.hook) {
+			hidden := hiddenBy(text)
+			if visible(hidden)("pki/etcd/healthcheck-client.key") {
+				has = append(has, unit)
+			}
+			passed := strings.Contains(text, "StandardInput=file:"+l.PKI()+"/hactl/podmaster.pem\n") && strings.Contains(text, etcdlock.KeyOnStdin)
+			if visible(hidden)("pki/hactl/podmaster.pem") || passed == slices.Contains(c.want, unit) {
+				t.Errorf("%s: the children of %s see the key for leases, or it does not get the one that it needs:\n%s", c.setting, unit, text)
+			}
+			trusted := unit == "podmaster@own" && c.setting == config.Legacy
+			for _, path := range append(systemd.Powers(), filepath.Dir(etcddata.OwnSocket(l.State())), l.Kubeconfig("admin")) {
+				if slices.Contains(hidden, path) == trusted {
+					t.Errorf("%s: %s sees %s: %v", c.setting, unit, path, !trusted)
+				}
+			}
+		}
+		if slices.Sort(has); !slices.Equal(has, c.want) {
+			t.Errorf("%s, hook %q: %q have it, want %q", c.setting, c.hook, has, c.want)
+		}
+	}
+}
+
+// leaseUnits returns the files of the units that hold leases, among them hactl-vip and a user's singleton.
+func leaseUnits(t *testing.T, setting string, hook []string) map[string]string {
+	t.Helper()
+	c := config.Default()
+	c.Name, c.Masters, c.Security.Singletons = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}, setting
+	c.FrontDoor.VIP, c.FrontDoor.VIPHooks.Take = "10.0.0.10", hook
+	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
+	files, err := converge.RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/bin/hactl", Podmaster: "/bin/podmaster"}, systemd.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]string{}
+	for _, f := range files {
+		if unit := strings.TrimSuffix(f.Name, ".service"); unit == master.VIP || strings.HasPrefix(unit, master.Podmaster) {
+			all[unit] = string(f.Text)
+		}
+	}
+	if len(all) != 4 {
+		t.Fatalf("%d units", len(all))
+	}
+	return all
 }
 
 // A member sees each key that its own configuration names. It needs one of them to answer its

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -33,8 +34,11 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 	}
 	self, _ := c.MasterByName(name)
 	plan := units.Plan{Layout: l, Target: Target, Description: "hactl: a master of cluster " + c.Name}
+	legacy := master.SecurityOf(l, c).Singletons != config.Strict
 	for _, u := range all {
 		s := units.Service{Unit: u, Hidden: agentSecrets(c, l), Fingerprint: fingerprint(c, l, self, u, release.String())}
+		s.Trusted = legacy && strings.HasPrefix(u.Name, master.Podmaster) && !ofKubernetes(c, u.Name)
+		s.Key = filepath.Join(l.PKI(), pki.LeasesFile)
 		switch u.Name {
 		case master.Etcd:
 			s.Prepare = h.RenewCommand()

@@ -28,7 +28,7 @@ func TestVIPUnits(t *testing.T) {
 			t.Errorf("the unit lacks %q:\n%s", want, unit)
 		}
 	}
-	if strings.Contains(unit, "PrivateUsers") || strings.Contains(unit, "healthcheck-client.key") {
+	if strings.Contains(unit, "PrivateUsers") || !strings.Contains(unit, "StandardInput=file:/etc/kubernetes/pki/hactl/podmaster.pem\n") {
 		t.Errorf("its capabilities would not count on the host, or it cannot see its key:\n%s", unit)
 	}
 	if !strings.Contains(socket, "=10.0.0.10:6443\n") || !strings.Contains(socket, "=[fd00::10]:6443\n") {

@@ -3,6 +3,7 @@ package systemd
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/hactl/hactl/internal/units"
 )
@@ -23,6 +24,9 @@ func RenderPlan(p units.Plan, on Options) ([]units.File, error) {
 	var files []units.File
 	for _, s := range p.Services {
 		box := sandboxFor(p, s)
+		if exec, env := onStdin(s.Exec, s.Key), onStdin(s.Env, s.Key); !slices.Equal(exec, s.Exec) || !slices.Equal(env, s.Env) {
+			box.Stdin, s.Exec, s.Env = s.Key, exec, env
+		}
 		if s.Socket != nil {
 			box.SocketUnit = s.Name + ".socket"
 			text, err := RenderSocket(s.Name, s.Socket.Description, p.Target, s.Socket.Addresses...)
@@ -54,9 +58,23 @@ func RenderPlan(p units.Plan, on Options) ([]units.File, error) {
 	return append(files, units.File{Name: p.Target, Text: text}), nil
 }
 
+// onStdin names the standard input in each of words that is file, or ends in =file. Those after "--" are a child's.
+func onStdin(words []string, file string) []string {
+	words = slices.Clone(words)
+	for i := 0; file != "" && i < len(words) && words[i] != "--"; i++ {
+		if words[i] == file || strings.HasSuffix(words[i], "="+file) {
+			words[i] = strings.TrimSuffix(words[i], file) + "/dev/stdin"
+		}
+	}
+	return words
+}
+
 // sandboxFor adds the paths from the configuration to the service's standard sandbox.
 func sandboxFor(p units.Plan, s units.Service) Sandbox {
 	box := SandboxOf(p.Layout, s.Name)
+	if s.Trusted {
+		box.trust(p.Layout)
+	}
 	box.Prepare, box.Reads, box.Plugins = s.Prepare, s.Reads, s.Plugins
 	box.Hidden = append(box.Hidden, hide(s.Hidden...)...)
 	for _, dir := range s.Writes {

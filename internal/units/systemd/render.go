@@ -158,6 +158,10 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		r.words("ExecStartPre", true, append([]string{"-+" + box.Prepare[0]}, box.Prepare[1:]...)...)
 	}
 	r.words("ExecStart", true, u.Exec...)
+	if box.Stdin != "" {
+		r.text("StandardInput", "file:"+box.Stdin)
+		r.set("StandardOutput", "journal") // systemd 240 would make it a copy of the input
+	}
 	if box.WorkingDir != "" {
 		r.text("WorkingDirectory", box.WorkingDir)
 	}
@@ -354,7 +358,7 @@ func (r *renderer) protectSystem(box Sandbox) {
 	}
 }
 
-// hide hides files from the unit, except those that its command line names.
+// hide hides files from the unit, except those that its command line or environment names.
 func (r *renderer) hide(u units.Unit, box Sandbox) {
 	var paths, optional []string
 	for _, h := range box.Hidden {
@@ -362,7 +366,7 @@ func (r *renderer) hide(u units.Unit, box Sandbox) {
 			r.fault("hidden: %q is not an absolute path", h.Path)
 		}
 		uses := func(arg string) bool { return names(arg, h.Path) || h.Via != "" && names(arg, h.Via) }
-		if !slices.ContainsFunc(u.Exec, uses) && !under(paths...)(h.Path) {
+		if !slices.ContainsFunc(slices.Concat(u.Exec, u.Env), uses) && !under(paths...)(h.Path) {
 			paths, optional = append(paths, h.Path), append(optional, "-"+h.Path)
 		}
 	}

@@ -52,6 +52,9 @@ func masterUnits() []units.Unit {
 func render(t *testing.T, u units.Unit) []byte {
 	t.Helper()
 	box := SandboxOf(layout.Layout{}, u.Name)
+	if u.Name == "podmaster@trusted" {
+		box.trust(layout.Layout{})
+	}
 	if u.Name == "hactl-lb" {
 		box.SocketUnit = "hactl-lb.socket"
 	}
@@ -207,9 +210,11 @@ func TestCommandLinesOpenWhatTheyName(t *testing.T) {
 	}{
 		{"hactl-lb", nil, nil},
 		{"hactl-agent", nil, all},
-		{"podmaster@own", nil, []string{conf + "admin.conf"}},
-		{"podmaster@own", []string{"--cert=" + pki + "ca.key.pub", "--folder=" + pki}, []string{conf + "admin.conf"}},
-		{"podmaster@own", []string{"--key", pki + "apiserver.key", "sh -c 'cat " + pki + "hactl/admin.key'"}, []string{pki + "apiserver.key", pki + "hactl", conf + "admin.conf"}},
+		{"podmaster@own", nil, nil},
+		{"podmaster@own", []string{"--kubeconfig", conf + "admin.conf"}, []string{conf + "admin.conf"}},
+		{"podmaster@trusted", nil, []string{conf + "admin.conf"}},
+		{"podmaster@trusted", []string{"--cert=" + pki + "ca.key.pub", "--folder=" + pki}, []string{conf + "admin.conf"}},
+		{"podmaster@trusted", []string{"--key", pki + "apiserver.key", "sh -c 'cat " + pki + "hactl/admin.key'"}, []string{pki + "apiserver.key", pki + "hactl", conf + "admin.conf"}},
 		{"podmaster@kube-scheduler", []string{"--kubeconfig=" + conf + "scheduler.conf"}, []string{pki + "scheduler.key"}},
 		{"podmaster@kube-scheduler", []string{"--kubeconfig=" + conf + "super-admin.conf"}, []string{conf + "super-admin.conf"}},
 	} {
@@ -222,7 +227,7 @@ func TestCommandLinesOpenWhatTheyName(t *testing.T) {
 		}
 		_, writes, _ := strings.Cut(text, "ReadWritePaths=")
 		writes, _, _ = strings.Cut(writes, "\n")
-		if got, want := strings.Contains(writes, "/var/log/hactl"), c.unit == "hactl-agent" || c.unit == "podmaster@own"; got != want {
+		if got, want := strings.Contains(writes, "/var/log/hactl"), c.unit == "hactl-agent" || c.unit == "podmaster@trusted"; got != want {
 			t.Errorf("%s writes beside the audit log: %v, want %v", c.unit, got, want)
 		}
 	}
@@ -232,7 +237,7 @@ func TestCommandLinesOpenWhatTheyName(t *testing.T) {
 func TestWhichUnitsReachSystemdAndContainers(t *testing.T) {
 	for unit, want := range map[string]bool{
 		"hactl-etcd": false, "kube-apiserver": false, "hactl-lb": false, "podmaster@kube-scheduler": false, "podmaster@kube-controller-manager": false,
-		"hactl-agent": true, "podmaster@own": true,
+		"podmaster@own": false, "hactl-agent": true, "podmaster@trusted": true,
 	} {
 		hidden := hiddenBy(render(t, units.Unit{Name: unit, Exec: []string{"/x"}}))
 		for _, path := range []string{

@@ -67,6 +67,8 @@ type Sandbox struct {
 	MemoryMax string
 	// WorkingDir is its working directory. Empty: the root directory, which it cannot write.
 	WorkingDir string
+	// Stdin is a file that systemd opens for it, even if it is hidden. Empty: none.
+	Stdin string
 	// Prepare is a command that runs before each start of the unit, as the host's root and outside
 	// the sandbox. If it fails, the unit still starts.
 	Prepare []string
@@ -140,7 +142,7 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 	case unit == unitVIP:
 		// Its hooks may be written in any language.
 		return Sandbox{
-			ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l)).data(l).powers().secrets(l, "pki/etcd/healthcheck-client.key"),
+			ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l),
 			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW", Frames: true, Children: true, MakesCode: true, Nice: -5, OOMScoreAdjust: -900,
 		}
 	case unit == unitAgent:
@@ -150,11 +152,9 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 			MemoryMax: "1G", // 40 MiB are usual, but strangers can connect to it
 		}
 	case strings.HasPrefix(unit, podmasters):
-		box := Sandbox{ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l)).data(l).powers().secrets(l), Children: true, OOMScoreAdjust: -700}
+		box := Sandbox{ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l), Children: true, OOMScoreAdjust: -700}
 		if unit != podmasters+"kube-scheduler" && unit != podmasters+"kube-controller-manager" {
-			// A user's program gets its own directory, and sees the kubeconfig for people, which a
-			// script may use without a flag. It can also start units and containers.
-			box.ReadWrite, box.Hidden = append(box.ReadWrite, logs), hide(balancerState(l)).data(l).secrets(l, "admin.conf")
+			// A user's program gets its own directory.
 			box.MakesCode = true
 			box.State = stateDirectory(l, "podmaster/"+strings.TrimPrefix(unit, podmasters))
 		}
@@ -162,6 +162,12 @@ func SandboxOf(l layout.Layout, unit string) Sandbox {
 	default:
 		return Sandbox{ReadWrite: []string{logs}}
 	}
+}
+
+// trust opens the sandbox of a user's singleton. It sees the kubeconfig for people, which a script may use
+// without a flag, and can start units and containers.
+func (box *Sandbox) trust(l layout.Layout) {
+	box.ReadWrite, box.Hidden = append(box.ReadWrite, l.Logs()), hide(balancerState(l)).data(l).secrets(l, "admin.conf")
 }
 
 // stateDirectory returns name if systemd can create it for l: StateDirectory= is always relative to
@@ -174,6 +180,9 @@ func stateDirectory(l layout.Layout, name string) string {
 }
 
 func balancerState(l layout.Layout) string { return filepath.Dir(l.BackendsFile()) }
+
+// snapshots is the directory with the socket at which the member hands out its whole database (etcddata.PrivateDir).
+func snapshots(l layout.Layout) string { return filepath.Join(l.State(), ".http") }
 
 type hiding []Hidden
 

@@ -43,16 +43,19 @@ func deniedMounts(text []byte) (denied []string) {
 func TestUnitsUnderSELinux(t *testing.T) {
 	for _, name := range []string{
 		unitEtcd, unitAPIServer, unitBalancer, unitEgress, unitTunnel, unitPods, unitVIP, podmasters + "kube-scheduler", podmasters + "kube-controller-manager",
-		unitAgent, podmasters + "own",
+		unitAgent, podmasters + "own", podmasters + "trusted",
 	} {
 		u := units.Unit{Name: name, Exec: []string{"/x", "--ca=/var/run/secrets/ca/ca.crt", "--dir=/run/systemd", "--all=/run"}}
 		box := SandboxOf(layout.Layout{}, name)
+		if name == podmasters+"trusted" {
+			box.trust(layout.Layout{})
+		}
 		plain := render(t, u)
 		text, err := Render(u, box, Options{SELinux: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		powerful := name == unitAgent || name == podmasters+"own"
+		powerful := name == unitAgent || name == podmasters+"trusted"
 		if denied := deniedMounts(text); len(denied) > 0 || (len(deniedMounts(plain)) == 0) != powerful {
 			t.Errorf("%s would not start: %v; without the option: %v", name, denied, deniedMounts(plain))
 		}

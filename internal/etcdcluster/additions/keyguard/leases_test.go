@@ -2,9 +2,8 @@ package keyguard
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -130,21 +129,12 @@ func TestWhatALeaseClientMayDo(t *testing.T) {
 	}
 }
 
-// limitedTLS returns the configuration of hactl's own client, with OrgLeases added to its certificate.
+// limitedTLS returns the configuration of a master's podmasters.
 func limitedTLS(t *testing.T, l layout.Layout) *tls.Config {
 	t.Helper()
-	files := etcdconf.ClientFiles(l)
-	own, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	file := filepath.Join(l.PKI(), pki.LeasesFile)
+	conf, err := pki.ClientTLS(pki.Files{Cert: file, Key: file, CA: etcdconf.ClientFiles(l).CA})
 	must(t, err)
-	ca, err := tls.LoadX509KeyPair(files.CA, l.PKI()+"/etcd/ca.key")
-	must(t, err)
-	template := *own.Leaf
-	template.RawSubject, template.Subject.Organization = nil, []string{OrgLeases}
-	der, err := x509.CreateCertificate(rand.Reader, &template, ca.Leaf, own.Leaf.PublicKey, ca.PrivateKey)
-	must(t, err)
-	conf, err := pki.ClientTLS(pki.Files{CA: files.CA})
-	must(t, err)
-	conf.Certificates = []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: own.PrivateKey}}
 	return conf
 }
 
