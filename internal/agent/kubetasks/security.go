@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,7 +24,7 @@ import (
 // protectEvery is the pause between two checks of the policy for ConfigMaps.
 const protectEvery = time.Minute
 
-// Security keeps the policy for ConfigMaps as security.configMaps says, and reports if that is
+// Security keeps the policy for ConfigMaps as security.configMaps says, and reports if a security setting is
 // legacy although cluster.yaml does not say so.
 type Security struct {
 	Cluster  *config.Cluster
@@ -35,7 +37,7 @@ type Security struct {
 // Run works until ctx ends.
 func (s Security) Run(ctx context.Context) error {
 	effective := master.SecurityOf(s.Layout, s.Cluster)
-	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster.Security, effective))
+	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster, effective))
 	repeat(ctx, protectEvery, func(ctx context.Context) error {
 		if !etcdconn.HasLeader(ctx, s.Member) {
 			return errors.New("etcd has no leader")
@@ -54,11 +56,21 @@ func (s Security) Run(ctx context.Context) error {
 }
 
 // undecided reports a setting that is legacy by default, in a sentence that earlier releases can print, too.
-func undecided(written, effective config.Security) error {
-	if written.ConfigMaps == "" && effective.ConfigMaps == config.Legacy {
-		return errors.New("whoever may write ConfigMaps in kube-system can take over the nodes, because security.configMaps is legacy in an older or adopted cluster")
+// The setting for singletons only matters if the cluster has programs of the user's.
+func undecided(c *config.Cluster, effective config.Security) error {
+	var open []string
+	if c.Security.ConfigMaps == "" && effective.ConfigMaps == config.Legacy {
+		open = append(open, "whoever may write ConfigMaps in kube-system can take over the nodes, because security.configMaps is legacy")
 	}
-	return nil
+	hooks := c.FrontDoor.VIPHooks
+	programs := len(hooks.Take)+len(hooks.Release) > 0 || slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return len(s.Command) > 0 })
+	if programs && c.Security.Singletons == "" && effective.Singletons == config.Legacy {
+		open = append(open, "your singletons and hooks can take over the cluster, because security.singletons is legacy")
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(open, ", and ") + " in an older or adopted cluster")
 }
 
 // repeat runs task at once, and after each pause until ctx ends. It tries again sooner after an error, and warns

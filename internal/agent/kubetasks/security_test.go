@@ -17,8 +17,22 @@ func TestOnlyALegacyDefaultIsReported(t *testing.T) {
 	}{
 		{"", config.Legacy, true}, {"", config.Strict, false}, {config.Legacy, config.Legacy, false}, {config.Strict, config.Strict, false},
 	} {
-		if err := undecided(config.Security{ConfigMaps: tc.written}, config.Security{ConfigMaps: tc.effective}); (err != nil) != tc.want {
+		c := config.Default()
+		c.Security.ConfigMaps = tc.written
+		if err := undecided(c, config.Security{ConfigMaps: tc.effective}); (err != nil) != tc.want {
 			t.Errorf("%+v: %v", tc, err)
+		}
+		c.Security = config.Security{Singletons: tc.written}
+		effective := config.Security{Singletons: tc.effective}
+		if err := undecided(c, effective); err != nil {
+			t.Errorf("%+v, without programs of the user's: %v", tc, err)
+		}
+		hooked, own := *c, *c
+		hooked.FrontDoor.VIPHooks.Release, own.Singletons = []string{"/bin/hook"}, []config.Singleton{{Name: "own", Command: []string{"/bin/own"}}}
+		for _, c := range []*config.Cluster{&hooked, &own} {
+			if err := undecided(c, effective); (err != nil) != tc.want {
+				t.Errorf("%+v, with a program of the user's: %v", tc, err)
+			}
 		}
 	}
 }
