@@ -16,7 +16,7 @@ var ErrInUse = socketfile.ErrInUse
 // maxSocketPath is Linux's limit (sun_path has 108 bytes, with the final zero).
 const maxSocketPath = 107
 
-// ListenUnix listens on a unix socket that only its owner can open. It replaces a socket that a
+// ListenUnix listens on a unix socket that only its owner and root can use. It replaces a socket that a
 // dead process left behind, but not one that answers, nor any other kind of file.
 func ListenUnix(path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
@@ -51,6 +51,8 @@ type unixListener struct {
 	*net.UnixListener
 	path string
 }
+
+func (l *unixListener) Accept() (net.Conn, error) { return socketfile.Accept(l.UnixListener) }
 
 func (l *unixListener) Close() error {
 	err := l.UnixListener.Close()

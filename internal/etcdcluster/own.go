@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -18,7 +19,7 @@ import (
 func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServer) {
 	path := etcddata.OwnSocket(m.cfg.StateDir)
 	_ = os.Remove(path) // left by a member that was killed; this one has the directory's lock
-	ln, err := net.Listen("unix", path)
+	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		m.cfg.Logger.Warn("snapshots for this machine go through the network", "err", err)
 		return
@@ -27,7 +28,7 @@ func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServe
 	defer all.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
 	for {
-		conn, err := ln.Accept()
+		conn, err := socketfile.Accept(ln)
 		if err != nil {
 			if ctx.Err() == nil {
 				m.cfg.Logger.Warn("snapshots for this machine go through the network", "err", err)

@@ -37,7 +37,7 @@ func (h *Host) Supervised(s units.Service) units.Service {
 	default: // a user's singleton with the API server's name
 		return s
 	}
-	s.Exec = slices.Concat(s.Exec[:at], pod.Wrapper())
+	s.Exec, s.Root = slices.Concat(s.Exec[:at], pod.Wrapper()), true // the kubelet reads its manifest, and it signals the pod
 	s.Writes = slices.Concat(s.Writes, []string{h.layout.Run(), staticpod.Manifests(h.layout)})
 	return s
 }

@@ -57,6 +57,10 @@ type Service struct {
 	// Writes, Reads and Hidden are paths from the configuration that the service must be able to
 	// write, must be able to read, and must not see unless its command line names them.
 	Writes, Reads, Hidden []string
+	// Opens lists more files that it reads, and Creates files that it creates, where a final * stands for any ending.
+	Opens, Creates []string
+	// Root says that it cannot work as a user of its own.
+	Root bool
 	// Key is a file that only its main process may read. If its options or its environment name the file, a host
 	// may pass it as standard input, and name that instead.
 	Key string

@@ -144,7 +144,10 @@ type (
 		Attr  struct{ Type uint16 }
 		Value []byte
 	}
-	Ucred struct{ Pid int32 }
+	Ucred struct {
+		Pid int32
+		Uid uint32 //nolint:revive // the name in package unix
+	}
 )
 
 // Count returns 0.

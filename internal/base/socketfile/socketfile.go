@@ -1,5 +1,6 @@
 // Package socketfile removes old unix sockets, so that a process can listen at their path again:
 // one that was killed leaves its socket behind. It never removes other kinds of files.
+// It also keeps other users away from a socket.
 package socketfile
 
 import (

@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -195,7 +194,7 @@ func (g Generation) Announce(stateDir string) error {
 func (g Generation) Save(stateDir string) error { return g.write(stateDir, generationFile) }
 
 func (g Generation) write(stateDir, file string) error {
-	return jsonfile.Indented.Write(filepath.Join(stateDir, file), g)
+	return writeShared(filepath.Join(stateDir, file), g)
 }
 
 // DatabaseRecord returns the record of g for the database, written at revision. Each generation but

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
-	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
@@ -143,7 +143,17 @@ func parseIntent(text []byte) (Intent, error) {
 
 // Write replaces the intent in stateDir, without the checks of WriteIntent.
 func (in Intent) Write(stateDir string) error {
-	return jsonfile.Indented.Write(filepath.Join(stateDir, layout.EtcdIntentName), in)
+	return writeShared(filepath.Join(stateDir, layout.EtcdIntentName), in)
+}
+
+// writeShared writes a file that other units read, although the member's user may own it. The state directory
+// is closed to all other users.
+func writeShared(path string, v any) error {
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, append(text, '\n'), 0o644)
 }
 
 func (in Intent) same(other Intent) bool {

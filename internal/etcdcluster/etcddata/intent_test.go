@@ -25,8 +25,8 @@ func TestWriteIntent(t *testing.T) {
 	if err := WriteIntent(dir, data, in); err != nil {
 		t.Fatal(err)
 	}
-	if fi, err := os.Stat(filepath.Join(dir, layout.EtcdIntentName)); err != nil || fi.Mode().Perm() != 0o600 {
-		t.Errorf("file %v, %v; want mode 0600", fi, err)
+	if fi, err := os.Stat(filepath.Join(dir, layout.EtcdIntentName)); err != nil || fi.Mode().Perm() != 0o644 {
+		t.Errorf("file %v, %v; want mode 0644, for the other units", fi, err)
 	}
 	if err := WriteIntent(dir, data, NewIntent("prod", "m1", examplePeers())); err != nil {
 		t.Errorf("the same once more: %v", err)

@@ -9,6 +9,7 @@ import (
 // etcd, the first of its programs. It needs no other master for that.
 func TestCertificatesComeBeforeEtcd(t *testing.T) {
 	for name, text := range render(t, nil) {
+		text = strings.ReplaceAll(text, "ExecStartPre=-+/bin/mkdir", "")
 		at := strings.Index(text, "\nExecStartPre=-+")
 		if (at >= 0) != (name == "hactl-etcd.service") {
 			t.Errorf("%s: a command before its start: %v", name, at >= 0)

@@ -35,16 +35,25 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 	self, _ := c.MasterByName(name)
 	plan := units.Plan{Layout: l, Target: Target, Description: "hactl: a master of cluster " + c.Name}
 	legacy := master.SecurityOf(l, c).Singletons != config.Strict
+	named := slices.Concat(master.NamedFiles(c), kube.KMSSockets(l, c))
 	for _, u := range all {
 		s := units.Service{Unit: u, Hidden: agentSecrets(c, l), Fingerprint: fingerprint(c, l, self, u, release.String())}
 		s.Trusted = legacy && strings.HasPrefix(u.Name, master.Podmaster) && !ofKubernetes(c, u.Name)
 		s.Key = filepath.Join(l.PKI(), pki.LeasesFile)
+		if u.Name == master.APIServer || strings.HasPrefix(u.Name, master.Podmaster) {
+			s.Opens = named
+		}
 		switch u.Name {
 		case master.Etcd:
 			s.Prepare = h.RenewCommand()
 		case master.APIServer:
 			s.Writes, s.Plugins = auditLogDirs(c), slices.ContainsFunc(kube.KMSSockets(l, c), systemd.HiddenBySELinux)
+			s.Creates = []string{kube.AuditLog(l)}
+			if len(s.Writes) > 0 {
+				s.Creates = append(s.Creates, c.APIServer.ExtraArgs["audit-log-path"])
+			}
 		case master.VIP:
+			s.Root = legacy && len(c.FrontDoor.VIPHooks.Take)+len(c.FrontDoor.VIPHooks.Release) > 0
 			s.Plugins = len(c.FrontDoor.VIPHooks.Take) > 0 // a hook may talk to a routing daemon
 		case master.Egress:
 			s.Socket = &units.Socket{Description: u.Description, Addresses: []string{l.EgressSocket()}}

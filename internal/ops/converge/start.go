@@ -110,6 +110,9 @@ func (m *Master) settleRestore() error {
 
 // BringUp makes one unit run with its current file, and returns when it is active.
 func (m *Master) BringUp(ctx context.Context, name string) error {
+	if err := m.agentFirst(ctx, name); err != nil {
+		return err
+	}
 	s, err := m.stateForRestart(ctx, name)
 	if err != nil {
 		return err
@@ -137,6 +140,22 @@ func (m *Master) BringUp(ctx context.Context, name string) error {
 	defer release()
 	m.Say("restarting %s, whose settings changed", name)
 	return m.restart(ctx, name)
+}
+
+// usersHost is a units.Host whose units have users of their own.
+type usersHost interface {
+	KeptOut(ctx context.Context, unit string) bool
+}
+
+// agentFirst restarts the agent of a release whose units all ran as root, before another unit gets its own user. That
+// agent could not use the unit's files and sockets, and would take it for broken.
+func (m *Master) agentFirst(ctx context.Context, next string) error {
+	agent := systemd.FileName(master.Agent)
+	host, ok := m.Host.(usersHost)
+	if !ok || next == agent || !slices.Contains(m.Journal.Restart, agent) || !host.KeptOut(ctx, agent) {
+		return nil
+	}
+	return m.BringUp(ctx, agent)
 }
 
 // isUp includes a unit that is still starting: it uses the old file, and may never become active.

@@ -23,7 +23,7 @@ func TestVIPUnits(t *testing.T) {
 		t.Fatal(err)
 	}
 	unit, socket := string(units.ByName(files)[vipUnit]), string(units.ByName(files)[Socket])
-	for _, want := range []string{"CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW\n", "AF_PACKET", "hactl-lb.service", "-/etc/kubernetes/pki/ca.key"} {
+	for _, want := range []string{"CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW CAP_DAC_OVERRIDE\n", "AF_PACKET", "hactl-lb.service", "-/etc/kubernetes/pki/ca.key"} {
 		if !strings.Contains(unit, want) {
 			t.Errorf("the unit lacks %q:\n%s", want, unit)
 		}

@@ -1,9 +1,11 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 )
 
 // Identity identifies a process uniquely, now and later.
@@ -46,5 +48,8 @@ func (id Identity) Alive() bool {
 		return true
 	}
 	s, err := readStat(id.PID)
-	return err == nil && s.live() && s.Start == id.Start
+	if err != nil { // /proc may hide it
+		return id.PID > 0 && !errors.Is(syscall.Kill(id.PID, 0), syscall.ESRCH)
+	}
+	return s.live() && s.Start == id.Start
 }

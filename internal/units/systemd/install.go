@@ -109,8 +109,12 @@ func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range changed {
-		if err := WriteUnit(filepath.Join(UnitDir, name), want[name]); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		write := writeUserDropIn // it depends on more than the text
+		if slices.Contains(changed, name) {
+			write = WriteUnit
+		}
+		if err := write(filepath.Join(UnitDir, name), want[name]); err != nil {
 			return fmt.Errorf("install %s: %w", name, err)
 		}
 	}
@@ -120,8 +124,11 @@ func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
 
 // WriteUnit writes a unit file that everybody can read, because systemd shows its content to
 // everybody anyway. It keeps stricter permissions that an administrator has set on an existing
-// file, and a copy of one that hactl did not write (atomicfile.Copies).
+// file, and a copy of one that hactl did not write (atomicfile.Copies). A unit with a user of its own also gets a drop-in.
 func WriteUnit(path string, text []byte) error {
+	if err := writeUserDropIn(path, text); err != nil {
+		return err
+	}
 	if old, err := os.ReadFile(path); err == nil && len(old) > 0 && !bytes.HasPrefix(old, []byte("# "+rendered)) {
 		if err := atomicfile.KeepCopy(path); err != nil {
 			return err
@@ -173,7 +180,8 @@ func (m *Manager) Remove(ctx context.Context, names ...string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := ondisk.Remove(filepath.Join(UnitDir, name)); err != nil {
+		path := filepath.Join(UnitDir, name)
+		if err := errors.Join(removeUserDropIn(path), ondisk.Remove(path)); err != nil {
 			return err
 		}
 	}

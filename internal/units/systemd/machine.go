@@ -14,7 +14,7 @@ import (
 
 // ThisMachine returns the Options for this machine's kernel, and the given version of systemd.
 func ThisMachine(version int) Options {
-	return Options{Version: version, NoUserNamespaces: NoUserNamespaces(""), SELinux: SELinux("")}
+	return Options{Version: version, NoUserNamespaces: NoUserNamespaces(""), SELinux: SELinux(""), Local: true}
 }
 
 // NoUserNamespaces reports whether user namespaces are disabled, as on some hardened hosts. Units

@@ -75,7 +75,11 @@ func sandboxFor(p units.Plan, s units.Service) Sandbox {
 	if s.Trusted {
 		box.trust(p.Layout)
 	}
+	if s.Root {
+		box.User = ""
+	}
 	box.Prepare, box.Reads, box.Plugins = s.Prepare, s.Reads, s.Plugins
+	box.Opens, box.Creates = append(box.Opens, s.Opens...), append(box.Creates, s.Creates...)
 	box.Hidden = append(box.Hidden, hide(s.Hidden...)...)
 	for _, dir := range s.Writes {
 		if !slices.Contains(box.ReadWrite, dir) {

@@ -26,6 +26,8 @@ type Options struct {
 	NoUserNamespaces bool
 	// SELinux means that the kernel has an SELinux policy, under which systemd cannot hide sockets.
 	SELinux bool
+	// Local means that the units' files are on this machine, so their owners and modes can be looked at.
+	Local bool
 	// Fingerprint identifies everything else that affects the running unit, such as the part of
 	// the configuration that its program reads. If it changes, so does the file. systemd ignores
 	// it. Empty: none.
@@ -54,6 +56,7 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	if len(u.Exec) == 0 || !filepath.IsAbs(u.Exec[0]) {
 		r.fault("exec: %q does not begin with an absolute path", u.Exec)
 	}
+	box.fit(u, opt)
 	r.comment(rendered + " Add a drop-in instead: systemctl edit " + FileName(u.Name))
 	r.section("Unit")
 	r.text("Description", u.Description)
@@ -69,8 +72,11 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	r.section("Install")
 	target := cmp.Or(opt.Target, "multi-user.target")
 	r.words("WantedBy", false, target)
-	if opt.Fingerprint != "" {
+	if opt.Fingerprint != "" || len(box.Creates)+len(box.Aside) > 0 {
 		r.section("X-Hactl")
+		r.giveBack(box)
+	}
+	if opt.Fingerprint != "" {
 		r.words("Fingerprint", false, opt.Fingerprint)
 	}
 	if err := errors.Join(r.errs...); err != nil {
@@ -154,23 +160,24 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		r.set("NotifyAccess", "main")
 	}
 	r.set("TimerSlackNSec", seconds(units.TimerSlack))
+	if box.Needs != "" {
+		r.words("ExecStartPre", true, "-+/bin/mkdir", "-p", box.Needs)
+	}
 	if len(box.Prepare) > 0 {
 		r.words("ExecStartPre", true, append([]string{"-+" + box.Prepare[0]}, box.Prepare[1:]...)...)
 	}
-	r.words("ExecStart", true, u.Exec...)
+	r.words("ExecStart", true, box.command(u.Exec...)...)
 	if box.Stdin != "" {
 		r.text("StandardInput", "file:"+box.Stdin)
 		r.set("StandardOutput", "journal") // systemd 240 would make it a copy of the input
-	}
-	if box.WorkingDir != "" {
-		r.text("WorkingDirectory", box.WorkingDir)
 	}
 	if box.ReloadSignal != "" {
 		r.set("ExecReload", "/bin/kill -s "+box.ReloadSignal+" $MAINPID")
 	}
 	if strings.HasPrefix(u.Name, podmasters) && len(u.Exec) > 0 {
 		// Releases the lock if podmaster was killed. It does not matter if this fails.
-		r.words("ExecStopPost", true, "-"+u.Exec[0], "__stopped")
+		stopped := box.command(u.Exec[0], "__stopped")
+		r.words("ExecStopPost", true, append([]string{"-" + stopped[0]}, stopped[1:]...)...)
 	}
 	for _, kv := range u.Env {
 		if k, _, ok := strings.Cut(kv, "="); !ok || k == "" {
@@ -251,8 +258,7 @@ func (r *renderer) resources(box Sandbox) {
 // confine writes the unit's restrictions.
 func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	r.set("UMask", "0077")
-	r.set("CapabilityBoundingSet", box.Capabilities)
-	r.set("AmbientCapabilities", "")
+	r.user(u, box)
 	r.on("NoNewPrivileges", "LockPersonality")
 	if !box.MakesCode {
 		r.on("MemoryDenyWriteExecute")
@@ -268,13 +274,18 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
 	} else {
-		if !opt.NoUserNamespaces && !box.Frames && !box.Namespaces {
+		if !opt.NoUserNamespaces && !box.Frames && !box.Namespaces && !box.hostUsers {
 			r.on("PrivateUsers")
 		}
-		r.set("ProtectProc", "invisible")
+		if box.Children && box.User != "" {
+			r.comment("It must find all its descendants, also those that it may not trace.")
+			r.set("ProtectProc", "default")
+		} else {
+			r.set("ProtectProc", "invisible")
+		}
 	}
-	paths := slices.Concat(box.ReadWrite, box.Reads, pathsIn(u.Exec))
-	if !slices.ContainsFunc(paths, under("/tmp", "/var/tmp")) {
+	paths := uses(u, box)
+	if !slices.ContainsFunc(paths, inTmp) {
 		r.on("PrivateTmp")
 	}
 	switch home := slices.ContainsFunc(paths, under("/home", "/root", "/run/user")); {
@@ -305,16 +316,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 		r.comment("It is to stay in memory.")
 		r.set("MemorySwapMax", "0")
 	}
-	if box.State != "" {
-		r.text("StateDirectory", box.State)
-		r.set("StateDirectoryMode", "0700")
-	}
-	if slices.Contains(box.ReadWrite, "/run/hactl") {
-		r.set("RuntimeDirectory", "hactl")
-		r.set("RuntimeDirectoryMode", "0755")
-		r.comment("Shared: its end must not take the others' sockets away.")
-		r.on("RuntimeDirectoryPreserve")
-	}
+	r.directories(box)
 	r.comment("Netlink is how Go lists the host's addresses.")
 	r.set("RestrictAddressFamilies", "AF_INET AF_INET6 AF_UNIX AF_NETLINK")
 	if box.Frames {
@@ -324,12 +326,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	r.set("SystemCallFilter", "@system-service")
 	r.set("SystemCallFilter", "~@privileged @resources")
 	if box.Chown {
-		r.comment("Log rotation gives the new file the old one's owner.")
 		r.set("SystemCallFilter", "@chown")
-	}
-	if box.Batch {
-		r.comment("When busy, its threads take turns like those that compute; no realtime.")
-		r.set("SystemCallFilter", "sched_setscheduler")
 	}
 	r.set("SystemCallErrorNumber", "EPERM")
 }
@@ -365,8 +362,8 @@ func (r *renderer) hide(u units.Unit, box Sandbox) {
 		if !filepath.IsAbs(h.Path) {
 			r.fault("hidden: %q is not an absolute path", h.Path)
 		}
-		uses := func(arg string) bool { return names(arg, h.Path) || h.Via != "" && names(arg, h.Via) }
-		if !slices.ContainsFunc(slices.Concat(u.Exec, u.Env), uses) && !under(paths...)(h.Path) {
+		named := func(arg string) bool { return names(arg, h.Path) || h.Via != "" && names(arg, h.Via) }
+		if !slices.ContainsFunc(slices.Concat(u.Exec, u.Env), named) && !under(paths...)(h.Path) {
 			paths, optional = append(paths, h.Path), append(optional, "-"+h.Path)
 		}
 	}

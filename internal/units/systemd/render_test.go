@@ -165,10 +165,14 @@ func TestExposureIsLow(t *testing.T) {
 		if !strings.HasSuffix(f, ".service") {
 			continue
 		}
-		out, errOut, err := analyze(t, "security", "--offline=true", "--threshold=20", "--json=pretty", f)
+		limit := "20"
+		if filepath.Base(f) == FileName(unitAgent) {
+			limit = "21" // it is root, and handles the other users' files
+		}
+		out, errOut, err := analyze(t, "security", "--offline=true", "--threshold="+limit, "--json=pretty", f)
 		if err != nil {
 			overall, _, _ := analyze(t, "security", "--offline=true", "--no-pager", f)
-			t.Errorf("%s: exposure above 2.0: %v %s\n%s", filepath.Base(f), err, errOut, badLines(overall))
+			t.Errorf("%s: exposure above %s tenths: %v %s\n%s", filepath.Base(f), limit, err, errOut, badLines(overall))
 		}
 		var rows []map[string]any
 		if err := json.Unmarshal(out, &rows); err != nil || len(rows) < 50 {

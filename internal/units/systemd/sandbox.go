@@ -12,6 +12,19 @@ import (
 // Sandbox describes what a unit can do besides computing and using TCP. With the zero value it
 // cannot write any files.
 type Sandbox struct {
+	// User is the name of a user that systemd allocates for it. Empty: it runs as root.
+	User string
+	// Creates lists the files and directories that it creates or writes into, and that are given back to root before
+	// each start. A final * stands for any ending.
+	Creates []string
+	// Replaced is how the names of directories with its replaced data begin. They are closed before each start. Empty: none.
+	Replaced string
+	// Aside has patterns for directories that it cannot see, if they exist when it is installed.
+	Aside []string
+	// Opens has paths and patterns for more files that it reads. Unlike Reads, they do not change what it sees.
+	Opens []string
+	// Needs is a directory that is created for root before each start. Empty: none.
+	Needs string
 	// ReadWrite lists directories that it can write. They need not exist yet.
 	ReadWrite []string
 	// Reads lists files that it needs although its command line does not name them.
@@ -53,20 +66,15 @@ type Sandbox struct {
 	Shares bool
 	// Destinations lists the directories that it can write with Shares. They need not exist yet.
 	Destinations []string
-	// Chown: its log rotation sets the new file's owner to the old one's.
+	// Chown: it gives things to root, as the audit log's rotation does with the new file, and etcd with the
+	// listener that shares its port with the agent's.
 	Chown bool
-	// Batch: it may change the scheduling policy of its threads. Only the balancers of hactl 0.2 and
-	// earlier do. The unit keeps the permission because any change to its text, even to a comment,
-	// makes an upgrade restart the balancer instead of handing its connections over.
-	Batch bool
 	// Nice is the scheduling priority, from -20 (highest) to 19. 0 is the normal one.
 	Nice int
 	// OOMScoreAdjust is how early it is killed when memory runs out, from -1000 (never) to 1000.
 	OOMScoreAdjust int
 	// MemoryMax limits its memory, in systemd's notation. Empty: no limit.
 	MemoryMax string
-	// WorkingDir is its working directory. Empty: the root directory, which it cannot write.
-	WorkingDir string
 	// Stdin is a file that systemd opens for it, even if it is hidden. Empty: none.
 	Stdin string
 	// Prepare is a command that runs before each start of the unit, as the host's root and outside
@@ -77,6 +85,9 @@ type Sandbox struct {
 	// ReloadSignal is the signal that `systemctl reload` sends to the main process, by its name in
 	// kill(1). Empty: the unit cannot be reloaded.
 	ReloadSignal string
+
+	hostUsers bool // it must not be in a user namespace
+	closed    bool // only its program's owner may run that
 }
 
 // Hidden is a path that a unit cannot see.
@@ -103,70 +114,101 @@ const (
 // SandboxOf returns the sandbox for a unit on a master with the given layout. An unknown unit can
 // write its logs.
 func SandboxOf(l layout.Layout, unit string) Sandbox {
+	box := ownSandbox(l, unit)
+	if box.User != "" {
+		box.Aside = []string{l.PKI() + ".before-restore-*", l.EtcdData() + ".before-restore-*", l.EtcdData() + ".replaced-*"}
+		box.Opens = append(box.Opens, l.ConfigFile(), l.ConfigDropIns(), l.ConfigDropIns()+"/*.yaml", l.PKI()+"/ca.crt")
+	}
+	return box
+}
+
+func ownSandbox(l layout.Layout, unit string) Sandbox {
 	run, logs := l.Run(), l.Logs()
 	switch {
 	case unit == unitEtcd:
 		// etcd comes first, because everything waits for its disk, and it is never the one to kill.
-		box := Sandbox{
-			ReadWrite:  []string{l.State(), run},
-			Hidden:     hide(logs, balancerState(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
-			WorkingDir: l.State(), Nice: -10, OOMScoreAdjust: -900,
+		return Sandbox{
+			User: unitEtcd, ReadWrite: []string{l.State()}, Creates: []string{l.EtcdData() + "*", snapshots(l)}, Replaced: l.EtcdData() + ".replaced-",
+			Hidden: hide(logs, balancerState(l), checkpoints(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
+			Opens:  []string{l.PKI() + "/etcd/*", l.PKI() + "/apiserver-etcd-client.*"},
+			Needs:  l.TestRestoreDir(), // hidden from the units that start later, once it exists
+			Chown:  true, Nice: -10, OOMScoreAdjust: -900,
 		}
-		box.State = stateDirectory(l, "hactl/rehearsal") // hidden from the units that start later, once it exists
-		return box
 	case unit == unitAPIServer:
-		return Sandbox{ReadWrite: []string{logs}, Hidden: hide(l.State()).powers().secrets(l), Chown: true, OOMScoreAdjust: -800}
+		return Sandbox{
+			User: "hactl-apiserver", ReadWrite: []string{logs}, Hidden: hide(l.State()).powers().secrets(l), Chown: true, OOMScoreAdjust: -800,
+		}
 	case unit == unitBalancer:
 		// It starts its own successor, with the program that is on disk at that time.
-		box := Sandbox{
-			ReadWrite: []string{balancerState(l), run}, Hidden: hide(logs, filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
-			Batch: true, Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
+		return Sandbox{
+			User: unitBalancer, ReadWrite: []string{balancerState(l), run}, Needs: balancerState(l), Creates: []string{balancerState(l), l.LBAdminSocket()},
+			Hidden: hide(logs, snapshots(l), filepath.Join(l.PKI(), "etcd")).data(l).powers().secrets(l),
+			Opens:  []string{l.State()}, Nice: -5, OOMScoreAdjust: -900, ReloadSignal: "USR2",
 		}
-		box.State = stateDirectory(l, "hactl/lb")
-		return box
 	case unit == unitEgress:
 		// It only writes if its socket unit is missing.
 		return Sandbox{
-			ReadWrite: []string{run}, Hidden: hide(logs, l.State()).powers().secrets(l, "pki/apiserver.key"),
+			User: unitEgress, ReadWrite: []string{run}, Creates: []string{l.EgressSocket()},
+			Hidden: hide(logs, l.State()).powers().secrets(l, "pki/apiserver.key"), Opens: []string{l.PKI() + "/apiserver.*"},
 			OOMScoreAdjust: -800, MemoryMax: "1G", // strangers can connect to it
 		}
 	case unit == unitTunnel:
 		// Of the kubelet's files it needs the certificate. Its node may be a master.
 		hidden := slices.DeleteFunc(hide(logs, l.State()).powers(), func(h Hidden) bool { return h.Path == kubeletDir })
-		return Sandbox{Hidden: append(hidden, hide(kubeletDir+"/pods")...).secrets(l), OOMScoreAdjust: -800}
+		return Sandbox{
+			User: unitTunnel, Hidden: append(hidden, hide(kubeletDir+"/pods")...).secrets(l),
+			Opens: []string{kubeletDir + "/pki/kubelet-client-current.pem"}, OOMScoreAdjust: -800,
+		}
 	case unit == unitPods:
 		return Sandbox{
-			Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
+			User: unitPods, Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
 			Deposits: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
 		}
 	case unit == unitVIP:
-		// Its hooks may be written in any language.
+		// Its hooks may be written in any language. Even as root it needs a capability for the balancer's socket.
 		return Sandbox{
-			ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l),
-			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW", Frames: true, Children: true, MakesCode: true, Nice: -5, OOMScoreAdjust: -900,
+			User: unitVIP, ReadWrite: []string{run}, Creates: []string{l.VIPTokenFile()},
+			Hidden:       hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l),
+			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW " + overrideModes, Frames: true, Children: true, MakesCode: true, Nice: -5, OOMScoreAdjust: -900,
 		}
 	case unit == unitAgent:
+		// It stays root, since it drives systemd. Its capabilities are for the files and processes of the other units' users.
 		return Sandbox{
 			ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.Kubernetes(), l.State(), run, logs, "/var/backups/hactl"},
-			SystemBus: true, OOMScoreAdjust: -900,
+			SystemBus: true, Capabilities: overrideModes + " CAP_FOWNER CAP_KILL", OOMScoreAdjust: -900,
 			MemoryMax: "1G", // 40 MiB are usual, but strangers can connect to it
 		}
 	case strings.HasPrefix(unit, podmasters):
-		box := Sandbox{ReadWrite: []string{run}, Hidden: hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l), Children: true, OOMScoreAdjust: -700}
-		if unit != podmasters+"kube-scheduler" && unit != podmasters+"kube-controller-manager" {
-			// A user's program gets its own directory.
-			box.MakesCode = true
-			box.State = stateDirectory(l, "podmaster/"+strings.TrimPrefix(unit, podmasters))
-		}
-		return box
+		return podmasterSandbox(l, unit)
 	default:
 		return Sandbox{ReadWrite: []string{logs}}
 	}
 }
 
-// trust opens the sandbox of a user's singleton. It sees the kubeconfig for people, which a script may use
-// without a flag, and can start units and containers.
+func podmasterSandbox(l layout.Layout, unit string) Sandbox {
+	file := FileName(unit) + ".json"
+	box := Sandbox{
+		ReadWrite: []string{l.Run()}, Creates: []string{filepath.Join(l.Run(), "will-"+file), filepath.Join(l.Run(), "strain-"+file)},
+		Hidden: hide(l.Logs(), balancerState(l), snapshots(l)).data(l).powers().secrets(l),
+		Opens:  []string{l.State()}, Children: true, OOMScoreAdjust: -700,
+	}
+	switch name := strings.TrimPrefix(unit, podmasters); name {
+	case "kube-scheduler", "kube-controller-manager":
+		box.User = "hactl-" + strings.TrimPrefix(name, "kube-")
+		box.Opens = append(box.Opens, filepath.Join(l.PKI(), strings.TrimPrefix(name, "kube-")+".*"))
+	default: // a user's program gets its own directory
+		box.User, box.MakesCode = singletonUser(name), true
+		if box.State = stateDirectory(l, "podmaster/"+name); box.State != "" {
+			box.Creates = append(box.Creates, "/var/lib/"+box.State+"/")
+		}
+	}
+	return box
+}
+
+// trust opens the sandbox of a user's singleton. It is root, sees the kubeconfig for people, which a script may use
+// without a flag, can use the other units' sockets and logs, and can start units and containers.
 func (box *Sandbox) trust(l layout.Layout) {
+	box.User, box.Capabilities, box.hostUsers = "", overrideModes, true
 	box.ReadWrite, box.Hidden = append(box.ReadWrite, l.Logs()), hide(balancerState(l)).data(l).secrets(l, "admin.conf")
 }
 
@@ -184,6 +226,9 @@ func balancerState(l layout.Layout) string { return filepath.Dir(l.BackendsFile(
 // snapshots is the directory with the socket at which the member hands out its whole database (etcddata.PrivateDir).
 func snapshots(l layout.Layout) string { return filepath.Join(l.State(), ".http") }
 
+// checkpoints is the directory with the keys for the undo of a restore.
+func checkpoints(l layout.Layout) string { return filepath.Join(l.State(), layout.CheckpointsName) }
+
 type hiding []Hidden
 
 func hide(paths ...string) hiding {
@@ -194,15 +239,15 @@ func hide(paths ...string) hiding {
 	return h
 }
 
-// data adds the directories with copies of all of the cluster's data: etcd's, and that of test
-// restores.
+// data adds the directories with copies of all of the cluster's data or keys: etcd's, and those of test
+// restores, recoveries and restores.
 func (h hiding) data(l layout.Layout) hiding {
-	return append(h, hide(l.EtcdData(), l.TestRestoreDir())...)
+	return append(h, hide(l.EtcdData(), l.TestRestoreDir(), filepath.Join(l.State(), layout.RecoverScratchName), checkpoints(l))...)
 }
 
 // Powers lists the sockets of programs that can do anything on the host, and obey root: systemd
-// and container runtimes. Every unit runs as root, although without capabilities. If possible
-// these are directories, because a program creates a new socket each time it starts.
+// and container runtimes. If possible these are directories, because a program creates a new socket
+// each time it starts.
 func Powers() []string {
 	return []string{
 		"/run/dbus", privateSocket,
@@ -221,6 +266,7 @@ const kubeletDir = "/var/lib/kubelet"
 // A file remains hidden as long as it is the same file; see pki.WriteSecret.
 func (h hiding) secrets(l layout.Layout, uses ...string) []Hidden {
 	h = append(h, hide(l.TokenFile(), filepath.Join(l.Kubernetes(), layout.EncryptionName))...)
+	h = append(h, hide(filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone())...)
 	for _, s := range pki.Secrets(l.PKI(), l.Kubernetes()) {
 		if !slices.ContainsFunc(uses, func(name string) bool { return filepath.Join(l.Kubernetes(), name) == s.Path }) {
 			h = append(h, Hidden(s))

@@ -4,7 +4,8 @@
 // The kernel decides that for each connection, so none is refused when the first program dies, and
 // the second one need not notice anything: it listens on all addresses, and Linux prefers a socket
 // that is bound to the connection's own address. (The kernel's tests have this rule:
-// tools/testing/selftests/net/reuseport_addr_any.c.) Both programs must belong to the same user.
+// tools/testing/selftests/net/reuseport_addr_any.c.) Both sockets must belong to the same user,
+// so a first program that has CAP_CHOWN gives its socket to root.
 package backstop
 
 import (
@@ -59,6 +60,7 @@ func bind(address string) (*listener, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
+	_ = unix.Fchown(fd, 0, -1) // without the capability, both programs have this user
 	f, err := EndFirst(os.NewFile(uintptr(fd), "tcp "+address))
 	if err != nil {
 		return nil, err

@@ -1,0 +1,112 @@
+package systemd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
+)
+
+// A unit with a user of its own has a drop-in, which WriteUnit derives from the unit's section X-Hactl:
+//
+//   - Before each start, what the unit has written is given back to root. An older release leaves the drop-in in
+//     place, so its units, which are root without capabilities, can use their files. So can a user with a new ID.
+//   - The keys and data that are set aside at that time are hidden. Their mode does not stop CAP_DAC_OVERRIDE, and
+//     their names must not be in the unit's own file, because every change to that restarts the unit.
+
+// userFile sorts before an administrator's drop-ins, which can then change it.
+const userFile = "10-hactl-user.conf"
+
+// The IDs of the users and groups that systemd allocates; see UIDS-GIDS.md in its documentation.
+const firstDynamic, lastDynamic = 61184, 65519
+
+// giveBack writes the part of X-Hactl from which the drop-in is made.
+func (r *renderer) giveBack(box Sandbox) {
+	if len(box.Creates) > 0 {
+		r.words("GiveBack", true, giveBackCommand(box)...)
+	}
+	for _, pattern := range box.Aside {
+		r.set("Aside", strconv.Quote(pattern))
+	}
+}
+
+// giveBackCommand changes only files of systemd's own users, and follows no link that a unit could have made.
+func giveBackCommand(box Sandbox) []string {
+	var paths, operands []string
+	for i, path := range box.Creates {
+		prefix, _ := strings.CutSuffix(path, "*")
+		paths, operands = append(paths, prefix), append(operands, fmt.Sprintf(`"${%d}"%s`, i+1, path[len(prefix):]))
+	}
+	dynamic := func(id string) string {
+		return fmt.Sprintf("-%s +%d -%s -%d", id, firstDynamic-1, id, lastDynamic+1)
+	}
+	script := fmt.Sprintf("find %s '(' %s -o %s ')' -execdir chown -h 0:0 {} +", strings.Join(operands, " "), dynamic("uid"), dynamic("gid"))
+	if box.State != "" { // systemd gives that directory to the user, and never takes it back
+		script = `test "${USER:-root}" = root && ` + script
+	}
+	if box.Replaced != "" { // a group that no unit's namespace has closes it, also until the drop-in names it
+		paths = append(paths, box.Replaced)
+		script += fmt.Sprintf(`; chgrp -h %d "${%d}"*`, lastDynamic, len(paths))
+	}
+	return append([]string{"/bin/sh", "-c", "exec 2>/dev/null; " + script + "; true", "give-back"}, paths...)
+}
+
+var dropInLine = regexp.MustCompile(`(?m)^(GiveBack|Aside)=(.*)$`)
+
+// writeUserDropIn writes the drop-in of the unit file at path, if its text asks for one.
+func writeUserDropIn(path string, unit []byte) error {
+	var r renderer
+	for _, m := range dropInLine.FindAllSubmatch(unit, -1) {
+		if string(m[1]) == "GiveBack" {
+			r.set("ExecStartPre", "-+"+string(m[2]))
+			continue
+		}
+		pattern, _ := strconv.Unquote(string(m[2])) // giveBack has quoted it
+		found, _ := filepath.Glob(pattern)
+		for _, dir := range found {
+			if hidden, err := word("-"+dir, false); err == nil { // otherwise the name is not hactl's
+				r.set("InaccessiblePaths", hidden)
+			}
+		}
+	}
+	if r.out.Len() == 0 {
+		return removeUserDropIn(path)
+	}
+	file, text := filepath.Join(path+".d", userFile), "# "+rendered+"\n\n[Service]\n"+r.out.String()
+	if have, err := os.ReadFile(file); err == nil && string(have) == text {
+		return nil
+	}
+	return atomicfile.MkdirWrite(file, []byte(text), 0o644, 0o755)
+}
+
+// removeUserDropIn removes the drop-in of the unit file at path.
+func removeUserDropIn(path string) error {
+	if !ondisk.Exists(filepath.Join(path+".d", userFile)) {
+		return nil
+	}
+	err := ondisk.Remove(filepath.Join(path+".d", userFile))
+	_ = os.Remove(path + ".d") // unless it has other drop-ins
+	return err
+}
+
+const capDACOverride = 1 // its number in capabilities(7)
+
+var effective = regexp.MustCompile(`(?m)^CapEff:\s*([0-9a-f]+)$`)
+
+// KeptOut reports whether a unit runs, and cannot open the files and sockets of the units' users.
+func (m *Manager) KeptOut(ctx context.Context, unit string) bool {
+	s, _ := m.State(ctx, unit) // without a process there is no file
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.MainPID))
+	found := effective.FindSubmatch(status)
+	if found == nil {
+		return false
+	}
+	has, err := strconv.ParseUint(string(found[1]), 16, 64)
+	return err == nil && has&(1<<capDACOverride) == 0
+}
