@@ -110,8 +110,29 @@ var table = []row{
 		who: "`admin.conf`",
 		can: []claim{{text: "do everything in Kubernetes", tries: as(writeProtected, administrator)}},
 	},
-	{who: "a certificate from etcd's CA"},
+	{who: "the process of etcd or of an API server", cannot: []claim{noKeys, noPowers}},
+	{who: "the process of the controller manager", cannot: []claim{noKeys, noPowers, noEtcd}},
+	{
+		who: "the process of the balancer, `hactl-egress`, `hactl-tunnel`, `hactl-pods`, `hactl-vip` or the scheduler, or of a singleton or hook of yours",
+		cannot: []claim{
+			noKeys, noPowers, noEtcd,
+			{text: "get podmaster's key as its child", tests: []string{unitsTest, "test/masters.TestWhoHasTheFullEtcdKey"}},
+		},
+	},
+	{who: "podmaster's key", cannot: []claim{
+		{text: "read or write any other key in etcd", tests: []string{unitsTest, "internal/etcdcluster/additions/keyguard.TestWhatALeaseClientMayDo"}},
+	}},
+	{who: "any other certificate from etcd's CA"},
 }
+
+// unitsTest calls Units and Addons, which have the mutants.
+const unitsTest = "test/whole.TestUnitsAreApart"
+
+var (
+	noKeys   = claim{text: "read a key that its unit does not need", tests: []string{unitsTest, "test/masters.TestSecretsAreHidden"}}
+	noPowers = claim{text: "reach systemd, a container runtime, the agent's socket, or another unit's processes", tests: []string{unitsTest}}
+	noEtcd   = claim{text: "read etcd's data, or write an add-on into it", tests: []string{unitsTest}}
+)
 
 var tunnelTests = []string{"internal/kube/egress.TestADeletedOrRevokedNodeCarriesNothing", "test/e2e.tunnelNodes", "test/whole.TestIdentities"}
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts/vm"
+	"github.com/hactl/hactl/test/identities"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -37,6 +38,10 @@ func TestVMSELinuxMaster(t *testing.T) {
 		{"a cluster", v.apply},
 		{"an application", v.application},
 		{"nothing was restarted", v.nothingRestarted},
+		{"the units are apart", func(s site) {
+			identities.Units(s.t, func(script string) string { return v.run(s, script) },
+				"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-egress", "hactl-vip", "podmaster@kube-scheduler", "podmaster@kube-controller-manager")
+		}},
 		{"the network is reloaded", func(s site) {
 			for _, command := range []string{reloadFirewall, "systemctl restart NetworkManager", "nmcli connection up lab"} {
 				v.run(s, command)

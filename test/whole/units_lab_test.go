@@ -1,0 +1,72 @@
+//go:build lab
+
+package whole
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/identities"
+)
+
+// peek is a user's singleton and hook. It says how many keys for etcd it can read, also through its parents. The
+// singleton also counts its starts in its own directory.
+const peek = `#!/bin/sh
+keys=$(cat /dev/stdin /etc/kubernetes/pki/etcd/*.key /etc/kubernetes/pki/hactl/podmaster.* /proc/$PPID/fd/0 /proc/$(cut -d' ' -f4 /proc/$PPID/stat)/fd/0 2>/dev/null |
+	grep -c 'BEGIN.*PRIVATE KEY')
+[ $1 = hook ] || echo >>/var/lib/podmaster/own/starts
+logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null | wc -l) starts"
+[ $1 = hook ] || exec sleep infinity
+`
+
+// setAside leaves keys and data as a restore does.
+const setAside = `for file in /etc/kubernetes/pki.before-restore-1/ca.key /var/lib/hactl/checkpoints/1/ca.key /var/lib/hactl/etcd.before-restore-1/member/snap/db; do
+	mkdir -p $(dirname $file) && cp /etc/kubernetes/pki/ca.key $file
+done
+chmod 0 /etc/kubernetes/pki.before-restore-1 /var/lib/hactl/checkpoints/1 /var/lib/hactl/etcd.before-restore-1`
+
+// On a master that is a node and has a virtual IP, each unit has only its own rights, with user namespaces and without.
+func TestUnitsAreApart(t *testing.T) {
+	s := prepared(t, Options{Masters: 1, Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
+		"frontDoor: {vip: 10.245.1.100, vipHooks: {take: [/usr/local/bin/peek, hook]}}\n" +
+		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own]}]\n"})
+	s.sh("m1", "cat >/usr/local/bin/peek <<'END'\n"+peek+"END\nchmod 755 /usr/local/bin/peek")
+	s.ok(s.Start(t.Context()))
+	units := strings.Fields("hactl-etcd kube-apiserver hactl-lb hactl-egress hactl-tunnel hactl-pods hactl-vip " +
+		"podmaster@kube-scheduler podmaster@kube-controller-manager podmaster@own")
+	sh := func(script string) string { return s.sh("m1", script) }
+	prints := func(want, script string) {
+		t.Helper()
+		s.until(fmt.Sprintf("%q from %s", want, script), func() error {
+			if out, err := s.Exec(t.Context(), "m1", "bash", "-euc", script); err != nil || !strings.Contains(out, want) {
+				return fmt.Errorf("%s (%w)", out, err)
+			}
+			return nil
+		})
+	}
+	prints("no other machine has a ready API server", "systemctl show -p StatusText hactl-pods") // the balancer has told it
+	prints("0 keys, 1 starts", "journalctl -o cat -t peek-own")
+	prints("0 keys", "journalctl -o cat -t peek-hook")
+	identities.Units(t, sh, units...)
+	identities.Addons(t, sh, s.DialContext, s.Host(1).Address().String()+":2379", units...)
+
+	t.Log("root can listen behind the member, as the agent does if there are other masters")
+	sh(fmt.Sprintf("perl -MIO::Socket::INET -e 'IO::Socket::INET->new(LocalPort => %d, Listen => 1, ReuseAddr => 1, ReusePort => 1) or die $!'", config.EtcdLocalPort))
+
+	t.Log("podmaster follows new keys, and releases its lock after its death")
+	s.hactl("m1", "cert", "renew", "--new-keys", "hactl/podmaster")
+	sh("kill -KILL $(systemctl show -P MainPID podmaster@own)")
+	prints("0 keys, 2 starts", "journalctl -o cat -t peek-own")
+	if log := sh("journalctl -o cat -u podmaster@own"); strings.Contains(log, "__stopped:") || strings.Contains(log, "was replaced") {
+		t.Errorf("it has not:\n%s", log)
+	}
+
+	t.Log("without user namespaces, and with keys that a restore has set aside")
+	sh(setAside + "; echo 0 >/run/none; mount --bind /run/none /proc/sys/user/max_user_namespaces")
+	s.hactl("m1", "bootstrap", "--ignore-preflight", "all")
+	sh("systemctl restart hactl-vip") // its file is the same
+	s.ok(s.Await(t.Context()))
+	identities.Units(t, sh, units...)
+}
