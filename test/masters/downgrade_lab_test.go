@@ -3,11 +3,13 @@
 package masters
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The units of the last release are root without capabilities. They work on a master where this release's users have
@@ -52,6 +54,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 
 	install("/opt/hactl/old", "755")
 	works("at first", true)
+	m.shell(t, "m1", "chgrp -R 1 /var/lib/hactl/etcd") // as an adoption may leave it
 	t.Log(m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "0s", "--ignore", "Backup"))
 	write()
 	works("after the upgrade", false)
@@ -61,6 +64,14 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	install("/opt/hactl/bin", "700") // as a strict umask leaves programs
 	write()
 	works("with closed programs", false)
+	before := m.mainPID(t, "m1", "hactl-lb")
+	m.shell(t, "m1", "systemctl reload hactl-lb")
+	testwait.For(t, "the balancer's successor", patience, func() error {
+		if m.mainPID(t, "m1", "hactl-lb") == before {
+			return errors.New("there is none")
+		}
+		return nil
+	})
 	install("/opt/hactl/old", "755")
 	works("after the downgrade", true)
 }

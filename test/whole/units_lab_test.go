@@ -21,12 +21,6 @@ logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null |
 [ $1 = hook ] || exec sleep infinity
 `
 
-// setAside leaves keys and data as a restore does.
-const setAside = `for file in /etc/kubernetes/pki.before-restore-1/ca.key /var/lib/hactl/checkpoints/1/ca.key /var/lib/hactl/etcd.before-restore-1/member/snap/db; do
-	mkdir -p $(dirname $file) && cp /etc/kubernetes/pki/ca.key $file
-done
-chmod 0 /etc/kubernetes/pki.before-restore-1 /var/lib/hactl/checkpoints/1 /var/lib/hactl/etcd.before-restore-1`
-
 // On a master that is a node and has a virtual IP, each unit has only its own rights, with user namespaces and without.
 func TestUnitsAreApart(t *testing.T) {
 	s := prepared(t, Options{Masters: 1, Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
@@ -63,10 +57,12 @@ func TestUnitsAreApart(t *testing.T) {
 		t.Errorf("it has not:\n%s", log)
 	}
 
-	t.Log("without user namespaces, and with keys that a restore has set aside")
-	sh(setAside + "; echo 0 >/run/none; mount --bind /run/none /proc/sys/user/max_user_namespaces")
-	s.hactl("m1", "bootstrap", "--ignore-preflight", "all")
-	sh("systemctl restart hactl-vip") // its file is the same
+	t.Log("without user namespaces, and after a restore, which sets keys and data aside")
+	sh("echo 0 >/run/none; mount --bind /run/none /proc/sys/user/max_user_namespaces")
+	s.hactl("m1", "backup", "save", "/root/prod.age")
+	sh("mkdir -m 0 /etc/kubernetes/pki.before-restore-1; cp /etc/kubernetes/pki/ca.key /etc/kubernetes/pki.before-restore-1")
+	s.hactl("m1", "restore", "--yes", "--skip-test-restore", "/root/prod.age")
+	sh("ls /var/lib/hactl/etcd.before-restore-*/member/snap/db")
 	s.ok(s.Await(t.Context()))
 	identities.Units(t, sh, units...)
 }

@@ -134,7 +134,7 @@ func CheckProgram(path string) error {
 		err = fmt.Errorf("%s is a directory", path)
 	}
 	if err == nil {
-		if err = unix.Access(path, unix.X_OK); err != nil {
+		if err = unix.Faccessat(unix.AT_FDCWD, path, unix.X_OK, unix.AT_EACCESS); err != nil { // with its capabilities
 			err = fmt.Errorf("execute %s: %w", path, err)
 		}
 	}

@@ -35,12 +35,17 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 	self, _ := c.MasterByName(name)
 	plan := units.Plan{Layout: l, Target: Target, Description: "hactl: a master of cluster " + c.Name}
 	legacy := master.SecurityOf(l, c).Singletons != config.Strict
-	named := slices.Concat(master.NamedFiles(c), kube.KMSSockets(l, c))
+	var named []string
+	for _, r := range master.References(c, master.Disk{}) {
+		if r.Needed {
+			named = append(named, r.Path)
+		}
+	}
 	for _, u := range all {
 		s := units.Service{Unit: u, Hidden: agentSecrets(c, l), Fingerprint: fingerprint(c, l, self, u, release.String())}
 		s.Trusted = legacy && strings.HasPrefix(u.Name, master.Podmaster) && !ofKubernetes(c, u.Name)
 		s.Key = filepath.Join(l.PKI(), pki.LeasesFile)
-		if u.Name == master.APIServer || strings.HasPrefix(u.Name, master.Podmaster) {
+		if ofKubernetes(c, u.Name) {
 			s.Opens = named
 		}
 		switch u.Name {
@@ -48,7 +53,7 @@ func Plan(c *config.Cluster, name string, l layout.Layout, p master.Binaries) (u
 			s.Prepare = h.RenewCommand()
 		case master.APIServer:
 			s.Writes, s.Plugins = auditLogDirs(c), slices.ContainsFunc(kube.KMSSockets(l, c), systemd.HiddenBySELinux)
-			s.Creates = []string{kube.AuditLog(l)}
+			s.Opens, s.Creates = slices.Concat(named, kube.KMSSockets(l, c)), []string{kube.AuditLog(l)}
 			if len(s.Writes) > 0 {
 				s.Creates = append(s.Creates, c.APIServer.ExtraArgs["audit-log-path"])
 			}

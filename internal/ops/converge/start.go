@@ -22,6 +22,11 @@ func (m *Master) start(ctx context.Context) (string, error) {
 	if err := m.settleRestore(); err != nil { // its member votes, and its units are enabled
 		return "", err
 	}
+	if host, ok := m.Host.(usersHost); ok { // a restore moves the old data after the units are installed
+		if err := host.HideAside(ctx); err != nil {
+			return "", err
+		}
+	}
 	if err := m.dropVIP(ctx); err != nil {
 		return "", err
 	}
@@ -145,6 +150,7 @@ func (m *Master) BringUp(ctx context.Context, name string) error {
 // usersHost is a units.Host whose units have users of their own.
 type usersHost interface {
 	KeptOut(ctx context.Context, unit string) bool
+	HideAside(ctx context.Context) error
 }
 
 // agentFirst restarts the agent of a release whose units all ran as root, before another unit gets its own user. That

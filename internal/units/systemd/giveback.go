@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -36,7 +37,8 @@ func (r *renderer) giveBack(box Sandbox) {
 	}
 }
 
-// giveBackCommand changes only files of systemd's own users, and follows no link that a unit could have made.
+// giveBackCommand changes only files of systemd's own users, and follows no link that a unit could have made. It leaves
+// directories with mode 0 alone, which are set aside.
 func giveBackCommand(box Sandbox) []string {
 	var paths, operands []string
 	for i, path := range box.Creates {
@@ -46,16 +48,26 @@ func giveBackCommand(box Sandbox) []string {
 	dynamic := func(id string) string {
 		return fmt.Sprintf("-%s +%d -%s -%d", id, firstDynamic-1, id, lastDynamic+1)
 	}
-	script := fmt.Sprintf("find %s '(' %s -o %s ')' -execdir chown -h 0:0 {} +", strings.Join(operands, " "), dynamic("uid"), dynamic("gid"))
+	var script []string
 	if box.State != "" { // systemd gives that directory to the user, and never takes it back
-		script = `test "${USER:-root}" = root && ` + script
+		script = append(script, `test "${USER:-root}" = root || exit 0`)
 	}
-	if box.Replaced != "" { // a group that no unit's namespace has closes it, also until the drop-in names it
-		paths = append(paths, box.Replaced)
-		script += fmt.Sprintf(`; chgrp -h %d "${%d}"*`, lastDynamic, len(paths))
+	if box.Data != "" {
+		// The unit's namespace has root's group, and no other. That opens its data, and closes the older data.
+		paths = append(paths, box.Data)
+		data := fmt.Sprintf(`"${%d}"`, len(paths))
+		script = append(script,
+			fmt.Sprintf(`test ! -e %[1]s || find %[1]s -uid 0 ! -gid 0 -execdir chgrp -h 0 {} +`, data),
+			fmt.Sprintf(`for p in %[1]s%[2]s* %[1]s%[3]s*; do test ! -e "$p" || chgrp -h %[4]d "$p"; done`, data, replaced, beforeRestore, lastDynamic))
 	}
-	return append([]string{"/bin/sh", "-c", "exec 2>/dev/null; " + script + "; true", "give-back"}, paths...)
+	script = append(script,
+		fmt.Sprintf(`n=$#; for p in %s; do test ! -e "$p" || set -- "$@" "$p"; done; shift $n`, strings.Join(operands, " ")),
+		fmt.Sprintf(`test $# = 0 || exec find "$@" -type d -perm 0 -prune -o '(' %s -o %s ')' -execdir chown -h 0:0 {} +`, dynamic("uid"), dynamic("gid")))
+	return append([]string{"/bin/sh", "-c", strings.Join(script, "; "), "give-back"}, paths...)
 }
+
+// What is set aside has its former name, one of these, and the time.
+const replaced, beforeRestore = ".replaced-", ".before-restore-"
 
 var dropInLine = regexp.MustCompile(`(?m)^(GiveBack|Aside)=(.*)$`)
 
@@ -83,6 +95,26 @@ func writeUserDropIn(path string, unit []byte) error {
 		return nil
 	}
 	return atomicfile.MkdirWrite(file, []byte(text), 0o644, 0o755)
+}
+
+// HideAside hides what has been set aside since Install from the units that start from now on.
+func (m *Manager) HideAside(ctx context.Context) error {
+	dropIns, _ := filepath.Glob(filepath.Join(UnitDir, "*.d", userFile)) // the pattern is valid
+	changed := false
+	for _, file := range dropIns {
+		path := strings.TrimSuffix(filepath.Dir(file), ".d")
+		unit, _ := os.ReadFile(path) // without a unit, the drop-in is removed
+		before, _ := os.ReadFile(file)
+		if err := writeUserDropIn(path, unit); err != nil {
+			return err
+		}
+		after, _ := os.ReadFile(file)
+		changed = changed || !bytes.Equal(before, after)
+	}
+	if !changed {
+		return nil
+	}
+	return m.reload(ctx)
 }
 
 // removeUserDropIn removes the drop-in of the unit file at path.

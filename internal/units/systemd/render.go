@@ -179,6 +179,10 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		stopped := box.command(u.Exec[0], "__stopped")
 		r.words("ExecStopPost", true, append([]string{"-" + stopped[0]}, stopped[1:]...)...)
 	}
+	if box.Data != "" && box.User != "" {
+		command := giveBackCommand(box)
+		r.words("ExecStopPost", true, append([]string{"-+" + command[0]}, command[1:]...)...)
+	}
 	for _, kv := range u.Env {
 		if k, _, ok := strings.Cut(kv, "="); !ok || k == "" {
 			r.fault("env: %q is not KEY=value", kv)

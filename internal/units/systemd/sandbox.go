@@ -17,8 +17,8 @@ type Sandbox struct {
 	// Creates lists the files and directories that it creates or writes into, and that are given back to root before
 	// each start. A final * stands for any ending.
 	Creates []string
-	// Replaced is how the names of directories with its replaced data begin. They are closed before each start. Empty: none.
-	Replaced string
+	// Data is the directory of its data, which may be moved while it is stopped. Empty: none.
+	Data string
 	// Aside has patterns for directories that it cannot see, if they exist when it is installed.
 	Aside []string
 	// Opens has paths and patterns for more files that it reads. Unlike Reads, they do not change what it sees.
@@ -116,7 +116,7 @@ const (
 func SandboxOf(l layout.Layout, unit string) Sandbox {
 	box := ownSandbox(l, unit)
 	if box.User != "" {
-		box.Aside = []string{l.PKI() + ".before-restore-*", l.EtcdData() + ".before-restore-*", l.EtcdData() + ".replaced-*"}
+		box.Aside = []string{l.PKI() + beforeRestore + "*", l.EtcdData() + beforeRestore + "*", l.EtcdData() + replaced + "*"}
 		box.Opens = append(box.Opens, l.ConfigFile(), l.ConfigDropIns(), l.ConfigDropIns()+"/*.yaml", l.PKI()+"/ca.crt")
 	}
 	return box
@@ -128,7 +128,7 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 	case unit == unitEtcd:
 		// etcd comes first, because everything waits for its disk, and it is never the one to kill.
 		return Sandbox{
-			User: unitEtcd, ReadWrite: []string{l.State()}, Creates: []string{l.EtcdData() + "*", snapshots(l)}, Replaced: l.EtcdData() + ".replaced-",
+			User: unitEtcd, ReadWrite: []string{l.State()}, Creates: []string{l.EtcdData() + "*", snapshots(l)}, Data: l.EtcdData(),
 			Hidden: hide(logs, balancerState(l), checkpoints(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
 			Opens:  []string{l.PKI() + "/etcd/*", l.PKI() + "/apiserver-etcd-client.*"},
 			Needs:  l.TestRestoreDir(), // hidden from the units that start later, once it exists

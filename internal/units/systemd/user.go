@@ -39,14 +39,14 @@ var inTmp = under("/tmp", "/var/tmp")
 
 // fit adapts a sandbox to what would keep the unit's own user from files that root can use.
 func (box *Sandbox) fit(u units.Unit, opt Options) {
-	if slices.ContainsFunc(uses(u, *box), inTmp) {
+	paths := slices.Concat(uses(u, *box), box.Opens)
+	if slices.ContainsFunc(paths, inTmp) {
 		box.User = "" // systemd gives each of its own users an empty /tmp
 	}
 	if box.User == "" || !opt.Local || len(u.Exec) == 0 {
 		return
 	}
 	box.closed = reaching(u.Exec[0], 0o001, func(fs.FileInfo) bool { return true })
-	paths := slices.Concat(uses(u, *box), box.Opens)
 	for _, pattern := range box.Opens {
 		found, _ := filepath.Glob(pattern)
 		paths = append(paths, found...)

@@ -37,6 +37,11 @@ func TestEachUnitHasAUserOfItsOwn(t *testing.T) {
 			t.Errorf("%s is in a user namespace: %v", unit, onHost)
 		}
 	}
+	box := SandboxOf(layout.Layout{}, unitAPIServer)
+	box.Opens = []string{"/tmp/kms.sock"}
+	if box.fit(units.Unit{}, Options{}); box.User != "" {
+		t.Error("a drop-in could not show /tmp to the API server")
+	}
 	for _, u := range []units.Unit{
 		{Name: unitAgent, Exec: []string{"/x"}}, {Name: "podmaster@trusted", Exec: []string{"/x"}}, {Name: unitAPIServer, Exec: []string{"/x", "--file=/tmp/x"}},
 	} {
@@ -101,13 +106,16 @@ func output(t *testing.T, command, env []string) string {
 // Only root could make files for other users. So the range of IDs is moved to this test's own, and chown only says what it would do.
 func TestOnlyAUnitsOwnFilesAreGivenBack(t *testing.T) {
 	l, bin := layout.Layout{Root: filepath.Join(t.TempDir(), "a b*")}, t.TempDir()
-	for _, file := range []string{"etcd/member/db", "etcd.lock", ".http/db", "etcd.replaced-1/db", "lb/backends.json", "other/file"} {
+	for _, file := range []string{"etcd/member/db", "etcd.lock", ".http/db", "etcd.replaced-1/db", "etcd.before-restore-1/db", "lb/backends.json", "other/file"} {
 		path := filepath.Join(l.State(), file)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	err := errors.Join(os.Symlink("other", l.State()+"/etcd-link"), os.Symlink("../other", l.EtcdData()+"/link"))
+	aside := l.EtcdData() + ".before-restore-1"
+	t.Cleanup(func() { _ = os.Chmod(aside, 0o700) }) // or only root could remove it
+	err = errors.Join(err, os.Chmod(aside, 0))
 	for _, name := range []string{"chown", "chgrp"} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\ntest $1 = -h && shift 2 && for f; do echo "+name+":${f##*/}; done"), 0o700))
 	}
@@ -115,13 +123,13 @@ func TestOnlyAUnitsOwnFilesAreGivenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	command, env := giveBackCommand(SandboxOf(l, unitEtcd)), []string{"PATH=" + bin + ":/usr/bin:/bin"}
-	if got := output(t, command, env); got != "chgrp:etcd.replaced-1\n" {
+	if got := output(t, command, env); got != "chgrp:etcd.replaced-1\nchgrp:etcd.before-restore-1\n" {
 		t.Errorf("files of other users than systemd's are changed: %s", got)
 	}
 	command[2] = strings.Replace(command[2], "-uid +61183 -uid -65520", "-uid -4294967294", 1)
 	got := strings.Fields(strings.ReplaceAll(output(t, command, env), "chown:", ""))
 	slices.Sort(got)
-	if want := ".http chgrp:etcd.replaced-1 db db db etcd etcd-link etcd.lock etcd.replaced-1 link member"; strings.Join(got, " ") != want {
+	if want := ".http chgrp:etcd.before-restore-1 chgrp:etcd.replaced-1 db db db etcd etcd-link etcd.lock etcd.replaced-1 link member"; strings.Join(got, " ") != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
