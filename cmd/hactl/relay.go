@@ -170,6 +170,10 @@ func carryFiles(c *cli.Context, e *env, command string, job *relay.Job) (args []
 			return nil, exitcode.Errorf(exitcode.Usage, "a backup on this machine is read here, which takes its key").
 				WithHint("hactl %s --identity KEY FILE, without --context; hactl backup key prints the key", command)
 		}
+	case "cert rotate-all":
+		if c.String("via") == "" { // the first that responds may be the stolen one
+			return nil, exitcode.Errorf(exitcode.Usage, "the command must run on a master that you trust").WithHint("--via MASTER")
+		}
 	case "cert renew-ca":
 		if c.String("via") == "" {
 			return nil, exitcode.Errorf(exitcode.Usage, "the command renews the CAs of one master").WithHint("run it with --via MASTER, once for each master")

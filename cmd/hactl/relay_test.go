@@ -97,7 +97,7 @@ func TestRelayChoosesAMaster(t *testing.T) {
 	d.want(4, "h2|cert|rotate-all|--yes=true|--at-once=true|", "cert", "rotate-all", "--via", "m2", "--at-once", "--yes")
 	d.want(4, "h3|cert|renew-ca|--|/root/ca.crt|", "cert", "renew-ca", "--via", "m3", "/root/ca.crt")
 	for _, args := range [][]string{
-		{"cert", "renew-ca"}, {"cert", "renew-ca", "--via", "m3", "ca.crt"},
+		{"cert", "rotate-all"}, {"cert", "renew-ca"}, {"cert", "renew-ca", "--via", "m3", "ca.crt"},
 		{"upgrade", "plan", "--from", "/k"}, {"upgrade", "plan", "--hactl"}, {"backup", "verify", "file"}, {"maintenance", "check"},
 		{"status", "--context", ""}, {"status", "--context", "other"}, {"status", "--context", "prod", "--root", "/"}, {"status", "--via", "m9"},
 	} {

@@ -55,5 +55,7 @@ func decode(text string) []byte {
 	return data
 }
 
-// HasKeysOf reports whether the machine's CA is ca, or differs from it by a rotation.
-func (r Record) HasKeysOf(ca []byte) bool { return pki.Related(r.CA, ca) || pki.Related(ca, r.CA) }
+// HasKeysOf reports whether the machine's CA is ca, or differs from it by a rotation or a renewal.
+func (r Record) HasKeysOf(ca []byte) bool {
+	return pki.Related(r.CA, ca) || pki.Related(ca, r.CA) || pki.SameCAs(r.CA, ca)
+}
