@@ -361,20 +361,24 @@ func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 	if _, master := n.Labels[joining.ControlPlane]; master && r.record.Configured {
 		return nil // it is this master's own, from a backup or from before a reset
 	}
-	if ready, _ := n.ready(); ready && !r.ownsName() {
+	if ready, _ := n.ready(); ready && !r.expiredWithCA() {
 		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, which is ready: another machine", r.record.Node).
 			WithHint("--name OTHER; or, if that node is a former installation of this machine: kubectl delete node %s", r.record.Node)
 	}
 	return nil
 }
 
-// ownsName reports whether the kubelet has had a certificate for this node's name from the ticket's CA. After that CA
-// had expired, the node still counts as ready for a while, because no controller could run.
-func (r *run) ownsName() bool {
+// expiredWithCA reports whether this machine was the node until the certificate of the ticket's CA expired. The node
+// then still counts as ready for a while, because no controller could run.
+func (r *run) expiredWithCA() bool {
 	c, err := credentialOf(r.cfg.Layout, "kubelet")
-	if err != nil {
+	if err != nil || !pki.SameCAs(c.CA, r.cfg.Ticket.CA) {
+		return false
+	}
+	block, _ := pem.Decode(c.CA)
+	if ca, err := x509.ParseCertificate(block.Bytes); err != nil || time.Now().Before(ca.NotAfter) {
 		return false
 	}
 	pair, err := tls.X509KeyPair(c.Cert, c.Key)
-	return err == nil && pair.Leaf.Subject.CommonName == "system:node:"+r.record.Node && pki.SameCAs(c.CA, r.cfg.Ticket.CA)
+	return err == nil && pair.Leaf.Subject.CommonName == "system:node:"+r.record.Node
 }
