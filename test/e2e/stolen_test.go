@@ -4,42 +4,46 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto"
 	"crypto/rand"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+	"golang.org/x/crypto/nacl/secretbox"
+
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/mesh"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/pki/token"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
-
-func orFatal[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
-}
 
 func tempFile(t *testing.T, name, text string) string {
 	file := filepath.Join(t.TempDir(), name)
@@ -53,7 +57,7 @@ func tempFile(t *testing.T, name, text string) string {
 func (c *cluster) killedAt(t *testing.T, last string, at map[string]func(), args ...string) {
 	t.Helper()
 	cmd := c.Command(t.Context(), args...)
-	lines := bufio.NewScanner(orFatal(cmd.StderrPipe())(t))
+	lines := bufio.NewScanner(must.Get(cmd.StderrPipe())(t))
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -75,65 +79,120 @@ func (c *cluster) killedAt(t *testing.T, last string, at map[string]func(), args
 
 // formerMaster is a copy of a master's keys, and what was made with them.
 type formerMaster struct {
-	disk                 layout.Layout
-	podToken, backupsKey string
+	disk       layout.Layout
+	tokens     map[string]string // bearer tokens, by kind
+	backupsKey string
 }
 
-// can returns what the former master's keys are still good for.
-func (f formerMaster) can(t *testing.T, c *cluster) (can []string) {
+// foreignToken is a bootstrap token that hactl has not created, and that is of no use to a worker.
+const foreignToken = `{apiVersion: v1, kind: Secret, type: bootstrap.kubernetes.io/token, metadata: {name: bootstrap-token-abcdef, namespace: kube-system},
+  stringData: {token-id: abcdef, token-secret: 0123456789abcdef, usage-bootstrap-authentication: "true"}}`
+
+// copyOf returns what a master knows now.
+func (c *cluster) copyOf(t *testing.T, m string) formerMaster {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	own := m + "/etc/kubernetes/admin.conf"
+	if out, err := c.ask(t, own, foreignToken, "create", "-f", "-"); err != nil {
+		t.Fatal(err, out)
+	}
+	c.must(t, "token", "rotate", "--yes", "--root", c.root(m))
+	from := layout.Layout{Root: c.root(m)}
+	f := formerMaster{layout.Layout{Root: t.TempDir()}, map[string]string{
+		"a pod's token":           c.answer(t, own, "create", "token", "pod", "--duration=10h"),
+		"a worker's token":        must.Get(joining.ParseTicket(c.must(t, "token", "create", "--worker", "--root", from.Root).stdout))(t).Token,
+		"another bootstrap token": "abcdef.0123456789abcdef",
+	}, tempFile(t, "key", c.must(t, "backup", "key", "--root", from.Root).stdout)}
+	err := os.CopyFS(f.disk.PKI(), os.DirFS(from.PKI()))
+	if err := errors.Join(err, os.WriteFile(kube.EncryptionFile(f.disk), must.Get(os.ReadFile(kube.EncryptionFile(from)))(t), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// gossips returns an error unless a master answers a ping that is encrypted with the former master's key.
+func (f formerMaster) gossips(t *testing.T, cluster *config.Cluster, m config.Master) error {
+	key := must.Get(pki.ParseGossipKey(must.Get(os.ReadFile(filepath.Join(f.disk.PKI(), pki.GossipKeyFile)))(t)))(t)
+	conf := must.Get(mesh.Config{Name: "former", Cluster: cluster.Name, Bind: "127.0.0.1:0", Key: key, Logger: logging.Discard(), Trouble: func() {}}.Library())(t)
+	conf.ProbeInterval, conf.ProbeTimeout = 10*time.Second, 10*time.Second
+	node := must.Get(memberlist.Create(conf))(t)
+	_, err := node.Ping(m.Name, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(cluster.GossipAddress(m))))
+	return errors.Join(err, node.Shutdown())
+}
+
+// decrypts returns an error unless the former master's key opens a Secret as etcd has it.
+func (f formerMaster) decrypts(t *testing.T, stored []byte) error {
+	text := regexp.MustCompile(`secret: "?([\w+/=]+)`).FindSubmatch(must.Get(os.ReadFile(kube.EncryptionFile(f.disk)))(t))[1]
+	key := must.Get(base64.StdEncoding.DecodeString(string(text)))(t)
+	box := bytes.SplitN(stored, []byte(":"), 6)[5] // after k8s:enc:secretbox:v1:NAME:
+	if _, ok := secretbox.Open(nil, box[24:], (*[24]byte)(box), (*[32]byte)(key)); !ok {
+		return errors.New("it has another key")
+	}
+	return nil
+}
+
+// can returns what the former master's keys are still good for, and what not. base is a full backup with changes after it.
+func (f formerMaster) can(t *testing.T, c *cluster, base string) (can, cannot []string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	note := func(what string, err error) {
-		if t.Logf("%s: %v", what, err); err == nil {
+		if err == nil {
 			can = append(can, what)
+		} else {
+			t.Logf("%s: %v", what, err)
+			cannot = append(cannot, what)
 		}
 	}
-	// It trusts the present CAs, so that only the servers' decisions count.
-	m1, api := layout.Layout{Root: c.root("m1")}, "https://"+c.first()+":6444/apis"
-	get := func(url, cert, ca string, header ...string) error {
-		files := pki.Files{CA: filepath.Join(m1.PKI(), ca)}
-		if cert != "" {
-			files.Cert, files.Key = filepath.Join(f.disk.PKI(), cert+".crt"), filepath.Join(f.disk.PKI(), cert+".key")
-		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: orFatal(pki.ClientTLS(files))(t), ForceAttemptHTTP2: true}}
-		defer client.CloseIdleConnections()
-		req := orFatal(http.NewRequestWithContext(ctx, http.MethodGet, url, nil))(t)
-		if header != nil {
-			req.Header.Set(header[0], header[1])
-		}
-		resp, err := client.Do(req)
-		if err == nil && resp.Body.Close() == nil && resp.StatusCode != http.StatusOK {
-			err = errors.New(resp.Status)
-		}
-		return err
-	}
-	files := pki.FilesIn(f.disk.PKI(), "apiserver-etcd-client")
-	files.CA = filepath.Join(m1.PKI(), "etcd/ca.crt")
-	own := orFatal(etcdclient.New(etcdclient.Config{Endpoints: []string{"https://" + c.first() + ":2379"}, TLS: orFatal(pki.ClientTLS(files))(t)}))(t)
-	defer own.Close()
-	short, stop := context.WithTimeout(ctx, 30*time.Second) // a client that is refused keeps trying
-	defer stop()
-	_, err := own.Get(short, layout.KeyProbe)
-	note("use etcd", err)
-	note("use the agents' API", get("https://"+c.first()+":9443/livez", "hactl/admin", "etcd/ca.crt"))
-	note("use the API with a certificate", get(api, "controller-manager", "ca.crt"))
-	note("use the API as the front proxy", get(api, "front-proxy-client", "ca.crt", "X-Remote-User", "anybody"))
-	note("use the API with a token", get(api, "", "ca.crt", "Authorization", "Bearer "+f.podToken))
-
-	// It is handed etcd's data and a new backup.
+	m1 := layout.Layout{Root: c.root("m1")}
 	cluster, etcd, err := connect.Cluster(m1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer etcd.Close()
-	key := orFatal(connect.GossipKey(f.disk))(t)
-	_, err = orFatal(token.New(etcd, key, cluster.Name))(t).Get(ctx)
+	// It trusts the present CAs, so that only the servers' decisions count.
+	get := func(url, cert, ca string, header ...string) error {
+		files := pki.Files{CA: filepath.Join(m1.PKI(), ca)}
+		if cert != "" {
+			files.Cert, files.Key = filepath.Join(f.disk.PKI(), cert+".crt"), filepath.Join(f.disk.PKI(), cert+".key")
+		}
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: must.Get(pki.ClientTLS(files))(t), ForceAttemptHTTP2: cert != "etcd/peer"}}
+		defer client.CloseIdleConnections()
+		req := must.Get(http.NewRequestWithContext(ctx, http.MethodGet, url, nil))(t)
+		if header != nil {
+			req.Header.Set(header[0], header[1])
+		}
+		resp, err := client.Do(req)
+		if err == nil && resp.Body.Close() == nil && resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusUnsupportedMediaType { // etcd wants gRPC
+			err = errors.New(resp.Status)
+		}
+		return err
+	}
+	for _, m := range cluster.Masters {
+		at, api := "https://"+m.Address, "https://"+cluster.APIServerAddress(m)+"/apis"
+		note("use etcd on "+m.Name, get(at+":2379/version", "apiserver-etcd-client", "etcd/ca.crt"))
+		note("be etcd's peer on "+m.Name, get(at+":2380/version", "etcd/peer", "etcd/ca.crt"))
+		note("use the agent on "+m.Name, get(at+":9443/livez", "hactl/admin", "etcd/ca.crt"))
+		note("use the API with a certificate on "+m.Name, get(api, "controller-manager", "ca.crt"))
+		note("use the API as the front proxy on "+m.Name, get(api, "front-proxy-client", "ca.crt", "X-Remote-User", "anybody"))
+		for kind, token := range f.tokens {
+			note("use the API with "+kind+" on "+m.Name, get(api, "", "ca.crt", "Authorization", "Bearer "+token))
+		}
+		note("gossip with "+m.Name, f.gossips(t, cluster, m))
+		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", m.Address+":7947")
+		if note("ask to join on "+m.Name, err); err == nil {
+			_ = conn.Close()
+		}
+	}
+
+	// It is handed etcd's data and the new backups.
+	note("read a Secret", f.decrypts(t, must.Get(etcd.Get(ctx, "/registry/secrets/default/login"))(t).Kvs[0].Value))
+	key := must.Get(connect.GossipKey(f.disk))(t)
+	_, err = must.Get(token.New(etcd, key, cluster.Name))(t).Get(ctx)
 	note("read the join token", err)
-	_, err = orFatal(rotation.NewStore(etcd, key, cluster.Name, "etcd"))(t).Get(ctx)
+	_, err = must.Get(rotation.NewStore(etcd, key, cluster.Name, "etcd"))(t).Get(ctx)
 	note("read the keys of rotations", err)
-	store := orFatal(addons.NewStore(etcd, key))(t)
-	_, err = store.Objects(ctx, orFatal(store.Get(ctx, "login"))(t).Record)
+	store := must.Get(addons.NewStore(etcd, key))(t)
+	_, err = store.Objects(ctx, must.Get(store.Get(ctx, "login"))(t).Record)
 	note("read an add-on's Secret", err)
 	file := filepath.Join(t.TempDir(), "now.age")
 	c.must(t, "backup", "save", file, "--root", m1.Root)
@@ -142,11 +201,64 @@ func (f formerMaster) can(t *testing.T, c *cluster) (can []string) {
 	} else {
 		note("open a new backup", nil)
 	}
-	return can
+	now := must.Get(etcd.Get(ctx, layout.KeyProbe))(t).Header.Revision
+	testwait.For(t, "the continuous backup to have the latest change", 3*time.Minute, func() error { return c.changesUpTo(ctx, now, base, "--root", m1.Root) })
+	note("read new changes in the continuous backup", c.changesUpTo(ctx, now, base, "--identity", f.backupsKey))
+	return can, cannot
+}
+
+// canDoAll waits until each attempt succeeds. New tokens take a moment to reach every master.
+func (f formerMaster) canDoAll(t *testing.T, c *cluster, base string) {
+	t.Helper()
+	testwait.For(t, "the present keys to be good for everything", 2*time.Minute, func() error {
+		if _, cannot := f.can(t, c, base); len(cannot) > 0 {
+			return fmt.Errorf("they cannot %q", cannot)
+		}
+		return nil
+	})
+}
+
+// changesUpTo returns an error unless the changes after a full backup can be read up to a revision.
+func (c *cluster) changesUpTo(ctx context.Context, revision int64, base string, flags ...string) error {
+	r := c.run(ctx, append([]string{"backup", "verify", "-o", "json", "--to", "latest", "dir://" + base}, flags...)...)
+	var report struct{ To struct{ Revision int64 } }
+	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil || r.code != 0 || report.To.Revision < revision {
+		return fmt.Errorf("they end at revision %d, before %d: exit %d\n%s", report.To.Revision, revision, r.code, r.stderr)
+	}
+	return nil
+}
+
+// nothingLeftOn checks that no master still has a shared secret of the former one, or a certificate that its CAs have signed.
+func (f formerMaster) nothingLeftOn(t *testing.T, c *cluster) {
+	t.Helper()
+	old := must.Get(master.ReadSecrets(f.disk, nil))(t)
+	cas := x509.NewCertPool()
+	for _, text := range old {
+		cas.AppendCertsFromPEM(text)
+	}
+	for _, m := range c.masters(t) {
+		l := layout.Layout{Root: c.root(m)}
+		for name, text := range must.Get(master.ReadSecrets(l, nil))(t) {
+			if bytes.Equal(text, old[name]) {
+				t.Errorf("%s has the old %s", m, name)
+			}
+		}
+		for _, file := range slices.Concat(must.Get(filepath.Glob(l.PKI()+"/*.*"))(t), must.Get(filepath.Glob(l.PKI()+"/*/*.*"))(t)) {
+			for block, rest := pem.Decode(must.Get(os.ReadFile(file))(t)); block != nil; block, rest = pem.Decode(rest) {
+				if block.Type != "CERTIFICATE" {
+					continue
+				}
+				if _, err := must.Get(x509.ParseCertificate(block.Bytes))(t).Verify(x509.VerifyOptions{Roots: cas, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+					t.Errorf("%s has a certificate of an old CA", file)
+				}
+			}
+		}
+	}
 }
 
 // TestRotateAll replaces all keys, while the command, an agent and a master fail. Afterwards a copy of the old keys is
-// good for nothing but old backups, and those still lead to a working cluster.
+// good for nothing but old backups, and those still lead to a working cluster. Its mutant is the cluster before the
+// rotation, which must accept each of the attempts.
 func TestRotateAll(t *testing.T) {
 	for _, masters := range []int{1, 3} {
 		t.Run(fmt.Sprint(masters), func(t *testing.T) { rotateAll(t, masters) })
@@ -160,8 +272,7 @@ func rotateAll(t *testing.T, masters int) {
 	c.waitHealthy(t)
 	m1, last := c.root("m1"), fmt.Sprint("m", masters)
 	c.must(t, "addon", "apply", "login", tempFile(t, "login.yaml", "{apiVersion: v1, kind: Secret, metadata: {name: login, namespace: default}, stringData: {word: kept}}"), "--yes", "--root", m1)
-	c.must(t, "token", "rotate", "--yes", "--root", m1)
-	c.must(t, "token", "create", "--worker", "--root", m1)
+	c.answer(t, admin, "create", "serviceaccount", "pod") // the default one may not exist yet
 	var bases []string
 	testwait.For(t, "the first full backup", 5*time.Minute, func() error {
 		if bases, _ = filepath.Glob(filepath.Join(m1, "var/backups/hactl/*.tar.zst.age")); len(bases) == 0 {
@@ -171,16 +282,12 @@ func rotateAll(t *testing.T, masters int) {
 	})
 	oldBackup := filepath.Join(t.TempDir(), "old.age")
 	c.must(t, "backup", "save", oldBackup, "--root", m1)
-	former := formerMaster{layout.Layout{Root: t.TempDir()}, c.answer(t, admin, "create", "token", "default", "--duration=10h"), tempFile(t, "key", c.must(t, "backup", "key", "--root", m1).stdout)}
-	if err := os.CopyFS(former.disk.PKI(), os.DirFS(layout.Layout{Root: c.root(last)}.PKI())); err != nil {
-		t.Fatal(err)
-	}
+	former := c.copyOf(t, last)
+	c.answer(t, admin, "-n", "kube-system", "create", "secret", "generic", "bootstrap-token-unlike") // only its name is a token's
 	if r := c.must(t, "cert", "rotate-all", "--dry-run", "--root", m1); !strings.Contains(r.stderr, "Nothing was changed") || !strings.Contains(r.stderr, "S3") {
 		t.Error(r)
 	}
-	if can := former.can(t, c); len(can) != 9 {
-		t.Fatalf("before the rotation, the copy can only %q", can)
-	}
+	former.canDoAll(t, c, bases[0])
 
 	command := func(root string) []string {
 		return []string{"cert", "rotate-all", "--yes", "--at-once", "-o", "json", "--root", root}
@@ -210,12 +317,16 @@ func rotateAll(t *testing.T, masters int) {
 		t.Errorf("%v, %v", err, r)
 	}
 	c.waitHealthy(t)
-	if can := former.can(t, c); len(can) > 0 {
+	if can, _ := former.can(t, c, bases[0]); len(can) > 0 {
 		t.Errorf("the former master can still %q", can)
 	}
+	former.nothingLeftOn(t, c)
+	c.answer(t, "m1/etc/kubernetes/admin.conf", "-n", "kube-system", "get", "secret", "bootstrap-token-unlike")
+	c.must(t, "backup", "verify", "--root", m1, oldBackup) // with the new key
 	if r := c.must(t, "token", "ls", "-o", "json", "--root", m1); !strings.Contains(r.stdout, "revoked") || strings.Contains(r.stdout, "workers") {
 		t.Errorf("tokens are left: %v", r)
 	}
+	c.copyOf(t, last).canDoAll(t, c, bases[0]) // so the refusals were due to the keys
 	if r := c.must(t, "cert", "rotate-all", "--dry-run", "-o", "json", "--root", m1); strings.Count(r.stdout, "pending") != 6 {
 		t.Errorf("after the next theft, the command would leave keys out: %v", r)
 	}
@@ -239,10 +350,10 @@ func (c *cluster) shortenCAs(t *testing.T, end time.Time) {
 	c.must(t, "dev", "down")
 	for _, name := range []string{"ca", "etcd/ca", "front-proxy-ca"} {
 		cert := c.certificate(t, "m1", name)
-		block, _ := pem.Decode(orFatal(os.ReadFile(filepath.Join(c.root("m1"), "etc/kubernetes/pki", name+".key")))(t))
-		key := orFatal(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(crypto.Signer)
+		block, _ := pem.Decode(must.Get(os.ReadFile(filepath.Join(c.root("m1"), "etc/kubernetes/pki", name+".key")))(t))
+		key := must.Get(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(crypto.Signer)
 		cert.NotAfter = end
-		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: orFatal(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t)})
+		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must.Get(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t)})
 		for _, m := range c.masters(t) {
 			file := filepath.Join(c.root(m), "etc/kubernetes/pki", name+".crt")
 			if err := errors.Join(os.WriteFile(file, text, 0o644), os.RemoveAll(file+pki.BeforeRenewal)); err != nil {
@@ -274,7 +385,7 @@ func (c *cluster) renewCAs(t *testing.T, between func(m string)) {
 		c.must(t, "cert", "renew-ca", "--root", c.root(m))
 		between(m)
 	}
-	want := orFatal(os.ReadFile(filepath.Join(c.root("m1"), "etc/kubernetes/pki/ca.crt")))(t)
+	want := must.Get(os.ReadFile(filepath.Join(c.root("m1"), "etc/kubernetes/pki/ca.crt")))(t)
 	testwait.For(t, "new API servers, and the new certificate for pods", 10*time.Minute, func() error {
 		if slices.ContainsFunc(processes(c.Dir, "kube-apiserver"), func(pid int) bool { return slices.Contains(servers, pid) }) {
 			return errors.New("an old API server runs")

@@ -25,7 +25,7 @@ import (
 const allPlan = `New keys for everything that a former master knew. These masters get them: %s.
 If the lost master is one of them, stop here, and replace it first. Block it in your firewall, and if it was a node, run
 hactl cert revoke-node for it. The step kubernetes waits for every node, so delete those that are gone.
-  gossip            the join tokens are revoked; the gossip key and the backups' key are replaced
+  gossip            the gossip key and the backups' key. The join token and all bootstrap tokens, also others', are revoked
   etcd              etcd's CA. Prometheus and your own etcd clients then need new files
   front-proxy       the CA of the aggregation layer
   kubernetes        the Kubernetes CA. Pods get %s to learn it; restart those with client-go before v0.36 then
@@ -40,6 +40,7 @@ var usersPart = []string{
 	"save the backups' new key, and keep every old one: hactl backup key",
 	"change the keys of S3 and other backup destinations, and credentials in files that cluster.yaml names; then: hactl backup save",
 	"change the passwords and keys in Secrets, also in add-ons, and at the systems that accept them",
+	"change the machine's own passwords, such as sudo's, on the machines that share them",
 	"get new kubeconfigs (hactl kubeconfig), new files for Prometheus (hactl config render-monitoring), and new tokens for Secrets of service accounts",
 	"if the machine could reach the cluster after the theft, look for what it has added: role bindings, pods, nodes, webhooks, add-ons",
 }

@@ -7,14 +7,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
@@ -119,7 +122,8 @@ func prepareGossip(ctx context.Context, r *session) error {
 	return errors.Join(revokeTokens(ctx, r), book.Update(ctx, func(s *ledger.State) { s.KeyTaken = time.Time{} }))
 }
 
-// revokeTokens revokes the control-plane join token, which would fetch the new keys, and the workers' join tokens.
+// revokeTokens revokes the control-plane join token, which would fetch the new keys, and every bootstrap token: those
+// that hactl has not created open the API, too.
 func revokeTokens(ctx context.Context, r *session) error {
 	join, err := token.New(r.etcd, r.key, r.cluster.Name)
 	if err == nil {
@@ -133,11 +137,7 @@ func revokeTokens(ctx context.Context, r *session) error {
 		return err
 	}
 	defer api.Close()
-	tokens, err := joining.Tokens(ctx, api)
-	for _, t := range tokens {
-		err = errors.Join(err, joining.RevokeToken(ctx, api, t.ID))
-	}
-	return err
+	return api.Do(ctx, http.MethodDelete, apiclient.Secrets.System().With("fieldSelector=type%3D"+string(corev1.SecretTypeBootstrapToken)), nil, nil)
 }
 
 // agents returns the certificate that each master's agent presents at its configured address. A record in etcd
