@@ -46,8 +46,8 @@ func (c *cached[T]) get(fetch func() (T, error)) (_ T, err error) {
 func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 	nodes, unknown := r.roster.get(func() (roster.Roster, error) { return r.readRoster(ctx) })
 	f, isNew := r.input.Machines[name], unknown == nil && !nodes.Has(name)
-	if errors.Is(unknown, roster.ErrTooOld) { // if it cannot even list the nodes, only the machine's word is left
-		isNew, unknown = !nodes.Has(name) && (nodes.Nodes != nil || f.Uncertified), nil
+	if errors.Is(unknown, roster.ErrTooOld) { // without the revocations, a missing node is not enough
+		isNew = !nodes.Has(name) && f.Uncertified && !r.wasListed(name)
 	}
 	join := func(t joining.Ticket) error {
 		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.Flags.Join, r.Flags.Preflight)...)
@@ -77,6 +77,16 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 			WithHint("the same command again; or with --rejoin %s, if you trust the machine", name)
 	}
 	return needsRejoin(name)
+}
+
+// wasListed reports whether the masters' cluster.yaml may have had the worker before this run.
+func (r *run) wasListed(name string) bool {
+	lead := r.input.Lead()
+	if c := r.input.Machines[lead].Config; c != nil {
+		_, listed := c.WorkerByName(name)
+		return listed
+	}
+	return lead != ""
 }
 
 func needsRejoin(name string) error {

@@ -32,6 +32,7 @@ type admission struct {
 	hasNode, revoked bool      // what the cluster says about w1
 	silent           bool      // it says nothing
 	oldMaster        bool      // its hactl has no --node, and does not list revocations; no master has kubectl
+	listed           bool      // the masters' cluster.yaml has had w1 before this run
 	oldestMaster     bool      // nor does it list nodes
 	role             plan.Role // what w1 says about itself
 	uncertified      bool      // w1 has no valid certificate
@@ -133,6 +134,11 @@ func (a *admission) run(t *testing.T) *run {
 		cfg.Backup = &plan.Backup{}
 	}
 	r := running(cfg, "")
+	installed := cfg.Cluster
+	if !a.listed {
+		installed = clusterOf(t, oneMaster)
+	}
+	r.input.Machines["m1"] = plan.Facts{Role: plan.Master, Config: installed}
 	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role, Uncertified: a.uncertified}, map[string][]string{}
 	return r
 }
@@ -157,23 +163,25 @@ func TestTheClusterDecidesWhoGetsAToken(t *testing.T) {
 		*admission
 		admits, says string
 	}{
-		"a new machine":                  {&admission{}, "w1", ""},
-		"a node that was deleted":        {&admission{role: plan.Worker}, "w1", ""},
-		"a node that calls itself ill":   {&admission{hasNode: true, role: plan.Worker}, "nobody", ""},
-		"a node that calls itself empty": {&admission{hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
-		"a reinstalled machine":          {&admission{hasNode: true, uncertified: true, rejoin: true}, "w1", ""},
-		"a node in a restore":            {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
-		"an empty machine in a restore":  {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
-		"a revoked node":                 {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
-		"a revoked node, by all means":   {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
-		"no answer":                      {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},
-		"no answer, and a node":          {&admission{silent: true, role: plan.Worker}, "nobody", ""},
-		"Ctrl-C during the join":         {&admission{interrupted: true}, "w1", ""},
-		"an old master, and a node":      {&admission{oldMaster: true, hasNode: true, role: plan.Worker}, "nobody", ""},
-		"an old master, an empty node":   {&admission{oldMaster: true, hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
-		"the oldest master, and a node":  {&admission{oldMaster: true, oldestMaster: true, role: plan.Worker}, "nobody", ""},
-		"the oldest master, a new one":   {&admission{oldMaster: true, oldestMaster: true, uncertified: true}, "anybody", "warning: its token"},
-		"an old master, a new machine":   {&admission{oldMaster: true}, "anybody", "warning: its token is valid for any node's name"},
+		"a new machine":                       {&admission{}, "w1", ""},
+		"a node that was deleted":             {&admission{role: plan.Worker}, "w1", ""},
+		"a node that calls itself ill":        {&admission{hasNode: true, role: plan.Worker}, "nobody", ""},
+		"a node that calls itself empty":      {&admission{hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"a reinstalled machine":               {&admission{hasNode: true, uncertified: true, rejoin: true}, "w1", ""},
+		"a node in a restore":                 {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
+		"an empty machine in a restore":       {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
+		"a revoked node":                      {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
+		"a revoked node, by all means":        {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
+		"no answer":                           {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},
+		"no answer, and a node":               {&admission{silent: true, role: plan.Worker}, "nobody", ""},
+		"Ctrl-C during the join":              {&admission{interrupted: true}, "w1", ""},
+		"an old master, and a node":           {&admission{oldMaster: true, hasNode: true, role: plan.Worker}, "nobody", ""},
+		"an old master, an empty node":        {&admission{oldMaster: true, hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"the oldest master, and a node":       {&admission{oldMaster: true, oldestMaster: true, role: plan.Worker}, "nobody", ""},
+		"the oldest master, a new one":        {&admission{oldMaster: true, oldestMaster: true, uncertified: true}, "anybody", "warning: its token"},
+		"an old master, a revoked node":       {&admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, "nobody", "may have been a node before"},
+		"the oldest master, a node that lies": {&admission{oldMaster: true, oldestMaster: true, listed: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"an old master, a new machine":        {&admission{oldMaster: true, uncertified: true}, "anybody", "warning: its token is valid for any node's name"},
 	} {
 		if err := c.join(t); err != nil {
 			fmt.Fprint(&c.said, err, exitcode.HintOf(err))
@@ -193,7 +201,8 @@ func TestTokenMutants(t *testing.T) {
 		"the machine says whether it has joined": {admission{hasNode: true}, func(a *admission) { a.hasNode = a.role != plan.None }},
 		"every worker is meant to rejoin":        {admission{hasNode: true}, func(a *admission) { a.rejoin = true }},
 		"no node is revoked":                     {admission{revoked: true}, func(a *admission) { a.revoked = false }},
-		"tokens have no name":                    {admission{}, func(a *admission) { a.oldMaster = true }},
+		"tokens have no name":                    {admission{uncertified: true}, func(a *admission) { a.oldMaster = true }},
+		"every worker is new in the file":        {admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, func(a *admission) { a.listed = false }},
 	} {
 		right, mutant := m.is, m.is
 		m.mislead(&mutant)
