@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/kube/protect"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
@@ -16,7 +17,7 @@ import (
 )
 
 // newSettings is what the last release did not know.
-const newSettings = "nodeFailover: fence\naddons: {" + storageAndIngress + ", loadBalancer: {addresses: [" + address4 + "]}}\n"
+const newSettings = "security: {configMaps: strict}\nnodeFailover: fence\naddons: {" + storageAndIngress + ", loadBalancer: {addresses: [" + address4 + "]}}\n"
 
 // aged is a cluster whose machines have hactl in /usr/local/bin, where an upgrade can replace it.
 type aged struct{ site }
@@ -93,11 +94,23 @@ func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 		a.t.Log(a.hactl("m1", "upgrade", "apply", "--hactl", "--canary", "0s", "--ignore", "Backup"))
 		a.says("4 4", "get", "-n", "kube-system", "daemonset/coredns-node", "-o", "jsonpath={.status.desiredNumberScheduled} {.status.numberReady}")
 	})
+	step("hactl on the masters has narrowed the rights that nobody can depend on", func(a aged) {
+		a.says("hactl-flannel", "get", "validatingadmissionpolicybinding", "-o", "name")
+		a.says("<>LS0t", "get", "apiservice/v1beta1.metrics.k8s.io", "-o", "jsonpath=<{.spec.insecureSkipTLSVerify}>{.spec.caBundle}")
+		a.until("the list of nodes for tunnels, and the warning about the other rights", func() error {
+			_, err := a.Exec(ctx, "m1", "sh", "-c", "grep -x w1 /etc/hactl/tunnel-nodes && "+installed+" status -o json | grep legacy-security")
+			return err
+		})
+		if bindings := a.kubectl("get", "validatingadmissionpolicybinding", "-o", "name"); strings.Contains(bindings, protect.Name) {
+			a.t.Error("ConfigMaps are protected, although cluster.yaml does not say so")
+		}
+	})
 	step("hactl on the worker, and the new settings", func(a aged) {
 		a.sh("w1", "install "+hostcluster.Hactl+" "+installed)
 		a.ok(a.Each(nodes, func(h *hosts.Host) error { return node.Watchdog(ctx, h) }))
 		a.configure(newSettings)
 		a.must(a.run("w1", "join", "--worker"))
+		a.says(protect.Name, "get", "validatingadmissionpolicybinding", "-o", "name")
 		for _, name := range nodes {
 			a.says(`"seconds"`, "get", "node", name, "-o", "jsonpath={.metadata.annotations.hactl/fence}")
 		}
