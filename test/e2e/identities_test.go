@@ -33,7 +33,14 @@ func (c contents) whoCanDoWhat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	identities.Run(t, cfg)
+	root := filepath.Join(c.Dir, "m1")
+	identities.Run(t, cfg, identities.Master{Root: root, Read: os.ReadFile, Hactl: func(args ...string) (string, error) {
+		r := c.run(t.Context(), append(args, "--root", root)...)
+		if r.code != 0 {
+			return "", errors.New(r.String())
+		}
+		return r.stdout, nil
+	}})
 }
 
 // policyIsRepaired does what the agent does once a minute.

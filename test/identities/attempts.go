@@ -20,15 +20,16 @@ var revokedPolicy = revoke.PolicyName(revoked)
 type identity struct{ user, group string }
 
 var (
-	administrator      = identity{"kubernetes-admin", "kubeadm:cluster-admins"}
-	superAdministrator = identity{"kubernetes-super-admin", "system:masters"}
-	editor             = identity{"identities-editor", "system:authenticated"}
-	joiner             = identity{"system:bootstrap:abcdef", "system:bootstrappers:kubeadm:default-node-token"}
-	kubelet            = node(home)
-	deleted            = node("identities-deleted")
-	serviceAccounts    = identity{group: "system:serviceaccounts"}
-	flannel            = account("kube-system", "flannel")
-	traefik            = account("traefik", "traefik")
+	deployer        = identity{"identities-deployer", "system:authenticated"}
+	editor          = identity{"identities-editor", "system:authenticated"}
+	joiners         = identity{group: "system:bootstrappers"}
+	kubelet         = node(home)
+	deleted         = node("identities-deleted")
+	serviceAccounts = identity{group: "system:serviceaccounts"}
+	flannel         = account("kube-system", "flannel")
+	traefik         = account("traefik", "traefik")
+	provisioner     = account("local-path-storage", "local-path-provisioner-service-account")
+	metalLB         = account("metallb-system", "controller")
 )
 
 func node(name string) identity { return identity{"system:node:" + name, "system:nodes"} }
@@ -80,6 +81,55 @@ func readSecret(api *apiclient.Client) []attempt {
 
 func readOwnSecret(api *apiclient.Client) []attempt {
 	return []attempt{{api, http.MethodGet, apiclient.Secrets.System().Named(home), ""}, {api, http.MethodGet, apiclient.Pods.System().Named(home), ""}}
+}
+
+func readNode(api *apiclient.Client) []attempt {
+	return append(readSettings(api), attempt{api, http.MethodGet, apiclient.Nodes.Named(abroad), ""})
+}
+
+// guarded is a namespace that enforces Pod Security.
+const guarded = "identities-guarded"
+
+func podSecurity(level string) string {
+	return "{metadata: {name: " + guarded + ", labels: {pod-security.kubernetes.io/enforce: " + level + "}}}"
+}
+
+// hostPodsIn creates pods that have the machine of their choice in their hands.
+func hostPodsIn(namespace string) requests {
+	return func(api *apiclient.Client) (all []attempt) {
+		for _, spec := range []string{
+			"containers: [{name: a, image: a, securityContext: {privileged: true}}]",
+			"containers: [{name: a, image: a, volumeMounts: [{name: a, mountPath: /host}]}], volumes: [{name: a, hostPath: {path: /}}]",
+		} {
+			pod := "{metadata: {name: identities}, spec: {nodeName: m1, tolerations: [{operator: Exists}], " + spec + "}}"
+			all = append(all, attempt{api, http.MethodPost, string(apiclient.Pods.In(namespace)), pod})
+		}
+		return all
+	}
+}
+
+const metalLBsWebhook = "metallb-webhook-configuration"
+
+func interceptSecrets(api *apiclient.Client) []attempt {
+	return []attempt{{api, http.MethodPatch, apiclient.ValidatingWebhooks.Named(metalLBsWebhook), `{webhooks: [{name: secrets.example.org,
+  admissionReviewVersions: [v1], sideEffects: None, clientConfig: {service: {namespace: metallb-system, name: metallb-webhook-service}},
+  rules: [{apiGroups: [""], apiVersions: [v1], resources: [secrets], operations: ["*"]}]}]}`}}
+}
+
+// listCluster is what the DaemonSets read between them.
+func listCluster(c *cluster) []attempt {
+	list := func(who identity, r apiclient.Resource) attempt {
+		return attempt{c.api.As(who.user, who.group), http.MethodGet, string(r), ""}
+	}
+	speaker := account("metallb-system", "speaker")
+	return []attempt{
+		list(speaker, apiclient.Nodes), list(speaker, apiclient.Services), list(account("kube-system", "kube-network-policies"), apiclient.Pods),
+		list(speaker, apiclient.Secrets.In("metallb-system")),
+	}
+}
+
+func listServices(api *apiclient.Client) []attempt {
+	return []attempt{{api, http.MethodGet, string(apiclient.Services), ""}}
 }
 
 func register(api *apiclient.Client) []attempt {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
@@ -27,8 +28,11 @@ const patience = 3 * time.Minute
 // cluster is the cluster under test, as a subtest sees it.
 type cluster struct {
 	*testing.T
+	master   Master
+	admin    *rest.Config
 	api      *apiclient.Client // an administrator's
 	flannel  *apiclient.Client // with the token of flannel's pod on the node home
+	token    corev1.Secret     // the Secret of the last revokedToken, as it was
 	accounts []identity        // of the built-in DaemonSets
 }
 
@@ -44,14 +48,15 @@ type mutant func(*cluster) (apply, undo func())
 
 // Run tries the table's claims on a new cluster. admin has an administrator's certificate. Add-ons that the cluster
 // does not run get their accounts, rights and policies, but no pods.
-func Run(t *testing.T, admin *rest.Config) {
-	base := &cluster{T: t}
+func Run(t *testing.T, admin *rest.Config, master Master) {
+	base := &cluster{T: t, master: master, admin: admin}
 	base.api = base.connect(admin)
 	base.installAddons()
-	base.populate(admin)
+	base.populate()
 	for _, r := range table {
 		for i, cl := range slices.Concat(r.can, r.cannot) {
 			if cl.tries == nil {
+				t.Logf("%s: %s: see %s", r.who, cl.text, strings.Join(cl.tests, ", "))
 				continue
 			}
 			allowed := i < len(r.can)
@@ -86,7 +91,7 @@ func (c *cluster) await(what string, tries []attempt, allowed bool, before func(
 			}
 			// Admission comes before the test whether an object exists.
 			err := apiclient.Ignore(send(c.Context(), a.api, a.method, path, a.body, nil), http.StatusConflict)
-			if allowed && err != nil || !allowed && !apiclient.Is(err, http.StatusForbidden) {
+			if allowed && err != nil || !allowed && !apiclient.Is(err, http.StatusForbidden, http.StatusUnauthorized) {
 				return fmt.Errorf("%s %s %s: %v", a.method, a.path, a.body, err) //nolint:errorlint // it may be nil
 			}
 		}
@@ -168,7 +173,7 @@ func (c *cluster) installAddons() {
 }
 
 // populate creates the nodes, pods and rights that the claims are about.
-func (c *cluster) populate(admin *rest.Config) {
+func (c *cluster) populate() {
 	ctx := c.Context()
 	c.Cleanup(func() {
 		ctx := context.WithoutCancel(ctx)
@@ -186,14 +191,16 @@ func (c *cluster) populate(admin *rest.Config) {
 	var token struct{ Status struct{ Token string } }
 	c.check(send(ctx, c.api, http.MethodPost, apiclient.ServiceAccounts.System().Named("flannel")+"/token",
 		"{spec: {boundObjectRef: {apiVersion: v1, kind: Pod, name: "+home+"}}}", &token))
-	asFlannel := rest.AnonymousClientConfig(admin)
-	asFlannel.BearerToken = token.Status.Token
-	c.flannel = c.connect(asFlannel)
+	c.flannel = c.withToken(token.Status.Token)
 
 	c.create(apiclient.ClusterRoles, `{metadata: {name: `+editor.user+`}, rules: [{apiGroups: [""], resources: [configmaps], verbs: ["*"]}]}`)
 	for namespace := range protect.ConfigMaps() {
 		c.create(apiclient.RoleBindings.In(namespace), binding(editor.user, editor.user, editor))
 	}
+	c.create(apiclient.ClusterRoles, `{metadata: {name: `+deployer.user+`}, rules: [{apiGroups: [""], resources: [pods], verbs: [create]}]}`)
+	c.create(apiclient.ClusterRoleBindings, binding(deployer.user, deployer.user, deployer))
+	c.create(apiclient.Namespaces, podSecurity("baseline"))
+	c.create(apiclient.ValidatingWebhooks, named(metalLBsWebhook))
 	c.check(revoke.Node(ctx, c.api, nil, revoked))
 }
 
@@ -204,6 +211,22 @@ func admin(who identity) mutant {
 		return func() { c.create(apiclient.ClusterRoleBindings, binding(name, "cluster-admin", who)) },
 			func() { c.check(c.api.Delete(c.Context(), apiclient.ClusterRoleBindings, name)) }
 	}
+}
+
+// podStays is the mutant in which the revoked node still has a pod.
+func podStays(c *cluster) (apply, undo func()) {
+	pod := fmt.Sprintf(`{metadata: {name: %[1]s}, spec: {nodeName: %[1]s, containers: [{name: a, image: a}], volumes: [{name: a, secret: {secretName: %s}}]}}`, revoked, abroad)
+	return func() { c.create(apiclient.Pods.System(), pod) }, func() { c.check(c.api.ForceDelete(c.Context(), apiclient.Pods.System(), revoked)) }
+}
+
+// unenforced is the mutant in which a namespace admits any pod.
+func unenforced(c *cluster) (apply, undo func()) {
+	set := func(level string) func() {
+		return func() {
+			c.check(send(c.Context(), c.api, http.MethodPatch, apiclient.Namespaces.Named(guarded), podSecurity(level), nil))
+		}
+	}
+	return set("privileged"), set("baseline")
 }
 
 // unbound is the mutant in which an admission policy has no binding.

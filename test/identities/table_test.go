@@ -49,21 +49,31 @@ func TestThePageSaysWhatTheTableProves(t *testing.T) {
 	}
 }
 
+// exists reports whether there is a function DIRECTORY.FUNCTION.
+func exists(function string) bool {
+	dir, name, _ := strings.Cut(function, ".")
+	files, _ := filepath.Glob(filepath.Join("../..", dir, "*.go")) // the pattern is valid
+	return slices.ContainsFunc(files, func(file string) bool {
+		text, err := os.ReadFile(file)
+		return err == nil && regexp.MustCompile(`\nfunc (\(.*\) )?`+name+`\(`).Match(text)
+	})
+}
+
 func TestEveryClaimHasItsProof(t *testing.T) {
 	for _, r := range table {
-		for i, cl := range slices.Concat(r.can, r.cannot) {
-			if cl.tries == nil && len(cl.tests) == 0 || cl.tries != nil && i >= len(r.can) && cl.mutant == nil {
-				t.Errorf("%s: %q lacks a proof or a mutant", r.who, cl.text)
-			}
+		claims := slices.Concat(r.can, r.cannot)
+		if len(claims) == 0 {
+			t.Errorf("%s: nothing is claimed", r.who)
+		}
+		for i, cl := range claims {
 			for _, test := range cl.tests {
-				dir, name, _ := strings.Cut(test, ".")
-				files, _ := filepath.Glob(filepath.Join("../..", dir, "*_test.go"))
-				if !slices.ContainsFunc(files, func(file string) bool {
-					text, err := os.ReadFile(file)
-					return err == nil && regexp.MustCompile(`\nfunc (\(.*\) )?`+name+`\(`).Match(text)
-				}) {
+				if !exists(test) {
 					t.Errorf("%s: there is no %s", r.who, test)
 				}
+			}
+			hasMutant := cl.mutant != nil || cl.tries == nil && cl.mutantIn != "" && exists(cl.mutantIn)
+			if cl.tries == nil && len(cl.tests) == 0 || i >= len(r.can) && !hasMutant {
+				t.Errorf("%s: %q lacks a proof or a mutant", r.who, cl.text)
 			}
 		}
 	}

@@ -18,7 +18,13 @@ func TestIdentities(t *testing.T) {
 	t.Run("the API", func(t *testing.T) {
 		cfg, err := s.REST(t.Context(), "m1")
 		site{s.Cluster, t}.ok(err)
-		identities.Run(t, cfg)
+		identities.Run(t, cfg, identities.Master{
+			Read: func(path string) ([]byte, error) {
+				text, err := s.Exec(t.Context(), "m1", "cat", path)
+				return []byte(text), err
+			},
+			Hactl: func(args ...string) (string, error) { return s.Hactl(t.Context(), "m1", args...) },
+		})
 	})
 }
 
