@@ -3,6 +3,7 @@ package etcdcluster
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -26,6 +27,8 @@ func RunUnit(ctx context.Context, cfg etcdconf.Config, underSystemd bool) error 
 		if err := process.Conceal(); err != nil {
 			cfg.Logger.Warn("root's other processes can look into the member", "err", err)
 		}
+		// Other units can open root's files, and a directory that replaced another is not hidden from them.
+		_ = os.Lchown(cfg.DataDir, os.Geteuid(), os.Getegid()) // if there is none yet, it will have this owner
 	}
 	cfg.Registerer = prometheus.DefaultRegisterer
 	cfg.Notify = func(state string) {

@@ -33,17 +33,17 @@ var ownKeys = map[string][]string{
 }
 
 // inside defines a function that runs a command as a unit's main process would: in its namespaces, with its user, its
-// group and its capabilities. The variable "without" takes one of these away: mounts, or user.
+// group and its capabilities. The variable "without" takes away its mounts, its user, or both.
 const inside = `set -eu
 pid() { systemctl show -p MainPID --value "$1"; }
 inside() {
 	local unit=$1 pid=$(pid $1) enter= caps as; shift
-	[ "${without:-}" = mounts ] || enter=-m
-	[ $(readlink /proc/$pid/ns/user) = $(readlink /proc/1/ns/user) ] || [ "${without:-}" = user ] || enter="$enter -U --preserve-credentials"
+	[[ $without = *mounts* ]] || enter=-m
+	[ $(readlink /proc/$pid/ns/user) = $(readlink /proc/self/ns/user) ] || [[ $without = *user* ]] || enter="$enter -U --preserve-credentials"
 	caps=-all$(systemctl show -p AmbientCapabilities --value $unit | sed 's/ *cap_/,+/g')
 	as="--reuid=$(awk '/^Uid/{print $2}' /proc/$pid/status) --regid=$(awk '/^Gid/{print $2}' /proc/$pid/status) --keep-groups"
 	as="$as --bounding-set=$caps --inh-caps=$caps --ambient-caps=$caps"
-	[ "${without:-}" != user ] || as=
+	[[ $without != *user* ]] || as=
 	setpriv --clear-groups nsenter -t $pid $enter setpriv $as "$@"
 }
 `
@@ -129,8 +129,9 @@ func Units(t *testing.T, sh Shell, units ...string) {
 		}
 	}
 	// The mutants: each refusal is due to the unit's mounts, to its user, or to both.
-	for without, want := range map[string][]string{"mounts": {"data", "key", "power"}, "user": {"process", "socket"}} {
-		if r := sh.probe("hactl-lb", without, all); !slices.Equal(r.faults("hactl-lb"), want) {
+	for without, want := range map[string][]string{"mounts": {"key", "power"}, "user": {"process", "socket"}, "mounts+user": {"data"}} {
+		r := sh.probe("hactl-lb", without, all)
+		if slices.ContainsFunc(want, func(kind string) bool { return !slices.Contains(r.faults("hactl-lb"), kind) }) {
 			t.Errorf("without its %s, the balancer should be wrong about %s: it reaches %v", without, want, r)
 		}
 	}

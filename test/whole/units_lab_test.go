@@ -23,7 +23,7 @@ logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null |
 
 // On a master that is a node and has a virtual IP, each unit has only its own rights, with user namespaces and without.
 func TestUnitsAreApart(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
+	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable", Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
 		"frontDoor: {vip: 10.245.1.100, vipHooks: {take: [/usr/local/bin/peek, hook]}}\n" +
 		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own]}]\n"})
 	s.sh("m1", "cat >/usr/local/bin/peek <<'END'\n"+peek+"END\nchmod 755 /usr/local/bin/peek")
@@ -45,6 +45,10 @@ func TestUnitsAreApart(t *testing.T) {
 	prints("0 keys", "journalctl -o cat -t peek-hook")
 	identities.Units(t, sh, units...)
 	identities.Addons(t, sh, s.DialContext, s.Host(1).Address().String()+":2379", units...)
+	users := strings.Fields(s.sh("w1", "ps -o uid= $(systemctl show -P MainPID hactl-lb hactl-tunnel hactl-pods) | sort -un"))
+	if len(users) != 3 || users[0] == "0" {
+		t.Errorf("the worker's balancer, hactl-tunnel and hactl-pods have the users %s", users)
+	}
 
 	t.Log("root can listen behind the member, as the agent does if there are other masters")
 	sh(fmt.Sprintf("perl -MIO::Socket::INET -e 'IO::Socket::INET->new(LocalPort => %d, Listen => 1, ReuseAddr => 1, ReusePort => 1) or die $!'", config.EtcdLocalPort))
