@@ -39,7 +39,7 @@ func save(l layout.Layout, clusterID string) error {
 	if err := mounts.Remove(dir); err != nil {
 		return err
 	}
-	// This also hides it from the services, which run as root without capabilities.
+	// This also hides it from an older release's units, which run as root without capabilities.
 	return errors.Join(atomicfile.MoveAside(next.Root, dir), atomicfile.SyncDir(filepath.Dir(dir)))
 }
 

@@ -64,7 +64,7 @@ func (b *before) write(l layout.Layout) error {
 	}
 	mode := fs.FileMode(0o700)
 	if os.Getuid() == 0 {
-		mode = 0 // it has keys, and hactl's units are root without capabilities
+		mode = 0 // it has keys, and an older release's units are root without capabilities
 	}
 	return atomicfile.MkdirWrite(l.AdoptionFile(), text, 0o600, mode)
 }

@@ -58,8 +58,8 @@ func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 	}
 }
 
-// refuseForeign refuses if path does not belong to that user. hactl's units are root without the capability to
-// use the files of others, which kubeadm's etcd has.
+// refuseForeign refuses if path does not belong to that user. hactl's units can use root's files, but not
+// those of others, as kubeadm's etcd can.
 func refuseForeign(p *plan.Plan, path string, uid int) {
 	var stat syscall.Stat_t
 	if syscall.Stat(path, &stat) == nil && int(stat.Uid) != uid {
