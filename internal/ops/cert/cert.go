@@ -86,7 +86,10 @@ func RenewCAs(o Options, files []string) ([]pki.Change, error) {
 	}
 	o.Due = true
 	more, err := Renew(o)
-	return append(changes, more...), err
+	for _, ch := range more { // their reasons describe the old files, and would read as faults of the new ones
+		changes = append(changes, pki.Change{File: ch.File, Why: "written again"})
+	}
+	return changes, err
 }
 
 // renewNamed reissues Names, or everything; host may be nil.
