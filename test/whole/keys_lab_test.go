@@ -17,42 +17,33 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 )
 
-// A master is stolen and replaced, the others and a worker get new keys, and later their CAs expire. The test
-// does what docs/certificates.md says, and the users' pods keep running.
+// A master is stolen and replaced, and the other masters and a worker get new keys.
 func TestNodesOutliveTheirKeys(t *testing.T) {
-	s := own(t, Options{Workers: 1, Spares: 1})
-	s.apply(strings.NewReplacer("w2", "m2", "RequireDualStack", "SingleStack").Replace(clientAndServer))
-	s.podsWork()
-	podsGoOn := outage{site: s}.goOn("^(sleep 3600|httpd -f)", "m2", "w1")
-	for _, step := range []struct {
-		name string
-		do   func(site)
-	}{{"a master is stolen", aMasterIsStolen}, {"the CAs expire", theCAsExpire}} {
-		if !t.Run(step.name, func(t *testing.T) {
-			s := site{s.Cluster, t}
-			step.do(s)
-			s.kubectl("delete", "pods", "--all", "--namespace", "kube-system", "--timeout", Patience.String())
-			s.podsWork()
-		}) {
-			return
-		}
-		podsGoOn()
+	own(t, Options{Workers: 1, Spares: 1}).underPods(aMasterIsStolen)
+}
+
+// All CAs expire, and with them the kubelets' certificates.
+func TestNodesOutliveAnExpiredCA(t *testing.T) {
+	own(t, Options{Masters: 1, Workers: 1}).underPods(theCAsExpire)
+}
+
+// underPods does a task of docs/certificates.md, which ends with new pods in kube-system. The users' pods keep running.
+func (s site) underPods(task func(site)) {
+	s.apply(strings.NewReplacer("w2", "m1", "RequireDualStack", "SingleStack").Replace(clientAndServer))
+	s.says("hello", "exec", "client", "--", "timeout", "3", "wget", "-qO-", "http://server/")
+	defer outage{site: s}.goOn("^(sleep 3600|httpd -f)", "m1", "w1")()
+	task(s)
+	s.kubectl("delete", "pods", "--all", "--namespace", "kube-system", "--timeout", Patience.String())
+	s.ok(s.Await(s.t.Context()))
+	s.says("hello", "exec", "client", "--", "timeout", "3", "wget", "-qO-", "http://server/")
+	for _, name := range s.members() {
+		s.says(name, "top", "node", name) // through a tunnel, and from its kubelet
 	}
 }
 
 func (s site) members() []string { return slices.Concat(s.Masters, s.Workers) }
 
 func (s site) machine(name string) *hosts.Host { return outage{site: s}.host(name) }
-
-// podsWork waits until all is ready, and the kubelets, DNS, the pod network and the tunnels to metrics-server work.
-func (s site) podsWork() {
-	s.t.Helper()
-	s.ok(s.Await(s.t.Context()))
-	s.says("hello", "exec", "client", "--", "timeout", "3", "wget", "-qO-", "http://server/")
-	for _, name := range s.members() {
-		s.says(name, "top", "node", name)
-	}
-}
 
 // told runs hactl on a host, and logs all that it prints.
 func (s site) told(host, args string) {
@@ -109,7 +100,6 @@ func aMasterIsStolen(s site) {
 	}
 	s.hactl("s1", "join")
 	s.ok(s.Bootstrap(s.t.Context(), "m1", "m2"))
-	s.told("m1", "cert ls")
 	s.told("m1", "cert revoke-node m3 --yes")
 	s.opensAll("m3")
 
@@ -164,11 +154,11 @@ func theCAsExpire(s site) {
 		return nil
 	})
 
-	s.t.Log(s.sh("m1", hostcluster.Hactl+" cert ls 2>&1 || true"))
 	for _, name := range s.Masters {
 		s.told(name, "cert renew-ca")
 	}
 	s.says("w1", "get", "nodes", "--request-timeout=10s")
 	s.ok(s.Join(ctx, s.Workers...))
 	s.ok(s.Bootstrap(ctx, s.Masters...))
+	s.t.Log("the nodes have joined again")
 }
