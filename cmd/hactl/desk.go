@@ -109,7 +109,7 @@ func refuseRevoked(c *cli.Context, e *env, target relay.Target, s *remote.Sessio
 	switch revoked, err := target.Revoked(c.Context, s, worker); {
 	case revoked:
 		return revoke.Refusal()
-	case c.Context.Err() != nil:
+	case c.Err() != nil:
 		return context.Cause(c.Context)
 	case err != nil:
 		warn(e, fmt.Sprintf("going on without knowing whether %s was revoked: %v", worker, err))

@@ -230,7 +230,7 @@ func campaign(t *testing.T, endpoint string, conf *tls.Config, name string) {
 	changes := lock.Watch(ctx, free)
 	held, err := lock.Take(ctx, free, lease.Claim{ID: "1", Holder: "m1", TTL: time.Minute})
 	must(t, err)
-	if taken := <-changes; taken.Claim.Holder != "m1" {
+	if taken := <-changes; taken.Holder != "m1" {
 		t.Errorf("the watch shows %+v", taken)
 	}
 	_, err = etcdlock.List(ctx, client, false)
