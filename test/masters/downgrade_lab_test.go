@@ -18,7 +18,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	releases := programs.Releases()
 	old, err := releases[len(releases)-1].Programs(t.Context())
 	succeeds(t, err)
-	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}})
+	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}}, controlPlaneOnly)
 	m.shell(t, "m1", "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, "m1")+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
 	install := func(from, mode string) {
