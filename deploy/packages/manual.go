@@ -12,10 +12,10 @@ import (
 	"strings"
 )
 
-// copyPages copies the manual, the pages to which it links, and the examples, from the repository at root.
+// copyPages copies the manual, the pages and records to which it links, and the examples, from the repository at root.
 // They keep their paths, so that links between them work.
 func copyPages(root, dir string) error {
-	names, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md", "*.png", "*.svg", "examples").Output()
+	names, err := exec.Command("git", "-C", root, "ls-files", "-z", "*.md", "*.png", "*.svg", "examples", "bench/records", "bench/*/results.jsonl").Output()
 	if err != nil {
 		return fmt.Errorf("list the pages with git: %w", err)
 	}
