@@ -100,7 +100,7 @@ var table = []row{
 	{
 		who:    "the certificate of a deleted node",
 		can:    []claim{{text: "register again", tries: as(register, deleted)}},
-		cannot: []claim{noTunnel("carry webhooks' connections until then")},
+		cannot: []claim{noTunnel("carry webhooks' connections before it has registered again")},
 	},
 	{
 		who: "flannel's token, which is on every node",
