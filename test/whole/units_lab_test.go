@@ -25,8 +25,10 @@ logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null |
 func TestUnitsAreApart(t *testing.T) {
 	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable", Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
 		"frontDoor: {vip: 10.245.1.100, vipHooks: {take: [/usr/local/bin/peek, hook]}}\n" +
-		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own]}]\n"})
+		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own, /tmp/report]}]\n"})
 	s.sh("m1", "cat >/usr/local/bin/peek <<'END'\n"+peek+"END\nchmod 755 /usr/local/bin/peek")
+	s.sh("m1", `(umask 077; echo secret >/root/own.conf); d=/etc/systemd/system/podmaster@own.service.d; mkdir -p $d
+printf '[Service]\nLoadCredential=kubeconfig:/root/own.conf\n' >$d/override.conf`)
 	s.ok(s.Start(t.Context()))
 	units := strings.Fields("hactl-etcd kube-apiserver hactl-lb hactl-egress hactl-tunnel hactl-pods hactl-vip " +
 		"podmaster@kube-scheduler podmaster@kube-controller-manager podmaster@own")
@@ -44,6 +46,12 @@ func TestUnitsAreApart(t *testing.T) {
 	prints("0 keys, 1 starts", "journalctl -o cat -t peek-own")
 	prints("0 keys", "journalctl -o cat -t peek-hook")
 	identities.Units(t, sh, units...)
+	for _, unit := range units { // a credential that the singleton gets as the manual says
+		got := sh(fmt.Sprintf("nsenter -m -t $(systemctl show -P MainPID %s) cat /root/own.conf /run/credentials/podmaster@own.service/kubeconfig 2>/dev/null || true", unit))
+		if want := map[bool]string{true: "secret"}[unit == "podmaster@own"]; strings.TrimSpace(got) != want {
+			t.Errorf("of the singleton's credential, %s sees %q, want %q", unit, got, want)
+		}
+	}
 	identities.Addons(t, sh, s.DialContext, s.Host(1).Address().String()+":2379", units...)
 	users := strings.Fields(s.sh("w1", "ps -o uid= $(systemctl show -P MainPID hactl-lb hactl-tunnel hactl-pods) | sort -un"))
 	if len(users) != 3 || users[0] == "0" {

@@ -48,6 +48,8 @@ type Sandbox struct {
 	Plugins bool
 	// MakesCode: it generates machine code at run time, like Java, Node.js and .NET.
 	MakesCode bool
+	// Guests: it runs the user's programs. It keeps its User even if they name a path in /tmp, and they get an empty one.
+	Guests bool
 	// Capabilities lists those that it keeps. Empty: none.
 	Capabilities string
 	// Namespaces: it creates network namespaces and changes the host's network, for which its
@@ -169,7 +171,7 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 		return Sandbox{
 			User: unitVIP, ReadWrite: []string{run}, Creates: []string{l.VIPTokenFile()},
 			Hidden:       hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l),
-			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW " + overrideModes, Frames: true, Children: true, MakesCode: true, Nice: -5, OOMScoreAdjust: -900,
+			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW " + overrideModes, Frames: true, Children: true, MakesCode: true, Guests: true, Nice: -5, OOMScoreAdjust: -900,
 		}
 	case unit == unitAgent:
 		// It stays root, since it drives systemd. Its capabilities are for the files and processes of the other units' users.
@@ -197,7 +199,7 @@ func podmasterSandbox(l layout.Layout, unit string) Sandbox {
 		box.User = "hactl-" + strings.TrimPrefix(name, "kube-")
 		box.Opens = append(box.Opens, filepath.Join(l.PKI(), strings.TrimPrefix(name, "kube-")+".*"))
 	default: // a user's program gets its own directory
-		box.User, box.MakesCode = singletonUser(name), true
+		box.User, box.MakesCode, box.Guests = singletonUser(name), true, true
 		if box.State = stateDirectory(l, "podmaster/"+name); box.State != "" {
 			box.Creates = append(box.Creates, "/var/lib/"+box.State+"/")
 		}

@@ -40,7 +40,11 @@ var inTmp = under("/tmp", "/var/tmp")
 // fit adapts a sandbox to what would keep the unit's own user from files that root can use.
 func (box *Sandbox) fit(u units.Unit, opt Options) {
 	paths := slices.Concat(uses(u, *box), box.Opens)
-	if slices.ContainsFunc(paths, inTmp) {
+	needed := paths
+	if box.Guests {
+		needed = slices.Concat(box.ReadWrite, u.Exec[:min(1, len(u.Exec))])
+	}
+	if slices.ContainsFunc(needed, inTmp) {
 		box.User = "" // systemd gives each of its own users an empty /tmp
 	}
 	if box.User == "" || !opt.Local || len(u.Exec) == 0 {

@@ -23,7 +23,11 @@ func TestEachUnitHasAUserOfItsOwn(t *testing.T) {
 		unitEtcd, unitAPIServer, unitBalancer, unitEgress, unitTunnel, unitPods, unitVIP,
 		podmasters + "kube-scheduler", podmasters + "kube-controller-manager", podmasters + "scheduler", podmasters + "a.b", long + "1", long + "2",
 	} {
-		text := string(render(t, units.Unit{Name: unit, Exec: []string{"/x"}}))
+		exec := []string{"/x"}
+		if unit == podmasters+"a.b" { // no argument makes a user's singleton root
+			exec = append(exec, "--", "/tmp/report", "--dir=/var/tmp")
+		}
+		text := string(render(t, units.Unit{Name: unit, Exec: exec}))
 		user := regexp.MustCompile(`\nDynamicUser=yes\nUser=([a-z][a-z0-9_-]{0,30})\n`).FindStringSubmatch(text)
 		if user == nil || users[user[1]] != "" {
 			t.Fatalf("%s has no user, or one of %v:\n%s", unit, users, text)
