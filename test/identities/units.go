@@ -44,7 +44,7 @@ inside() {
 	as="--reuid=$(awk '/^Uid/{print $2}' /proc/$pid/status) --regid=$(awk '/^Gid/{print $2}' /proc/$pid/status) --keep-groups"
 	as="$as --bounding-set=$caps --inh-caps=$caps --ambient-caps=$caps"
 	[[ $without != *user* ]] || as=
-	setpriv --clear-groups nsenter -t $pid $enter setpriv $as "$@"
+	setpriv --clear-groups ${enter:+nsenter -t $pid $enter} setpriv $as "$@"
 }
 `
 
