@@ -75,9 +75,9 @@ func TestMutualTLS(t *testing.T) {
 		t.Errorf("a member's certificate at the peer port: %v", err)
 	}
 
-	// Only the master itself may read these files.
+	// Only the master itself may read these files. The intent has no secret, and other units' users read it.
 	for path, want := range map[string]os.FileMode{
-		ms[0].Cfg.DataDir: 0o700, filepath.Join(ms[0].Cfg.StateDir, layout.EtcdIntentName): 0o600, filepath.Join(ms[0].Cfg.StateDir, etcddata.LockFile): 0o600,
+		ms[0].Cfg.DataDir: 0o700, filepath.Join(ms[0].Cfg.StateDir, layout.EtcdIntentName): 0o644, filepath.Join(ms[0].Cfg.StateDir, etcddata.LockFile): 0o600,
 	} {
 		if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != want {
 			t.Errorf("%s: %v, %v; want mode %v", path, fi.Mode(), err, want)

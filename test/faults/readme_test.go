@@ -16,7 +16,7 @@ import (
 var homes = map[string]string{
 	"*packages*": "../packages", "*packaging*": "../../deploy/packages",
 	"*lease*": "lease", "*hosts*": "lease", "*balancer*": "lb", "*units*": "lbsystemd", "*backups*": "backups",
-	"*masters*": "../masters", "*dev*": "../e2e", "*pairs*": "random", "*histories*": "../../internal/drill/history", "*terms*": "../history/terms",
+	"*masters*": "../masters", "*whole*": "../whole", "*dev*": "../e2e", "*pairs*": "random", "*histories*": "../../internal/drill/history", "*terms*": "../history/terms",
 }
 
 // source returns the content of all files of a package.
