@@ -250,12 +250,14 @@ func (m *masters) addonsReady(t *testing.T) {
 
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover
 // there may be none for a moment, which oneOfEach waits for; two are always an error.
-// A suspended process does not count (design/decisions/0023).
+// A suspended process does not count (design/decisions/0023). Warm schedulers run on every master, and
+// TestWarmSchedulersOnSystemdHosts checks that only one of them works.
 func (m *masters) oneOfEach(t *testing.T) {
 	t.Helper()
 	for _, program := range []string{"kube-scheduler", "kube-controller-manager"} {
 		testwait.For(t, "one "+program, patience, func() error {
 			var where []string
+			warm := false
 			for _, h := range m.Hosts() {
 				if s, err := h.Status(t.Context()); err != nil || s.State != hosts.On {
 					continue
@@ -269,7 +271,11 @@ func (m *masters) oneOfEach(t *testing.T) {
 					// A program that is only asked for its version, or to check its flags, ends
 					// before it connects.
 					asked := strings.Contains(l, "/hactl-ask-") || strings.HasSuffix(l, " --version")
-					if path, _, _ := strings.Cut(l, " "); filepath.Base(path) == program && !asked && state != "T" {
+					switch path, _, _ := strings.Cut(l, " "); {
+					case filepath.Base(path) != program || asked || state == "T":
+					case strings.Contains(l, "=podmaster_standby "):
+						warm = true
+					default:
 						where = append(where, h.Name()+": "+l)
 					}
 				}
@@ -277,7 +283,7 @@ func (m *masters) oneOfEach(t *testing.T) {
 			if len(where) > 1 {
 				t.Fatalf("%s runs on more than one:\n%s", program, strings.Join(where, "\n"))
 			}
-			if len(where) == 0 {
+			if len(where) == 0 && !warm {
 				return errors.New("nobody runs it")
 			}
 			return nil
