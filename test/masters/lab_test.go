@@ -251,7 +251,7 @@ func (m *masters) addonsReady(t *testing.T) {
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover
 // there may be none for a moment, which oneOfEach waits for; two are always an error.
 // A suspended process does not count (design/decisions/0023). Warm schedulers run on every master, and
-// TestWarmSchedulersOnSystemdHosts checks that only one of them works.
+// ps cannot tell which one works; package standby tests that.
 func (m *masters) oneOfEach(t *testing.T) {
 	t.Helper()
 	for _, program := range []string{"kube-scheduler", "kube-controller-manager"} {
