@@ -44,6 +44,18 @@ func TestTwoClustersDoNotMix(t *testing.T) {
 	m.create(t, "m2", "later")
 	m.healthy(t, all...)
 	m.allServe(t, append(want, "later"), "discarded")
+	m.restartWatchers(t, "m1")
+}
+
+// restartWatchers does what the manual asks for on nodes that have seen a higher revision than etcd now has.
+// Until then, they hear of no change.
+func (m *masters) restartWatchers(t *testing.T, nodes ...string) {
+	t.Helper()
+	for _, n := range nodes {
+		m.shell(t, n, "systemctl restart kubelet")
+		m.kubectlOn(t, n, "delete", "pods", "--all-namespaces", "--field-selector", "spec.nodeName="+n, "--timeout", patience.String())
+	}
+	m.addonsReady(t)
 }
 
 // Masters return with older images of their disks: one, which is rebuilt; then two, which go on while the
