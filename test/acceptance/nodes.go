@@ -14,16 +14,22 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// startKWOK simulates all nodes of the cluster until the test ends.
+// startKWOK simulates the run's nodes until the test ends. The cluster may also have real ones.
 func (r *run) startKWOK(t *testing.T) {
 	t.Helper()
-	StartKWOK(t, r.cfg.KWOK, r.cfg.KWOKStages, r.kubeconfig)
+	simulate(t, r.cfg.KWOK, r.cfg.KWOKStages, r.kubeconfig, "--manage-nodes-with-label-selector=acceptance="+r.id)
 }
 
 // StartKWOK starts kwok, and stops it at the end of the test. It simulates every node of the
 // cluster: it makes the node ready, renews its lease, and runs its pods. Nodes are ordinary Node
 // objects, which anybody can create. If the test fails, kwok's log is printed.
 func StartKWOK(tb testing.TB, kwok, stages, kubeconfig string) {
+	tb.Helper()
+	simulate(tb, kwok, stages, kubeconfig, "--manage-all-nodes=true")
+}
+
+// simulate is StartKWOK for the nodes that a flag of kwok selects.
+func simulate(tb testing.TB, kwok, stages, kubeconfig, nodes string) {
 	tb.Helper()
 	dir := tb.TempDir()
 	config, err := exec.Command(stages).Output()
@@ -42,7 +48,7 @@ func StartKWOK(tb testing.TB, kwok, stages, kubeconfig string) {
 		Path: kwok,
 		Args: []string{
 			"--kubeconfig=" + kubeconfig, "--config=" + stageFile,
-			"--manage-all-nodes=true", "--node-lease-duration-seconds=40",
+			nodes, "--node-lease-duration-seconds=40",
 		},
 		// Otherwise it would also read the user's ~/.kwok/kwok.yaml.
 		Env:    append(os.Environ(), "HOME="+dir),
