@@ -25,11 +25,12 @@ import (
 
 // The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)
 	m.healthy(t, all...)
+	m.addonsReady(t)
 	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), EtcdGet: m.etcdGet(t, "m1")}
 	cfg.KWOK, cfg.KWOKStages = kwok(t)
 	for _, n := range all {

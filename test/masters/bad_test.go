@@ -30,7 +30,7 @@ func listening(address string) string {
 // bootstrap refuses a machine with any of these faults, says how to repair it, and leaves nothing
 // half done. The same command succeeds once the fault is repaired.
 func TestBadMachines(t *testing.T) {
-	m := up(t, 4, controlPlaneOnly)
+	m := up(t, 4)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 

@@ -18,7 +18,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	releases := programs.Releases()
 	old, err := releases[len(releases)-1].Programs(t.Context())
 	succeeds(t, err)
-	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}}, controlPlaneOnly)
+	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}})
 	m.shell(t, "m1", "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, "m1")+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
 	install := func(from, mode string) {
@@ -29,6 +29,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	works := func(when string, asRoot bool) {
 		t.Helper()
 		m.healthy(t, "m1")
+		m.addonsReady(t)
 		for unit := range strings.FieldsSeq(units) {
 			uid := m.shell(t, "m1", "awk '/^Uid/{print $2}' /proc/$(systemctl show -P MainPID "+unit+")/status").stdout
 			if (uid == "0\n") != asRoot {
@@ -56,6 +57,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	works("at first", true)
 	m.shell(t, "m1", "chgrp -R 1 /var/lib/hactl/etcd") // as an adoption may leave it
 	t.Log(m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "0s", "--ignore", "Backup"))
+	t.Log(m.must(t, "m1", "upgrade", "status"))
 	write()
 	works("after the upgrade", false)
 	t.Log(m.must(t, "m1", "upgrade", "rollback", "--yes"))

@@ -60,10 +60,11 @@ func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal fu
 // up.
 func TestWatchdogSlowDisk(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"strace"}}, controlPlaneOnly)
+	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"strace"}})
 	m.configure(t, names...)
 	m.bootstrap(t, names)
 	m.healthy(t, names...)
+	m.addonsReady(t)
 	w := m.writer(t, names...)
 	pids, began := m.apiServers(t, names), time.Now()
 

@@ -35,7 +35,7 @@ func upgradeEntries(part upgrade.Part) []string {
 // The work of an upgrade is killed after each thing that it writes: in each part, on each master after
 // a third of them. It continues by itself, and no write is lost.
 func TestUpgradeKilledAtEachStep(t *testing.T) {
-	m, before, version := upgradable(t, false)
+	m, before, version := upgradable(t)
 	w := m.writer(t, three...)
 
 	at := map[string][]string{}

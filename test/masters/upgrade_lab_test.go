@@ -17,9 +17,10 @@ import (
 
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 const kubeDir = "/srv/kube" // kubernetes.binDir
@@ -27,19 +28,21 @@ const kubeDir = "/srv/kube" // kubernetes.binDir
 // Two commands upgrade three masters to the next minor release while clients read, write and watch,
 // and none of their requests fails. Another one takes the first step to the next release,
 // although its work is killed again and again, and although one master loses its power. A third one takes
-// them back. A node with a real kubelet notices nothing.
+// them back. A pod notices nothing.
 func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
-	m, before, between := upgradable(t, true)
-	pod := m.pod(t)
+	m, before, between := upgradable(t)
+	undisturbed := m.bystander(t)
 	users := m.clients(t, "m2")
 	m.upgrade(t, between, "/opt/hactl/between")()
 	m.emulates(t, before)
+	t.Log(m.must(t, "m1", "upgrade", "status"))
 	m.must(t, "m3", "upgrade", "finalize", "--yes", "--canary", "0s", "--ignore", "Backup")
 	users.unharmed(t, "from "+before+" to "+between)
 	m.runs(t, between, three...)
 	m.emulates(t, "")
 	m.refused(t, "m1", 4, "should not be rolled back", "upgrade", "rollback", "--yes")
 	m.healthy(t, three...)
+	m.addonsReady(t)
 
 	young := m.apiServerIn(t, "/opt/hactl/kube")
 	w := m.writer(t, three...)
@@ -57,20 +60,23 @@ func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 	m.healthy(t, three...)
 	w.progress(t, "after the way back")
 	w.lost(t)
-	m.podAnswers(t, "m3")
-	if now := m.pod(t); now != pod {
-		t.Errorf("the pod was started again: process %s, before %s", now, pod)
-	}
+	undisturbed()
 }
 
 // A program that accepts its flags but does not start changes nothing.
 func TestAProgramThatDoesNotStart(t *testing.T) {
-	m, before, _ := upgradable(t, true)
+	_, before, err := programs.Find(t.Context(), programs.Kube)
+	succeeds(t, err)
+	m := upAt(t, before, "/opt/hactl/kube", whole.Options{})
 	w := m.writer(t, three...)
 	const broken = "/root/broken"
 	m.shell(t, "m1", "mkdir "+broken+` && for p in kube-apiserver kube-scheduler kube-controller-manager kubectl; do
-printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/before/%s "$@";; --version|version*) echo Kubernetes `+before+`1;; *) exit 3;; esac\n' $p >`+broken+`/$p; chmod 755 `+broken+`/$p; done`)
+printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/kube/%s "$@";; --version|version*) echo Kubernetes `+before+`1;; *) exit 3;; esac\n' $p >`+broken+`/$p; chmod 755 `+broken+`/$p; done`)
 	t.Log(m.refused(t, "m1", 1, "It runs as before, and no other master starts", "upgrade", "apply", "--from", broken, "--canary", "0s", "--ignore", "Backup"))
+	stopped := m.run(t.Context(), "m1", "upgrade", "status")
+	if t.Log(stopped); stopped.code != 4 || !strings.Contains(stopped.stdout, "kube-apiserver of m") {
+		t.Error("want exit code 4, and the part that has failed")
+	}
 	m.must(t, "m1", "upgrade", "rollback", "--yes")
 	m.runs(t, before, three...)
 	m.healthy(t, three...)
@@ -78,36 +84,66 @@ printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/before/%s "$@";; --ve
 	w.lost(t)
 }
 
-// upgradable starts three masters with the previous minor release of Kubernetes and, if wanted, a
-// node with a pod. It returns that version, and the one in /opt/hactl/between.
-func upgradable(t *testing.T, withNode bool) (m *masters, before, between string) {
+// upgradable starts the default cluster with the oldest minor release of Kubernetes, and with its kubelets.
+// It returns that version, and the one in /opt/hactl/between.
+func upgradable(t *testing.T) (m *masters, before, between string) {
 	t.Helper()
 	old, before, err := programs.Find(t.Context(), programs.Before)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	next, between, err := programs.Find(t.Context(), programs.Between)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/before"}, {Source: next, Target: "/opt/hactl/between"}}}
-	if withNode {
-		node.EquipWith(&cfg, filepath.Join(old, "kubelet"))
-		m = upWithWorker(t, cfg)
-	} else {
-		m = upWith(t, cfg, controlPlaneOnly)
-	}
-	text := m.configText(t, three...) + fmt.Sprintf("kubernetes: {version: %s, binDir: %s} # ours\n", before, kubeDir)
+	succeeds(t, err)
+	const proxy = "registry.k8s.io/kube-proxy:"
+	later, err := images.Upstream(proxy + between) // no test finalizes the next step, after which kube-proxy would follow
+	succeeds(t, err)
+	return upAt(t, before, "/opt/hactl/before", whole.Options{
+		Kubelet: programs.Before, Images: later,
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/before"}, {Source: next, Target: "/opt/hactl/between"}}},
+	}), before, between
+}
+
+// upAt starts the default cluster with the version of Kubernetes that the hosts see in a folder.
+func upAt(t *testing.T, version, dir string, o whole.Options) *masters {
+	t.Helper()
+	o.Config = fmt.Sprintf("kubernetes: {version: %s, binDir: %s} # ours\n", version, kubeDir)
+	c, err := whole.Prepare(t.Context(), o)
+	succeeds(t, err)
+	m := &masters{Cluster: c.Cluster, whole: c}
+	t.Cleanup(func() { m.end(t) })
 	for _, n := range three {
-		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/before/* "+kubeDir)
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
+		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s "+dir+"/* "+kubeDir)
 	}
 	m.bootstrap(t, three)
-	if withNode {
-		m.worker(t)
-	}
 	m.healthy(t, three...)
-	return m, before, between
+	m.addonsReady(t)
+	return m
+}
+
+// bystander starts a pod on m1. The returned func checks that the pod still has its first process, that it finds
+// a Service, and that kubectl logs and exec reach it.
+func (m *masters) bystander(t *testing.T) (undisturbed func()) {
+	t.Helper()
+	const work = "sleep 86400"
+	m.kubectlOn(t, "m1", "run", "bystander", "--image="+images.BusyboxName, `--overrides={"spec": {"nodeName": "m1"}}`, "--", "sh", "-c", "echo begun; exec "+work)
+	process := func() string {
+		t.Helper()
+		testwait.For(t, "the pod to answer", patience, func() error {
+			if o := m.admin(t, "m3", "logs", "bystander"); o.stdout != "begun\n" {
+				return wants("begun", o)
+			}
+			if o := m.admin(t, "m3", "exec", "bystander", "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local"); !strings.Contains(o.stdout, "10.96.0.1\n") {
+				return wants("the API's address", o)
+			}
+			return nil
+		})
+		return m.shell(t, "m1", "pgrep -xf '"+work+"'").stdout
+	}
+	first := process()
+	return func() {
+		t.Helper()
+		if now := process(); now != first {
+			t.Errorf("the pod was started again: process %s, before %s", now, first)
+		}
+	}
 }
 
 // apiServerIn returns the version of the programs in a folder of m1.

@@ -33,14 +33,15 @@ const (
 // A running cluster gets a virtual IP, which survives failures, and is removed. test/faults/vip has more
 // failures, and IPv6.
 func TestVirtualIP(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	apply := func(more string) {
 		t.Helper()
 		for _, n := range three {
 			m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+more, 0o644)
 		}
-		m.bootstrap(t, three, "--ignore-preflight", "DiskFsync") // all hosts share one disk
+		m.bootstrap(t, three)
 		m.healthy(t, three...)
+		m.addonsReady(t)
 	}
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, three...)+"frontDoor: {vip: 10.245.1.1}\n", 0o644) // the test's own
 	if o := m.run(t.Context(), "m1", "preflight"); o.code == 0 || !strings.Contains(o.stdout+o.stderr, "another machine has frontDoor.vip 10.245.1.1: ") {
@@ -97,6 +98,7 @@ func TestVirtualIP(t *testing.T) {
 		})
 		m.powerOn(t, first, second)
 		m.healthy(t, three...)
+		m.addonsReady(t)
 		m.vipHolder(t, three)
 	})
 
@@ -112,7 +114,7 @@ func TestVirtualIP(t *testing.T) {
 
 // A cluster has a virtual IP from the start. Its holder reboots, is upgraded and leaves, and no write fails.
 func TestVirtualIPDuringPlannedWork(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}}, controlPlaneOnly)
+	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}})
 	for _, n := range three {
 		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir+" && cp /opt/hactl/before/hactl /opt/hactl/bin/podmaster /usr/local/bin")
 		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+withVIP+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
@@ -124,6 +126,7 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 	m.healthy(t, three...)
 	during := func(name string, work func(t *testing.T, holder string)) {
 		t.Run(name, func(t *testing.T) {
+			m.addonsReady(t)
 			holder := m.vipHolder(t, three)
 			token := m.report(t, holder).VIP.Token
 			end := m.writeAtVIP(t)
@@ -149,6 +152,7 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 	})
 	during("an upgrade", func(t *testing.T, _ string) {
 		m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "5s", "--ignore", "Backup")
+		t.Log(m.must(t, "m1", "upgrade", "status"))
 		for _, n := range three {
 			pid := strings.TrimSpace(m.shell(t, n, "systemctl show -P MainPID hactl-vip").stdout)
 			if runs := m.versionOf(t, n, "/proc/"+pid+"/exe"); strings.Contains(runs, "0000000000aa") {

@@ -91,10 +91,7 @@ func (m *masters) restarts(t *testing.T, host string, after time.Time) []event.E
 // restarted while the fault is etcd's. The times are printed.
 func TestWatchdogOnSystemdHosts(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3, controlPlaneOnly)
-	m.configure(t, names...)
-	m.bootstrap(t, names)
-	m.healthy(t, names...)
+	m := shared(t)
 
 	t.Run("Killed", func(t *testing.T) {
 		before := m.mainPID(t, "m2", "kube-apiserver")
