@@ -19,15 +19,11 @@ import (
 // command runs again. Then one master's disk is copied to another machine, where no command may
 // harm the original. This is about etcd's members: API servers do not run.
 func TestMembersMoveAndAreCopied(t *testing.T) {
-	m, at, all := up(t, 4, controlPlaneOnly), map[string]string{}, []string{"m1", "m2", "m3"}
-	for _, h := range m.Hosts() {
-		at[h.Name()] = h.Address().String()
-	}
+	m, at, all := up(t, 4), map[string]string{}, []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.untilVote(t, "bootstrap", all...)
 	for _, n := range []string{"m1", "m2"} {
-		at[n] = at[n][:strings.LastIndexByte(at[n], '.')] + ".9" + n[1:]
-		m.shell(t, n, "ip address flush dev host0 && ip address add "+at[n]+"/24 dev host0")
+		at[n] = m.changeAddress(t, n)
 		m.configureAt(t, at, "", all...)
 		var list struct{ Quorum bool }
 		if o := m.run(t.Context(), "m3", "etcd", "member", "list", "-o", "json"); json.Unmarshal([]byte(o.stdout), &list) != nil || !list.Quorum {
@@ -66,6 +62,14 @@ func TestMembersMoveAndAreCopied(t *testing.T) {
 	}
 }
 
+// changeAddress gives a host another address in its subnet, and returns it.
+func (m *masters) changeAddress(t *testing.T, host string) string {
+	t.Helper()
+	address := "10.245.1.9" + host[1:]
+	m.shell(t, host, "set -e; route=$(ip route show default); ip -4 address flush dev host0; ip address add "+address+"/24 dev host0; ip route add $route")
+	return address
+}
+
 // untilVote runs a command on the named hosts at the same time, kills it as soon as their members vote,
 // and restarts their agents.
 func (m *masters) untilVote(t *testing.T, command string, names ...string) {
@@ -74,7 +78,7 @@ func (m *masters) untilVote(t *testing.T, command string, names ...string) {
 	began := time.Now()
 	for _, n := range names {
 		wg.Go(func() {
-			o := m.command(t.Context(), n, "env", "HACTL_TEST_KILL_AT=vote:done", hactl, command, "--allow-even", "--ignore-preflight", "DiskFsync")
+			o := m.command(t.Context(), n, "env", "HACTL_TEST_KILL_AT=vote:done", hactl, command, "--allow-even")
 			if o.code != -1 && o.code != 137 {
 				t.Errorf("it was to end with the vote: %v", o)
 			}

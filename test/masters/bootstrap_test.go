@@ -19,11 +19,8 @@ import (
 // Three machines become a cluster by the same command, run on all at the same time. Running it
 // again changes nothing.
 func TestThreeAtOnce(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := shared(t) // it is created in that way
 	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
 	m.frontDoors(t, all...)
 
 	before := m.pids(t, "m2")
@@ -121,7 +118,7 @@ func TestKilledAtEachStep(t *testing.T) {
 
 // Machines that must not form a cluster do not, and say why.
 func TestRefusals(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 
@@ -129,7 +126,7 @@ func TestRefusals(t *testing.T) {
 	m.refused(t, "m1", 6, "m2 and m3 not here yet", "bootstrap", "--timeout", "8s")
 	m.refused(t, "m1", 2, "does not have the address", "bootstrap", "--name", "m2")
 	m.write(t, "m1", "/root/even.yaml", m.configText(t, "m1", "m2"), 0o644)
-	m.refused(t, "m1", 3, "", "bootstrap", "--config", "/root/even.yaml", "--timeout", "8s")
+	m.refused(t, "m1", 3, "use an odd number of masters", "bootstrap", "--config", "/root/even.yaml", "--timeout", "8s")
 
 	// One machine has another configuration: none founds the cluster, and all show the difference.
 	m.write(t, "m2", "/etc/hactl/cluster.yaml", m.configText(t, all...)+"etcd: {quota: 4Gi}\n", 0o644)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // companyCA creates a company's intermediate CA in /root/company.
@@ -23,24 +23,30 @@ openssl req -newkey rsa:2048 -nodes -subj '/CN=Company Kubernetes' -keyout ca.ke
 openssl x509 -req -in ca.csr -CA root.crt -CAkey root.key -days 3650 -extfile usages -out ca.crt
 `
 
-// The Kubernetes CA, at first a company's intermediate one, is replaced while a node with a real
-// kubelet runs, and no request of a client fails. Nobody touches the node: its pods keep running, and
-// in the end nothing of the old CA is left on it. API servers forward requests to each other before
+// upAndWorker brings up the default cluster's hosts and w1, which cluster.yaml names. The masters have that
+// file and a token.
+func upAndWorker(t *testing.T, cfg hosts.Config) *masters {
+	t.Helper()
+	c, err := whole.Prepare(t.Context(), whole.Options{Workers: 1, Lab: cfg})
+	succeeds(t, err)
+	m := &masters{Cluster: c.Cluster, whole: c}
+	t.Cleanup(func() { m.end(t) })
+	return m
+}
+
+// The Kubernetes CA, at first a company's intermediate one, is replaced while a worker runs, and no
+// request of a client fails. Nobody touches the nodes: the worker's pod keeps running, and
+// in the end nothing of the old CA is left on them. API servers forward requests to each other before
 // and after.
 func TestANodeGetsANewCA(t *testing.T) {
-	var cfg hosts.Config
-	if err := node.Equip(t.Context(), &cfg); err != nil {
-		t.Fatal(err)
-	}
-	cfg.Packages = append(cfg.Packages, "openssl")
-	m := upWithWorker(t, cfg)
-	m.configureOn(t, three, three...)
+	m := upAndWorker(t, hosts.Config{Packages: []string{"openssl"}})
 	m.shell(t, "m1", companyCA+"install -D -m 0644 ca.crt /etc/kubernetes/pki/ca.crt && install -m 0600 ca.key /etc/kubernetes/pki/ca.key")
 	m.bootstrap(t, three)
 	m.worker(t)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/alone.yaml", "apiServer: {extraArgs: {runtime-config: "+onlyM1+"=true}}\n", 0o644)
 	m.must(t, "m1", "bootstrap")
 	m.forwarded(t, "m2", "m3")
+	m.addonsReady(t)
 	process, old := m.pod(t), m.onlyCA(t, "m1", "/etc/kubernetes/pki/ca.crt")
 
 	for _, call := range []struct {
@@ -53,7 +59,9 @@ func TestANodeGetsANewCA(t *testing.T) {
 		t.Logf("measure: %.0fs: %v", time.Since(began).Seconds(), o)
 		users.unharmed(t, "the call on "+call.on)
 	}
+	m.kubectlOn(t, "m1", "delete", "pods", "--all", "--namespace", "kube-system", "--timeout", patience.String()) // as the documentation says
 	m.healthy(t, three...)
+	m.addonsReady(t)
 	m.podAnswers(t, "m3")
 	m.forwarded(t, "m2", "m3")
 	if now := m.pod(t); now != process {
@@ -73,9 +81,11 @@ func TestANodeGetsANewCA(t *testing.T) {
 	if !m.onlyCA(t, "w1", "/etc/kubernetes/pki/ca.crt").Equal(now) {
 		t.Error("the node knows another CA than the masters")
 	}
-	for _, file := range []string{"kubelet-client-current.pem", "kubelet-server-current.pem"} {
-		if err := m.certificates(t, "w1", "/var/lib/kubelet/pki/"+file)[0].CheckSignatureFrom(now); err != nil {
-			t.Errorf("%s: %v", file, err)
+	for _, n := range m.Names() {
+		for _, file := range []string{"kubelet-client-current.pem", "kubelet-server-current.pem"} {
+			if err := m.certificates(t, n, "/var/lib/kubelet/pki/"+file)[0].CheckSignatureFrom(now); err != nil {
+				t.Errorf("%s of %s: %v", file, n, err)
+			}
 		}
 	}
 	later := time.Now()

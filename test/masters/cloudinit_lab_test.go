@@ -14,7 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/node"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,26 +34,21 @@ cloud_final_modules: [scripts-user]
 func TestCloudInit(t *testing.T) {
 	settings := filepath.Join(t.TempDir(), "lab.cfg")
 	succeeds(t, os.WriteFile(settings, []byte(onlyNoCloud), 0o644))
-	cfg := hosts.Config{
-		Names: []string{"m1", "m2", "m3", "w1"}, Packages: []string{"cloud-init"},
-		Binds: []hosts.Bind{{Source: settings, Target: "/etc/cloud/cloud.cfg.d/99_lab.cfg"}}, // in effect from the first boot
-	}
-	succeeds(t, node.Equip(t.Context(), &cfg))
-	image, err := node.Image(t.Context(), t.TempDir())
-	succeeds(t, err)
-	m := start(t, cfg, controlPlaneOnly)
+	m := upAndWorker(t, hosts.Config{
+		Packages: []string{"cloud-init"},
+		Binds:    []hosts.Bind{{Source: settings, Target: "/etc/cloud/cloud.cfg.d/99_lab.cfg"}}, // in effect from the first boot
+	})
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, h := range m.Names() {
 				t.Log(m.command(context.WithoutCancel(t.Context()), h, "journalctl", "--no-pager", "-n", "80", "-u", "start-hactl", "-u", "cloud-*"))
 			}
 		}
-		m.end(t)
 	})
 	succeeds(t, m.Sealed())
-	succeeds(t, node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}))
 	for _, h := range m.Names() { // what an image would have
-		m.shell(t, h, "ln -s "+hactl+" /usr/bin/hactl")
+		m.shell(t, h, "rm -f /etc/hactl/cluster.yaml /etc/hactl/token; ln -s "+hactl+" /usr/bin/hactl")
+		m.write(t, h, "/etc/systemd/system/start-hactl.service.d/lab.conf", "[Service]\nEnvironment=HACTL_IGNORE_PREFLIGHT=DiskFsync\n", 0o644)
 	}
 
 	token := pki.NewToken(time.Now().Add(time.Hour))
@@ -70,7 +65,6 @@ func TestCloudInit(t *testing.T) {
 	m.awaitScript(t, "w1", "test $(journalctl -u start-hactl | grep -c 'not one of the masters') -ge 2") // the unit tries again
 	m.shell(t, "w1", "test ! -e /etc/kubernetes/pki/ca.key")
 
-	m.write(t, "w1", "/etc/systemd/system/start-hactl.service.d/lab.conf", "[Service]\nEnvironment=HACTL_IGNORE_PREFLIGHT=Forwarding\n", 0o644)
 	m.bootWith(t, "worker.yaml", strings.TrimSpace(m.must(t, "m1", "token", "create", "--worker").stdout), "w1")
 	m.awaitScript(t, "w1", "test -e /var/lib/start-hactl.done -a ! -e /etc/start-hactl.token")
 	m.kubectlOn(t, "m1", "wait", "--for=condition=Ready", "node/w1")
@@ -91,8 +85,8 @@ func (m *masters) bootWith(t *testing.T, example, token string, names ...string)
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "examples", "cloud-init", example))
 	succeeds(t, err)
-	// With the older format, masters are no nodes and there are no add-ons, whose images the hosts lack.
-	data := strings.NewReplacer("content: TOKEN", "content: "+token, "hactl/v1\n", "hactl/v1alpha1\n").Replace(string(text))
+	mirror := fmt.Sprintf("      images: {mirror: %q}\n", images.Mirror)
+	data := strings.NewReplacer("content: TOKEN", "content: "+token, "name: prod\n", "name: prod\n"+mirror).Replace(string(text))
 	const seed = "/var/lib/cloud/seed/nocloud/"
 	for _, h := range names {
 		m.write(t, h, seed+"user-data", data, 0o600)

@@ -20,7 +20,7 @@ openssl x509 -req -in $r -CA /root/company/ca.crt -CAkey /root/company/ca.key -d
 // A cluster is created with a company's CA, whose key hactl never sees. When a certificate has to be
 // signed again, the status says so until somebody does it.
 func TestACompanyKeepsTheKeyOfItsCA(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"openssl"}}, controlPlaneOnly)
+	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"openssl"}}, controlPlaneOnly) // nodes would need a signer of the company's
 	m.configure(t, three...)
 	m.shell(t, "m1", companyCA+"install -D -m 0644 ca.crt /etc/kubernetes/pki/ca.crt")
 	for _, file := range []string{"ca.crt", "ca.key"} {

@@ -13,16 +13,17 @@ import (
 // The units that hactl writes for SELinux serve, hide the sockets, and make backups. The lab's kernel has
 // no SELinux, so the host only gets the file that says so.
 func TestUnitsForSELinux(t *testing.T) {
-	m := up(t, 1, controlPlaneOnly)
+	m := up(t, 1)
 	m.configure(t, "m1")
 	m.shell(t, "m1", "mkdir /run/cgroup && mount --rbind /sys/fs/cgroup /run/cgroup && mount --make-rprivate /run/cgroup && "+
 		"mkdir /run/fs && mount -t tmpfs tmpfs /run/fs && mkdir /run/fs/cgroup /run/fs/selinux && echo 0 >/run/fs/selinux/enforce && "+
 		"mount --rbind /run/cgroup /run/fs/cgroup && mount --rbind /run/fs /sys/fs")
 	m.bootstrap(t, []string{"m1"})
 	m.healthy(t, "m1")
-	// These come after the units have started.
-	m.shell(t, "m1", "mkdir /run/containerd && systemd-run --unit runtime --socket-property=ListenStream=/run/docker.sock /usr/bin/true")
-	for _, unit := range []string{"hactl-etcd", "hactl-lb", "kube-apiserver", "podmaster@kube-scheduler", "hactl-agent"} {
+	m.addonsReady(t)
+	// This comes after the units have started.
+	m.shell(t, "m1", "systemd-run --unit runtime --socket-property=ListenStream=/run/docker.sock /usr/bin/true")
+	for _, unit := range []string{"hactl-etcd", "hactl-lb", "hactl-pods", "kube-apiserver", "podmaster@kube-scheduler", "hactl-agent"} {
 		for _, path := range []string{"/run/dbus/system_bus_socket", "/run/systemd/private", "/run/containerd", "/run/docker.sock"} {
 			if there := m.inside(t, unit, "test -e "+path).code == 0; there != (unit == "hactl-agent") {
 				t.Errorf("%s has %s: %v", unit, path, there)
@@ -36,5 +37,6 @@ func TestUnitsForSELinux(t *testing.T) {
 		}
 		return nil
 	})
-	m.shell(t, "m1", "grep '\"save\"' /var/lib/hactl/events.jsonl | grep '\"ok\"' && ! ls -d /run/hactl/command-*")
+	m.shell(t, "m1", "grep '\"save\"' /var/lib/hactl/events.jsonl | grep '\"ok\"'")
+	m.awaitScript(t, "m1", "! ls -d /run/hactl/command-*") // a test restore may follow the backup
 }

@@ -4,7 +4,6 @@ package masters
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/test/testwait"
@@ -15,16 +14,12 @@ import (
 // without refusing a client. If the units themselves change, the balancers restart, and still
 // refuse nobody. In the end, the front door's address moves from master to master.
 func TestANewAddressAndNewChecks(t *testing.T) {
-	m, at, all := up(t, 3, controlPlaneOnly), map[string]string{}, []string{"m1", "m2", "m3"}
-	for _, h := range m.Hosts() {
-		at[h.Name()] = h.Address().String()
-	}
+	m, all := up(t, 3), []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
-	m.bootstrap(t, all, "--ignore-preflight", "DiskFsync") // all hosts share one disk
+	m.bootstrap(t, all)
 	m.healthy(t, all...)
 
-	at["m1"] = at["m1"][:strings.LastIndexByte(at["m1"], '.')] + ".91"
-	m.shell(t, "m1", "ip address flush dev host0 && ip address add "+at["m1"]+"/24 dev host0")
+	at := map[string]string{"m1": m.changeAddress(t, "m1")}
 	m.configureAt(t, at, "", all...)
 	m.bootstrap(t, all)
 	m.healthy(t, all...)
@@ -48,8 +43,12 @@ func TestANewAddressAndNewChecks(t *testing.T) {
 		before[n] = started(n)
 	}
 
+	const secret = "etcd: {backup: {s3: {credentialsFile: /etc/hactl/s3}}}\n" // a file that only the agent may see
+	for _, n := range all {
+		m.write(t, n, "/etc/hactl/s3", "[default]\naws_access_key_id = id\naws_secret_access_key = key\n", 0o600)
+	}
 	stop = m.ask(t, "m2")
-	m.configureAt(t, at, "etcd: {backup: {s3: {credentialsFile: /etc/hactl/s3}}}\n", all...) // a file that only the agent may see
+	m.configureAt(t, at, secret, all...)
 	m.bootstrap(t, all)
 	stop()
 	for _, n := range all {
@@ -61,7 +60,7 @@ func TestANewAddressAndNewChecks(t *testing.T) {
 	// A virtual IP address, which other software moves among the masters: the master that has it
 	// answers there.
 	const virtual = "10.245.1.100"
-	m.configureAt(t, at, "frontDoor: {host: "+virtual+", virtual: true}\n", all...)
+	m.configureAt(t, at, secret+"frontDoor: {host: "+virtual+", virtual: true}\n", all...)
 	m.bootstrap(t, all)
 	for i, n := range all {
 		m.shell(t, n, "ip address add "+virtual+"/24 dev host0")
@@ -73,36 +72,34 @@ func TestANewAddressAndNewChecks(t *testing.T) {
 		}
 	}
 	m.healthy(t, all...)
+	m.addonsReady(t)
 }
 
 // The agent restarts when the configuration is edited. Such restarts are no failures: status does
 // not warn about them, however many there are.
 func TestEditsAreNoFailures(t *testing.T) {
-	m := up(t, 1, controlPlaneOnly)
-	m.configure(t, "m1")
-	m.bootstrap(t, []string{"m1"})
-	for _, every := range []string{"2s", "3s", "4s"} {
-		m.healthy(t, "m1") // by now the agent has read its configuration
+	m := shared(t)
+	const file = "/etc/hactl/cluster.yaml.d/every.yaml"
+	for _, edit := range []string{"echo 'watchdog: {every: 2s}' >", "echo 'watchdog: {every: 3s}' >", "rm "} {
 		before := m.mainPID(t, "m1", "hactl-agent")
-		m.shell(t, "m1", "mkdir -p /etc/hactl/cluster.yaml.d; echo 'watchdog: {every: "+every+"}' >/etc/hactl/cluster.yaml.d/every.yaml")
+		m.shell(t, "m1", edit+file)
 		testwait.For(t, "another agent", patience, func() error {
 			if now := m.mainPID(t, "m1", "hactl-agent"); now == before || now == 0 {
 				return fmt.Errorf("it is process %d", now)
 			}
 			return nil
 		})
+		m.healthy(t, three...) // by then the agent has read its configuration
 	}
 	if n := m.shell(t, "m1", "systemctl show -P NRestarts hactl-agent").stdout; n != "0\n" {
 		t.Errorf("restarts of the agent: %s", n)
 	}
-	m.healthy(t, "m1")
 }
 
 func TestARenamedSingletonRunsOnce(t *testing.T) {
-	m := up(t, 1, controlPlaneOnly)
+	m := up(t, 1)
 	for _, name := range []string{"first", "second"} {
-		m.configureAt(t, map[string]string{"m1": m.Host(1).Address().String()},
-			"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: "+name+", command: [/bin/sleep, 9d]}]\n", "m1")
+		m.configureAt(t, nil, "singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: "+name+", command: [/bin/sleep, 9d]}]\n", "m1")
 		m.bootstrap(t, []string{"m1"})
 		m.healthy(t, "m1")
 	}

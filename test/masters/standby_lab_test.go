@@ -10,17 +10,13 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // Warm schedulers work in their units' sandbox, and one takes over when the holder loses its power.
 func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
-	all := []string{"m1", "m2", "m3"}
-	for _, n := range all {
-		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+"kubernetes: {schedulerStandby: warm}\n", 0o644)
-	}
-	m.bootstrap(t, all)
+	m := shared(t)
 	says := func(host, want, script string) {
 		t.Helper()
 		testwait.For(t, fmt.Sprintf("%q on %s", want, host), patience, func() error {
@@ -30,15 +26,13 @@ func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
 			return nil
 		})
 	}
-	for _, n := range all { // it says so once its caches are full
-		says(n, "podmaster_standby", "journalctl -u podmaster@kube-scheduler; cat /var/log/hactl/podmaster@kube-scheduler.log")
+	for _, n := range three { // it says so once its caches are full
+		says(n, "podmaster_standby", "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID podmaster@kube-scheduler)")
 	}
 	const admin = kubectl + " --kubeconfig /etc/kubernetes/admin.conf "
-	says("m1", "node/only", `echo '{"apiVersion":"v1","kind":"Node","metadata":{"name":"only"},"status":{"capacity":{"pods":"9"}}}' | `+admin+"apply -f -")
 	binds := func(host, pod string) {
 		t.Helper()
-		says(host, "on only", admin+"run "+pod+` --image none --overrides '{"spec":{"tolerations":[{"operator":"Exists"}]}}'; `+
-			admin+"get pod "+pod+" -o 'jsonpath=on {.spec.nodeName}'")
+		says(host, "bound to m", admin+"run "+pod+" --image "+images.PodworkName+"; "+admin+"get pod "+pod+" -o 'jsonpath=bound to {.spec.nodeName}'")
 	}
 	binds("m1", "before")
 
@@ -57,5 +51,9 @@ func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
 		return errors.New("there is none")
 	})
 	m.powerOff(t, holder)
-	binds(all[(slices.Index(all, holder)+1)%len(all)], "after")
+	binds(three[(slices.Index(three, holder)+1)%len(three)], "after")
+
+	m.powerOn(t, holder)
+	m.healthy(t, three...)
+	m.kubectlOn(t, "m1", "delete", "pod", "before", "after", "--wait=false")
 }

@@ -22,7 +22,7 @@ metadata: {name: web}
 spec:
   nodeSelector: {disk: ssd}
   containers:
-  - {name: web, image: "` + node.ImageName + `", imagePullPolicy: Never, command: [/podwork, serve, ":8080"]}
+  - {name: web, image: "` + node.ImageName + `", command: [/podwork, serve, ":8080"]}
 `
 
 const network = "/etc/cni/net.d/10-lab.conflist"
@@ -38,7 +38,7 @@ func TestWorker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := upWith(t, cfg, controlPlaneOnly)
+	m := upWith(t, cfg, controlPlaneOnly) // the user installs the kubelet and the network, and makes a master a node by hand
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.shell(t, "w1", "rm -r /etc/hactl") // no configuration and no master's token
