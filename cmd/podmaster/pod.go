@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/prometheus/procfs"
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/singleton"
+	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
@@ -35,6 +37,19 @@ func wrapper(args []string) error {
 		}
 	}
 	return staticpod.Run(ctx, cfg)
+}
+
+// frozen reports whether a signal has stopped the command, or the program in its pod, which is no descendant.
+func frozen(command []string) bool {
+	if pod, err := staticpod.Parse(command); err == nil {
+		pid, _ := staticpod.Process(pod.Layout, pod.Name)
+		if program, err := procfs.NewProc(pid); err == nil {
+			if stat, err := program.Stat(); err == nil && stat.State == "T" {
+				return true
+			}
+		}
+	}
+	return process.DescendantStopped()
 }
 
 // podWork is a command that is a wrapper. One that was killed leaves its manifest, which starts nothing,

@@ -143,7 +143,7 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 		strain = singleton.NewStrain(runFile("strain"), lease.Boottime{}, pressure.Overloaded)
 		meter := new(pressure.Meter)
 		o.lease.Slow = strain.Slow
-		o.health.Slow = func() bool { return meter.CPU(c.Context) != nil && !process.DescendantStopped() }
+		o.health.Slow = func() bool { return meter.CPU(c.Context) != nil && !frozen(o.command) }
 	}
 	if p.elector, err = lease.New(o.lease); err != nil {
 		return p, usage("%w", err)
