@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/rotate"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -135,6 +138,27 @@ func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
 	})
 	if err != nil || !exists(named) || !exists(unnamed) {
 		t.Error("a file of the user's is gone:", err)
+	}
+}
+
+// Only root could make files of other users, so find only says where it would look for them.
+func TestAnUndoGivesBackWhatTheUnitsHaveWritten(t *testing.T) {
+	bin := t.TempDir()
+	find := "#!/bin/sh\nfor p; do test \"$p\" != -type || exit 1; echo \"<${p##*/}>\"; done"
+	if err := os.WriteFile(filepath.Join(bin, "find"), []byte(find), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", bin)
+	var said strings.Builder
+	l := layout.Layout{Root: t.TempDir()}
+	s := &session{Runner: steps.NewRunner(&said, nil), layout: l, cluster: config.Default()}
+	s.cluster.APIServer.ExtraArgs = map[string]string{"audit-log-path": l.Under("/var/log/api.log")}
+	for _, file := range []string{"lib/hactl/etcd/member/wal/0", "log/hactl/audit.log", "log/api.log", "log/api-2026-01-02T03-04-05.678.log.gz", "log/api-gateway.log"} {
+		put(t, l.Under("/var/"+file), "")
+	}
+	s.giveBack(t.Context())
+	if got := strings.Join(regexp.MustCompile(`<.*?>`).FindAllString(said.String(), -1), ""); got != "<etcd><hactl><api.log><api-2026-01-02T03-04-05.678.log.gz>" {
+		t.Error(said.String())
 	}
 }
 

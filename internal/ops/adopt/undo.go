@@ -132,6 +132,7 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 	if err := units.StopInstalled(ctx, s.cfg.Host, unit); err != nil {
 		return "", err
 	}
+	s.giveBack(ctx)
 	if err := moveMember(s.layout.EtcdData(), s.layout.Under(pod.Data)); err != nil {
 		return "", err
 	}
@@ -148,6 +149,18 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "kubeadm's pod runs the member", s.lead(ctx)
+}
+
+// giveBack takes etcd's data and the audit logs from the users of hactl's units, whose IDs systemd will give to
+// other services. A failure must not keep the member down: kubeadm's usual pods can open anybody's files.
+func (s *session) giveBack(ctx context.Context) {
+	paths := []string{s.layout.EtcdData(), s.layout.Logs()}
+	if log := s.cluster.APIServer.ExtraArgs["audit-log-path"]; filepath.IsAbs(log) {
+		paths = append(paths, log, strings.TrimSuffix(log, filepath.Ext(log))+"-20*") // a rotated one has its date there
+	}
+	if err := systemd.GiveBack(ctx, paths...); err != nil {
+		s.Say("root may not own everything in %s: %v", strings.Join(paths, ", "), err)
+	}
 }
 
 // lead makes the first member that has returned the leader, while all writes still go to hactl's members.
@@ -232,6 +245,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), converge.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
 		return "", err
 	}
+	s.giveBack(ctx)                 // the bridge has written until now
 	now, _ := config.Load(s.layout) // nil if it cannot be read
 	if err := s.before.removeAdded(s.layout, slices.Concat(converge.BackupDirs(s.layout, s.cluster), converge.BackupDirs(s.layout, now))...); err != nil {
 		return "", err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -64,6 +65,18 @@ func giveBackCommand(box Sandbox) []string {
 		fmt.Sprintf(`n=$#; for p in %s; do test ! -e "$p" || set -- "$@" "$p"; done; shift $n`, strings.Join(operands, " ")),
 		fmt.Sprintf(`test $# = 0 || exec find "$@" -type d -perm 0 -prune -o '(' %s -o %s ')' -execdir chown -h 0:0 {} +`, dynamic("uid"), dynamic("gid")))
 	return append([]string{"/bin/sh", "-c", strings.Join(script, "; "), "give-back"}, paths...)
+}
+
+// GiveBack makes root the owner of what stopped units have written at paths, for units that do not start again.
+// A final * stands for any ending.
+func GiveBack(ctx context.Context, paths ...string) error {
+	command := giveBackCommand(Sandbox{Creates: paths})
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir = "/"
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+	}
+	return nil
 }
 
 // What is set aside has its former name, one of these, and the time.
