@@ -26,6 +26,15 @@ var kept = map[string]string{
 	"terminated-pod-gc-threshold":             "12500",
 }
 
+// auditRetention returns Kubernetes' defaults for a cluster that writes an audit log already. With hactl's, the first
+// API server would delete most of the rotated logs.
+func auditRetention(minor int) map[string]string {
+	if minor < 36 {
+		return map[string]string{"audit-log-maxage": "0", "audit-log-maxbackup": "0", "audit-log-maxsize": "100"} // 0 keeps all
+	}
+	return map[string]string{"audit-log-maxage": "366", "audit-log-maxbackup": "100", "audit-log-maxsize": "100"}
+}
+
 // added has the other flags that only hactl sets, by their beginnings, and what users notice of them.
 var added = map[string]string{
 	"audit-":           "The API servers write an audit log, by default to /var/log/hactl.",
@@ -70,7 +79,11 @@ func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(ours)) {
-		if _, set := theirs[name]; !set {
+		switch _, set := theirs[name]; {
+		case set:
+		case theirs["audit-log-path"] != "" && strings.HasPrefix(name, "audit-log-max"):
+			args[name] = auditRetention(plain.Kubernetes.Minor())[name]
+		default:
 			p.onlyOurs(args, component, name)
 		}
 	}

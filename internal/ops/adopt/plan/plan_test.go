@@ -91,6 +91,17 @@ func door(d frontdoor.Door) func(*Facts) {
 	return func(f *Facts) { f.Doors = map[string]*frontdoor.Door{"door.conf": &d} }
 }
 
+// running gives Kubernetes' components another version.
+func running(version string) func(*Facts) {
+	return func(f *Facts) {
+		for _, pod := range f.Mirrors {
+			if c := &pod.Spec.Containers[0]; strings.Contains(c.Image, "/kube-") {
+				c.Image = c.Image[:strings.LastIndex(c.Image, ":")] + ":" + version
+			}
+		}
+	}
+}
+
 // commandLines returns what hactl would run on m1 with the file that the plan prints, until the commit.
 func commandLines(t *testing.T, p Plan) (file, lines string) {
 	t.Helper()
@@ -200,13 +211,15 @@ func TestWhatIsKept(t *testing.T) {
 			want:   []string{"allAddresses: true", "door.conf stays in use"},
 		},
 		{name: "a balancer elsewhere", kubeadm: "controlPlaneEndpoint: 192.0.2.9", want: []string{"host: 192.0.2.9"}},
-		{name: "too old to encrypt", change: func(f *Facts) {
-			for _, pod := range f.Mirrors {
-				if c := &pod.Spec.Containers[0]; strings.Contains(c.Image, "/kube-") {
-					c.Image = c.Image[:strings.LastIndex(c.Image, ":")] + ":v1.33.5"
-				}
-			}
-		}, want: []string{"Secrets stay unencrypted", "remove --pod-infra-container-image"}},
+		{name: "too old to encrypt", change: running("v1.33.5"), want: []string{"Secrets stay unencrypted", "remove --pod-infra-container-image"}},
+		{
+			name: "rotated audit logs", kubeadm: args("apiServer", "audit-log-path=/var/log/api.log", "audit-log-maxsize=7"),
+			want: []string{"api --audit-log-maxage=366;", "api --audit-log-maxbackup=100;", "api --audit-log-maxsize=7;"},
+		},
+		{
+			name: "rotated audit logs of a release that keeps all", kubeadm: args("apiServer", "audit-log-path=/var/log/api.log"), change: running("v1.35.4"),
+			want: []string{"api --audit-log-maxage=0;", "api --audit-log-maxbackup=0;", "api --audit-log-maxsize=100;"},
+		},
 		{name: "one master", change: func(f *Facts) { f.Mirrors, f.Members = f.Mirrors[:4], f.Members[:1] }, want: []string{"the API is down"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
