@@ -40,7 +40,7 @@ type story struct {
 }
 
 func TestApplyUndoApplyCommit(t *testing.T) {
-	s := begin(t, Options{Release: Newest(programs.OldEtcd)}, []string{"m1", "m2", "m3"})
+	s := begin(t, Options{Release: Newest(programs.OldEtcd), Audit: true}, []string{"m1", "m2", "m3"})
 	s.tell(t, s.parts())
 }
 
@@ -325,11 +325,35 @@ func (s *story) adopted(t *testing.T) {
 		t.Errorf("want one controller manager, in kubeadm's election:\n%s", all)
 	}
 	s.refused(t, "m1", "hactl adopt commit", "secrets", "rotate", "--yes")
-	s.kubectl(t, "create", "secret", "generic", fmt.Sprint("new", s.scaled), "--from-literal=a=b")
+	secret := fmt.Sprint("new", s.scaled)
+	s.kubectl(t, "create", "secret", "generic", secret, "--from-literal=a=b")
+	s.audited(t, secret)
 	s.secretsAre(t, plain)
 	s.serviceLeadsTo(t, 6444)
 	// As kubeadm join does.
 	s.sh(t, "w1", "curl -fsk https://"+Endpoint+"/api/v1/namespaces/kube-public/configmaps/cluster-info")
+}
+
+func (s *story) auditDir() string {
+	if s.Audit {
+		return auditDir
+	}
+	return "/var/log/hactl"
+}
+
+// audited expects a new Secret in an audit log. It leaves a rotated log that belongs to one of systemd's users.
+func (s *story) audited(t *testing.T, secret string) {
+	t.Helper()
+	testwait.For(t, "the audit log", time.Minute, func() error {
+		if !slices.ContainsFunc(s.Masters, func(m string) bool {
+			_, err := s.Exec(t.Context(), m, "grep", "-qF", `"name":"`+secret+`"`, s.auditDir()+"/audit.log")
+			return err == nil
+		}) {
+			return errors.New("none has " + secret)
+		}
+		return nil
+	})
+	s.sh(t, "m1", "install -m 600 -o 61184 -g 61184 /dev/null "+s.auditDir()+"/audit-$(date +%FT%H-%M-%S).000.log")
 }
 
 func (s *story) returned(t *testing.T) {
@@ -341,6 +365,9 @@ func (s *story) returned(t *testing.T) {
 	for _, m := range s.Masters {
 		if left := s.sh(t, m, "find /etc/systemd/system /var/lib "+disk+" -maxdepth 2 -name '*hactl*' ! -name '*.undone'; pgrep -a 'hactl|podmaster' || true"); left != "" {
 			t.Errorf("left on %s:\n%s", m, left)
+		}
+		if theirs := s.sh(t, m, "find /var/lib/etcd/ /etc/kubernetes "+s.auditDir()+" -ignore_readdir_race ! '(' -uid 0 -gid 0 ')' -ls"); theirs != "" {
+			t.Errorf("not root's on %s:\n%s", m, theirs)
 		}
 	}
 	s.serviceLeadsTo(t, 6443)

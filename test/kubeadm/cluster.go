@@ -35,6 +35,8 @@ type Options struct {
 	// Complete adds kubeadm's kube-proxy and CoreDNS, a network among the nodes' pods, node names with dots,
 	// a proxy in kubeadm's environment, and a disk for etcd. A host's reboot ends its pods' routes.
 	Complete bool
+	// Audit gives the API servers an audit policy and an audit log, as Kubernetes' guide to auditing does.
+	Audit bool
 	// Detach keeps the lab until Down is called.
 	Detach bool
 }
@@ -50,6 +52,12 @@ const (
 	archives = "/opt/images" // where the hosts see the images
 	disk     = "/srv/disk"
 	proxyURL = "http://10.245.1.1:3128" // nothing listens there, so a connection that takes this way fails
+)
+
+// The files of Options.Audit. The policy is where hactl would write its own.
+const (
+	auditPolicy = "/etc/kubernetes/audit-policy.yaml"
+	auditDir    = "/var/log/kubernetes/audit"
 )
 
 // Boot boots the hosts, of which kubeadm leaves the spares alone. dir is for images and programs, and must last
@@ -237,8 +245,13 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 		"/etc/haproxy/haproxy.cfg":        haproxy,
 		"/etc/keepalived/keepalived.conf": fmt.Sprintf(keepalivedConfig, 110-at, VIP),
 	}
+	audit := ""
+	if c.Audit {
+		files[auditPolicy], audit = auditRules, auditConfig
+		script += "chmod 600 " + auditPolicy + "\n"
+	}
 	if at == 0 {
-		files[configFile] = fmt.Sprintf(initConfig, token, key, h.Address(), machine, c.Version, Endpoint, !c.Complete) + node.KubeletSettings
+		files[configFile] = fmt.Sprintf(initConfig, token, key, h.Address(), machine, c.Version, Endpoint, !c.Complete, audit) + node.KubeletSettings
 	}
 	return files, script + "ctr -n k8s.io images import " + archives + "/control-plane.tar; systemctl enable -q --now haproxy keepalived"
 }
@@ -254,8 +267,10 @@ kind: ClusterConfiguration
 kubernetesVersion: %s
 controlPlaneEndpoint: %s
 networking: {podSubnet: 10.244.0.0/16}
-apiServer: {extraArgs: [{name: etcd-compaction-interval, value: 20s}]} # the encryption waits for two
-dns: {disabled: %[7]t}
+apiServer:
+  extraArgs:
+    - {name: etcd-compaction-interval, value: 20s} # the encryption waits for two
+%[8]sdns: {disabled: %[7]t}
 proxy: {disabled: %[7]t}
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
@@ -266,6 +281,19 @@ oomScoreAdj: 0
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 featureGates: {KubeletCrashLoopBackOffMax: true} # for the lab's settings; before 1.35 it is off
+`
+
+// auditConfig continues the API server's flags in initConfig.
+const auditConfig = `    - {name: audit-policy-file, value: ` + auditPolicy + `}
+    - {name: audit-log-path, value: ` + auditDir + `/audit.log}
+  extraVolumes:
+    - {name: audit, hostPath: ` + auditPolicy + `, mountPath: ` + auditPolicy + `, readOnly: true, pathType: File}
+    - {name: audit-log, hostPath: ` + auditDir + `, mountPath: ` + auditDir + `, pathType: DirectoryOrCreate}
+`
+
+const auditRules = `apiVersion: audit.k8s.io/v1
+kind: Policy
+rules: [{level: Metadata, verbs: [create], resources: [{group: "", resources: [secrets]}]}]
 `
 
 const joinConfig = `apiVersion: kubeadm.k8s.io/v1beta4
