@@ -26,6 +26,16 @@ func TestDrills(t *testing.T) {
 	m.healthy(t, three...)
 	m.addonsReady(t)
 
+	t.Run("as in the manual", func(t *testing.T) {
+		o := m.must(t, "m1", "drill", "run", "freeze-etcd-leader", "--yes", "--report", "/root/report.html")
+		t.Log(o)
+		for _, words := range []string{"LONGEST GAP", "none is lost", "healthy again"} {
+			if !strings.Contains(o.stdout, words) {
+				t.Errorf("%q is missing", words)
+			}
+		}
+	})
+
 	for _, f := range drill.Faults() {
 		t.Run(f.Name, func(t *testing.T) {
 			args := []string{"drill", "run", f.Name, "--yes", "--for=5s", "--max-gap=1m", "--report=/root/report.html", "-o=json"}

@@ -23,22 +23,22 @@ func TestMaintenanceAndReboot(t *testing.T) {
 	for _, n := range three {
 		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
 	}
-	m.bootstrap(t, three, "--ignore-preflight", "DiskFsync")
+	m.bootstrap(t, three)
 	m.healthy(t, three...)
 	m.addonsReady(t)
 
 	t.Run("one master", func(t *testing.T) {
 		holder := m.vipHolder(t, three)
 		others, end := except(holder), m.writeAtVIP(t)
-		m.must(t, holder, "maintenance", "check")
-		m.must(t, others[0], "maintenance", "begin", holder, "--reason=new disk", "--timeout=5m")
+		t.Log(m.must(t, holder, "maintenance", "check"))
+		t.Log(m.must(t, others[0], "maintenance", "begin", holder, "--reason=new disk", "--timeout=5m"))
 		if state := m.shell(t, holder, "systemctl show -P ActiveState kube-apiserver").stdout; state != "inactive\n" || m.hasVIP(t, holder) {
 			t.Errorf("its API server is %q; it has the address: %v", state, m.hasVIP(t, holder))
 		}
-		m.must(t, holder, "maintenance", "check")
-		m.refused(t, others[0], exitcode.Refused, "new disk", "maintenance", "check")
+		t.Log(m.must(t, holder, "maintenance", "check"))
+		t.Log(m.refused(t, others[0], exitcode.Refused, "new disk", "maintenance", "check"))
 		m.refused(t, others[0], exitcode.Refused, "only one master", "maintenance", "begin", "--force", others[1])
-		m.must(t, others[1], "maintenance", "end", holder, "--timeout=5m")
+		t.Log(m.must(t, others[1], "maintenance", "end", holder, "--timeout=5m"))
 		end()
 		m.healthy(t, three...)
 		m.addonsReady(t)
