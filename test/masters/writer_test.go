@@ -17,12 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// writer creates ConfigMaps through every front door in turn, without a pause, and remembers those
-// that were acknowledged.
+// writer creates ConfigMaps through every front door in turn, and remembers those that were
+// acknowledged.
 type writer struct {
 	clients []*http.Client
 	doors   []string
@@ -101,12 +102,7 @@ func (w *writer) run(ctx context.Context) {
 			}
 		}
 		w.mu.Unlock()
-		if err != nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(20 * time.Millisecond): // a refused connection returns at once, so this would be a busy loop
-			}
-		}
+		sleep.For(ctx, 20*time.Millisecond) // without a pause, the writes would take all processors from the hosts
 	}
 }
 
