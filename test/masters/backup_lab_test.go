@@ -13,38 +13,25 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // The agents make backups on schedule, one for the whole cluster, and restore one as a test, in memory:
 // the folder on the disk has no room for it here. Status reports what would be missing in an emergency.
 func TestBackupsOnSchedule(t *testing.T) {
-	m, all := up(t, 3, controlPlaneOnly), []string{"m1", "m2", "m3"}
-	at := map[string]string{}
-	for _, h := range m.Hosts() {
-		at[h.Name()] = h.Address().String()
-	}
-	m.configureAt(t, at, "etcd: {backup: {every: 2m, to: [\"dir:///var/backups/größe x\"]}}\n", all...)
-	m.bootstrap(t, all, "--ignore-preflight", "DiskFsync") // all hosts share one disk
-	m.healthy(t, all...)
+	m, all := up(t, 3), []string{"m1", "m2", "m3"}
+	m.configureAt(t, nil, "etcd: {backup: {every: 2m, to: [\"dir:///var/backups/größe x\"]}}\n", all...)
+	m.bootstrap(t, all)
 	for _, n := range all {
 		m.shell(t, n, "mount -t tmpfs -o size=1m,mode=0700 none /var/lib/hactl/rehearsal")
 	}
+	m.healthy(t, all...)
 
-	report := func(host string) status.Report {
-		t.Helper()
-		var r status.Report
-		if o := m.run(t.Context(), host, "status", "-o", "json"); json.Unmarshal([]byte(o.stdout), &r) != nil {
-			t.Fatal(o)
-		}
-		return r
-	}
 	warns := func(r status.Report, code string) bool {
 		return slices.ContainsFunc(r.Reasons, func(x status.Reason) bool { return x.Code == code })
 	}
 	var r status.Report
-	testwait.For(t, "two backups, one of them restored as a test", 3*patience, func() error {
-		r = report("m2")
+	awaitTimers(t, "two backups, one of them restored as a test", 3*patience, func() error {
+		r = m.report(t, "m2")
 		switch b := r.Backups; {
 		case b == nil || b.Made.IsZero():
 			return errors.New("no backup is there")
@@ -63,7 +50,7 @@ func TestBackupsOnSchedule(t *testing.T) {
 	if o := m.must(t, "m3", "backup", "key"); !strings.Contains(o.stdout, "AGE-SECRET-KEY-1") {
 		t.Error("no key is printed")
 	}
-	if r = report("m1"); warns(r, status.CodeBackupKey) {
+	if r = m.report(t, "m1"); warns(r, status.CodeBackupKey) {
 		t.Errorf("the key was taken, and yet: %+v", r.Reasons)
 	}
 	var told struct{ Events []event.Event }

@@ -18,7 +18,7 @@ import (
 // the cluster goes on from the other two. Then they become three and one again. They are
 // written to all the time, except while three are lost.
 func TestFiveMasters(t *testing.T) {
-	m := up(t, 5, controlPlaneOnly)
+	m := up(t, 5)
 	one, three := []string{"m1"}, []string{"m1", "m2", "m3"}
 	five := append(slices.Clone(three), "m4", "m5")
 	m.configure(t, three...)
@@ -44,6 +44,7 @@ func TestFiveMasters(t *testing.T) {
 	m.shrink(t, w, []string{"m5", "m4"}, three)
 	m.shrink(t, w, []string{"m3", "m2"}, one)
 	w.lost(t)
+	m.addonsReady(t)
 }
 
 // recoverFrom loses all masters but those left, and recovers from the newest data. Then the
@@ -124,10 +125,12 @@ func (m *masters) configureOn(t *testing.T, on []string, names ...string) {
 	}
 }
 
-// idle checks that nothing of hactl runs on a host or will start at its next boot.
+// idle checks that nothing of hactl runs on a host or will start at its next boot. The last run of
+// hactl-config may have failed, because the node was deleted before its timer was stopped.
 func (m *masters) idle(t *testing.T, host string) {
 	t.Helper()
-	o := m.command(t.Context(), host, "sh", "-c", `systemctl list-units --all --plain --no-legend 'hactl*' 'kube-apiserver*' 'podmaster*' | awk '$3 != "inactive"'; ls /etc/systemd/system/multi-user.target.wants /etc/systemd/system/sockets.target.wants 2>/dev/null | grep -E '^(hactl|kube-|podmaster)'; true`)
+	o := m.command(t.Context(), host, "sh", "-c", `systemctl list-units --all --plain --no-legend --type=service,socket,timer,target 'hactl*' 'kube*' 'podmaster*' | awk '$3 != "inactive" && !($1 == "hactl-config.service" && $3 == "failed")'; `+
+		`ls /etc/systemd/system/multi-user.target.wants /etc/systemd/system/sockets.target.wants /etc/systemd/system/timers.target.wants 2>/dev/null | grep -E '^(hactl|kube|podmaster)'; true`)
 	if o.code != 0 || o.stdout != "" {
 		t.Errorf("%s: something of ours runs, or is enabled: %v", host, o)
 	}

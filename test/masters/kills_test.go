@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/ops/retire"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -43,23 +44,24 @@ func (m *masters) killedAt(t *testing.T, host, at string, args ...string) bool {
 	return true
 }
 
-// A master leaves, and is killed at each entry of its journal; after one of them its units start
-// again. Then it is erased, killed at each entry, and joins again. The others do not notice.
+// A master leaves, and is killed before and after each step; after one of them its units start
+// again. Then it is erased, killed at each entry of its journal, and joins again. The others do not notice.
 func TestKilledWhileLeaving(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
+	m := shared(t)
 	all, others := []string{"m1", "m2", "m3"}, []string{"m1", "m2"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
 	// The master that leaves has every role that there is to hand over.
 	m.giveAll(t, "m3")
 	w := m.writer(t, others...)
 
-	began := time.Now()
-	for _, at := range entries(retire.LeaveSteps()) {
+	// Each run takes the node's steps first. Two of the master's have the same names, so a kill never gets
+	// there; the end of the step before and the beginning of the next one stand for them.
+	ofNode := []string{worker.StepStop, worker.StepRemove, worker.StepMachine, worker.StepBalancer}
+	ofMaster := slices.DeleteFunc(retire.LeaveSteps(), func(step string) bool { return slices.Contains(ofNode, step) })
+	kills, began := entries(slices.Concat(ofNode, ofMaster)), time.Now()
+	for _, at := range kills {
 		m.killAt(t, "m3", at, "leave")
 		w.progress(t, "after leave was killed at "+at)
-		if at == retire.StepRemove+":"+steps.Done {
+		if at == retire.StepStopEtcd+":"+steps.Begun {
 			// Its units are still enabled: when they start again, they must find out that it is no
 			// member any more. (A boot would do the same, but would never complete.)
 			m.shell(t, "m3", "systemctl stop hactl-etcd; systemctl start --no-block hactl.target hactl-etcd hactl-agent kube-apiserver podmaster@kube-scheduler podmaster@kube-controller-manager")
@@ -71,9 +73,12 @@ func TestKilledWhileLeaving(t *testing.T) {
 		m.oneOfEach(t)
 	}
 	m.must(t, "m3", "leave")
-	t.Logf("measure: leave, killed %d times: %.1fs", len(entries(retire.LeaveSteps())), time.Since(began).Seconds())
+	t.Logf("measure: leave, killed %d times: %.1fs", len(kills), time.Since(began).Seconds())
 	if v := m.voters(t, "m1"); !slices.Equal(v, others) {
 		t.Errorf("voters %v, want %v", v, others)
+	}
+	if o := m.admin(t, "m1", "get", "node", "m3"); !strings.Contains(o.stderr, "NotFound") {
+		t.Errorf("its node is still there: %v", o)
 	}
 	m.idle(t, "m3")
 	m.configureOn(t, others, others...)
@@ -91,6 +96,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 	m.bootstrapJoin(t, "m3")
 	m.stand(t, all)
 	w.lost(t)
+	m.addonsReady(t)
 }
 
 // giveAll makes one master etcd's leader and the holder of each singleton.
@@ -127,10 +133,11 @@ func (m *masters) says(t *testing.T, host, unit, words string) error {
 	return nil
 }
 
-// wiped checks that nothing of hactl is left on a host, except for files of its user.
+// wiped checks that nothing of hactl is left on a host, except for files of its user, and the kubelet's empty
+// directory for static pods.
 func (m *masters) wiped(t *testing.T, host string) {
 	t.Helper()
-	o := m.command(t.Context(), host, "sh", "-c", `ls -A /var/lib/hactl /run/hactl /etc/kubernetes 2>/dev/null | grep -v ':$' | grep .; ls /etc/systemd/system | grep -E '^(hactl|kube-|podmaster)'; true`)
+	o := m.command(t.Context(), host, "sh", "-c", `find /var/lib/hactl /run/hactl /var/lib/kubelet /etc/kubernetes -mindepth 1 ! -path /etc/kubernetes/manifests 2>/dev/null; ls /etc/systemd/system | grep -E '^(hactl|kube-|podmaster)'; true`)
 	if o.code != 0 || o.stdout != "" {
 		t.Errorf("%s: left: %v", host, o)
 	}

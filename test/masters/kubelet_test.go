@@ -3,6 +3,7 @@
 package masters
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -129,23 +130,24 @@ func (m *masters) nodeUnitsRun(t *testing.T) {
 	}
 }
 
-// nodeReady waits until the API reports a master's node as ready, and the kubelet has renewed its lease
+// nodeReady waits until the API reports the node of a host's master as ready, and the kubelet has renewed its lease
 // after since. The condition alone outlasts a kubelet, and comes back with a backup.
-func (m *masters) nodeReady(t *testing.T, name string, since time.Time) {
+func (m *masters) nodeReady(t *testing.T, host string, since time.Time) {
 	t.Helper()
+	name := cmp.Or(m.renamed[host], host)
 	testwait.For(t, "the node "+name+" to be ready", patience, func() error {
-		return errors.Join(m.node(t, name), m.renewed(t, name, name, since))
+		return errors.Join(m.node(t, host, name), m.renewed(t, host, name, since))
 	})
 }
 
-// node returns an error unless a master's node is ready.
-func (m *masters) node(t *testing.T, name string) error {
+// node returns an error unless a node is ready, according to a master.
+func (m *masters) node(t *testing.T, master, name string) error {
 	var n struct {
 		Status struct {
 			Conditions []struct{ Type, Status, Message string }
 		}
 	}
-	if err := m.object(t, name, &n, "node", name); err != nil {
+	if err := m.object(t, master, &n, "node", name); err != nil {
 		return err
 	}
 	for _, c := range n.Status.Conditions {

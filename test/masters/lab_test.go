@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
@@ -36,6 +37,8 @@ const (
 type masters struct {
 	*hostcluster.Cluster
 	whole *whole.Cluster // the same hosts; nil with controlPlaneOnly
+	// renamed has the names of the masters that are not called like their hosts, by host.
+	renamed map[string]string
 }
 
 // option asks for another cluster than the default one, whose masters are nodes and run the add-ons.
@@ -50,6 +53,19 @@ func succeeds(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// awaitTimers is testwait.For for what takes the agents minutes. It asks seldom, because the questions
+// would keep the machine busy, and the agents put off optional work on a busy machine.
+func awaitTimers(t *testing.T, what string, timeout time.Duration, f func() error) {
+	t.Helper()
+	testwait.For(t, what, timeout, func() error {
+		err := f()
+		if err != nil {
+			sleep.For(t.Context(), 3*time.Second)
+		}
+		return err
+	})
 }
 
 // up brings up n hosts with hactl, Kubernetes' programs and the same token. The test has yet to
@@ -78,7 +94,7 @@ func start(t *testing.T, cfg hosts.Config, options ...option) *masters {
 	}
 	c, err := whole.Prepare(t.Context(), whole.Options{Masters: cfg.Hosts, Lab: cfg})
 	succeeds(t, err)
-	return &masters{c.Cluster, c}
+	return &masters{Cluster: c.Cluster, whole: c}
 }
 
 func (m *masters) giveToken(t *testing.T) {
@@ -246,6 +262,12 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 func (m *masters) addonsReady(t *testing.T) {
 	t.Helper()
 	succeeds(t, m.whole.Await(t.Context()))
+}
+
+// deleteNode is the last step after a master was replaced by one of another name.
+func (m *masters) deleteNode(t *testing.T, host, name string) {
+	t.Helper()
+	m.kubectlOn(t, host, "delete", "node", name)
 }
 
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover

@@ -44,7 +44,7 @@ func TestGrowLeaveReplace(t *testing.T) {
 	m.refused(t, "m3", 3, "cannot return as the same member", "bootstrap")
 	m.powerOff(t, "m3")
 	m.powerOn(t, "m3")
-	if o := m.command(t.Context(), "m3", "systemctl", "is-active", "hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-lb.socket", "hactl-agent"); strings.Contains(strings.ReplaceAll(o.stdout, "inactive", ""), "active") {
+	if o := m.command(t.Context(), "m3", "systemctl", "is-active", "hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-lb.socket", "hactl-agent", "kubelet"); strings.Contains(strings.ReplaceAll(o.stdout, "inactive", ""), "active") {
 		t.Errorf("a master that left runs something after its boot: %v", o)
 	}
 	m.must(t, "m3", "reset", "--yes")
@@ -64,8 +64,10 @@ func TestGrowLeaveReplace(t *testing.T) {
 	m.configure(t, "m1", "m2", "m4")
 	m.bootstrap(t, []string{"m4"})
 	m.bootstrap(t, []string{"m1", "m2"})
+	m.deleteNode(t, "m1", "m3")
 	m.healthy(t, "m1", "m2", "m4")
 	w.lost(t)
+	m.addonsReady(t)
 }
 
 // bootstrapJoin makes one machine join.
@@ -92,6 +94,13 @@ func (m *masters) wipe(t *testing.T, host string) {
 	if o := m.command(t.Context(), host, "sh", "-c", "rm -rf /etc/kubernetes /var/lib/hactl/*"); o.code != 0 {
 		t.Fatal(o)
 	}
+}
+
+// empty is wipe for a host on which nobody writes cluster.yaml and the token again.
+func (m *masters) empty(t *testing.T, host string) {
+	t.Helper()
+	m.wipe(t, host)
+	m.shell(t, host, "rm /etc/hactl/cluster.yaml /etc/hactl/token")
 }
 
 // replaceDisk gives a node a new disk, with only cluster.yaml and the token on it.

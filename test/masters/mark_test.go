@@ -55,7 +55,7 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 // repaired, it is a master like the others again.
 func TestAHostBeyondHelp(t *testing.T) {
 	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3, controlPlaneOnly)
+	m := up(t, 3)
 	m.configure(t, names...)
 	m.bootstrap(t, names)
 	m.healthy(t, names...)

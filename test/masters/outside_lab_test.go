@@ -18,7 +18,7 @@ import (
 // no requests, and both it and the others say why. When the master that runs a singleton dies,
 // another current master takes over.
 func TestAReplacedMasterComesBack(t *testing.T) {
-	m := up(t, 4, controlPlaneOnly)
+	m := up(t, 4)
 	m.configure(t, "m1", "m2", "m3")
 	m.bootstrap(t, []string{"m1", "m2", "m3"})
 	m.healthy(t, "m1", "m2", "m3")

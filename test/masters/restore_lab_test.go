@@ -24,13 +24,13 @@ const (
 // master returns and is kept out. In the end the first one restores without the others, which then
 // return together, as a quorum of the old cluster.
 func TestRestore(t *testing.T) {
-	m := up(t, 4, controlPlaneOnly)
+	m := up(t, 4)
 	all := []string{"m1", "m2", "m3"}
 	m.configure(t, all...)
 	m.bootstrap(t, all)
 	m.healthy(t, all...)
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "kept", "--from-literal=word=before")
-	backup, key := m.save(t, "m1", "m2", "m3", "m4")
+	backup, key := m.save(t, "m1", "m2", "m3")
 	m.kubectlOn(t, "m1", "create", "configmap", "lost")
 
 	began := time.Now()
@@ -64,15 +64,12 @@ func TestRestore(t *testing.T) {
 
 	// Only two files are left: the backup and its key.
 	m.sleep(t, "m3")
-	m.wipe(t, "m1")
-	m.wipe(t, "m2")
-	for _, n := range []string{"m1", "m2", "m4"} {
-		m.shell(t, n, "rm -rf /etc/hactl "+savedAs+" "+savedKey)
-		m.write(t, n, savedAs, backup, 0o600)
-		m.write(t, n, savedKey, key, 0o600)
-	}
+	m.renamed = map[string]string{"m4": "m3"}
 	text := strings.ReplaceAll(m.configText(t, "m1", "m2", "m4"), "name: m4", "name: m3")
 	for _, n := range []string{"m1", "m2", "m4"} {
+		m.empty(t, n)
+		m.write(t, n, savedAs, backup, 0o600)
+		m.write(t, n, savedKey, key, 0o600)
 		m.write(t, n, "/root/cluster.yaml", text, 0o644)
 	}
 	began = time.Now()
@@ -89,9 +86,13 @@ func TestRestore(t *testing.T) {
 	m.wake(t, "m3")
 	m.keptOut(t, "m3")
 	m.isAsBefore(t, "m1", "m2", "m4")
+	if at := m.kubectlOn(t, "m1", "get", "node", "m3", "-o", `jsonpath={.status.addresses[?(@.type=="InternalIP")].address}`); at != m.Host(4).Address().String() {
+		t.Errorf("node m3 is at %s: the old master's kubelet reaches the restored cluster", at)
+	}
+	m.powerOff(t, "m3")
 
 	// One master restores alone, while the others are off, with their data.
-	m.sleep(t, "m3", "m2", "m4")
+	m.sleep(t, "m2", "m4")
 	if o := m.restore(t, "m1", "--again", "--without", "m2", "--without", "m3"); o.code != 0 {
 		t.Error(o)
 	}
@@ -103,9 +104,8 @@ func TestRestore(t *testing.T) {
 		}
 	}
 	m.isAsBefore(t, "m1", "m2", "m4")
+	m.addonsReady(t)
 }
-
-const units = "hactl.target hactl-agent podmaster@kube-scheduler podmaster@kube-controller-manager hactl-lb.socket hactl-lb kube-apiserver hactl-etcd"
 
 // sleep stops all units on the hosts but leaves them enabled, which comes close to switching the
 // hosts off.
@@ -114,7 +114,7 @@ func (m *masters) sleep(t *testing.T, hosts ...string) {
 	var all sync.WaitGroup
 	for _, n := range hosts {
 		all.Go(func() {
-			if o := m.command(t.Context(), n, "sh", "-c", "systemctl stop "+units); o.code != 0 {
+			if o := m.command(t.Context(), n, "systemctl", "stop", "kubelet", "hactl.target", "hactl-*", "podmaster@*", "kube-apiserver"); o.code != 0 {
 				t.Error(o)
 			}
 		})
@@ -127,7 +127,7 @@ func (m *masters) sleep(t *testing.T, hosts ...string) {
 func (m *masters) wake(t *testing.T, hosts ...string) {
 	t.Helper()
 	for _, n := range hosts {
-		m.shell(t, n, "systemctl start --no-block "+units)
+		m.shell(t, n, "systemctl start --no-block multi-user.target")
 	}
 }
 

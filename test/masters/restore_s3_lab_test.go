@@ -40,8 +40,7 @@ func TestRestoreFromABucket(t *testing.T) {
 	}
 	past.progress(t, "after the backup")
 	for _, n := range all {
-		m.wipe(t, n)
-		m.shell(t, n, "rm /etc/hactl/cluster.yaml /etc/hactl/token")
+		m.empty(t, n)
 		m.write(t, n, savedKey, key, 0o600)
 	}
 	began := time.Now()

@@ -11,20 +11,15 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // With default settings every master has the backup, so one command line restores it everywhere.
 // A restore that was a mistake is undone as docs/disaster.md says, each step on all masters before the
 // next one. What was written after the backup is there again, although the keys were rotated in between.
 func TestUndoARestore(t *testing.T) {
-	m := up(t, 3, controlPlaneOnly)
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m, all := shared(t), []string{"m1", "m2", "m3"}
 	name := m.saved(t, "m1")
-	testwait.For(t, "the agents to copy the backup", 3*patience, func() error {
+	awaitTimers(t, "the agents to copy the backup", 3*patience, func() error {
 		for _, n := range all {
 			if o := m.run(t.Context(), n, "backup", "ls"); !strings.Contains(o.stdout, name) {
 				return errors.New(o.String())
@@ -69,6 +64,7 @@ func TestUndoARestore(t *testing.T) {
 		}
 	})
 	m.bootstrap(t, all)
+	m.restartWatchers(t, all...) // their new pods also get tokens of the rotated key
 	m.healthy(t, all...)
 	for _, n := range all {
 		m.kubectlOn(t, n, "get", "secret", "later")

@@ -17,7 +17,7 @@ import (
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a
 // test, and nothing that was written is lost. The lost master comes back as the next spare.
 func TestASpareReplacesALostMaster(t *testing.T) {
-	m := m4StandsReady(t, controlPlaneOnly)
+	m := m4StandsReady(t)
 	m.powerOff(t, "m4")
 	m.powerOn(t, "m4")
 	m.standsReady(t, "m4")
@@ -26,7 +26,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	w := m.writer(t, "m3", "m1")
 	w.progress(t, "before the loss")
 	m.powerOff(t, "m2")
-	testwait.For(t, "the spare to tell of the loss", patience, func() error {
+	awaitTimers(t, "the spare to tell of the loss", patience, func() error {
 		r := m.report(t, "m1")
 		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool {
 			return r.Object == "m4" && strings.Contains(r.Hint, "on m4: hactl join --in-place-of m2")
@@ -36,13 +36,14 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 		return nil
 	})
 	// Five minutes must pass, and a backup that is not on m2 must be made and tested.
-	testwait.For(t, "the spare to take the place", 4*patience, func() error {
+	awaitTimers(t, "the spare to take the place", 4*patience, func() error {
 		if v := m.voters(t, "m1"); !slices.Equal(v, []string{"m1", "m3", "m4"}) {
 			return fmt.Errorf("voters %v, reasons %+v", v, m.report(t, "m1").Reasons)
 		}
 		return nil
 	})
 	m.wellAgain(t, "m1")
+	m.nodeReady(t, "m4", time.Now())
 	m.frontDoors(t, "m1", "m3", "m4")
 	w.progress(t, "with the spare in the place of the lost master")
 	o := m.must(t, "m4", "events", "--unit", "hactl-etcd")
@@ -64,6 +65,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	m.standsReady(t, "m2")
 	m.oneOfEach(t)
 	w.lost(t)
+	m.addonsReady(t)
 }
 
 // An administrator can tell the spare to take a lost master's place at once, but not the place of a
@@ -85,6 +87,8 @@ func TestASpareIsToldToTakeAPlace(t *testing.T) {
 	m.oneOfEach(t)
 	w.progress(t, "with the spare in the place of the lost master")
 	w.lost(t)
+	m.deleteNode(t, "m3", "m1")
+	m.addonsReady(t)
 }
 
 // oneDisk are the flags that bootstrap needs where all hosts share one disk; a spare remembers
@@ -92,9 +96,9 @@ func TestASpareIsToldToTakeAPlace(t *testing.T) {
 var oneDisk = []string{"--ignore-preflight", "DiskFsync"}
 
 // m4StandsReady brings up three masters, and a fourth host as their spare.
-func m4StandsReady(t *testing.T, options ...option) *masters {
+func m4StandsReady(t *testing.T) *masters {
 	t.Helper()
-	m := up(t, 4, options...)
+	m := up(t, 4)
 	text := strings.Replace(m.configText(t, "m1", "m2", "m3", "m4"), "name: m4,", "name: m4, spare: true,", 1) +
 		"etcd: {replaceAfter: 5m, backup: {every: 2m, keep: 5}}\n"
 	for _, h := range m.Hosts() {
