@@ -29,16 +29,27 @@ func TestTheTableHidesNoFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, _ := table("v1", []spec{good, flaky, bad, open}, rec)
+	text := table("v1", []spec{good, flaky, bad, open}, rec)
 	for _, want := range []string{"all specs | 1 | 1 | 1 | 0 | 1 |", `passed after a failure | [sig-node] flaky | failed: a \| b c`, "| failed | [sig-node] bad | failed: why"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
 	for s, want := range map[spec]bool{good: true, flaky: true, bad: false, open: false} {
-		if _, complete := table("v1", []spec{s}, rec); complete != want {
+		if complete := len(rec.due([]round{calm, powerCuts}, []spec{s}, false)) == 0; complete != want {
 			t.Errorf("%s: complete is %v", s.Name, complete)
 		}
+	}
+}
+
+func TestOneRoundCanPassWithoutTheOther(t *testing.T) {
+	specs := []spec{{Name: "[sig-network] DNS"}}
+	rec := &record{verdicts: map[string][]verdict{key(calm, specs[0]): {{Hactl: "abc"}}}}
+	if due := rec.due([]round{calm}, specs, false); len(due) > 0 {
+		t.Errorf("after the calm round: %v", due)
+	}
+	if due := rec.due([]round{calm, powerCuts}, specs, false); len(due) != 1 || len(due[powerCuts.name]) != 1 {
+		t.Errorf("of both rounds: %v", due)
 	}
 }
 

@@ -3,7 +3,7 @@
 // machinery specs again, while a master loses power every minute.
 //
 // It keeps every verdict, and when it is started again, it runs only the specs that have not passed. It
-// ends with a table, and with exit code 0 if every spec that can run here has passed. See README.md.
+// ends with a table, and with exit code 0 if every selected spec that can run here has passed. See README.md.
 package main
 
 import (
@@ -68,15 +68,11 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	due := map[string][]spec{}
-	for _, r := range rounds {
-		for _, s := range specs {
-			if r.has(s) && only.MatchString(s.Name) && r.obstacle(s) == "" && (o.again || !rec.passed(r, s)) {
-				due[r.name] = append(due[r.name], s)
-			}
-		}
+	selected := slices.DeleteFunc(slices.Clone(specs), func(s spec) bool { return !only.MatchString(s.Name) })
+	if len(selected) == 0 {
+		return fmt.Errorf("-run: no spec matches %s", only)
 	}
-	if len(due) > 0 {
+	if due := rec.due(rounds, selected, o.again); len(due) > 0 {
 		err = inCluster(ctx, o.lab, func(c *whole.Cluster) error {
 			s, err := install(ctx, c, program, rec, o.parallel)
 			for _, r := range rounds {
@@ -87,9 +83,9 @@ func run(ctx context.Context, o options) error {
 			return err
 		})
 	}
-	text, complete := table(version, specs, rec)
+	text := table(version, specs, rec)
 	fmt.Print(text)
-	if !complete {
+	if len(rec.due(rounds, selected, false)) > 0 {
 		err = errors.Join(err, errors.New("some specs have not passed; the same command runs them"))
 	}
 	return errors.Join(err, os.WriteFile(filepath.Join(o.results, "table.md"), []byte(text), 0o644))

@@ -59,6 +59,19 @@ func (rec *record) passed(r round, s spec) bool {
 	return len(all) > 0 && all[len(all)-1].Failure == ""
 }
 
+// due returns the specs that can run here, by the name of their round. Without again, it leaves out those that have passed.
+func (rec *record) due(rounds []round, specs []spec, again bool) map[string][]spec {
+	due := map[string][]spec{}
+	for _, r := range rounds {
+		for _, s := range specs {
+			if r.has(s) && r.obstacle(s) == "" && (again || !rec.passed(r, s)) {
+				due[r.name] = append(due[r.name], s)
+			}
+		}
+	}
+	return due
+}
+
 // add stores a verdict and, if it is a failure, the spec's output.
 func (rec *record) add(r round, s spec, v verdict, output string) error {
 	rec.mu.Lock()

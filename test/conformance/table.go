@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// table returns the results as Markdown, and whether every spec that can run here has passed.
-func table(kubernetes string, specs []spec, rec *record) (text string, complete bool) {
+// table returns the results as Markdown.
+func table(kubernetes string, specs []spec, rec *record) string {
 	var counts, details strings.Builder
 	commits := map[string]bool{}
-	complete = true
 	for _, r := range []round{calm, powerCuts} {
 		var passed, repeated, failed, impossible, open int
 		for _, s := range specs {
@@ -48,14 +47,13 @@ func table(kubernetes string, specs []spec, rec *record) (text string, complete 
 			commits[all[len(all)-1].Hactl] = true
 		}
 		fmt.Fprintf(&counts, "| %s: %s | %d | %d | %d | %d | %d |\n", r.name, r.title, passed, repeated, failed, impossible, open)
-		complete = complete && failed+open == 0
 	}
-	text = fmt.Sprintf("Kubernetes %s, hactl %s\n\n", kubernetes, strings.Join(slices.Sorted(maps.Keys(commits)), ", ")) +
+	text := fmt.Sprintf("Kubernetes %s, hactl %s\n\n", kubernetes, strings.Join(slices.Sorted(maps.Keys(commits)), ", ")) +
 		"| round | passed | passed after a failure | failed | could not run here | not run yet |\n|---|---|---|---|---|---|\n" + counts.String()
 	if details.Len() > 0 {
 		text += "\n| round | result | spec | reason |\n|---|---|---|---|\n" + details.String()
 	}
-	return text, complete
+	return text
 }
 
 // cell returns text on one line, as the content of a table's cell.
