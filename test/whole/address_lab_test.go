@@ -11,7 +11,7 @@ import (
 // A master that is a node gets a new address. Then its disk is cloned, and the clone is reset.
 // Then all balancers get another port.
 func TestAMasterThatIsANodeMovesAndIsCloned(t *testing.T) {
-	s := own(t, Options{Workers: 1, Spares: 1, MastersAsNodes: "schedulable"})
+	s := own(t, Options{Workers: 1, Spares: 1})
 	old := s.Host(3).Address().String()
 	moved := old[:strings.LastIndexByte(old, '.')] + ".93"
 	s.sh("m3", fmt.Sprintf(`routes=$(ip route show default); ip -4 address flush dev host0; ip address add %s/24 dev host0; [ -z "$routes" ] || ip route add $routes`, moved))

@@ -79,7 +79,8 @@ const storageAndIngress = "storage: {enabled: true, path: /srv/volumes}, ingress
 // applications is a master, two workers, and s1, which is a router and the client outside the cluster.
 type applications struct{ site }
 
-// TestApplications reaches an application with volumes in every way that the add-ons offer.
+// TestApplications reaches an application with volumes in every way that the add-ons offer. It has one
+// master, which is no node, so that a power cut takes the whole control plane and no pod.
 func TestApplications(t *testing.T) {
 	lab, err := Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], addons: {loadBalancer: {addresses: [10.0.0.50]}}}")
 	if err != nil {

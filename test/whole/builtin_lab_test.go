@@ -23,7 +23,8 @@ addons:
         patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
 `
 
-// One cluster with dual stack and its own domain, whose nodes come one by one.
+// One cluster with dual stack and its own domain, whose nodes come one by one. It begins without any, so its master is
+// no node. With a second master, another agent would act while the test has stopped this one.
 func TestBuiltinAddons(t *testing.T) {
 	s := prepared(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none", DualStack: true, Kubernetes: []string{"clusterDomain: example.test"}, Config: patchedAddons})
 	s.ok(s.Bootstrap(t.Context(), "m1"))

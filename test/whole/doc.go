@@ -7,6 +7,7 @@
 //
 // Up is Prepare and then Start, for tests that do nothing in between.
 //
-// The tests here share one cluster where they can: see shared in lab_test.go. With HACTL_LAB=NAME
-// they use the cluster in that lab instead, and leave it running.
+// A test has the default cluster, whose three masters are nodes, unless its comment says why not. Some
+// share one whose masters are not: see shared in lab_test.go. With HACTL_LAB=NAME, these use the cluster
+// in that lab instead, and leave it running.
 package whole

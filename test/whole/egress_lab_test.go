@@ -79,6 +79,7 @@ func (e extensions) warns(code string, want bool) {
 	})
 }
 
+// Only masters that are not nodes need tunnels.
 func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
 	s := shared(t)
 	ctx, e := t.Context(), extensions{s, s.namespace()}

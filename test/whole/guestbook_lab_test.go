@@ -32,6 +32,7 @@ func TestGuestbook(t *testing.T) {
 	flows := g.watchFlows("m1")
 	g.changeUnderLoad()
 	g.observe()
+	s.mastersAreObserved()
 	g.cutPower("m3", flows)
 	g.do("Remove")
 }

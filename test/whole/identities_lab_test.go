@@ -10,7 +10,8 @@ import (
 	"github.com/hactl/hactl/test/identities"
 )
 
-// TestIdentities has the rows of package identities that need real nodes, and then tries the others.
+// TestIdentities has the rows of package identities that need real nodes, and then tries the others. Only a
+// master that is no node has tunnels, and it is the only one, because another agent would undo the mutants.
 func TestIdentities(t *testing.T) {
 	s := own(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none"})
 	t.Run("metrics-server is verified", func(t *testing.T) { metricsServerIsVerified(site{s.Cluster, t}) })

@@ -13,18 +13,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 )
 
 // A master is stolen and replaced, and the other masters and a worker get new keys.
 func TestNodesOutliveTheirKeys(t *testing.T) {
-	own(t, Options{Workers: 1, Spares: 1}).underPods(aMasterIsStolen)
+	const compaction = "apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\n" // the last step waits for two
+	own(t, Options{Workers: 1, Spares: 1, Config: compaction}).underPods(aMasterIsStolen)
 }
 
 // All CAs expire, and with them the kubelets' certificates.
 func TestNodesOutliveAnExpiredCA(t *testing.T) {
-	own(t, Options{Masters: 1, Workers: 1}).underPods(theCAsExpire)
+	own(t, Options{Workers: 1}).underPods(theCAsExpire)
 }
 
 // underPods does a task of docs/certificates.md, which ends with new pods in kube-system. The users' pods keep running.
@@ -37,19 +37,13 @@ func (s site) underPods(task func(site)) {
 	s.ok(s.Await(s.t.Context()))
 	s.says("hello", "exec", "client", "--", "timeout", "3", "wget", "-qO-", "http://server/")
 	for _, name := range s.members() {
-		s.says(name, "top", "node", name) // through a tunnel, and from its kubelet
+		s.says(name, "top", "node", name) // from metrics-server, which asks the kubelet
 	}
 }
 
 func (s site) members() []string { return slices.Concat(s.Masters, s.Workers) }
 
 func (s site) machine(name string) *hosts.Host { return outage{site: s}.host(name) }
-
-// told runs hactl on a host, and logs all that it prints.
-func (s site) told(host, args string) {
-	s.t.Helper()
-	s.t.Logf("%s: hactl %s\n%s", host, args, s.sh(host, hostcluster.Hactl+" "+args+" 2>&1"))
-}
 
 // opens tries the certificates of a master at the ports of all other machines. Only the servers' decisions count.
 func (s site) opens(master string) (open, closed []string) {
@@ -103,7 +97,7 @@ func aMasterIsStolen(s site) {
 	s.told("m1", "cert revoke-node m3 --yes")
 	s.opensAll("m3")
 
-	s.told("m2", "cert rotate-all --yes --at-once --timeout 25m")
+	s.told("m2", "cert rotate-all --yes --at-once --timeout 40m")
 	s.opensAll("m1")
 	if open, _ := s.opens("m3"); len(open) > 0 {
 		s.t.Errorf("the former master is still accepted at %q", open)

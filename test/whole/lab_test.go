@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -24,9 +25,10 @@ type site struct {
 // running is the cluster that the last caller of shared has left; nil if there is none.
 var running *Cluster
 
-// shared returns a Ready cluster of three masters that are not nodes and the workers w1 and w2, for a
-// test that leaves it so. The next such test gets the same cluster, unless this one fails. The test
-// must have no parallel subtests: while it waits for them, go would start the next one.
+// shared returns a Ready cluster of three masters and the workers w1 and w2, for a test that leaves it so.
+// Its masters are not nodes, so they reach pods only through tunnels. The next such test gets the same
+// cluster, unless this one fails. The test must have no parallel subtests: while it waits for them, go
+// would start the next one.
 func shared(t *testing.T) site {
 	t.Helper()
 	t.Parallel() // after all tests with clusters of their own
@@ -105,6 +107,12 @@ func (s site) kubectl(args ...string) string {
 func (s site) hactl(host string, args ...string) string {
 	s.t.Helper()
 	return s.must(s.Hactl(s.t.Context(), host, args...))
+}
+
+// told runs hactl on a host, and logs all that it prints.
+func (s site) told(host, args string) {
+	s.t.Helper()
+	s.t.Logf("%s: hactl %s\n%s", host, args, s.sh(host, hostcluster.Hactl+" "+args+" 2>&1"))
 }
 
 func (s site) sh(host, script string) string {

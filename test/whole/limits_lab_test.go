@@ -9,7 +9,7 @@ import (
 )
 
 // The lab's nodes are real enough for the tests that rely on them: a container's image comes from the
-// registry, its root is an overlay, and its memory is limited.
+// registry, its root is an overlay, and its memory is limited. Any cluster will do.
 func TestNodesEnforceLimits(t *testing.T) {
 	s := shared(t)
 	ns := s.namespace()

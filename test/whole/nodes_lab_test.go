@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/test/images"
 )
 
-// One master goes through every value of mastersAsNodes, and a worker joins, follows a change, and leaves.
+// The only master goes through every value of mastersAsNodes, and a worker joins, follows a change, and leaves.
 func TestNodesArePrepared(t *testing.T) {
 	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable"})
 	const (

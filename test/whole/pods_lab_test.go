@@ -27,7 +27,7 @@ spec:
 
 // With kube-proxy, flannel and NetworkPolicies. The clients connect from the network namespace of a pod on w1.
 func TestAPodOutlivesAMaster(t *testing.T) {
-	s, ctx := shared(t), t.Context()
+	s, ctx := own(t, Options{Workers: 1}), t.Context()
 	p := pod{site: s, ns: s.namespace()}
 	s.apply(apiClientPod, "-n", p.ns)
 	s.kubectl("create", "-n", p.ns, "configmap", "clock")
@@ -65,7 +65,7 @@ func TestAPodOutlivesAMaster(t *testing.T) {
 		t.Errorf("a port is open:\n%s", ports)
 	}
 	for _, port := range []string{"6443", "6444"} {
-		p.prints("w2", "exit 7", fmt.Sprintf(`curl -sk https://%s:%s; echo "exit $?"`, p.host("w1").Address(), port))
+		p.prints("m1", "exit 7", fmt.Sprintf(`curl -sk https://%s:%s; echo "exit $?"`, p.host("w1").Address(), port))
 	}
 
 	p.notices("a restart of hactl-pods", "m1", nothing, func() { s.sh("w1", "systemctl restart hactl-pods; systemctl restart hactl-pods") })
@@ -96,8 +96,6 @@ func TestAPodOutlivesAMaster(t *testing.T) {
 
 	s.ok(s.Await(ctx))
 	p.notices("nft flush ruleset", "m1", nothing, func() { s.sh("w1", "nft flush ruleset") })
-	s.kubectl("delete", "pods", "-n", "kube-system", "--field-selector=spec.nodeName=w1") // their rules are gone
-	s.ok(s.Await(ctx))
 }
 
 // pod is the pod client on w1.

@@ -51,7 +51,7 @@ func (a aged) serves() {
 }
 
 // A cluster of the last release gets this hactl, its new settings, and a newer Kubernetes, and is restored.
-// No pod restarts meanwhile.
+// No pod restarts meanwhile. The masters are schedulable, so that the machines which change most have users' pods.
 func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	ctx, releases, ok := t.Context(), programs.Releases(), site{t: t}.ok
 	old, err := releases[len(releases)-1].Programs(ctx)

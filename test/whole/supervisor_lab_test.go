@@ -64,12 +64,15 @@ func TestStaticPods(t *testing.T) {
 		{"restore", site.restoreInPods},
 		{"upgrade", site.upgradeInPods},
 	} {
-		t.Run(sub.name, func(t *testing.T) {
+		passed := t.Run(sub.name, func(t *testing.T) {
 			s := site{s.Cluster, t}
 			defer s.logPods()
 			sub.run(s)
 			s.awaitPods()
 		})
+		if !passed {
+			s.awaitPods() // if the cluster stays broken, the others would only wait in vain
+		}
 	}
 	t.Run("leave", func(t *testing.T) {
 		s := site{s.Cluster, t}
@@ -141,6 +144,11 @@ func (s site) mainPID(host, unit string) string {
 	return s.sh(host, "systemctl show --value -p MainPID "+unit)
 }
 
+// untilGone returns a command for sh that waits until a process has ended, and fails after Patience.
+func untilGone(pid string) string {
+	return fmt.Sprintf("while test -e /proc/%s; do test $SECONDS -lt %.0f; sleep 0.02; done", pid, Patience.Seconds())
+}
+
 // replaced waits until another API server than that process is ready on a host.
 func (s site) replaced(host, pid string) {
 	s.t.Helper()
@@ -183,6 +191,7 @@ func (s site) healthy() {
 }
 
 func (s site) looksLikeKubeadm() {
+	s.t.Logf("kubectl get pods -n kube-system -l tier=control-plane\n%s", s.kubectl("get", "pods", "-n", "kube-system", "-l", "tier=control-plane"))
 	for _, name := range []string{apiServer, controllers, scheduler} {
 		s.says(".go:", "logs", "-n", "kube-system", "-l", "tier=control-plane,component="+name)
 	}
@@ -222,7 +231,7 @@ func (s site) failovers(supervisor string) {
 		s.schedules()
 		host := s.holder(scheduler)
 		pid := s.pid(host, scheduler)
-		script := fmt.Sprintf("program=%s podmaster=%s; %s; while test -e /proc/$program; do sleep 0.02; done", pid, s.mainPID(host, unit), f.script)
+		script := fmt.Sprintf("program=%s podmaster=%s; %s; %s", pid, s.mainPID(host, unit), f.script, untilGone(pid))
 		s.measure(supervisor+": "+f.what, func() {
 			s.sh(host, script)
 			s.schedules()
@@ -317,7 +326,7 @@ func (s site) manifestFaults() {
 	for host, harm := range map[string]string{"m1": "sed -i s/--allow-privileged=true/--allow-privileged=false/ ", "m2": "rm "} {
 		pid, wrapper := s.pid(host, apiServer), s.mainPID(host, apiServer)
 		s.measure("manifest: "+strings.Fields(harm)[0], func() {
-			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; while test -e /proc/%s; do sleep 0.1; done; kill -CONT %[1]s", wrapper, harm, file, pid))
+			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; %s; kill -CONT %[1]s", wrapper, harm, file, untilGone(pid)))
 			s.replaced(host, pid)
 		})
 		s.sh(host, "grep -q allow-privileged=true "+file+" && grep -q allow-privileged=true /proc/"+s.pid(host, apiServer)+"/cmdline")

@@ -36,7 +36,7 @@ func (s site) observed() {
 				s.t.Error(err)
 			}
 		})
-		s.hactl(s.Masters[0], "addon", "enable", name, "--yes")
+		s.told(s.Masters[0], "addon enable "+name+" --yes")
 	}
 }
 
@@ -63,6 +63,21 @@ func found[T any](s site, query string, ask func(context.Context, string) ([]T, 
 	return all
 }
 
+// mastersAreObserved waits until the stores have every master's journal, audit log and metrics.
+func (s site) mastersAreObserved() {
+	s.t.Helper()
+	for _, m := range s.Masters {
+		s.logged(fmt.Sprintf(`source:=journal host.name:=%s unit:="hactl-agent.service"`, m))
+		s.logged(`source:=audit host.name:=` + m)
+	}
+	for _, metric := range []string{"etcd_server_has_leader", "apiserver_request_total", "hactl_lb_backend_usable", "hactl_watchdog_probes_total"} {
+		s.measured(fmt.Sprintf(`count(count by (master) (%s{job="hactl"})) == %d`, metric, len(s.Masters)))
+	}
+	s.measured(`scheduler_pending_pods`)
+	s.measured(`workqueue_depth{program="kube-controller-manager"}`)
+}
+
+// These masters are not nodes, so their logs go through tunnels. TestGuestbook has masters that are.
 func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
 	s := shared(t)
 	s.observed()
@@ -71,9 +86,7 @@ func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
 	if line := s.logged(`source:=container "` + word + `"`); line["k8s.namespace.name"] != ns || line["k8s.pod.name"] != "talker" || line["host.name"] == "" {
 		t.Errorf("the pod's line is %v", line)
 	}
-	for _, m := range s.Masters {
-		s.logged(fmt.Sprintf(`source:=journal host.name:=%s unit:="hactl-agent.service"`, m))
-	}
+	s.mastersAreObserved()
 	s.logged(`source:=audit | unpack_json | objectRef.name:=talker objectRef.namespace:="` + ns + `"`)
 
 	// A master's line outlasts the store's absence and a restart of its agent, and earlier ones are not repeated.
@@ -94,11 +107,6 @@ func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
 
 	s.measured(`container_cpu_usage_seconds_total{namespace="` + ns + `",pod="talker",container="talker"} > 0`)
 	s.measured(`min(up) == 1`)
-	for _, metric := range []string{"etcd_server_has_leader", "apiserver_request_total", "hactl_lb_backend_usable", "hactl_watchdog_probes_total"} {
-		s.measured(fmt.Sprintf(`count(count by (master) (%s{job="hactl"})) == %d`, metric, len(s.Masters)))
-	}
-	s.measured(`scheduler_pending_pods`)
-	s.measured(`workqueue_depth{program="kube-controller-manager"}`)
 	if rules, err := s.forwarded(t.Context(), builtin.MonitoringNamespace, "prometheus", "/api/v1/rules"); !strings.Contains(string(rules), "HactlEtcdNoLeader") {
 		t.Errorf("our alerts are not loaded: %v", err)
 	}

@@ -22,8 +22,9 @@ logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null |
 `
 
 // On a master that is a node and has a virtual IP, each unit has only its own rights, with user namespaces and without.
+// It is the only master, so that it has the address and every lease.
 func TestUnitsAreApart(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable", Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
+	s := prepared(t, Options{Masters: 1, Workers: 1, Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
 		"frontDoor: {vip: 10.245.1.100, vipHooks: {take: [/usr/local/bin/peek, hook]}}\n" +
 		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own, /tmp/report]}]\n"})
 	s.sh("m1", "cat >/usr/local/bin/peek <<'END'\n"+peek+"END\nchmod 755 /usr/local/bin/peek")
