@@ -27,22 +27,25 @@ const (
 	manifests   = "/etc/kubernetes/manifests/"
 )
 
-// TestStaticPods is a cluster with supervisor: kubelet. Each subtest but the last leaves it so, and can run alone.
-func TestStaticPods(t *testing.T) {
-	dir, old, err := programs.Find(t.Context(), programs.Between)
-	site{t: t}.ok(err)
-	s := prepared(t, Options{
-		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Kubelet: programs.BetweenNode,
-		Config: "supervisor: kubelet\naddons: {metrics: {enabled: false}, dns: {enabled: false}, kube-proxy: {enabled: false}}\n",
-		Lab:    hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
-	})
+// inStaticPods returns a cluster with supervisor: kubelet, whose Kubernetes is from that directory of its hosts.
+func inStaticPods(t *testing.T, o Options, binaries string) site {
+	t.Helper()
+	o.Kubernetes = append(o.Kubernetes, "binDir: /srv/kube")
+	o.Config = "supervisor: kubelet\naddons: {metrics: {enabled: false}, dns: {enabled: false}, kube-proxy: {enabled: false}}\n"
+	s := prepared(t, o)
 	for _, m := range s.Masters {
 		// The kubelet pauses between restarts as long as on real machines.
-		s.sh(m, "mkdir -p /srv/kube && ln -s /opt/hactl/old/* /srv/kube; sed -i /crashLoopBackOff/d /etc/hactl/kubelet.yaml")
+		s.sh(m, "mkdir -p /srv/kube && ln -s "+binaries+"/* /srv/kube; sed -i /crashLoopBackOff/d /etc/hactl/kubelet.yaml")
 	}
 	defer s.logPods()
 	s.measure("bootstrap", func() { s.ok(s.Bootstrap(t.Context(), s.Masters...)) })
 	s.awaitPods()
+	return s
+}
+
+// Each subtest but the last leaves the cluster as it was, and can run alone.
+func TestStaticPods(t *testing.T) {
+	s := inStaticPods(t, Options{}, "/opt/hactl/kube")
 	for _, sub := range []struct {
 		name string
 		run  func(site)
@@ -62,7 +65,6 @@ func TestStaticPods(t *testing.T) {
 		{"renewal", site.renewInPods},
 		{"rotation", site.rotateInPods},
 		{"restore", site.restoreInPods},
-		{"upgrade", site.upgradeInPods},
 	} {
 		passed := t.Run(sub.name, func(t *testing.T) {
 			s := site{s.Cluster, t}
@@ -494,12 +496,17 @@ func (s site) restoreInPods() {
 	}
 }
 
-// upgradeInPods goes to the next minor release, and back.
-func (s site) upgradeInPods() {
-	_, old, err := programs.Find(s.t.Context(), programs.Between)
-	s.ok(err)
-	_, young, err := programs.Find(s.t.Context(), programs.Kube)
-	s.ok(err)
+// Static pods go to the next minor release, and back.
+func TestStaticPodsAreUpgraded(t *testing.T) {
+	dir, old, err := programs.Find(t.Context(), programs.Between)
+	site{t: t}.ok(err)
+	_, young, err := programs.Find(t.Context(), programs.Kube)
+	site{t: t}.ok(err)
+	s := inStaticPods(t, Options{
+		Kubernetes: []string{"version: " + old}, Kubelet: programs.BetweenNode,
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
+	}, "/opt/hactl/old")
+	defer s.logPods()
 	runs := func(version string) {
 		s.awaitPods()
 		for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
