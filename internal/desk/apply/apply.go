@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -34,9 +35,9 @@ type Config struct {
 	Parallel int    // how many machines are worked on together; 0: DefaultParallel
 	By       string // the user, for others who find the machines locked
 	Flags    Flags
-	Confirm  func(question string) (bool, error)
+	Confirm  steps.Confirm
 	// Caution is Confirm for a question that a script need not answer.
-	Caution func(question string) (bool, error)
+	Caution steps.Confirm
 	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
 	Kubeconfigs []string
 	// Forget makes one of Desired.Contexts accept other keys.

@@ -3,11 +3,14 @@
 package connect
 
 import (
+	"crypto/tls"
+
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
@@ -31,6 +34,12 @@ func Etcd(l layout.Layout, urls ...string) (*clientv3.Client, error) {
 		return nil, err
 	}
 	return etcdclient.New(etcdclient.Config{Endpoints: urls, TLS: conf})
+}
+
+// EtcdTLS is master.EtcdTLS without its exit code and hint, for commands that know that they run on a master.
+func EtcdTLS(l layout.Layout) (*tls.Config, error) {
+	files := etcdconf.ClientFiles(l)
+	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
 }
 
 // GossipKey returns the key that encrypts hactl's secret records in etcd.

@@ -3,7 +3,6 @@ package converge
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -18,12 +17,11 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // Master is this machine while a command changes it.
@@ -173,14 +171,9 @@ func TimedOut(ctx context.Context, why, hint string) error {
 // pauseTime is the pause between two attempts at something that depends on others.
 const pauseTime = 300 * time.Millisecond
 
-func (m *Master) etcdTLS() (*tls.Config, error) {
-	files := etcdconf.ClientFiles(m.Layout)
-	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-}
-
 // Admin returns an etcd client that can change members. It uses this machine's certificate.
 func (m *Master) Admin() (*etcdadmin.Admin, error) {
-	tlsConfig, err := m.etcdTLS()
+	tlsConfig, err := connect.EtcdTLS(m.Layout)
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +184,7 @@ func (m *Master) Admin() (*etcdadmin.Admin, error) {
 
 // EtcdClient connects to all members. The caller closes the client.
 func (m *Master) EtcdClient() (*clientv3.Client, error) {
-	tlsConfig, err := m.etcdTLS()
+	tlsConfig, err := connect.EtcdTLS(m.Layout)
 	if err != nil {
 		return nil, err
 	}

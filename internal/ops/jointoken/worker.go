@@ -114,7 +114,7 @@ func checkNode(ctx context.Context, o Options, cluster *config.Cluster) error {
 // listWorkers lists the workers' tokens. There are none on a machine that is not a master; if no
 // API server responds, it says so.
 func listWorkers(ctx context.Context, o Options) []joining.Token {
-	api, err := kube.API(o.Layout.Kubeconfig("super-admin"))
+	api, err := connect.API(o.Layout)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Options are those of the whole command, hactl recover.
@@ -21,7 +22,7 @@ type Options struct {
 	DryRun bool
 	// Table gets a table of the masters' data before the question; nil: none.
 	Table   io.Writer
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 	// Connect returns the Manager of the master with this layout, and what closes it. It is called once
 	// the user has confirmed.
 	Connect func(context.Context, layout.Layout) (Manager, func(), error)

@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // A recovery copies one member's data to all others, so that member must not be the damaged one. A
@@ -31,7 +32,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 	if err != nil || len(f.Left) < 2 {
 		return f, err
 	}
-	conf, err := etcdTLS(r.Layout)
+	conf, err := connect.EtcdTLS(r.Layout)
 	if err != nil {
 		return f, err
 	}

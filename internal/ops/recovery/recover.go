@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -415,7 +416,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return "", err
 	}
-	conf, err := etcdTLS(r.Layout)
+	conf, err := connect.EtcdTLS(r.Layout)
 	if err != nil {
 		return "", err
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // askTimeout is how long one master may take to answer: it reads its log, which can have several
@@ -30,16 +29,10 @@ const connectTimeout = 2 * time.Second
 
 var errSilent = errors.New("the host does not answer")
 
-// etcdTLS is master.EtcdTLS without its hint: a recovery knows that it runs on a master.
-func etcdTLS(l layout.Layout) (*tls.Config, error) {
-	files := etcdconf.ClientFiles(l)
-	return pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-}
-
 // Survey asks all masters at the same time what data they have: their agents, and etcd if it
 // serves. locals are the masters whose files are on this machine, which it reads directly.
 func Survey(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[string]layout.Layout) ([]Master, error) {
-	conf, err := etcdTLS(l)
+	conf, err := connect.EtcdTLS(l)
 	if err != nil {
 		return nil, err
 	}

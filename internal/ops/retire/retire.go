@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -23,7 +24,7 @@ type Options struct {
 	Timeout time.Duration // for each role; not positive: ten minutes
 
 	// Confirm asks the user. It is not called in a dry run.
-	Confirm func(question string) (bool, error)
+	Confirm steps.Confirm
 	// Force reports whether Reset may wipe a voter. It is only called for a master.
 	Force func() bool
 	// Node and Master return the configuration of a role, and a function that releases it. Each is

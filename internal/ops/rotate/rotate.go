@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
@@ -27,7 +28,7 @@ type Options struct {
 	// Command is the command line that continues this rotation, without --root and --yes. Hints name it.
 	Command  string
 	DryRun   bool
-	Confirm  func(question string) (bool, error) // called after the plan was shown; no: as DryRun
+	Confirm  steps.Confirm // called after the plan was shown; no: as DryRun
 	Progress io.Writer
 
 	committed bool // the adoption on this machine is not finished, but can no longer be undone

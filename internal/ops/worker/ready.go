@@ -13,12 +13,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/netcheck"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -195,12 +195,9 @@ func (r *run) serving(ctx context.Context) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, servingWithin)
 	defer cancel()
-	for {
-		if _, err := os.Stat(servingFile(r.cfg.Layout)); err == nil {
-			return ""
-		}
-		if !sleep.For(ctx, pause) {
-			return "; kubectl logs and exec wait for its serving certificate: kubectl get csr, on a master"
-		}
+	issued := func(context.Context) error { _, err := os.Stat(servingFile(r.cfg.Layout)); return err }
+	if (steps.Wait{Every: pause}).Retry(ctx, issued) != nil {
+		return "; kubectl logs and exec wait for its serving certificate: kubectl get csr, on a master"
 	}
+	return ""
 }

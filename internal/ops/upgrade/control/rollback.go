@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
 	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
@@ -81,21 +81,20 @@ func (s *session) reverse(ctx context.Context, checked upgrade.Record) error {
 		return err
 	}
 	waiting := ""
-	for {
+	wait := steps.Wait{Every: time.Second, Ended: func(ctx context.Context, _ error) error { return context.Cause(ctx) }}
+	return wait.Until(ctx, func(ctx context.Context) (string, error) {
 		r, err := s.store.Change(ctx, func(r *upgrade.Record) error {
 			return s.turn(r, checked, rollout.Down(report))
 		})
 		if err != nil || r.Doing == nil {
-			return err
+			return "", err
 		}
 		if waiting != r.Doing.Master {
 			waiting = r.Doing.Master
 			fmt.Fprintf(s.Progress, "waiting for %s to finish its part; %s: hactl upgrade apply then continues without it\n", waiting, report.TakeOut(waiting))
 		}
-		if !sleep.For(ctx, time.Second) {
-			return context.Cause(ctx)
-		}
-	}
+		return "a master is at work", nil
+	})
 }
 
 // turn pauses r, and replaces it with its rollback unless a master is at work.
