@@ -19,7 +19,7 @@ type mutant struct {
 
 func (c *cluster) mislead(s *Settings) {
 	if c.mutant != nil {
-		_, _, err := s.update(c.Context(), func(st *state) error { c.mutant.tell(s, st); return nil })
+		_, err := s.update(c.Context(), func(st *state) error { c.mutant.tell(s, st); return nil })
 		c.check(err)
 	}
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config"
 )
 
 // render brings the records of the built-in add-ons up to date, if that is due.
 func (s *Settings) render(ctx context.Context) error {
 	for {
-		if err := s.renderOnce(ctx); !errors.Is(err, addons.ErrChanged) {
+		if err := s.renderOnce(ctx); !errors.Is(err, addons.ErrChanged) && !errors.Is(err, etcdrecord.ErrChanged) {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -75,7 +76,7 @@ func (s *Settings) Record(ctx context.Context) (enabled []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	st, _, err := s.update(ctx, func(st *state) error {
+	st, err := s.update(ctx, func(st *state) error {
 		if st.Serial > 0 || len(f.Enabled) > 0 {
 			if slices.ContainsFunc(st.disabledBy(s.Master, f), func(name string) bool { return slices.Contains(s.Keep, name) }) {
 				return ErrKept
@@ -92,7 +93,7 @@ func (s *Settings) Record(ctx context.Context) (enabled []string, err error) {
 
 // Follow reports this master's versions, and renders if that is due.
 func (s *Settings) Follow(ctx context.Context) error {
-	st, _, err := s.update(ctx, func(st *state) error {
+	st, err := s.update(ctx, func(st *state) error {
 		if st.Serial > 0 {
 			st.report(s.Master, s.own)
 		}
@@ -115,7 +116,7 @@ func (s *Settings) Override(ctx context.Context, name string, enabled bool, chan
 	if err != nil {
 		return addons.Record{}, err
 	}
-	if _, _, err = s.update(ctx, func(st *state) error {
+	if _, err = s.update(ctx, func(st *state) error {
 		if st.newerThan(s.own) {
 			return fmt.Errorf("the built-in add-ons were %w, %s: use that version", addons.ErrNewer, st.Rendered.Hactl)
 		}
@@ -203,41 +204,22 @@ func (s *state) cluster(v versions) (*config.Cluster, error) {
 	return c, err
 }
 
-// read returns the state and its revision. A damaged one counts as none, which changes no add-on.
-func (s *Settings) read(ctx context.Context) (state, int64, error) {
-	resp, err := s.Client.Get(ctx, key)
-	if err != nil {
-		return state{}, 0, fmt.Errorf("read the add-ons' settings from etcd: %w", err)
-	}
-	if len(resp.Kvs) == 0 {
-		return newState(), 0, nil
-	}
+func (s *Settings) stored() etcdrecord.Key[state] {
+	return etcdrecord.Key[state]{KV: s.Client, Name: key, What: "the add-ons' settings", Decode: decode,
+		Encode: func(st state) ([]byte, error) { return st.encode(), nil }}
+}
+
+// decode takes a damaged state for none, which changes no add-on.
+func decode(text []byte) (state, error) {
 	st := newState()
-	err = json.Unmarshal(resp.Kvs[0].Value, &st)
+	err := json.Unmarshal(text, &st)
 	if st.Format > format {
-		return state{}, 0, fmt.Errorf("the add-ons' settings were %w", addons.ErrNewer)
+		return state{}, fmt.Errorf("the add-ons' settings were %w", addons.ErrNewer)
 	}
 	if err != nil || st.Serials == nil || st.Masters == nil || st.Overrides == nil || st.Requests == nil {
 		st = newState()
 	}
-	return st, resp.Kvs[0].ModRevision, nil
-}
-
-// update changes the state, and returns it with its revision. It writes only if it differs.
-func (s *Settings) update(ctx context.Context, change func(*state) error) (state, int64, error) {
-	for {
-		st, revision, err := s.read(ctx)
-		if err != nil {
-			return st, 0, err
-		}
-		before := st.encode()
-		if err := change(&st); err != nil || bytes.Equal(before, st.encode()) {
-			return st, revision, err
-		}
-		if revision, err = s.write(ctx, st, revision); !errors.Is(err, addons.ErrChanged) {
-			return st, revision, err
-		}
-	}
+	return st, nil
 }
 
 func (s *state) encode() []byte {
@@ -246,16 +228,35 @@ func (s *state) encode() []byte {
 	return value
 }
 
-// write returns the new revision, or ErrChanged if the state is no longer at the given one.
-func (s *Settings) write(ctx context.Context, st state, revision int64) (int64, error) {
-	resp, err := s.Client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).Then(clientv3.OpPut(key, string(st.encode()))).Commit()
-	switch {
-	case err != nil:
-		return 0, fmt.Errorf("write the add-ons' settings to etcd: %w", err)
-	case !resp.Succeeded:
-		return 0, addons.ErrChanged
+// read returns the state and its revision.
+func (s *Settings) read(ctx context.Context) (state, int64, error) {
+	e, err := s.stored().Get(ctx)
+	if e.Revision == 0 {
+		e.Value = newState()
 	}
-	return resp.Header.Revision, nil
+	return e.Value, e.Revision, err
+}
+
+// update changes the state, and returns it. It writes only if it differs.
+func (s *Settings) update(ctx context.Context, change func(*state) error) (state, error) {
+	for {
+		st, revision, err := s.read(ctx)
+		if err != nil {
+			return st, err
+		}
+		before := st.encode()
+		if err := change(&st); err != nil || bytes.Equal(before, st.encode()) {
+			return st, err
+		}
+		if _, err = s.write(ctx, st, revision); !errors.Is(err, etcdrecord.ErrChanged) {
+			return st, err
+		}
+	}
+}
+
+// write returns the new revision, or etcdrecord.ErrChanged if the state is no longer at the given one.
+func (s *Settings) write(ctx context.Context, st state, revision int64) (int64, error) {
+	return s.stored().PutIf(ctx, s.stored().At(revision), st)
 }
 
 func (s *Settings) etcdMembers(ctx context.Context) (names []string, err error) {

@@ -195,7 +195,7 @@ var stories = map[string]func(*cluster){
 		s := c.master("m1", both, base)
 		f, err := fileOf(s.Cluster)
 		c.check(err)
-		_, _, err = s.update(c.Context(), func(st *state) error {
+		_, err = s.update(c.Context(), func(st *state) error {
 			st.offer("m1", f)
 			st.Changed, st.Rendered = false, base
 			return nil
