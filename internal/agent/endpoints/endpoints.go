@@ -198,9 +198,9 @@ func (k *keeper) adjust(ctx context.Context, h health) ([]string, error) {
 	return slices.Sorted(maps.Keys(leases)), nil
 }
 
-const (
-	endpointsPath = "/api/v1/namespaces/default/endpoints/kubernetes"
-	slicePath     = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+var (
+	endpointsPath = apiclient.Endpoints.In("default").Named("kubernetes")
+	slicePath     = apiclient.EndpointSlices.In("default").Named("kubernetes")
 )
 
 // publish writes the servers as an API server would. The Endpoints come first, since API servers copy

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/drill/history"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 // Store is a namespace as one client sees it. It implements history.Store.
@@ -25,7 +26,7 @@ type Store struct {
 // also has one with the CA.
 const prefix = "written-"
 
-func (s Store) path() string { return "/api/v1/namespaces/" + s.Namespace + "/configmaps" }
+func (s Store) path() string { return string(apiclient.ConfigMaps.In(s.Namespace)) }
 
 type object struct {
 	Metadata struct{ Name, ResourceVersion string }
